@@ -9,8 +9,8 @@ use super::{Change, Hold, HoldAction, HoldId, HoldStep, Key, encode_changes, hol
 use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::error::Result;
 use crate::raw::format::{
-    decode_value, encode_held, encode_key, encode_range, holds_range, holds_range_all, index_entry,
-    split_held,
+    decode_expiry, decode_value, encode_held, encode_key, encode_range, holds_range,
+    holds_range_all, index_entry, split_held,
 };
 use crate::raw::read::{Source, key_of};
 use crate::raw::span::for_keys;
@@ -148,10 +148,17 @@ pub(crate) fn held_key<S: Source + ?Sized>(
     Ok(None)
 }
 
-/// Returns the engine's keys of a column family that are held.
+/// Returns the engine's keys of a column family that are held. Entries may be stale, and those that are differ between
+/// replicas.
 fn held_keys(view: &dyn View, cf: Cf) -> engine::Result<Vec<Bytes>> {
-    let entries = view.keys(Cf::Expiry, holds_range(cf), Direction::Forward);
-    entries.map(|entry| Ok(entry?.slice(9..))).collect()
+    let mut keys = Vec::new();
+    for entry in view.keys(Cf::Expiry, holds_range(cf), Direction::Forward) {
+        let Some((_, key)) = decode_expiry(&entry?) else { continue };
+        if view.get(cf, &key)?.as_ref().and_then(hold_of).is_some() {
+            keys.push(key);
+        }
+    }
+    Ok(keys)
 }
 
 /// Counts the held keys, and those that were until their region left this store.
