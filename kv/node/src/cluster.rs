@@ -326,7 +326,7 @@ impl<R> Raft<R> {
         self.check_growth();
         self.check_consistency();
         self.check_commits();
-        self.check_heartbeat();
+        self.check_scheduler();
         self.send_locate();
         self.unpark_all();
     }

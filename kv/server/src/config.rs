@@ -6,6 +6,7 @@
 mod file;
 mod print;
 mod scheduler;
+mod tikv;
 mod values;
 
 use std::path::PathBuf;
@@ -151,6 +152,14 @@ pub struct Config {
     /// Number of keys of a region beyond which it is split, of a cluster with a scheduler.
     #[arg(long, value_name = "N", default_value = "1000000", value_parser = values::count(2, 1_000_000_000))]
     pub region_keys: usize,
+
+    /// Whether raw keys count towards `region-keys`. TiKV counts only the keys of transactions.
+    #[arg(long, value_name = "YES", default_value = "true", action = clap::ArgAction::Set)]
+    pub region_keys_raw: bool,
+
+    /// Flags and keys of TiKV or PD that were given, and mean nothing here.
+    #[arg(skip)]
+    pub ignored: Vec<String>,
 
     /// The stores of the cluster, and where each listens for the others:
     /// `1=HOST:PORT,2=HOST:PORT,3=HOST:PORT`, the same at each; empty for a stand-alone store.
@@ -418,7 +427,7 @@ impl Request {
     /// # Errors
     /// [`ConfigError`] describes the error and its place.
     pub fn parse(args: Vec<String>) -> Result<Request, ConfigError> {
-        file::request(&tinykv_flags(args))
+        file::request(tikv::store_flags(tinykv_flags(args)))
     }
 
     /// Parses the command line of a scheduler, the program's name first.
@@ -426,10 +435,11 @@ impl Request {
     /// # Errors
     /// [`ConfigError`] describes the error.
     pub fn parse_scheduler(args: Vec<String>) -> Result<Request, ConfigError> {
-        let parsed = SchedulerConfig::try_parse_from(with_two_dashes(args).0);
+        let tikv::Flags { args, ignored } = file::scheduler_flags(with_two_dashes(args).0)?;
+        let parsed = SchedulerConfig::try_parse_from(args);
         let config = parsed.map_err(|error| ConfigError::Flags(Box::new(error)))?;
         let (config, options) = config.divide().map_err(ConfigError::Together)?;
-        Ok(Request::Schedule(Box::new(config), options))
+        Ok(Request::Schedule(Box::new(Config { ignored, ..config }), options))
     }
 }
 
@@ -441,7 +451,7 @@ const TINYKV_SCHEDULER: &str = "127.0.0.1:2379";
 fn tinykv_flags(args: Vec<String>) -> Vec<String> {
     let (mut args, is_tinykv) = with_two_dashes(args);
     let names = |flag: &str| args.iter().any(|arg| arg.split('=').next() == Some(flag));
-    if is_tinykv && !names("--scheduler") && !names("--cluster") && !names("--config") {
+    if is_tinykv && !["--scheduler", "--pd", "--cluster", "--config"].into_iter().any(names) {
         args.push(format!("--scheduler={TINYKV_SCHEDULER}"));
     }
     args

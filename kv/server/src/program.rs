@@ -62,6 +62,9 @@ fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Res
         "engine" => engine.name(), "path" => path.display().to_string(),
         "sync" => config.sync.name(), "addr" => config.addr.to_string(),
         "resp_addr" => config.resp_addr.to_string(), "status_addr" => config.status_addr.to_string());
+    if !config.ignored.is_empty() {
+        log::warn!("these settings mean nothing here, and are ignored"; "settings" => config.ignored.join(" "));
+    }
     raise_file_limit();
     let parent = config.parent;
     let signals = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -36,10 +36,8 @@
 //! 2. A command carries the `max_read_ts` of the moment at which it is proposed. A read with a greater timestamp
 //!    must see the command: it waits until the prewrite is applied.
 //! 3. A leader does not know the reads of former ones, nor those of a region that was merged into its own. So it
-//!    requests a timestamp from the scheduler in its own term, and after each change of the region's range. It
-//!    proposes the prewrites of transactions that began earlier with `None`: their commits have two phases.
-//! 4. So have transactions that began before a safe point: all that tells an old copy of a prewrite from a new
-//!    one may have been removed.
+//!    requests a timestamp from the scheduler in its own term, and after each change of the region's range. That
+//!    raises `max_read_ts`; until then it proposes prewrites with `None`, and their commits have two phases.
 
 mod command;
 mod error;

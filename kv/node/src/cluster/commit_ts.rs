@@ -16,8 +16,8 @@
 //!
 //! One timestamp serves all regions of the store, so both parts of a split region have it. But a leader does not know
 //! the reads of other stores before its term, nor those of a region that was merged into its own. So it requests a
-//! timestamp from the scheduler in each term, and after each change of the region's range. Transactions that began
-//! earlier have two phases; the commit of a later one is later than all those reads.
+//! timestamp from the scheduler in each term, and after each change of the region's range. It counts as a read.
+//! Until it has come, commits have two phases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -40,8 +40,8 @@ pub(super) type Leadership = (RegionId, Term, u64);
 pub(super) struct CommitTimestamps {
     /// The largest timestamp at which this store, as a leader, has permitted a read.
     max_read_ts: Timestamp,
-    /// Leaderships with a timestamp that is later than all reads before them, by region.
-    known: BTreeMap<RegionId, (Leadership, Timestamp)>,
+    /// Leaderships for which `max_read_ts` covers all earlier reads, by region.
+    known: BTreeMap<RegionId, Leadership>,
     /// Leaderships for which a timestamp is to be requested.
     wanted: BTreeMap<RegionId, Leadership>,
     /// Regions of the prewrites in flight whose commit timestamp is chosen, by tag.
@@ -66,13 +66,17 @@ impl CommitTimestamps {
 
     /// Takes a timestamp that was requested during these leaderships.
     pub(super) fn learn(&mut self, ts: Timestamp, during: Vec<Leadership>) {
-        self.known.extend(during.into_iter().map(|it| (it.0, (it, ts))));
+        self.read_at(ts);
+        self.known.extend(during.into_iter().map(|it| (it.0, it)));
     }
 
-    /// Returns the timestamp that was requested during a leadership, if any.
-    fn known_since(&self, leadership: Leadership) -> Option<Timestamp> {
-        let (known, since) = self.known.get(&leadership.0)?;
-        (*known == leadership).then_some(*since)
+    /// Whether the reads before a leadership are known. If not, a timestamp is requested.
+    fn ensure_known(&mut self, leadership: Leadership) -> bool {
+        let is_known = self.known.get(&leadership.0).is_some_and(|known| *known == leadership);
+        if !is_known {
+            self.wanted.insert(leadership.0, leadership);
+        }
+        is_known
     }
 
     /// Returns the earliest `max_read_ts` of the prewrites in flight in a region.
@@ -91,10 +95,15 @@ impl<R> Raft<R> {
 
     /// Requests a timestamp for a new leadership, so that the first commits need not wait for one.
     pub(super) fn leadership_changed(&mut self, region: RegionId) {
-        let leadership = self.leadership(region);
-        if let Some(new) = leadership.filter(|it| self.commit_ts.known_since(*it).is_none()) {
-            self.commit_ts.wanted.insert(region, new);
+        if let Some(leadership) = self.leadership(region) {
+            self.commit_ts.ensure_known(leadership);
         }
+    }
+
+    /// Whether a chunk has a prewrite whose commit timestamp the region cannot choose yet.
+    pub(super) fn lacks_timestamp(&mut self, chunk: &Chunk, region: RegionId) -> bool {
+        chunk.commands.iter().any(chooses_commit_ts)
+            && self.leadership(region).is_some_and(|it| !self.commit_ts.ensure_known(it))
     }
 
     /// Returns a chunk that is about to be proposed with the timestamp that its prewrites need; `None` if it needs
@@ -106,14 +115,12 @@ impl<R> Raft<R> {
         region: RegionId,
     ) -> Option<Arc<Chunk>> {
         self.commit_ts.read_at(read_ts(chunk));
-        let start_ts = chunk.commands.iter().filter_map(chooses_commit_ts).min()?;
-        let leadership = self.leadership(region)?;
-        let Some(since) = self.commit_ts.known_since(leadership) else {
-            mark!("a leader does not know who has read, and a commit has two phases");
-            self.commit_ts.wanted.insert(region, leadership);
+        if !chunk.commands.iter().any(chooses_commit_ts) {
             return None;
-        };
-        if start_ts < since {
+        }
+        let leadership = self.leadership(region)?;
+        if !self.commit_ts.ensure_known(leadership) {
+            mark!("a leader does not know who has read, and a commit has two phases");
             return None;
         }
         let max_read_ts = self.commit_ts.max_read_ts;
@@ -141,9 +148,8 @@ impl<R> Raft<R> {
         self.release_reads(region, is_known);
     }
 
-    /// Ends the wait for prewrites whose outcome was unknown, and requests a timestamp if one is needed.
+    /// Ends the wait for prewrites whose outcome was unknown.
     pub(super) fn check_commits(&mut self) {
-        self.request_timestamp();
         for (leadership, tag, index) in std::mem::take(&mut self.commit_ts.unknown) {
             let region = leadership.0;
             let is_same = self.leadership(region).is_some_and(|it| it.1 == leadership.1);
@@ -192,11 +198,8 @@ pub(super) fn read_ts(chunk: &Chunk) -> Timestamp {
     chunk.commands.iter().map(read_ts).max().unwrap_or_default()
 }
 
-/// Returns the start timestamp of a prewrite whose region may choose the commit timestamp.
-fn chooses_commit_ts(command: &Command) -> Option<Timestamp> {
-    let Command::Write(Write::Txn(step)) = command else { return None };
-    match &step.write {
-        Step::Prewrite(it) if it.mode != CommitMode::TwoPhase => Some(it.start_ts),
-        _ => None,
-    }
+/// Whether a command is a prewrite whose region may choose the commit timestamp.
+fn chooses_commit_ts(command: &Command) -> bool {
+    let Command::Write(Write::Txn(step)) = command else { return false };
+    matches!(&step.write, Step::Prewrite(it) if it.mode != CommitMode::TwoPhase)
 }

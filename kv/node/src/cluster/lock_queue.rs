@@ -4,6 +4,9 @@
 //! gone, if its client agreed to wait. Of those that wait for the same key one is executed at a time, the oldest
 //! first: the others would only meet its lock. The same goes for atomic chunks that need a key which is held for
 //! another one; whatever else waits for such a key is executed as soon as it is free.
+//!
+//! A transaction that still waits at the next tick is reported to the scheduler, which detects deadlocks over all
+//! regions. The one that would close a cycle is refused.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -11,7 +14,7 @@ use bytes::Bytes;
 use engine::Cf;
 use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response, Time};
-use proto::txn::{KeyError, Response as TxnResponse, Write as Step};
+use proto::txn::{KeyError, Response as TxnResponse, WaitFor, Write as Step};
 
 use super::Raft;
 use super::jobs::{JobState, JobWork};
@@ -39,6 +42,8 @@ struct Waiting {
     locks: bool,
     /// Whether it is being executed again.
     is_executed: bool,
+    /// Its edge in the wait-for graph, until that is sent to the scheduler.
+    unreported: Option<WaitFor>,
 }
 
 impl LockQueue {
@@ -54,6 +59,12 @@ impl LockQueue {
     /// Removes a job that is complete.
     pub(super) fn remove(&mut self, number: u64) {
         self.is_due |= self.waiting.remove(&number).is_some();
+    }
+
+    /// Takes the oldest wait that the scheduler does not know, with its job.
+    pub(super) fn take_unreported(&mut self) -> Option<(u64, WaitFor)> {
+        let mut waiting = self.waiting.iter_mut().filter(|(_, it)| !it.is_executed);
+        waiting.find_map(|(number, it)| Some((*number, it.unreported.take()?)))
     }
 
     fn add(&mut self, number: u64, waiting: Waiting) {
@@ -78,15 +89,28 @@ impl<R> Raft<R> {
         number: u64,
         responses: Vec<Response>,
     ) -> Option<Vec<Response>> {
-        let Some((key, wait_ms)) = self.met_lock(number, &responses) else {
+        let Some((wait, wait_ms)) = self.met_lock(number, &responses) else {
             return Some(responses);
         };
         mark!("a request waits for the lock of a transaction");
         let known = self.locks.waiting.get(&number).map(|it| it.until);
         let until = known.unwrap_or(Time(self.now.0.saturating_add(wait_ms)));
-        let key = (Cf::Lock, proto::txn::keys::encode_key(&key));
-        self.await_key(number, key, until, Ok(responses), true);
+        let key = (Cf::Lock, proto::txn::keys::encode_key(&wait.key));
+        let (refusal, unreported) = (Ok(responses), Some(wait));
+        self.await_key(
+            number,
+            Waiting { key, until, refusal, locks: true, is_executed: false, unreported },
+        );
         None
+    }
+
+    /// Refuses a request whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
+    pub(super) fn deadlocked(&mut self, number: u64, key: Bytes, cycle: Vec<WaitFor>) {
+        let waiting = self.locks.waiting.get(&number);
+        if waiting.is_some_and(|it| !it.is_executed && it.unreported.is_none()) {
+            let refusal = TxnResponse::Failed(vec![KeyError::Deadlock { key, cycle }]);
+            self.finish(number, Ok(vec![Response::Txn(Box::new(refusal))]));
+        }
     }
 
     /// Has a request wait that was not executed, as long as one of its keys is held for an atomic chunk.
@@ -100,7 +124,11 @@ impl<R> Raft<R> {
         mark!("a request waits for a key that is held");
         let refusal = Err(RequestError::Busy("a key is being changed with others".to_owned()));
         let locks = matches!(&chunk.commands[..], [Command::Write(Write::Hold(_))]);
-        self.await_key(number, key, Time(u64::MAX), refusal, locks);
+        let until = Time(u64::MAX);
+        self.await_key(
+            number,
+            Waiting { key, until, refusal, locks, is_executed: false, unreported: None },
+        );
     }
 
     /// Returns a key of a chunk that is held for an atomic one.
@@ -109,15 +137,15 @@ impl<R> Raft<R> {
         held_key(&*view, chunk).ok()?
     }
 
-    fn await_key(&mut self, number: u64, key: Key, until: Time, refusal: Outcome, locks: bool) {
-        self.locks.add(number, Waiting { key, until, refusal, locks, is_executed: false });
+    fn await_key(&mut self, number: u64, waiting: Waiting) {
+        self.locks.add(number, waiting);
         if let Some(job) = self.jobs.get_mut(number) {
             job.state = JobState::Waiting;
         }
     }
 
-    /// Returns the locked key that a request has met and the time for which it waits in milliseconds, if it does.
-    fn met_lock(&self, number: u64, responses: &[Response]) -> Option<(Bytes, u64)> {
+    /// Returns for whom a request waits and for how many milliseconds, if it does.
+    fn met_lock(&self, number: u64, responses: &[Response]) -> Option<(WaitFor, u64)> {
         let JobWork::Commands { chunk, .. } = &self.jobs.get(number)?.work else { return None };
         let ([Command::Write(Write::Txn(command))], [Response::Txn(response)]) =
             (&chunk.commands[..], responses)
@@ -129,7 +157,8 @@ impl<R> Raft<R> {
                 if request.wait_ms > 0 =>
             {
                 let [KeyError::Locked(lock), ..] = &errors[..] else { return None };
-                Some((lock.key.clone(), request.wait_ms))
+                let (waiter, holder) = (request.start_ts, lock.start_ts);
+                Some((WaitFor { waiter, holder, key: lock.key.clone() }, request.wait_ms))
             }
             _ => None,
         }

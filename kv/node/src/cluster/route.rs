@@ -100,6 +100,10 @@ impl<R> Raft<R> {
     /// Executes commands of a client that names the region: region errors are returned to it.
     fn route_named(&mut self, number: u64, chunk: &Arc<Chunk>, named: (RegionId, Epoch)) {
         let (id, epoch) = named;
+        // Not all clients of TiKV can fall back to two phases.
+        if self.lacks_timestamp(chunk, id) {
+            return self.park(id, number);
+        }
         let checked = match self.led_here(id) {
             Ok(region) => {
                 let keys = span_of(chunk.commands.iter(), region);

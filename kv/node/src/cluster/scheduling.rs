@@ -1,6 +1,6 @@
 //! Reports of a store to the scheduler, and the steps that it takes for it.
 //!
-//! One request is in flight at a time: a heartbeat, or one for a timestamp. A heartbeat contains the
+//! One request is in flight at a time: a heartbeat, one for a timestamp, or a lock wait. A heartbeat contains the
 //! led regions that have changed, so that idle ones cost nothing, and is sent at once after a change:
 //! the answer has the next step of the region's operator. A scheduler that has begun to lead knows no
 //! regions, and shows that by its generation: then all are reported.
@@ -10,6 +10,7 @@
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use mark::mark;
 use proto::peer::{Peer, Region, RegionId};
 use proto::scheduler::{Action, Heard, Heartbeat, RegionReport, Request, Response, Step};
@@ -51,6 +52,8 @@ enum Sent {
     Heartbeat(Vec<RegionId>),
     /// A request for a timestamp that is later than all reads before these leaderships.
     Timestamp(Vec<Leadership>),
+    /// The wait of a job for the lock of a key.
+    Wait(u64, Bytes),
 }
 
 impl Scheduling {
@@ -67,11 +70,19 @@ impl Scheduling {
 }
 
 impl<R> Raft<R> {
-    /// Sends a heartbeat if it is due, or a region has changed.
-    pub(super) fn check_heartbeat(&mut self) {
+    /// Sends the most urgent request that is due, if none is in flight.
+    pub(super) fn check_scheduler(&mut self) {
+        self.request_timestamp();
+        self.check_heartbeat();
+        self.report_wait();
+    }
+
+    /// Sends a heartbeat if it is due, or a region has changed; at most one a tick.
+    fn check_heartbeat(&mut self) {
         let scheduling = &mut self.scheduling;
         let is_due = scheduling.last + HEARTBEAT_TICKS <= self.ticks;
         if !scheduling.is_on
+            || scheduling.last == self.ticks
             || scheduling.sent.is_some()
             || !is_due && scheduling.changed.is_empty()
         {
@@ -108,13 +119,24 @@ impl<R> Raft<R> {
     }
 
     /// Requests a timestamp if the leader of a region needs one to choose commit timestamps.
-    pub(super) fn request_timestamp(&mut self) {
+    fn request_timestamp(&mut self) {
         if self.scheduling.is_on && self.scheduling.sent.is_none() {
             let wanted = self.commit_ts.take_wanted();
             if !wanted.is_empty() {
                 self.scheduling.sent = Some(Sent::Timestamp(wanted));
                 self.out.scheduler = Some(Request::Timestamps { count: 1 });
             }
+        }
+    }
+
+    /// Reports a transaction that waits for a lock, if no other request is in flight.
+    fn report_wait(&mut self) {
+        if self.scheduling.is_on
+            && self.scheduling.sent.is_none()
+            && let Some((number, wait)) = self.locks.take_unreported()
+        {
+            self.scheduling.sent = Some(Sent::Wait(number, wait.key.clone()));
+            self.out.scheduler = Some(Request::Wait(wait));
         }
     }
 
@@ -143,14 +165,22 @@ impl<R> Raft<R> {
 
     /// Handles the answer of the scheduler; `None` if there was none.
     pub(super) fn scheduler_answered(&mut self, response: Option<Response>) {
+        // The next request follows at once. After a failure it waits for a tick.
+        let is_reached = response.is_some();
         match (self.scheduling.sent.take(), response) {
             (Some(Sent::Heartbeat(_)), Some(Response::Heard(heard))) => self.heard(*heard),
             (Some(Sent::Heartbeat(lost)), _) => self.scheduling.changed.extend(lost),
             (Some(Sent::Timestamp(since)), Some(Response::Timestamps { first, .. })) => {
                 self.commit_ts.learn(first, since);
             }
-            // It is requested again with the next commit.
-            (Some(Sent::Timestamp(_)) | None, _) => {}
+            (Some(Sent::Wait(number, key)), Some(Response::Deadlock(cycle))) => {
+                self.deadlocked(number, key, cycle);
+            }
+            // A lost one is sent again with the next commit, or the next wait.
+            (Some(Sent::Timestamp(_) | Sent::Wait(..)) | None, _) => {}
+        }
+        if is_reached {
+            self.check_scheduler();
         }
     }
 

@@ -22,6 +22,8 @@ pub struct RegionLimits {
     pub bytes: u64,
     /// Number of its keys.
     pub keys: u64,
+    /// Whether raw keys count towards `keys`. TiKV counts only those of transactions.
+    pub counts_raw: bool,
 }
 
 /// A search through the keys of a region, which may wait for the disk.
@@ -69,9 +71,15 @@ impl MeasureTask {
         }
         // Those of several column families are in the same range of keys.
         samples.sort_by(|one, other| one.first.cmp(&other.first));
+        if !self.limits.counts_raw {
+            samples
+                .iter_mut()
+                .filter(|it| proto::keys::is_raw(&it.first))
+                .for_each(|it| it.keys = 0);
+        }
         let bytes = samples.iter().map(|sample| sample.bytes).sum();
         let keys = samples.iter().map(|sample| sample.keys).sum();
-        let cuts = self.cuts(&samples, RegionLimits { bytes, keys });
+        let cuts = self.cuts(&samples, RegionLimits { bytes, keys, ..self.limits });
         Ok(Measured { region: self.region, epoch: self.epoch, bytes, keys, cuts })
     }
 
@@ -162,25 +170,25 @@ mod tests {
 
     #[test]
     fn a_region_is_split_by_its_bytes_or_by_its_keys() {
-        let limits = RegionLimits { bytes: 1 << 20, keys: 10 };
+        let limits = RegionLimits { bytes: 1 << 20, keys: 10, counts_raw: true };
         let small = measure(&[1; 10], limits, false);
         assert_eq!((small.keys, small.bytes, small.cuts.len()), (10, 40, 0));
         assert_eq!(measure(&[1; 12], limits, false).cuts, ["006"]);
         assert_eq!(measure(&[1; 20], limits, false).cuts, ["007", "013"]);
-        let limits = RegionLimits { bytes: 1000, keys: 1000 };
+        let limits = RegionLimits { bytes: 1000, keys: 1000, counts_raw: true };
         assert_eq!(measure(&[200; 6], limits, false).cuts, ["003"]);
     }
 
     #[test]
     fn a_large_value_counts_as_what_it_is() {
-        let limits = RegionLimits { bytes: 1000, keys: 1_000_000 };
+        let limits = RegionLimits { bytes: 1000, keys: 1_000_000, counts_raw: true };
         assert_eq!(measure(&[1, 1, 1, 1, 1, 1200], limits, false).cuts, ["005"]);
         assert_eq!(measure(&[1200, 1, 1, 1], limits, false).cuts, ["001"]);
     }
 
     #[test]
     fn a_split_that_is_asked_for_needs_two_keys() {
-        let limits = RegionLimits { bytes: 1 << 20, keys: 1 << 20 };
+        let limits = RegionLimits { bytes: 1 << 20, keys: 1 << 20, counts_raw: true };
         assert_eq!(measure(&[1; 4], limits, true).cuts, ["002"]);
         assert_eq!(measure(&[1], limits, true).cuts, [""; 0]);
         assert_eq!(measure(&[], limits, true).cuts, [""; 0]);
@@ -188,7 +196,7 @@ mod tests {
 
     #[test]
     fn many_keys_need_few_samples() {
-        let limits = RegionLimits { bytes: 1 << 40, keys: 900 };
+        let limits = RegionLimits { bytes: 1 << 40, keys: 900, counts_raw: true };
         assert_eq!(measure(&[1; 999], limits, false).cuts, ["499"]);
         let sizes = (0..100_000u64).map(|key| Ok((Bytes::from(format!("{key:06}")), 4)));
         let samples = sample(Box::new(sizes)).unwrap();

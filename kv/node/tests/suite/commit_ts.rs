@@ -7,9 +7,9 @@ use proto::txn::keys::encode_key;
 use proto::txn::{self, CommitMode, Mutation, Op, Prewrite, ReadPoint, Timestamp};
 use raft::{NodeId, ReadMode};
 use raftstore::{NewRegion, Split};
-use tinykv_node::{Chunk, RegionLimits};
+use tinykv_node::Chunk;
 
-use crate::cluster::{Cluster, DEADLINE_TICKS, STORES};
+use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, UNLIMITED};
 
 const PRIMARY: Bytes = Bytes::from_static(b"k");
 
@@ -33,8 +33,7 @@ fn commit(start_ts: u64) -> Chunk {
 
 /// Three stores with a region whose leader has requested the timestamp 100.
 fn known() -> (Cluster, u64) {
-    let limits = RegionLimits { bytes: u64::MAX, keys: u64::MAX };
-    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(limits));
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
     cluster.until("it has a leader", |cluster| {
         STORES.iter().any(|store| cluster.raft(*store).is_leader(RegionId(1)))
     });
@@ -168,4 +167,20 @@ fn a_leader_of_other_keys_does_not_know_who_has_read_them() {
     cluster.raft_mut(leader).split(1 << 40, region.id, &split, 20);
     cluster.until("it has split", |cluster| cluster.raft(leader).region(RegionId(2)).is_some());
     learn(&mut cluster, leader, 200);
+}
+
+#[test]
+fn a_client_that_names_the_region_commits_in_one_phase_across_a_change_of_leaders() {
+    let (mut cluster, old) = known();
+    cluster.ask(old, read(500));
+    cluster.silent.insert(old);
+    cluster.until("there is another leader", |cluster| cluster.leader(1) != old);
+    let new = cluster.leader(1);
+    let epoch = cluster.raft(new).region(RegionId(1)).unwrap().epoch;
+    let call = cluster.ask_in(new, commit(400), Some((RegionId(1), epoch)));
+    cluster.ticks(2);
+    assert!(!cluster.answers.contains_key(&call), "it waits for the scheduler");
+    cluster.timestamp = Some(600);
+    cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
+    assert_eq!(committed(&cluster, call), Some(601));
 }

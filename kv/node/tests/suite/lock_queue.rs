@@ -7,7 +7,7 @@ use proto::txn::{self, KeyError, PessimisticLock, Timestamp};
 use raft::ReadMode;
 use tinykv_node::Chunk;
 
-use crate::cluster::{Cluster, STORES};
+use crate::cluster::{Cluster, STORES, UNLIMITED};
 
 const KEY: Bytes = Bytes::from_static(b"k");
 
@@ -27,7 +27,7 @@ fn unlock(start_ts: u64) -> Chunk {
 
 /// Three stores with a region that has a leader.
 fn led() -> Cluster {
-    let mut cluster = Cluster::open(1, ReadMode::Quorum, None);
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
     cluster.until("it has a leader", |cluster| {
         STORES.iter().any(|store| cluster.raft(*store).is_leader(RegionId(1)))
     });
@@ -79,4 +79,20 @@ fn nobody_waits_longer_than_agreed() {
     // The place of one who has given up is not kept.
     cluster.ask(store, unlock(10));
     assert_eq!(response(&cluster, long), Some(txn::Response::Done));
+}
+
+#[test]
+fn the_victim_of_a_deadlock_is_told_and_the_others_go_on_waiting() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    cluster.victim = Some(Timestamp(30));
+    cluster.ask(store, lock(10, 0));
+    let (other, victim) = (cluster.ask(store, lock(20, 1000)), cluster.ask(store, lock(30, 1000)));
+    cluster.ticks(3);
+    let wait = txn::WaitFor { waiter: Timestamp(30), holder: Timestamp(10), key: KEY };
+    let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
+    assert_eq!(response(&cluster, victim), Some(txn::Response::Failed(vec![deadlock])));
+    assert_eq!(response(&cluster, other), None);
+    cluster.ask(store, unlock(10));
+    assert_eq!(response(&cluster, other), Some(txn::Response::Done));
 }

@@ -17,6 +17,10 @@ use tinykv_node::format::encode_key;
 use tinykv_node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request};
 use wal::{Durability, MemFs, Wal};
 
+/// Limits of a cluster with a scheduler whose regions never split.
+pub(crate) const UNLIMITED: RegionLimits =
+    RegionLimits { bytes: u64::MAX, keys: u64::MAX, counts_raw: true };
+
 pub(crate) const STORES: [u64; 3] = [1, 2, 3];
 
 /// Ticks without a request after which regions hibernate here.
@@ -52,6 +56,8 @@ pub(crate) struct Cluster {
     asked: u64,
     /// The timestamp that the scheduler gives out next, if it answers.
     pub(crate) timestamp: Option<u64>,
+    /// The transaction whose waits the scheduler calls a deadlock.
+    pub(crate) victim: Option<Timestamp>,
 }
 
 /// The first key of a region.
@@ -115,6 +121,7 @@ impl Cluster {
             answers: BTreeMap::new(),
             asked: 0,
             timestamp: None,
+            victim: None,
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -217,11 +224,20 @@ impl Cluster {
             }
             self.answers.extend(ready.answers);
             if let Some(request) = ready.scheduler {
-                let timestamps = |first| scheduler::Response::Timestamps { first, count: 1 };
-                let timestamp = self
-                    .timestamp
-                    .take_if(|_| matches!(request, scheduler::Request::Timestamps { .. }));
-                let answer = timestamp.map(|ts| timestamps(Timestamp(ts)));
+                let answer = match request {
+                    scheduler::Request::Timestamps { count } => self
+                        .timestamp
+                        .take()
+                        .map(|ts| scheduler::Response::Timestamps { first: Timestamp(ts), count }),
+                    scheduler::Request::Wait(wait) if self.victim == Some(wait.waiter) => {
+                        Some(scheduler::Response::Deadlock(vec![wait]))
+                    }
+                    scheduler::Request::Wait(_) => Some(scheduler::Response::Done),
+                    scheduler::Request::Heartbeat(_) => {
+                        Some(scheduler::Response::Heard(Box::default()))
+                    }
+                    _ => None,
+                };
                 it.node.report(Report::Scheduler(answer));
             }
             it.node.store_invariants();
@@ -241,9 +257,20 @@ impl Cluster {
 
     /// Asks a store for something.
     pub(crate) fn ask(&mut self, store: u64, op: impl Into<Op>) -> u64 {
+        self.ask_in(store, op, None)
+    }
+
+    /// Asks a store as a client that may name the region.
+    pub(crate) fn ask_in(
+        &mut self,
+        store: u64,
+        op: impl Into<Op>,
+        region: Option<(RegionId, Epoch)>,
+    ) -> u64 {
         self.asked += 1;
         let call = self.asked;
-        self.node(store).request(Request::new(op.into(), DEADLINE_TICKS, call));
+        self.node(store)
+            .request(Request { region, ..Request::new(op.into(), DEADLINE_TICKS, call) });
         self.settle();
         call
     }

@@ -7,7 +7,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, Command, CommandFactory, FromArgMatches};
 use toml::de::{DeTable, DeValue};
 
-use super::{Address, CommandLine, Config, Request, print};
+use super::tikv::{self, Flags};
+use super::{Address, CommandLine, Config, Request, SchedulerConfig, print};
 
 /// Error of a configuration.
 #[derive(Debug, thiserror::Error)]
@@ -66,17 +67,14 @@ fn nearest(near: Option<&str>) -> String {
 }
 
 /// Parses a command line and the file that it names.
-pub(super) fn request(args: &[String]) -> Result<Request, ConfigError> {
+pub(super) fn request(mut given: Flags) -> Result<Request, ConfigError> {
     let flags = |error| ConfigError::Flags(Box::new(error));
     let parse = |args: &[String]| CommandLine::command().try_get_matches_from(args);
-    let mut matches = parse(args).map_err(flags)?;
+    let mut matches = parse(&given.args).map_err(flags)?;
     let mut line = CommandLine::from_arg_matches(&matches).map_err(flags)?;
     if let Some(file) = line.config_file.clone() {
-        // The file's values go before the flags, which override them.
-        let mut all: Vec<String> = args.iter().take(1).cloned().collect();
-        all.extend(flags_of_file(&file)?);
-        all.extend(args.iter().skip(1).cloned());
-        matches = parse(&all).map_err(flags)?;
+        add_store_file(&file, &mut given)?;
+        matches = parse(&given.args).map_err(flags)?;
         line = CommandLine::from_arg_matches(&matches).map_err(flags)?;
     }
     follow_addr(&mut line.config, &matches);
@@ -84,7 +82,7 @@ pub(super) fn request(args: &[String]) -> Result<Request, ConfigError> {
     if line.print_config {
         return Ok(Request::Print(print::print(&matches)));
     }
-    Ok(Request::Run(Box::new(line.config)))
+    Ok(Request::Run(Box::new(Config { ignored: given.ignored, ..line.config })))
 }
 
 /// Shifts the default ports of a store with a scheduler, or of a leaderless one, by the distance of `addr` from its
@@ -110,41 +108,96 @@ fn follow_addr(config: &mut Config, matches: &ArgMatches) {
     follow("status_addr", &mut config.status_addr);
 }
 
-/// Converts the keys of a file to flags.
-fn flags_of_file(file: &Path) -> Result<Vec<String>, ConfigError> {
+/// A key of a file with its value.
+struct Setting {
+    /// The line in the file, from 1.
+    line: usize,
+    /// The key, after those of its sections: `log.file.filename`.
+    key: String,
+    /// The value as on a command line, or the reason why it has no such form.
+    value: Result<String, String>,
+}
+
+impl Setting {
+    fn flag(&self, name: &str, file: &Path) -> Result<String, ConfigError> {
+        let value = self.value.clone().map_err(|reason| self.wrong(file, reason))?;
+        Ok(format!("--{name}={value}"))
+    }
+
+    fn wrong(&self, file: &Path, reason: String) -> ConfigError {
+        ConfigError::Value { file: file.to_owned(), line: self.line, key: self.key.clone(), reason }
+    }
+}
+
+/// Adds the keys of a store's file as flags that the present ones override.
+fn add_store_file(file: &Path, given: &mut Flags) -> Result<(), ConfigError> {
+    let command = Config::command();
+    let mut flags = Vec::new();
+    for setting in read(file, tikv::is_section)? {
+        let Setting { line, key, .. } = &setting;
+        let Some(name) = names(&command).find(|name| name == key).or(tikv::store_flag(key)) else {
+            if !key.contains('.') {
+                let (file, near) = (file.to_owned(), closest(&command, key));
+                return Err(ConfigError::UnknownKey { file, line: *line, key: key.clone(), near });
+            }
+            given.ignored.push(setting.key);
+            continue;
+        };
+        let flag = setting.flag(name, file)?;
+        check_flag(&flag).map_err(|reason| setting.wrong(file, reason))?;
+        flags.push(flag);
+        if key == "coprocessor.region-max-keys" {
+            flags.push("--region-keys-raw=false".to_owned());
+        }
+    }
+    given.prepend(flags);
+    Ok(())
+}
+
+/// Returns the flags of a scheduler, with those of the file that they name.
+pub(super) fn scheduler_flags(args: Vec<String>) -> Result<Flags, ConfigError> {
+    let mut given = Flags::new(args);
+    if let Some(file) = given.take("--config").map(PathBuf::from) {
+        let command = SchedulerConfig::command();
+        let mut flags = Vec::new();
+        for setting in read(&file, |_| true)? {
+            let key = &setting.key;
+            match names(&command).find(|name| name == key).or(tikv::scheduler_flag(key)) {
+                Some(name) => flags.push(setting.flag(name, &file)?),
+                None => given.ignored.push(setting.key),
+            }
+        }
+        given.prepend(flags);
+    }
+    tikv::scheduler_flags(given).map_err(ConfigError::Together)
+}
+
+/// Reads the settings of a file in order, so that the last of two names of a key counts.
+fn read(file: &Path, is_section: fn(&str) -> bool) -> Result<Vec<Setting>, ConfigError> {
     let text = std::fs::read_to_string(file)
         .map_err(|source| ConfigError::Unreadable { file: file.to_owned(), source })?;
-    let line_of = |offset: usize| 1 + text[..offset].matches('\n').count();
-    let table = DeTable::parse(&text).map_err(|error| ConfigError::Syntax {
+    let root = DeTable::parse(&text).map_err(|error| ConfigError::Syntax {
         file: file.to_owned(),
         message: error.to_string().trim_end().to_owned(),
     })?;
-    let command = Config::command();
-    let mut flags = Vec::new();
-    for (key, value) in table.get_ref() {
-        let line = line_of(key.span().start);
-        let key = key.get_ref().as_ref();
-        if !names(&command).any(|name| name == key) {
-            return Err(ConfigError::UnknownKey {
-                file: file.to_owned(),
-                line,
-                key: key.to_owned(),
-                near: closest(&command, key),
-            });
+    let (mut tables, mut settings) = (vec![(String::new(), root.get_ref())], Vec::new());
+    while let Some((prefix, table)) = tables.pop() {
+        for (name, value) in table {
+            let line = 1 + text[..name.span().start].matches('\n').count();
+            let key = format!("{prefix}{name}");
+            let opens =
+                if prefix.is_empty() { is_section(&key) } else { tikv::store_flag(&key).is_none() };
+            match value.get_ref() {
+                DeValue::Table(inner) if opens => tables.push((key + ".", inner)),
+                value if prefix.is_empty() => {
+                    settings.push(Setting { line, key, value: text_of(value) })
+                }
+                value => settings.push(Setting { line, key, value: list_of(value) }),
+            }
         }
-        let wrong = |reason: String| ConfigError::Value {
-            file: file.to_owned(),
-            line,
-            key: key.to_owned(),
-            reason,
-        };
-        let flag = format!("--{key}={}", text_of(value.get_ref()).map_err(wrong)?);
-        check_flag(&flag).map_err(wrong)?;
-        flags.push((line, flag));
     }
-    // In the order of the file, so that the last of two names of a key counts.
-    flags.sort();
-    Ok(flags.into_iter().map(|(_, flag)| flag).collect())
+    settings.sort_by_key(|setting| setting.line);
+    Ok(settings)
 }
 
 /// Returns the names of all keys.
@@ -174,6 +227,18 @@ fn text_of(value: &DeValue<'_>) -> Result<String, String> {
         DeValue::Boolean(yes) => Ok(yes.to_string()),
         other => Err(format!("a string or a number is expected, not {} here", other.type_str())),
     }
+}
+
+/// Formats a value in a section, where TiKV has lists and maps.
+fn list_of(value: &DeValue<'_>) -> Result<String, String> {
+    let parts: Result<Vec<String>, String> = match value {
+        DeValue::Array(items) => items.iter().map(|item| text_of(item.get_ref())).collect(),
+        DeValue::Table(pairs) => {
+            pairs.iter().map(|(key, it)| Ok(format!("{key}={}", text_of(it.get_ref())?))).collect()
+        }
+        other => return text_of(other),
+    };
+    parts.map(|parts| parts.join(","))
 }
 
 /// Checks one flag on its own, so that an error belongs to its line.

@@ -12,6 +12,7 @@ use super::{Address, Config, LogConfig, Members, OptionalAddress, Period};
     name = "tinyscheduler-server",
     version,
     about = "Runs a scheduler of a tinykv cluster: it places regions, and gives out numbers and timestamps.",
+    after_help = "--config FILE reads a TOML file whose keys are the names of the flags. The flags and keys of pd-server are understood too.",
     args_override_self = true
 )]
 pub struct SchedulerConfig {

@@ -151,3 +151,36 @@ fn a_leaderless_store_founds_a_cluster_or_joins_one() {
     let error = parse(&["--join", "a:1"]).unwrap_err().to_string();
     assert!(error.contains("--mode leaderless"), "{error}");
 }
+
+#[test]
+fn flags_and_keys_of_tikv_are_understood() {
+    let (_file, path) = file(
+        "[server]\nlabels = { zone = 'a' }\n[pd]\nendpoints = ['a:1', 'b:2']\n\
+         [coprocessor]\nregion-max-keys = 10\n[rocksdb.titan]\nratio = 0.5\n",
+    );
+    let store = config(&["-C", &path, "-s", "x", "--capacity=1GB"]);
+    assert_eq!(store.scheduler.to_string(), "a:1,b:2");
+    assert_eq!((store.labels.to_string().as_str(), store.path.to_str()), ("zone=a", Some("x")));
+    assert_eq!((store.region_keys, store.region_keys_raw), (10, false));
+    assert_eq!(store.ignored, ["--capacity", "rocksdb.titan.ratio"]);
+    let store = config(&["--pd-endpoints=http://c:3", "--config", &path]);
+    assert_eq!(store.scheduler.to_string(), "c:3");
+    assert!(error("[server]\naddr = 7").starts_with("FILE:2: `server.addr`"));
+}
+
+#[test]
+fn flags_and_keys_of_pd_are_understood() {
+    let (_file, path) = file("name = 'b'\n[replication]\nmax-replicas = 1\n[schedule]\nx = 0.8");
+    let parse = |more: &str| {
+        let line = format!(
+            "pd --config {path} --client-urls http://127.0.0.1:7 \
+             --initial-cluster c=http://localhost:3,a=http://localhost:1,b=http://localhost:2 {more}"
+        );
+        Request::parse_scheduler(line.split_whitespace().map(str::to_owned).collect())
+    };
+    let Ok(Request::Schedule(config, options)) = parse("") else { panic!("it is refused") };
+    assert_eq!((config.store_id, config.cluster.0[&2].as_str()), (2, "localhost:2"));
+    assert_eq!((config.addr.to_string().as_str(), options.config.replicas), ("127.0.0.1:7", 1));
+    assert_eq!(config.ignored, ["schedule.x"]);
+    assert!(parse("--name=d").unwrap_err().to_string().starts_with("--name must be"));
+}
