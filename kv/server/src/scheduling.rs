@@ -23,12 +23,14 @@ use bytes::Bytes;
 use client::Client;
 use engine::Cf;
 use node::{Chunk, Condition, Expiry, Op, Read, RequestError, Response, Write};
+use parking_lot::Mutex;
 use proto::scheduler::{Request, Timestamp};
 use scheduler::{Collect, Error, Options, Ready, Save, Scheduler};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
 use crate::drive::Cluster;
+use crate::link::{Link, LinkError};
 use crate::service::{Destination, Mailbox, Reply, Service};
 
 /// The key of the state.
@@ -40,6 +42,24 @@ const TICK: Duration = Duration::from_millis(50);
 /// Delay before a read or write of the state that failed is tried again.
 const RETRY: Duration = Duration::from_millis(50);
 
+/// Maximum time for which a request waits for a leader. Clients of PD time out after 2 s.
+const LEADER_WAIT: Duration = Duration::from_millis(1500);
+
+/// One of the schedulers of a cluster.
+#[derive(Debug)]
+pub(crate) struct Member {
+    pub(crate) id: u64,
+    /// URL at which clients of PD reach it.
+    pub(crate) url: String,
+    pub(crate) is_leader: bool,
+}
+
+impl Member {
+    pub(crate) fn name(&self) -> String {
+        format!("scheduler-{}", self.id)
+    }
+}
+
 /// A request with its reply.
 type Call = (Request, Reply);
 
@@ -48,6 +68,8 @@ type Call = (Request, Reply);
 pub(crate) struct Scheduling {
     calls: Option<mpsc::UnboundedSender<Call>>,
     thread: Option<JoinHandle<()>>,
+    /// An idle link to the scheduler at this address, which led when it was last used.
+    to_leader: Mutex<Option<(String, Link)>>,
 }
 
 /// Result of work on the store.
@@ -110,7 +132,7 @@ impl Scheduling {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let body = move || runtime.block_on(host.run(incoming));
         let thread = thread::Builder::new().name("scheduler".into()).spawn(body)?;
-        Ok(Scheduling { calls: Some(calls), thread: Some(thread) })
+        Ok(Scheduling { calls: Some(calls), thread: Some(thread), to_leader: Mutex::default() })
     }
 
     /// Passes a request to the scheduler, which answers by the reply.
@@ -121,7 +143,43 @@ impl Scheduling {
         }
     }
 
-    /// Asks the scheduler, from within this process.
+    /// Asks the scheduler that leads, in this process or another one. Waits for an election.
+    pub(crate) async fn ask_leader(
+        &self,
+        service: &Service,
+        request: Request,
+    ) -> Result<proto::scheduler::Response, RequestError> {
+        let began = Instant::now();
+        loop {
+            let answer = match self.ask(service, request.clone()).await {
+                Err(RequestError::NotLeader { address }) => {
+                    self.forward(address, request.clone()).await
+                }
+                answer => answer,
+            };
+            if !matches!(answer, Err(RequestError::NoLeader)) || began.elapsed() >= LEADER_WAIT {
+                return answer;
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+    }
+
+    async fn forward(
+        &self,
+        leader: String,
+        request: Request,
+    ) -> Result<proto::scheduler::Response, RequestError> {
+        let idle = self.to_leader.lock().take().filter(|(address, _)| *address == leader);
+        let mut link = idle.map_or_else(|| Link::new(vec![leader.clone()]), |(_, link)| link);
+        let answer = link.call(request).await;
+        *self.to_leader.lock() = Some((leader, link));
+        answer.map_err(|error| match error {
+            LinkError::Refused(reason) => RequestError::Refused(reason),
+            LinkError::Unreached(_) => RequestError::NoLeader,
+        })
+    }
+
+    /// Asks the scheduler of this process.
     pub(crate) async fn ask(
         &self,
         service: &Service,

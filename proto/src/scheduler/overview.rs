@@ -132,6 +132,11 @@ pub struct ServiceSafePoint {
     pub ttl_ms: u64,
 }
 
+impl ServiceSafePoint {
+    /// Name of the garbage collector. All collectors share it, so that one which has gone holds no other back.
+    pub const COLLECTOR: &str = "gc";
+}
+
 /// What may be collected as garbage.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SafePoints {

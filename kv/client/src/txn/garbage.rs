@@ -8,9 +8,6 @@ use super::locks::Patience;
 use super::requests::{LOCKS, Transactions, failed, unexpected};
 use crate::error::Result;
 
-/// Name under which garbage collection tells the scheduler how far it may go.
-const SERVICE: &str = "gc";
-
 /// Number of versions that one request looks at.
 const VERSIONS: u32 = 4096;
 
@@ -20,7 +17,8 @@ impl Transactions {
     /// # Errors
     /// See [`Error`](crate::Error).
     pub async fn collect_garbage(&self, safe_point: Timestamp) -> Result<Timestamp> {
-        let held = ServiceSafePoint { service: SERVICE.to_owned(), safe_point, ttl_ms: u64::MAX };
+        let service = ServiceSafePoint::COLLECTOR.to_owned();
+        let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
         let safe_point = match self.ask_scheduler(Request::HoldSafePoint(held)).await? {
             SchedulerResponse::SafePoints(points) => points.safe_point,
             _ => return Err(unexpected()),

@@ -1,5 +1,6 @@
 //! State that all connections of a server share: [`Context`].
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -12,9 +13,10 @@ use super::connection::Connections;
 use crate::addresses::Addresses;
 use crate::config::Config;
 use crate::drive::Mode;
+use crate::drive::open::native_address;
 use crate::halt::Halt;
 use crate::metrics::Metrics;
-use crate::scheduling::Scheduling;
+use crate::scheduling::{Member, Scheduling};
 use crate::service::{Backlog, Intake, Service};
 
 /// State that all connections of a server share.
@@ -76,6 +78,21 @@ impl Context {
     /// Returns the time.
     pub(crate) fn now(&self) -> Time {
         self.service.clock.now()
+    }
+
+    /// Returns the schedulers whose addresses this one knows, itself among them, by id.
+    pub(crate) async fn schedulers(&self) -> Vec<Member> {
+        let own = native_address(&self.config, self.addresses.get().and_then(|it| it.native));
+        let mut addresses = BTreeMap::from([(self.config.store_id.max(1), own.clone())]);
+        let mut leader = own;
+        if let Mode::Cluster(cluster) = &self.mode {
+            addresses.extend(cluster.peers.status().into_iter().map(|it| (it.store_id, it.native)));
+            leader = cluster.leader().await.err().unwrap_or(leader);
+        }
+        let member = |(id, address): (u64, Option<String>)| {
+            Some(Member { id, is_leader: address == leader, url: format!("http://{}", address?) })
+        };
+        addresses.into_iter().filter_map(member).collect()
     }
 
     /// Returns the reason why writes fail, if they do.

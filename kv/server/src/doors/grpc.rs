@@ -5,13 +5,14 @@
 //!
 //! - [`store`]: the methods of a store. [`raw`], [`txn`]: their requests and responses.
 //! - [`placement`]: the methods of a scheduler.
-//! - [`health`]: health checks of both.
+//! - [`health`]: health checks of both. [`intake`]: the limit of messages that have begun to arrive.
 //! - [`keys`]: keys and regions as each kind of client writes them. [`refusal`]: errors.
 //!
 //! `proto/tikv` has the messages, and `make grpc` makes [`api`] from them.
 
 mod api;
 mod health;
+mod intake;
 mod keys;
 mod placement;
 mod raw;
@@ -26,6 +27,8 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use axum::response::Response;
+use futures_util::TryFutureExt;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, header};
@@ -34,10 +37,12 @@ use hyper_util::server::conn::auto;
 use tokio::net::TcpStream;
 use tonic::codegen::Service;
 use tonic::service::Routes;
+use tonic::{Code, Status};
 
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::service::Mailbox;
+use api::etcdserverpb::kv_server::KvServer;
 use api::health::health_server::HealthServer;
 use api::keyspacepb::keyspace_server::KeyspaceServer;
 use api::pdpb::pd_server::PdServer;
@@ -66,6 +71,7 @@ pub(super) async fn serve(
             let placement = Placement::new(Arc::clone(context), activity);
             let placement = Arc::new(placement);
             Routes::new(PdServer::from_arc(Arc::clone(&placement)))
+                .add_service(KvServer::from_arc(Arc::clone(&placement)))
                 .add_service(KeyspaceServer::from_arc(placement))
         }
         None => {
@@ -75,12 +81,29 @@ pub(super) async fn serve(
     };
     let grpc = grpc.add_service(HealthServer::new(Checks::new(pages.clone())));
     let grpc = grpc.prepare().into_axum_router();
+    let limits = Arc::clone(context);
     let service = service_fn(move |request: Request<Incoming>| {
-        let mut router = if is_grpc(&request) { grpc.clone() } else { pages.clone() };
-        router.call(request)
+        let method = request.uri().clone();
+        let response = match is_grpc(&request) {
+            true => grpc.clone().call(request.map(|body| intake::limited(body, &limits))),
+            false => pages.clone().call(request),
+        };
+        response.map_ok(move |response| name_absent(response, method.path()))
     });
-    let server = auto::Builder::new(TokioExecutor::new());
+    let mut server = auto::Builder::new(TokioExecutor::new());
+    let streams_max = u32::try_from(context.config.max_connection_inflight).unwrap_or(u32::MAX);
+    server.http2().max_concurrent_streams(streams_max);
     server.serve_connection(TokioIo::new(socket), service).await.map_err(io::Error::other)
+}
+
+/// Adds the name of the method to a bare `UNIMPLEMENTED`.
+fn name_absent(response: Response, method: &str) -> Response {
+    match Status::from_header_map(response.headers()) {
+        Some(status) if status.code() == Code::Unimplemented && status.message().is_empty() => {
+            Status::unimplemented(format!("tinykv does not implement {method}")).into_http()
+        }
+        _ => response,
+    }
 }
 
 fn is_grpc(request: &Request<Incoming>) -> bool {

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use super::Observed;
 use super::collect::Overview;
+use crate::scheduling::Member;
 
 /// The page, which asks for the JSON once a second.
 const PAGE: &str = include_str!("placement.html");
@@ -27,6 +28,8 @@ pub(super) fn routes(router: Router<Observed>) -> Router<Observed> {
     router
         .route("/", get(page))
         .route("/pd/api/v1/status", get(status))
+        .route("/pd/api/v1/members", get(members))
+        .route("/pd/api/v1/leader", get(leader))
         .route("/pd/api/v1/stores", get(stores))
         .route("/pd/api/v1/store/{id}", get(store))
         .route("/pd/api/v1/regions", get(regions))
@@ -51,14 +54,14 @@ impl IntoResponse for Refusal {
 
 type Answer = Result<Json<Value>, Refusal>;
 
-/// Asks the scheduler of this process.
+/// Asks the scheduler that leads.
 async fn ask(observed: &Observed, request: Request) -> Result<Response, Refusal> {
     let starting = || Refusal(StatusCode::SERVICE_UNAVAILABLE, "it is starting".to_owned());
     let context = observed.get().ok_or_else(starting)?;
     let no_scheduler =
         || Refusal(StatusCode::NOT_FOUND, "this server is a store, and no scheduler".to_owned());
     let scheduling = context.scheduling.get().ok_or_else(no_scheduler)?;
-    scheduling.ask(&context.service, request).await.map_err(|error| match &error {
+    scheduling.ask_leader(&context.service, request).await.map_err(|error| match &error {
         RequestError::Refused(reason) => Refusal(StatusCode::BAD_REQUEST, reason.clone()),
         _ => Refusal(StatusCode::SERVICE_UNAVAILABLE, error.to_string()),
     })
@@ -95,6 +98,20 @@ async fn status(State(observed): State<Observed>) -> Answer {
     }
 }
 
+async fn members(State(observed): State<Observed>) -> Answer {
+    // It is answered once there is a leader.
+    ask(&observed, Request::Status).await?;
+    let members = observed.get().ok_or_else(mismatch)?.schedulers().await;
+    let row =
+        |it: &Member| json!({ "name": it.name(), "member_id": it.id, "client_urls": [it.url] });
+    let leader = members.iter().find(|it| it.is_leader).map(row);
+    Ok(Json(json!({ "members": members.iter().map(row).collect::<Value>(), "leader": leader })))
+}
+
+async fn leader(observed: State<Observed>) -> Answer {
+    Ok(Json(members(observed).await?["leader"].take()))
+}
+
 async fn all_stores(observed: &Observed) -> Result<Vec<StoreInfo>, Refusal> {
     match ask(observed, Request::Stores).await? {
         Response::Stores(stores) => Ok(stores),
@@ -104,7 +121,9 @@ async fn all_stores(observed: &Observed) -> Result<Vec<StoreInfo>, Refusal> {
 
 /// Returns what the metrics tell of the cluster; `None` unless this process is the scheduler that leads.
 pub(super) async fn overview(observed: &Observed) -> Option<Overview> {
-    let Ok(Response::Status(status)) = ask(observed, Request::Status).await else { return None };
+    let context = observed.get()?;
+    let own = context.scheduling.get()?.ask(&context.service, Request::Status).await;
+    let Ok(Response::Status(status)) = own else { return None };
     Some(Overview { status, stores: all_stores(observed).await.ok()? })
 }
 

@@ -11,6 +11,8 @@
 #[rustfmt::skip]
 pub(super) mod errorpb;
 #[rustfmt::skip]
+pub(super) mod etcdserverpb;
+#[rustfmt::skip]
 #[path = "api/grpc.health.v1.rs"]
 pub(super) mod health;
 #[rustfmt::skip]

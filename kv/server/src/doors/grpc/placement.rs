@@ -1,4 +1,6 @@
-//! The methods of a scheduler: `pdpb.PD` and `keyspacepb.Keyspace`.
+//! The methods of a scheduler: `pdpb.PD`, `keyspacepb.Keyspace`, and one of etcd.
+
+mod operators;
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -16,6 +18,8 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request as Call, Response as Answer, Status, Streaming};
 
 use super::Activity;
+use super::api::etcdserverpb::kv_server::Kv;
+use super::api::etcdserverpb::{KeyValue, RangeRequest, RangeResponse};
 use super::api::keyspacepb::keyspace_server::Keyspace;
 use super::api::keyspacepb::{KeyspaceMeta, LoadKeyspaceRequest, LoadKeyspaceResponse};
 use super::api::metapb::{self, StoreLabel};
@@ -29,13 +33,12 @@ use super::api::pdpb::{
 };
 use super::keys::{Keys, peer};
 use crate::doors::context::Context;
-use crate::link::Link;
 
 /// Name of the only keyspace.
 const KEYSPACE: &str = "DEFAULT";
 
-/// Name under which the garbage collector of a client holds the safe point.
-const COLLECTOR: &str = "gc_worker";
+/// Key of etcd under which clients look for the safe point.
+const SAFE_POINT_KEY: &str = "/tidb/store/gcworker/saved_safe_point";
 
 /// Largest number of regions in a response.
 const REGIONS_MAX: u32 = 4096;
@@ -176,7 +179,7 @@ impl Placement {
 
 async fn ask(context: &Context, request: Request) -> Result<Response, RequestError> {
     match context.scheduling.get() {
-        Some(scheduling) => scheduling.ask(&context.service, request).await,
+        Some(scheduling) => scheduling.ask_leader(&context.service, request).await,
         None => Err(RequestError::NoLeader),
     }
 }
@@ -204,9 +207,9 @@ fn store_of(store: StoreInfo) -> metapb::Store {
     }
 }
 
-fn member(address: &str) -> Member {
-    let url = vec![format!("http://{address}")];
-    Member { name: address.to_owned(), member_id: 0, peer_urls: url.clone(), client_urls: url }
+fn member(member: &crate::scheduling::Member) -> Member {
+    let client_urls = vec![member.url.clone()];
+    Member { name: member.name(), member_id: member.id, peer_urls: Vec::new(), client_urls }
 }
 
 /// Returns a key before another one, and behind all regions' first keys that are before it.
@@ -251,26 +254,49 @@ impl Pd for Placement {
         &self,
         _: Call<GetMembersRequest>,
     ) -> Result<Answer<GetMembersResponse>, Status> {
-        let addresses = self.context.addresses.get().and_then(|addresses| addresses.native);
-        let own = self.context.config.advertise_addr.0.clone();
-        let own = own.or_else(|| addresses.map(|it| it.to_string())).unwrap_or_default();
-        let (leader, status) = match ask(&self.context, Request::Status).await {
-            Err(RequestError::NotLeader { address }) => {
-                let status = Link::new(vec![address.clone()]).call(Request::Status).await;
-                (address, status.map_err(|error| Status::unavailable(error.to_string()))?)
-            }
-            status => {
-                (own.clone(), status.map_err(|error| Status::unavailable(error.to_string()))?)
-            }
+        // It is answered once there is a leader.
+        let header = match self.ask(Request::Status).await? {
+            Response::Status(status) => self.header_of(status.cluster),
+            other => return Err(unexpected(&other)),
         };
-        let Response::Status(status) = status else { return Err(unexpected(&status)) };
-        let mut members = vec![member(&own)];
-        members.extend((leader != own).then(|| member(&leader)));
+        let members = self.context.schedulers().await;
+        let leader = members.iter().find(|it| it.is_leader);
+        let leader = leader.ok_or_else(|| Status::unavailable("no scheduler leads"))?;
         Ok(Answer::new(GetMembersResponse {
-            header: Some(self.header_of(status.cluster)),
-            members,
-            leader: Some(member(&leader)),
+            header: Some(header),
+            members: members.iter().map(member).collect(),
+            leader: Some(member(leader)),
         }))
+    }
+
+    async fn get_cluster_info(
+        &self,
+        _: Call<pdpb::GetClusterInfoRequest>,
+    ) -> Result<Answer<pdpb::GetClusterInfoResponse>, Status> {
+        let header = Some(self.header().await?);
+        let service_modes = vec![pdpb::ServiceMode::PdSvcMode.into()];
+        Ok(Answer::new(pdpb::GetClusterInfoResponse { header, service_modes }))
+    }
+
+    async fn split_regions(
+        &self,
+        request: Call<pdpb::SplitRegionsRequest>,
+    ) -> Result<Answer<pdpb::SplitRegionsResponse>, Status> {
+        self.split(&request.into_inner().split_keys).await.map(Answer::new)
+    }
+
+    async fn scatter_region(
+        &self,
+        request: Call<pdpb::ScatterRegionRequest>,
+    ) -> Result<Answer<pdpb::ScatterRegionResponse>, Status> {
+        self.scatter(request.into_inner()).await.map(Answer::new)
+    }
+
+    async fn get_operator(
+        &self,
+        request: Call<pdpb::GetOperatorRequest>,
+    ) -> Result<Answer<pdpb::GetOperatorResponse>, Status> {
+        self.operator(request.into_inner().region_id).await.map(Answer::new)
     }
 
     type TsoStream = ReceiverStream<Result<TsoResponse, Status>>;
@@ -282,9 +308,11 @@ impl Pd for Placement {
         let header = self.header().await?;
         let (to, responses) = mpsc::channel(WAITING_MAX);
         let (context, mut requests) = (Arc::clone(&self.context), request.into_inner());
+        let activity = Arc::clone(&self.activity);
         tokio::spawn(async move {
             // One after the other: each must be answered in its turn.
             while let Ok(Some(TsoRequest { count, .. })) = requests.message().await {
+                let _in_flight = activity.begin();
                 let response = timestamps(&context, count).await.map(|last| TsoResponse {
                     header: Some(header.clone()),
                     count,
@@ -393,7 +421,7 @@ impl Pd for Placement {
         request: Call<UpdateGcSafePointRequest>,
     ) -> Result<Answer<UpdateGcSafePointResponse>, Status> {
         let wanted = request.into_inner().safe_point;
-        let points = self.hold(COLLECTOR.to_owned(), u64::MAX, wanted).await?;
+        let points = self.hold(ServiceSafePoint::COLLECTOR.to_owned(), u64::MAX, wanted).await?;
         let header = Some(self.header().await?);
         let new_safe_point = points.safe_point.0;
         Ok(Answer::new(UpdateGcSafePointResponse { header, new_safe_point }))
@@ -434,6 +462,18 @@ impl Keyspace for Placement {
         };
         let keyspace = is_known.then_some(KeyspaceMeta { id: 0, name });
         Ok(Answer::new(LoadKeyspaceResponse { header: Some(header), keyspace }))
+    }
+}
+
+#[tonic::async_trait]
+impl Kv for Placement {
+    async fn range(&self, request: Call<RangeRequest>) -> Result<Answer<RangeResponse>, Status> {
+        let (key, mut kvs) = (request.into_inner().key, Vec::new());
+        if key == SAFE_POINT_KEY {
+            let value = self.safe_points().await?.safe_point.0.to_string().into();
+            kvs.push(KeyValue { key, value });
+        }
+        Ok(Answer::new(RangeResponse { kvs }))
     }
 }
 

@@ -1,6 +1,7 @@
 //! The raw API.
 
 use bytes::Bytes;
+use crc::{CRC_64_XZ, Crc};
 use engine::{Cf, Direction};
 use node::format::RAW_CFS;
 use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
@@ -8,9 +9,10 @@ use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
 use super::api::kvrpcpb::{
     KvPair, RawBatchDeleteRequest, RawBatchDeleteResponse, RawBatchGetRequest, RawBatchGetResponse,
     RawBatchPutRequest, RawBatchPutResponse, RawBatchScanRequest, RawBatchScanResponse,
-    RawCasRequest, RawCasResponse, RawDeleteRangeRequest, RawDeleteRangeResponse, RawDeleteRequest,
-    RawDeleteResponse, RawGetKeyTtlRequest, RawGetKeyTtlResponse, RawGetRequest, RawGetResponse,
-    RawPutRequest, RawPutResponse, RawScanRequest, RawScanResponse,
+    RawCasRequest, RawCasResponse, RawChecksumRequest, RawChecksumResponse, RawDeleteRangeRequest,
+    RawDeleteRangeResponse, RawDeleteRequest, RawDeleteResponse, RawGetKeyTtlRequest,
+    RawGetKeyTtlResponse, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
+    RawScanRequest, RawScanResponse,
 };
 use super::keys::Api;
 use super::refusal::Refusal;
@@ -201,8 +203,8 @@ impl Handle<RawScanRequest> for Store {
         let call = self.call(request.context, Api::Raw);
         let order =
             Order { limit: request.limit, keys_only: request.key_only, reverse: request.reverse };
-        let kvs =
-            scan(&call, cf_of(&request.cf)?, order, request.start_key, request.end_key).await?;
+        let (mut kvs, range) = (Vec::new(), (request.start_key, request.end_key));
+        scan(&call, cf_of(&request.cf)?, order, range, |pair| kvs.push(pair)).await?;
         Ok(RawScanResponse { kvs, ..RawScanResponse::default() })
     }
 }
@@ -217,9 +219,32 @@ impl Handle<RawBatchScanRequest> for Store {
         let mut kvs = Vec::new();
         for range in request.ranges {
             let order = Order { limit, keys_only, reverse: request.reverse };
-            kvs.extend(scan(&call, cf, order, range.start_key, range.end_key).await?);
+            scan(&call, cf, order, (range.start_key, range.end_key), |pair| kvs.push(pair)).await?;
         }
         Ok(RawBatchScanResponse { kvs, ..RawBatchScanResponse::default() })
+    }
+}
+
+impl Handle<RawChecksumRequest> for Store {
+    type Response = RawChecksumResponse;
+
+    async fn handle(&self, request: RawChecksumRequest) -> Result<RawChecksumResponse, Refusal> {
+        static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
+        let call = self.call(request.context, Api::Raw);
+        let order = Order { limit: u32::MAX, keys_only: false, reverse: false };
+        let mut sums = RawChecksumResponse::default();
+        let mut add = |KvPair { key, value, .. }| {
+            let mut digest = CRC.digest();
+            digest.update(&key);
+            digest.update(&value);
+            sums.checksum ^= digest.finalize();
+            sums.total_kvs += 1;
+            sums.total_bytes += (key.len() + value.len()) as u64;
+        };
+        for range in request.ranges {
+            scan(&call, Cf::Default, order, (range.start_key, range.end_key), &mut add).await?;
+        }
+        Ok(sums)
     }
 }
 
@@ -236,21 +261,21 @@ async fn scan(
     call: &Call,
     cf: Cf,
     order: Order,
-    start: Bytes,
-    end: Bytes,
-) -> Result<Vec<KvPair>, Refusal> {
+    (start, end): (Bytes, Bytes),
+    mut visit: impl FnMut(KvPair) + Send,
+) -> Result<(), Refusal> {
     // A scan in descending order begins below its start.
     let (start, end) = if order.reverse { (end, start) } else { (start, end) };
     let (mut start, mut end) = call.range(&start, &end);
-    let mut found = Vec::new();
-    while found.len() < order.limit as usize {
+    let mut left = order.limit as usize;
+    while left > 0 {
         let scan = |start, end| Scan {
             cf,
             start,
             end,
             direction: if order.reverse { Direction::Backward } else { Direction::Forward },
             keys_only: order.keys_only,
-            pairs_max: order.limit as usize - found.len(),
+            pairs_max: left,
             bytes_max: PAGE_BYTES,
         };
         let (page, bounds) =
@@ -263,10 +288,11 @@ async fn scan(
                 false => start = [&last[..], b"\0"].concat().into(),
             }
         }
-        found.extend(pairs.into_iter().map(|(key, value)| pair(call.encode(&key), value)));
+        left = left.saturating_sub(pairs.len());
+        pairs.into_iter().for_each(|(key, value)| visit(pair(call.encode(&key), value)));
         if !has_more {
             break;
         }
     }
-    Ok(found)
+    Ok(())
 }

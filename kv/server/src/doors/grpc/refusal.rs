@@ -14,8 +14,10 @@ use super::keys::{Keys, peer};
 pub(super) enum Refusal {
     /// The client drops what it knows of the region, and tries again after a while.
     Region(Box<errorpb::Error>),
-    /// The application is told.
+    /// The request was not executed, and the application is told.
     Text(String),
+    /// The request may have been executed. As an error of a key, clients would take that for a failed commit.
+    Undetermined(String),
 }
 
 impl From<Failure> for Refusal {
@@ -29,7 +31,7 @@ impl Refusal {
     /// something that they try again.
     pub(super) fn new(error: RequestError, keys: Keys) -> Refusal {
         if error.effect() == Effect::Unknown {
-            return Refusal::Text(error.to_string());
+            return Refusal::Undetermined(error.to_string());
         }
         let message = error.to_string();
         let again = |message| errorpb::Error {
@@ -39,9 +41,10 @@ impl Refusal {
         };
         Refusal::Region(Box::new(match error {
             RequestError::Region(error) => of_region(error, message, keys),
-            RequestError::Busy(_) | RequestError::NoLeader | RequestError::NotLeader { .. } => {
-                again(message)
-            }
+            RequestError::Busy(_)
+            | RequestError::Stopped
+            | RequestError::NoLeader
+            | RequestError::NotLeader { .. } => again(message),
             RequestError::DiskFull { store, .. } => errorpb::Error {
                 disk_full: Some(errorpb::DiskFull {
                     store_id: vec![store.0],

@@ -196,31 +196,34 @@ impl Call {
 }
 
 /// Responses with a text as error, with one error of a key, with many, and without any.
+///
+/// Commands of transactions are idempotent, so an undetermined one fails like a lost connection: the client sends it
+/// again. Raw writes are not, and the application is told.
 macro_rules! refusable {
     (text: $($text:ident)*; key: $($key:ident)*; keys: $($keys:ident)*; none: $($none:ident)*;) => {
-        $(refusable!(@ $text, |text| kvrpcpb::$text { error: text, ..Default::default() });)*
-        $(refusable!(@ $key, |text| kvrpcpb::$key { error: Some(abort(text)), ..Default::default() });)*
-        $(refusable!(@ $keys, |text| kvrpcpb::$keys { errors: vec![abort(text)], ..Default::default() });)*
-        $(impl Refusable for kvrpcpb::$none {
-            fn refused(refusal: Refusal) -> Result<Self, Status> {
-                match refusal {
-                    Refusal::Region(error) => {
-                        Ok(kvrpcpb::$none { region_error: Some(*error), ..Default::default() })
-                    }
-                    Refusal::Text(text) => Err(Status::failed_precondition(text)),
-                }
-            }
-        })*
+        $(refusable!($text,
+            Refusal::Text(error) | Refusal::Undetermined(error) => Ok(Self { error, ..Self::default() }),
+        );)*
+        $(refusable!($key,
+            Refusal::Text(text) => Ok(Self { error: Some(abort(text)), ..Self::default() }),
+            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
+        );)*
+        $(refusable!($keys,
+            Refusal::Text(text) => Ok(Self { errors: vec![abort(text)], ..Self::default() }),
+            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
+        );)*
+        $(refusable!($none,
+            Refusal::Text(text) => Err(Status::failed_precondition(text)),
+            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
+        );)*
     };
-    (@ $response:ident, |$text:ident| $refused:expr) => {
+    ($response:ident, $($arms:tt)*) => {
         impl Refusable for kvrpcpb::$response {
             fn refused(refusal: Refusal) -> Result<Self, Status> {
-                Ok(match refusal {
-                    Refusal::Region(error) => {
-                        kvrpcpb::$response { region_error: Some(*error), ..Default::default() }
-                    }
-                    Refusal::Text($text) => $refused,
-                })
+                match refusal {
+                    Refusal::Region(error) => Ok(Self { region_error: Some(*error), ..Self::default() }),
+                    $($arms)*
+                }
             }
         }
     };
@@ -229,7 +232,7 @@ macro_rules! refusable {
 refusable! {
     text: RawGetResponse RawGetKeyTtlResponse RawPutResponse RawBatchPutResponse RawDeleteResponse
         RawBatchDeleteResponse RawDeleteRangeResponse RawCasResponse DeleteRangeResponse
-        UnsafeDestroyRangeResponse;
+        RawChecksumResponse UnsafeDestroyRangeResponse;
     key: GetResponse BatchGetResponse ScanResponse CommitResponse CleanupResponse BatchRollbackResponse
         TxnHeartBeatResponse CheckTxnStatusResponse CheckSecondaryLocksResponse ScanLockResponse
         ResolveLockResponse GcResponse;
@@ -324,6 +327,7 @@ methods! {
     alone {
     raw_get_key_ttl RawGetKeyTtlRequest RawGetKeyTtlResponse;
     raw_compare_and_swap RawCasRequest RawCasResponse;
+    raw_checksum RawChecksumRequest RawChecksumResponse;
     unsafe_destroy_range UnsafeDestroyRangeRequest UnsafeDestroyRangeResponse;
     }
 }

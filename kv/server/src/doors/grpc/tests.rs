@@ -1,6 +1,7 @@
 //! Streams of requests as the clients for Go and Java send them, and malformed requests.
 
 mod client;
+mod placement;
 mod random;
 
 use std::collections::BTreeMap;
@@ -17,7 +18,7 @@ use tonic::Code;
 use super::api::health::health_check_response::ServingStatus;
 use super::api::health::{HealthCheckRequest, HealthCheckResponse};
 use super::api::kvrpcpb::{
-    GetRequest, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
+    self, GetRequest, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
 };
 use super::api::pdpb::{
     GetMembersRequest, GetMembersResponse, GetStoreRequest, GetStoreResponse, RequestHeader,
@@ -28,6 +29,7 @@ use super::api::tikvpb::batch_commands_response::response::Cmd as Answer;
 use super::api::tikvpb::{BatchCommandsEmptyRequest, BatchCommandsRequest, BatchCommandsResponse};
 use super::keys::Keys;
 use super::refusal::Refusal;
+use super::store::Refusable;
 use crate::config::{Config, Request as Arguments};
 use crate::link::Link;
 use crate::{Running, Server};
@@ -256,7 +258,7 @@ fn a_region_that_has_lost_the_keys_of_a_client_is_not_found() {
     let region = |end: &Bytes| Region { id: RegionId(7), end: end.clone(), ..Region::default() };
     let refusal = |error| match Refusal::new(RequestError::Region(error), Keys::default()) {
         Refusal::Region(refusal) => refusal,
-        Refusal::Text(text) => panic!("{text}"),
+        other => panic!("{other:?}"),
     };
     let [all, none] = [Bytes::new(), proto::keys::encode_key(b"")];
     let seen = refusal(RegionError::EpochNotMatch { current: vec![region(&all)] });
@@ -270,6 +272,51 @@ fn a_region_that_has_lost_the_keys_of_a_client_is_not_found() {
         assert_eq!(unseen.region_not_found.map(|it| it.region_id), Some(7));
         assert_eq!(unseen.epoch_not_match, None);
     }
+}
+
+/// A client takes an error of a key as proof that its transaction is not committed.
+#[test]
+fn an_undetermined_commit_is_no_error_of_a_key() {
+    let unknown = || Refusal::new(RequestError::lost(), Keys::default());
+    let commit = kvrpcpb::CommitResponse::refused(unknown()).unwrap_err();
+    let prewrite = kvrpcpb::PrewriteResponse::refused(unknown()).unwrap_err();
+    assert_eq!([commit.code(), prewrite.code()], [Code::Unavailable; 2]);
+    let swap = kvrpcpb::RawCasResponse::refused(unknown()).unwrap();
+    assert!(swap.region_error.is_none() && !swap.error.is_empty(), "it must not be retried");
+}
+
+#[tokio::test]
+async fn a_checksum_is_that_of_tikv() {
+    let server = Server::start(config(&[])).unwrap();
+    let client = Client::connect(address(&server)).await;
+    let mut call = client.begin(BATCHES).await;
+    call.send(&batch([(1, put("1234", "56789")), (2, put("outside", ""))]));
+    answers(&mut call, 2).await;
+    let ranges = vec![kvrpcpb::KeyRange { start_key: "1".into(), end_key: "2".into() }];
+    let request = kvrpcpb::RawChecksumRequest { context: None, ranges };
+    let sums: kvrpcpb::RawChecksumResponse =
+        client.call("tikvpb.Tikv/RawChecksum", &request).await.unwrap();
+    // The check value of CRC-64/XZ.
+    assert_eq!((sums.checksum, sums.total_kvs, sums.total_bytes), (0x995d_c9bb_df19_39fa, 1, 9));
+}
+
+#[tokio::test]
+async fn unfinished_requests_are_bounded_over_all_calls() {
+    let flags = ["--max-pending-requests=1MiB", "--max-request-size=8MiB", "--write-timeout=1h"];
+    let server = Server::start(config(&flags)).unwrap();
+    let client = Client::connect(address(&server)).await;
+    let begin = async |announced: usize, sent: usize| {
+        let mut call = client.begin("tikvpb.Tikv/RawPut").await;
+        call.send_bytes(frame(&vec![0; announced]).slice(..sent));
+        call.receive::<()>().await
+    };
+    assert_eq!(begin(9 << 20, 5).await, Err(Code::OutOfRange));
+    // One may exceed the limit, and waits for its rest.
+    let refused = tokio::select! {
+        one = begin(4 << 20, 2 << 20) => one,
+        other = begin(4 << 20, 2 << 20) => other,
+    };
+    assert_eq!(refused, Err(Code::ResourceExhausted));
 }
 
 /// Sends a request and reads all responses. Any status is right, but the connection must go on.

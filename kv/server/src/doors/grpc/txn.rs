@@ -65,12 +65,22 @@ async fn run_to_end(
     }
 }
 
+/// Returns the point of a read, with the locks that its client has resolved.
+fn read_point(context: Option<&kvrpcpb::Context>, version: u64) -> ReadPoint {
+    let mut point = ReadPoint::at(Timestamp(version));
+    if let Some(context) = context {
+        point.ignored.extend(context.resolved_locks.iter().copied().map(Timestamp));
+        point.committed.extend(context.committed_locks.iter().copied().map(Timestamp));
+    }
+    point
+}
+
 impl Handle<GetRequest> for Store {
     type Response = GetResponse;
 
     async fn handle(&self, request: GetRequest) -> Result<GetResponse, Refusal> {
+        let point = read_point(request.context.as_ref(), request.version);
         let call = self.call(request.context, Api::Txn);
-        let point = ReadPoint::at(Timestamp(request.version));
         match run(&call, Read::Get { key: call.key(&request.key)?, point }).await? {
             Response::Value(value) => Ok(GetResponse {
                 not_found: value.is_none(),
@@ -95,8 +105,8 @@ impl Handle<BatchGetRequest> for Store {
     type Response = BatchGetResponse;
 
     async fn handle(&self, request: BatchGetRequest) -> Result<BatchGetResponse, Refusal> {
+        let point = read_point(request.context.as_ref(), request.version);
         let call = self.call(request.context, Api::Txn);
-        let point = ReadPoint::at(Timestamp(request.version));
         let read = Read::BatchGet { keys: call.keys(&request.keys)?, point };
         let pairs = match run(&call, read).await? {
             Response::Values(values) => {
@@ -117,6 +127,7 @@ impl Handle<ScanRequest> for Store {
     type Response = ScanResponse;
 
     async fn handle(&self, request: ScanRequest) -> Result<ScanResponse, Refusal> {
+        let point = read_point(request.context.as_ref(), request.version);
         let call = self.call(request.context, Api::Txn);
         let (reverse, keys_only) = (request.reverse, request.key_only);
         // A scan in descending order begins below its start.
@@ -128,7 +139,6 @@ impl Handle<ScanRequest> for Store {
         let mut found = Vec::new();
         while found.len() < request.limit as usize {
             let limit = request.limit - found.len() as u32;
-            let point = ReadPoint::at(Timestamp(request.version));
             let scan = |start, end| {
                 let point = point.clone();
                 let read = Read::Scan { start, end, limit, reverse, keys_only, point };
@@ -208,12 +218,13 @@ impl Handle<PrewriteRequest> for Store {
             mode,
             max_commit_ts: (request.max_commit_ts > 0).then_some(Timestamp(request.max_commit_ts)),
         };
-        let wants_ts = request.try_one_pc || request.use_async_commit;
+        // A client that bounds the commit timestamp can fall back to two phases.
+        let wants_ts =
+            (request.try_one_pc || request.use_async_commit) && request.max_commit_ts == 0;
         match run(&call, Write::from(prewrite)).await? {
             // The client would not go on with a second phase. It rolls back.
             Response::Prewritten { min_commit_ts: None, commit_ts: None } if wants_ts => {
-                let retryable =
-                    "the region has changed since the transaction began: begin it again";
+                let retryable = "the commit needs two phases: begin the transaction again";
                 let error = kvrpcpb::KeyError {
                     retryable: retryable.to_owned(),
                     ..kvrpcpb::KeyError::default()
@@ -221,7 +232,11 @@ impl Handle<PrewriteRequest> for Store {
                 Ok(PrewriteResponse { errors: vec![error], ..PrewriteResponse::default() })
             }
             Response::Prewritten { min_commit_ts, commit_ts } => Ok(PrewriteResponse {
-                min_commit_ts: min_commit_ts.unwrap_or_default().0,
+                // Another client may have finished an asynchronous commit since the first copy of the request.
+                min_commit_ts: min_commit_ts
+                    .or(commit_ts.filter(|_| !request.try_one_pc))
+                    .unwrap_or_default()
+                    .0,
                 one_pc_commit_ts: commit_ts.filter(|_| request.try_one_pc).unwrap_or_default().0,
                 ..PrewriteResponse::default()
             }),

@@ -377,6 +377,13 @@ pub mod tikv_server {
             tonic::Response<super::super::kvrpcpb::RawCasResponse>,
             tonic::Status,
         >;
+        async fn raw_checksum(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::RawChecksumRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::RawChecksumResponse>,
+            tonic::Status,
+        >;
         async fn unsafe_destroy_range(
             &self,
             request: tonic::Request<super::super::kvrpcpb::UnsafeDestroyRangeRequest>,
@@ -1730,6 +1737,54 @@ pub mod tikv_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = RawCompareAndSwapSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/RawChecksum" => {
+                    #[allow(non_camel_case_types)]
+                    struct RawChecksumSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<
+                        super::super::kvrpcpb::RawChecksumRequest,
+                    > for RawChecksumSvc<T> {
+                        type Response = super::super::kvrpcpb::RawChecksumResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::super::kvrpcpb::RawChecksumRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::raw_checksum(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RawChecksumSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -1,0 +1,131 @@
+//! A scheduler and a store, as the clients for Go and Java use them.
+
+use bytes::Bytes;
+use tempfile::TempDir;
+
+use super::client::Client;
+use super::{address, config};
+use crate::doors::grpc::api::{etcdserverpb, kvrpcpb, pdpb};
+use crate::{Running, Server};
+
+struct Cluster {
+    store: Running,
+    scheduler: Running,
+    _folder: TempDir,
+}
+
+/// Runs a test with a client of the scheduler and one of the store, once the first region is reported.
+fn with_cluster(test: impl AsyncFnOnce(Client, Client)) {
+    let patient = "--request-timeout=1h";
+    let scheduler =
+        Server::start_scheduler(config(&[patient]), scheduler::Options::default()).unwrap();
+    let folder = TempDir::new().unwrap();
+    let path = format!("--path={}", folder.path().display());
+    let joins = format!("--scheduler={}", address(&scheduler));
+    let store =
+        Server::start(config(&["--engine=bitcask", "--sync=never", patient, &path, &joins]))
+            .unwrap();
+    let cluster = Cluster { store, scheduler, _folder: folder };
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let pd = Client::connect(address(&cluster.scheduler)).await;
+        region(&pd, "").await;
+        test(pd, Client::connect(address(&cluster.store)).await).await;
+    });
+}
+
+/// Returns the id and the first key of the region of a raw key, once it is reported.
+async fn region(pd: &Client, key: &'static str) -> (u64, Bytes) {
+    let request = pdpb::GetRegionRequest { header: None, region_key: key.into() };
+    loop {
+        let found: pdpb::GetRegionResponse = pd.call("pdpb.PD/GetRegion", &request).await.unwrap();
+        if let Some(region) = found.region {
+            return (region.id, region.start_key);
+        }
+    }
+}
+
+#[test]
+fn regions_are_split_and_scattered_on_request() {
+    with_cluster(async |pd, _| {
+        let (first, _) = region(&pd, "a").await;
+        let request =
+            pdpb::SplitRegionsRequest { header: None, split_keys: vec!["t".into(), "m".into()] };
+        let split: pdpb::SplitRegionsResponse =
+            pd.call("pdpb.PD/SplitRegions", &request).await.unwrap();
+        assert_eq!(split.finished_percentage, 100);
+        assert_eq!(region(&pd, "p").await, (split.regions_id[0], "m".into()));
+        assert_eq!(region(&pd, "z").await, (split.regions_id[1], "t".into()));
+
+        let request = pdpb::GetOperatorRequest { header: None, region_id: first };
+        let operator: pdpb::GetOperatorResponse =
+            pd.call("pdpb.PD/GetOperator", &request).await.unwrap();
+        assert_eq!(operator.desc, "split-region");
+
+        let regions_id = vec![split.regions_id[0], u64::MAX];
+        let request = pdpb::ScatterRegionRequest { regions_id, ..Default::default() };
+        let scattered: pdpb::ScatterRegionResponse =
+            pd.call("pdpb.PD/ScatterRegion", &request).await.unwrap();
+        assert_eq!(scattered.finished_percentage, 50);
+    });
+}
+
+#[test]
+fn the_safe_point_is_found_where_pd_has_it() {
+    with_cluster(async |pd, _| {
+        let request = pdpb::UpdateGcSafePointRequest { header: None, safe_point: 77 };
+        let updated: pdpb::UpdateGcSafePointResponse =
+            pd.call("pdpb.PD/UpdateGCSafePoint", &request).await.unwrap();
+        assert_eq!(updated.new_safe_point, 77);
+        let request =
+            etcdserverpb::RangeRequest { key: "/tidb/store/gcworker/saved_safe_point".into() };
+        let found: etcdserverpb::RangeResponse =
+            pd.call("etcdserverpb.KV/Range", &request).await.unwrap();
+        assert_eq!(found.kvs[0].value, "77");
+    });
+}
+
+#[test]
+fn a_read_goes_past_locks_that_its_client_has_resolved() {
+    with_cluster(async |_, store| {
+        let put = kvrpcpb::Mutation { key: "k".into(), value: "v".into(), ..Default::default() };
+        let prewrite = kvrpcpb::PrewriteRequest {
+            mutations: vec![put],
+            primary_lock: "k".into(),
+            start_version: 10,
+            ..Default::default()
+        };
+        store.call::<()>("tikvpb.Tikv/KvPrewrite", &prewrite).await.unwrap();
+        let get = async |resolved_locks, committed_locks| -> kvrpcpb::GetResponse {
+            let context =
+                Some(kvrpcpb::Context { resolved_locks, committed_locks, ..Default::default() });
+            let request = kvrpcpb::GetRequest { context, key: "k".into(), version: 20 };
+            store.call("tikvpb.Tikv/KvGet", &request).await.unwrap()
+        };
+        assert!(get(vec![], vec![]).await.error.unwrap().locked.is_some());
+        assert!(get(vec![10], vec![]).await.not_found);
+        assert_eq!(get(vec![], vec![10]).await.value, "v");
+    });
+}
+
+#[test]
+fn a_deadlock_has_a_victim() {
+    with_cluster(async |_, store| {
+        let lock = async |start_version, key: &'static str| -> kvrpcpb::PessimisticLockResponse {
+            let request = kvrpcpb::PessimisticLockRequest {
+                mutations: vec![kvrpcpb::Mutation { key: key.into(), ..Default::default() }],
+                primary_lock: key.into(),
+                start_version,
+                for_update_ts: start_version,
+                wait_timeout: 60_000,
+                ..Default::default()
+            };
+            store.call("tikvpb.Tikv/KvPessimisticLock", &request).await.unwrap()
+        };
+        assert!(lock(10, "a").await.errors.is_empty() && lock(20, "b").await.errors.is_empty());
+        let victim = tokio::select! {
+            one = lock(10, "b") => one,
+            other = lock(20, "a") => other,
+        };
+        assert!(victim.errors[0].deadlock.is_some(), "{victim:?}");
+    });
+}
