@@ -1,7 +1,7 @@
 //! Steps of transactions whose keys are in several regions.
 //!
 //! Steps on different keys are independent, so each region gets its own. A range is handled region by region:
-//! the response tells where the rest of it begins.
+//! the response tells where the rest of it begins. Only a range that is destroyed goes to many regions at once.
 
 use bytes::Bytes;
 use proto::outcome::Response;
@@ -11,13 +11,16 @@ use proto::txn::{self, Target, keys};
 use super::{At, Join, Split, Told, by_region, unfailed};
 use crate::raw::command::{Command, Read, Write};
 
+/// Maximum number of regions in which one request destroys a range.
+const DESTROYED_REGIONS_MAX: usize = 1024;
+
 /// Rule by which the response of a step is joined from those of its parts.
 #[derive(Debug)]
 pub(super) enum TxnJoin {
     /// The parts, with the indexes of their keys among all `count`.
     Keys { of: Vec<(At, Vec<usize>)>, count: usize, writes: bool },
-    /// The first part of a range, and where the rest of it begins.
-    Range { first: At, rest: Option<Bytes> },
+    /// The first parts of a range, and where the rest of it begins.
+    Range { of: Vec<At>, rest: Option<Bytes> },
 }
 
 impl Split {
@@ -51,36 +54,58 @@ impl Split {
         Ok(Join::Txn(join))
     }
 
-    /// Adds the first part of a step on a range; the last one if it is read in descending order.
+    /// Adds the first parts of a step on a range; the last one if it is read in descending order.
     fn add_txn_range<'a>(
         &mut self,
         command: &Command,
         (start, end): (&Bytes, Option<&Bytes>),
         find: &impl Fn(&[u8]) -> Result<&'a Region, RegionError>,
     ) -> Result<TxnJoin, RegionError> {
-        let mut command = command.clone();
-        let (range, descends) = match &mut command {
+        let (descends, parts_max) = match command {
             Command::Read(Read::Txn(read)) => {
-                let descends = matches!(**read, txn::Read::Scan { reverse: true, .. });
-                (read.range_mut(), descends)
+                (matches!(**read, txn::Read::Scan { reverse: true, .. }), 1)
             }
-            Command::Write(Write::Txn(step)) => (step.write.range_mut(), false),
-            _ => (None, false),
+            Command::Write(Write::Txn(step))
+                if matches!(step.write, txn::Write::DestroyRange { .. }) =>
+            {
+                (false, DESTROYED_REGIONS_MAX)
+            }
+            _ => (false, 1),
         };
         let last = end.map_or_else(keys::end, |end| keys::encode_key(end));
         let mut region = find(&keys::encode_key(start))?;
         while descends && !region.end.is_empty() && region.end < last {
             region = find(&region.end)?;
         }
-        let (from, to) = keys::decode_bounds(region).unwrap_or_default();
-        match range {
-            Some((start, _)) if descends => *start = from.clone(),
-            Some((_, end)) => end.clone_from(&to),
-            None => {}
+        let mut of = Vec::new();
+        loop {
+            // The bounds of the region that cut the range.
+            let (from, to) = keys::decode_bounds(region).unwrap_or_default();
+            let from = Some(from).filter(|from| from > start);
+            let to = to.filter(|to| end.is_none_or(|end| to < end));
+            let part = with_range(command, from.as_ref().unwrap_or(start), to.as_ref().or(end));
+            of.push(self.put(region.id, part));
+            let rest = if descends { from } else { to };
+            if rest.is_none() || of.len() == parts_max {
+                return Ok(TxnJoin::Range { of, rest });
+            }
+            region = find(&region.end)?;
         }
-        let rest = if descends { Some(from) } else { to };
-        Ok(TxnJoin::Range { first: self.put(region.id, command), rest })
     }
+}
+
+/// Returns the same step on another range.
+fn with_range(command: &Command, start: &Bytes, end: Option<&Bytes>) -> Command {
+    let mut command = command.clone();
+    let range = match &mut command {
+        Command::Read(Read::Txn(read)) => read.range_mut(),
+        Command::Write(Write::Txn(step)) => step.write.range_mut(),
+        _ => None,
+    };
+    if let Some(range) = range {
+        (*range.0, *range.1) = (start.clone(), end.cloned());
+    }
+    command
 }
 
 impl TxnJoin {
@@ -88,8 +113,12 @@ impl TxnJoin {
     pub(super) fn of(&self, parts: &[Vec<Told>]) -> Told {
         let at = |at: &At| &parts[at.0][at.1];
         match self {
-            TxnJoin::Range { first, rest } => {
-                let mut response = at(first).clone()?;
+            TxnJoin::Range { of, rest } => {
+                let all: Vec<&Told> = of.iter().map(at).collect();
+                let all = unfailed(&all, of.len() > 1)?;
+                let is_done = |it: &Response| matches!(it, Response::Txn(it) if **it == txn::Response::Next(None));
+                let mut response =
+                    all.iter().copied().find(|it| !is_done(it)).unwrap_or(all[0]).clone();
                 if let Response::Txn(part) = &mut response
                     && let Some(next) = part.next_mut()
                 {
@@ -187,6 +216,11 @@ mod tests {
         assert_eq!(run(&engine, commit.into()), txn::Response::Done);
         let values = all.iter().cloned().map(Some).collect();
         assert_eq!(run(&engine, get().into()), txn::Response::Values(values));
+
+        let destroy = txn::Write::DestroyRange { start: "b".into(), end: Some("f".into()) };
+        assert_eq!(run(&engine, destroy.into()), txn::Response::Next(None), "in one request");
+        let left = vec![Some("a".into()), None, None, None, None, Some("f".into())];
+        assert_eq!(run(&engine, get().into()), txn::Response::Values(left));
     }
 
     #[test]
