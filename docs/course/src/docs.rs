@@ -39,21 +39,9 @@ const PAGES: [&str; 3] = ["README.md", "docs/book/src", "docs/course/start"];
 
 /// Builds our programs, and runs all pages.
 pub(crate) fn run(metadata: &Metadata) -> Result<bool> {
-    let status = Command::new(cargo())
-        .args([
-            "build",
-            "--quiet",
-            "--package",
-            "tinykv-server",
-            "--package",
-            "tinykv-client",
-            "--bins",
-            "--package",
-            "tinykv-wal",
-            "--example",
-            "wal-tour",
-        ])
-        .status()?;
+    // Without `--package`, dependencies have the features that they have in `make test`, and are not built again.
+    let build = ["build", "--quiet", "--bins", "--example", "wal-tour"];
+    let status = Command::new(cargo()).args(build).status()?;
     ensure!(status.success(), "cannot build the programs");
     let mut findings = Vec::new();
     let mut ran = 0;
