@@ -101,20 +101,24 @@ tidy: ## check the source tree: allowed arrows, circles of files, file rules, li
 include docs/course/stages.mk
 
 # What needs programs that this repository does not bring along.
-.PHONY: test-interop test-tikv test-full-disk grpc grpc-check
+.PHONY: test-interop test-tikv test-tikv-clients test-full-disk grpc grpc-check
 INTEROP_NODE := target/interop/node_modules
-# One build for all of them.
-TEST_OUTSIDE = $(CARGO) test --package tinykv-server --features interop,mounts --test suite
+# One build for all of them. With the packages and programs of `make test`, only the server is compiled again.
+TEST_OUTSIDE = $(CARGO) test --features tinykv-server/interop,tinykv-server/mounts --bins --test suite
 
 test-interop: $(INTEROP_NODE)/redis ## compare with redis, and run its clients and TiKV's (SEED=7 or SEEDS=500 chooses what is sent)
 	@command -v redis-server redis-cli redis-benchmark > /dev/null || { echo 'install redis 7: apt install redis-server'; exit 1; }
 	@python3 -c 'import redis' || { echo 'install redis-py: python3 -m pip install redis'; exit 1; }
 	NODE_MODULES=$(abspath $(INTEROP_NODE)) $(TEST_OUTSIDE) interop:: $(ARGS) -- \
-	  $$(python3 -c 'import tikv_client' 2> /dev/null || echo --skip tikv_client)
+	  $$(python3 -c 'import tikv, tikv_client' 2> /dev/null || echo --skip tikv_client)
 
-test-tikv: ## run TiKV's client for Python against a cluster
-	@python3 -c 'import tikv_client' || { echo "install TiKV's client: python3 -m pip install tikv-client"; exit 1; }
+test-tikv: ## run TiKV's clients for Python against a cluster
+	@python3 -c 'import tikv, tikv_client' || { echo "install TiKV's clients: python3 -m pip install tikv-client tikv-python"; exit 1; }
 	$(TEST_OUTSIDE) interop::programs::tikv_client $(ARGS)
+
+test-tikv-clients: ## run the test suites of TiKV's clients for Rust against a cluster (KILL=store|scheduler, ARGS=txn_bank)
+	$(CARGO) build --release --package tinykv-server
+	kv/server/tests/tikv/suites.sh $(ARGS)
 
 $(INTEROP_NODE)/redis:
 	@command -v npm > /dev/null || { echo 'install node and npm: apt install nodejs npm'; exit 1; }

@@ -159,9 +159,10 @@ fn tikv_client_runs() {
     let cluster = Cluster::start_scheduled(1, 3, &flags);
     (1..=3).for_each(|id| cluster.wait_ready(id));
     let scheduler = cluster.schedulers.as_ref().unwrap().natives();
-    let script = script("tikv_python.py");
-    let said = run(Command::new("python3").arg(script).arg(scheduler), b"");
-    assert!(said.contains("checks passed"), "{said}");
+    for client in ["tikv_python.py", "tikv_pure_python.py"] {
+        let said = run(Command::new("python3").arg(script(client)).arg(&scheduler), b"");
+        assert!(said.contains("checks passed"), "{said}");
+    }
 }
 
 #[test]
