@@ -153,9 +153,9 @@ pub struct Config {
     #[arg(long, value_name = "N", default_value = "1000000", value_parser = values::count(2, 1_000_000_000))]
     pub region_keys: usize,
 
-    /// Whether raw keys count towards `region-keys`. TiKV counts only the keys of transactions.
+    /// Whether all keys count towards `region-keys`, or as in TiKV only the versions that transactions have committed.
     #[arg(long, value_name = "YES", default_value = "true", action = clap::ArgAction::Set)]
-    pub region_keys_raw: bool,
+    pub region_keys_all: bool,
 
     /// Flags and keys of TiKV or PD that were given, and mean nothing here.
     #[arg(skip)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Range, Sizes, View};
+use engine::{Cf, Range, Sizes, View};
 use proto::peer::{Epoch, RegionId};
 use proto::txn;
 
@@ -22,8 +22,8 @@ pub struct RegionLimits {
     pub bytes: u64,
     /// Number of its keys.
     pub keys: u64,
-    /// Whether raw keys count towards `keys`. TiKV counts only those of transactions.
-    pub counts_raw: bool,
+    /// Whether all keys count towards `keys`, or as in TiKV only the versions that transactions have committed.
+    pub counts_all: bool,
 }
 
 /// A search through the keys of a region, which may wait for the disk.
@@ -67,16 +67,12 @@ impl MeasureTask {
     pub fn run(self) -> engine::Result<Measured> {
         let mut samples: Vec<Sample> = Vec::new();
         for cf in RAW_CFS {
-            samples.extend(sample(self.view.sizes(cf, self.range.clone()))?);
+            let counts = self.limits.counts_all || cf == Cf::Write;
+            let own = sample(self.view.sizes(cf, self.range.clone()))?.into_iter();
+            samples.extend(own.map(|it| if counts { it } else { Sample { keys: 0, ..it } }));
         }
         // Those of several column families are in the same range of keys.
         samples.sort_by(|one, other| one.first.cmp(&other.first));
-        if !self.limits.counts_raw {
-            samples
-                .iter_mut()
-                .filter(|it| proto::keys::is_raw(&it.first))
-                .for_each(|it| it.keys = 0);
-        }
         let bytes = samples.iter().map(|sample| sample.bytes).sum();
         let keys = samples.iter().map(|sample| sample.keys).sum();
         let cuts = self.cuts(&samples, RegionLimits { bytes, keys, ..self.limits });
@@ -152,7 +148,7 @@ fn joined(samples: Vec<Sample>) -> Vec<Sample> {
 
 #[cfg(test)]
 mod tests {
-    use engine::{Batch, Cf, Durability, Engine, Memory};
+    use engine::{Batch, Durability, Engine, Memory};
 
     use super::*;
 
@@ -170,25 +166,27 @@ mod tests {
 
     #[test]
     fn a_region_is_split_by_its_bytes_or_by_its_keys() {
-        let limits = RegionLimits { bytes: 1 << 20, keys: 10, counts_raw: true };
+        let limits = RegionLimits { bytes: 1 << 20, keys: 10, counts_all: true };
         let small = measure(&[1; 10], limits, false);
         assert_eq!((small.keys, small.bytes, small.cuts.len()), (10, 40, 0));
         assert_eq!(measure(&[1; 12], limits, false).cuts, ["006"]);
         assert_eq!(measure(&[1; 20], limits, false).cuts, ["007", "013"]);
-        let limits = RegionLimits { bytes: 1000, keys: 1000, counts_raw: true };
+        let versions = RegionLimits { counts_all: false, ..limits };
+        assert_eq!(measure(&[1; 20], versions, false).cuts, [""; 0]);
+        let limits = RegionLimits { bytes: 1000, keys: 1000, counts_all: true };
         assert_eq!(measure(&[200; 6], limits, false).cuts, ["003"]);
     }
 
     #[test]
     fn a_large_value_counts_as_what_it_is() {
-        let limits = RegionLimits { bytes: 1000, keys: 1_000_000, counts_raw: true };
+        let limits = RegionLimits { bytes: 1000, keys: 1_000_000, counts_all: true };
         assert_eq!(measure(&[1, 1, 1, 1, 1, 1200], limits, false).cuts, ["005"]);
         assert_eq!(measure(&[1200, 1, 1, 1], limits, false).cuts, ["001"]);
     }
 
     #[test]
     fn a_split_that_is_asked_for_needs_two_keys() {
-        let limits = RegionLimits { bytes: 1 << 20, keys: 1 << 20, counts_raw: true };
+        let limits = RegionLimits { bytes: 1 << 20, keys: 1 << 20, counts_all: true };
         assert_eq!(measure(&[1; 4], limits, true).cuts, ["002"]);
         assert_eq!(measure(&[1], limits, true).cuts, [""; 0]);
         assert_eq!(measure(&[], limits, true).cuts, [""; 0]);
@@ -196,7 +194,7 @@ mod tests {
 
     #[test]
     fn many_keys_need_few_samples() {
-        let limits = RegionLimits { bytes: 1 << 40, keys: 900, counts_raw: true };
+        let limits = RegionLimits { bytes: 1 << 40, keys: 900, counts_all: true };
         assert_eq!(measure(&[1; 999], limits, false).cuts, ["499"]);
         let sizes = (0..100_000u64).map(|key| Ok((Bytes::from(format!("{key:06}")), 4)));
         let samples = sample(Box::new(sizes)).unwrap();

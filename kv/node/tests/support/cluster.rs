@@ -19,7 +19,7 @@ use wal::{Durability, MemFs, Wal};
 
 /// Limits of a cluster with a scheduler whose regions never split.
 pub(crate) const UNLIMITED: RegionLimits =
-    RegionLimits { bytes: u64::MAX, keys: u64::MAX, counts_raw: true };
+    RegionLimits { bytes: u64::MAX, keys: u64::MAX, counts_all: true };
 
 pub(crate) const STORES: [u64; 3] = [1, 2, 3];
 

@@ -133,7 +133,7 @@ pub(crate) fn open(
         life: rand::random(),
         comparison_ticks: ticks_of(config.consistency_check_interval.0, config.raft_tick.0),
         scheduled: config.is_scheduled().then_some(RegionLimits {
-            counts_raw: config.region_keys_raw,
+            counts_all: config.region_keys_all,
             bytes: config.region_size.0,
             keys: config.region_keys as u64,
         }),

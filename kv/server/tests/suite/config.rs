@@ -161,7 +161,7 @@ fn flags_and_keys_of_tikv_are_understood() {
     let store = config(&["-C", &path, "-s", "x", "--capacity=1GB"]);
     assert_eq!(store.scheduler.to_string(), "a:1,b:2");
     assert_eq!((store.labels.to_string().as_str(), store.path.to_str()), ("zone=a", Some("x")));
-    assert_eq!((store.region_keys, store.region_keys_raw), (10, false));
+    assert_eq!((store.region_keys, store.region_keys_all), (10, false));
     assert_eq!(store.ignored, ["--capacity", "rocksdb.titan.ratio"]);
     let store = config(&["--pd-endpoints=http://c:3", "--config", &path]);
     assert_eq!(store.scheduler.to_string(), "c:3");

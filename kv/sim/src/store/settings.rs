@@ -167,7 +167,7 @@ pub(super) fn store(setup: &Setup<'_>) -> Config {
 /// The maximum size of a region, if large ones are split.
 pub(super) fn region_limits(features: &Features) -> Option<RegionLimits> {
     let keys = feature(features, "region_keys", 0);
-    (keys > 0).then_some(RegionLimits { bytes: 1 << 20, keys, counts_raw: true })
+    (keys > 0).then_some(RegionLimits { bytes: 1 << 20, keys, counts_all: true })
 }
 
 /// Options of the log.
