@@ -128,7 +128,7 @@ impl Cluster {
             halt,
             metrics: Arc::clone(&metrics),
             tick,
-            election_ticks: u32::try_from(config.raft_election_ticks).unwrap_or(u32::MAX),
+            round_ticks_max: round_ticks_max(config),
             folder: config.path.clone(),
             snapshot_tick_bytes: (SNAPSHOT_BYTES_PER_SECOND as f64 * tick.as_secs_f64()) as u64 + 1,
             engine: Arc::clone(&engine),
@@ -232,6 +232,18 @@ impl Cluster {
             let _ = thread.join();
         }
     }
+}
+
+/// Returns how many missed ticks a round makes up for.
+///
+/// Leases need as many as end each of them. Otherwise time slows down for a store that is overloaded: after a long
+/// round all its followers would campaign at once, which makes the next round longer still.
+fn round_ticks_max(config: &Config) -> u32 {
+    let ticks = match config.lease_reads {
+        true => 2 * config.raft_election_ticks,
+        false => config.raft_heartbeat_ticks,
+    };
+    u32::try_from(ticks).unwrap_or(u32::MAX)
 }
 
 impl Drop for Cluster {

@@ -62,7 +62,8 @@ pub(super) struct Parts {
     pub(super) halt: Arc<Halt>,
     pub(super) metrics: Arc<ClusterMetrics>,
     pub(super) tick: Duration,
-    pub(super) election_ticks: u32,
+    /// Maximum number of ticks in one round; further ones that are due are dropped.
+    pub(super) round_ticks_max: u32,
     /// A folder on the disk whose free space is measured.
     pub(super) folder: PathBuf,
     /// Maximum number of bytes of snapshots that are sent per tick.
@@ -182,13 +183,12 @@ impl RaftThread {
         }
     }
 
-    /// Processes the ticks that are due; after a pause, at most as many as end every lease and
-    /// election.
+    /// Processes the ticks that are due, up to the limit of a round.
     fn pass_time(&mut self, started: Instant) {
         let Some(late) = running().checked_sub(self.next_tick) else { return };
         let behind = late.as_nanos() / self.parts.tick.as_nanos();
         let due = u32::try_from(behind).unwrap_or(u32::MAX).saturating_add(1);
-        for _ in 0..due.min(2 * self.parts.election_ticks) {
+        for _ in 0..due.min(self.parts.round_ticks_max) {
             self.parts.node.tick();
         }
         self.next_tick += self.parts.tick * due;
