@@ -8,10 +8,12 @@ mod folder;
 mod input;
 mod output;
 mod table;
+mod tls;
 mod words;
 
 mod admin;
 mod bench;
+mod cert;
 mod check;
 mod cluster;
 mod completions;
@@ -31,7 +33,7 @@ use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use tinykv_client::{Client, Error, Options};
+use tinykv_client::{Client, Error, Options, Tls};
 
 use crate::cli::output::Output;
 
@@ -74,6 +76,11 @@ struct Global {
         help_heading = GLOBAL
     )]
     addr: String,
+    #[command(flatten)]
+    tls_args: tls::TlsArgs,
+    /// The files that `tls_args` name, once they are read.
+    #[arg(skip)]
+    tls: Option<Tls>,
     /// Print JSON, for programs; errors too, on stderr
     #[arg(long, global = true, help_heading = GLOBAL)]
     json: bool,
@@ -100,6 +107,7 @@ enum Command {
     Shell(shell::Shell),
     Bench(Box<bench::Bench>),
     Cluster(cluster::Cluster),
+    Cert(cert::Cert),
     Admin(admin::Admin),
     Check(check::Check),
     Salvage(salvage::Salvage),
@@ -122,7 +130,11 @@ pub(crate) fn main() -> ExitCode {
 }
 
 fn run(args: Args) -> anyhow::Result<ExitCode> {
-    let global = args.global;
+    let mut global = args.global;
+    // The environment may name the files that it is about to make.
+    if !matches!(args.command, Command::Cert(_)) {
+        global.tls = global.tls_args.open()?;
+    }
     let out = Output::stdout(global.json);
     match args.command {
         Command::Get(command) => block_on(command.run(&global, out)),
@@ -134,6 +146,7 @@ fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Shell(command) => command.run(&global),
         Command::Bench(command) => command.run(&global, out),
         Command::Cluster(command) => command.run(out),
+        Command::Cert(command) => command.run(out),
         Command::Admin(command) => block_on(command.run(&global, out)),
         Command::Check(command) => command.run(out),
         Command::Salvage(command) => command.run(out),
@@ -159,7 +172,7 @@ impl Global {
 
     /// The client's options.
     fn options(&self) -> Options {
-        let default = Options::default();
+        let default = Options { tls: self.tls.clone(), ..Options::default() };
         let timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         Options { timeout, connect_timeout: default.connect_timeout.min(timeout), ..default }
     }

@@ -74,7 +74,10 @@ impl Client {
     /// [`Error::Unreachable`] after one failed attempt at each, [`Error::Protocol`] if something else
     /// than a tinykv server answers, [`Error::Invalid`] for options that break a rule.
     pub async fn connect(address: impl Into<String>, options: Options) -> Result<Client> {
-        Client::connect_with(Tcp, address, options).await
+        match options.tls.clone() {
+            Some(tls) => Client::connect_with(tls, address, options).await,
+            None => Client::connect_with(Tcp, address, options).await,
+        }
     }
 
     /// Connects through `connector`.

@@ -1,11 +1,12 @@
 //! How a client gets a byte stream to a server.
 //!
-//! The one seam of the client: TCP in production, a pipe in memory in tests, where time is virtual.
+//! The one seam of the client: TCP or TLS in production, a pipe in memory in tests, where time is virtual.
 
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
 
+use net::tls::Tls;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
@@ -36,6 +37,17 @@ impl Connect for Tcp {
             let stream = TcpStream::connect(address).await?;
             stream.set_nodelay(true)?;
             let (reader, writer) = stream.into_split();
+            Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
+        })
+    }
+}
+
+/// Opens TLS connections to servers that prove the host of their address.
+impl Connect for Tls {
+    fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a> {
+        Box::pin(async move {
+            let (reader, writer) =
+                tokio::io::split(net::Stream::connect(address, Some(self)).await?);
             Ok(Stream { reader: Box::new(reader), writer: Box::new(writer) })
         })
     }

@@ -255,6 +255,7 @@ async fn greet(
     let mut out = BytesMut::new();
     hello.encode(0, usize::MAX, &mut out).map_err(Cause::protocol)?;
     stream.writer.write_all(&out).await.map_err(Cause::disconnected)?;
+    stream.writer.flush().await.map_err(Cause::disconnected)?;
     let mut decoder = FrameDecoder::new(options.frame_bytes_max);
     loop {
         if let Some(frame) = decoder.decode(input).map_err(Cause::protocol)? {

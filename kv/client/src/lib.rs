@@ -59,7 +59,7 @@
 //!  servers     which server is in charge, which of its connections
 //!  channel     (re)connects, with growing pauses that are spread by chance
 //!  connection  ids, requests in flight, many frames in one write, answers in any order
-//!  connect     TCP, or a pipe in tests
+//!  connect     TCP, TLS, or a pipe in tests
 //! ```
 //!
 //! Invariants: an error tells whether the request may have been carried out
@@ -86,6 +86,7 @@ mod txn;
 pub use client::Client;
 pub use connect::{Connect, Connecting, Stream, Tcp};
 pub use error::{Cause, Error, Result};
+pub use net::tls::{Tls, TlsError, TlsFiles};
 pub use options::Options;
 pub use proto::admin::{Request as AdminRequest, Response as AdminResponse};
 pub use proto::raw::Ttl;

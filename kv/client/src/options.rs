@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use net::tls::Tls;
 use proto::frame::SizeLimits;
 
 use crate::error::{Error, Result};
@@ -11,6 +12,8 @@ use crate::error::{Error, Result};
 pub struct Options {
     /// Connections to the server, at least 1. Requests go round them in turn.
     pub connections: usize,
+    /// Certificates with which [`Client::connect`](crate::Client::connect) speaks TLS; `None` for plain TCP.
+    pub tls: Option<Tls>,
     /// Requests in flight on one connection, at least 1. Further ones wait in order.
     pub in_flight_max: usize,
     /// How long one request may take in all, with its retries and reconnects.
@@ -41,6 +44,7 @@ impl Default for Options {
     fn default() -> Options {
         Options {
             connections: 1,
+            tls: None,
             in_flight_max: 1024,
             timeout: Duration::from_secs(10),
             connect_timeout: Duration::from_secs(2),

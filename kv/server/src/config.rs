@@ -7,6 +7,7 @@ mod file;
 mod print;
 mod scheduler;
 mod tikv;
+mod tls;
 mod values;
 
 use std::path::PathBuf;
@@ -15,6 +16,7 @@ use clap::Parser;
 
 pub use file::ConfigError;
 pub use scheduler::SchedulerConfig;
+pub use tls::TlsConfig;
 pub use values::{
     Address, EngineKind, Join, Labels, LogFormat, Members, OptionalAddress, Period, PoolKind,
     Prefixes, Replication, Servers, Siblings, Size, SplitKeys, Sync,
@@ -41,6 +43,10 @@ pub struct Config {
     /// Address of /live, /ready, /health, /metrics and /status; port 0 chooses a free one, `off` disables it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:20180")]
     pub status_addr: Address,
+
+    /// Flags of TLS.
+    #[command(flatten)]
+    pub tls: TlsConfig,
 
     /// The data folder, created if it does not exist.
     #[arg(long, visible_alias = "data-dir", value_name = "DIR", default_value = "data")]

@@ -9,6 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::{io, mem};
 
+use net::tls::{Accept, Tls};
 use socket2::{Domain, Socket, Type};
 use tokio::runtime::Builder;
 use tokio::sync::oneshot;
@@ -66,7 +67,10 @@ struct Opened {
 
 impl Control {
     /// Starts the thread, which answers at the status address from the beginning.
-    pub(crate) fn start(status: &Address) -> Result<Control, StartError> {
+    pub(crate) fn start(
+        status: &Address,
+        tls: Option<(Tls, Accept)>,
+    ) -> Result<Control, StartError> {
         let listener = listen_at(status)?;
         let status = listener.as_ref().map(TcpListener::local_addr).transpose()?;
         let observed = Observed::default();
@@ -75,7 +79,7 @@ impl Control {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let body = {
             let observed = Arc::clone(&observed);
-            move || runtime.block_on(run(listener, observed, opened, ended))
+            move || runtime.block_on(run(listener, tls, observed, opened, ended))
         };
         let thread = Some(thread::Builder::new().name("control".into()).spawn(body)?);
         Ok(Control { status, observed, stage: Stage::Starting(open), end: Some(end), thread })
@@ -127,12 +131,13 @@ impl Drop for Control {
 /// Runs the control thread.
 async fn run(
     status: Option<TcpListener>,
+    tls: Option<(Tls, Accept)>,
     observed: Observed,
     opened: oneshot::Receiver<Opened>,
     ended: oneshot::Receiver<()>,
 ) {
     match status.map(tokio::net::TcpListener::from_std) {
-        Some(Ok(listener)) => drop(tokio::spawn(observe::serve(listener, observed))),
+        Some(Ok(listener)) => drop(tokio::spawn(observe::serve(listener, tls, observed))),
         Some(Err(error)) => log::error!("the status address failed"; "error" => error.to_string()),
         None => {}
     }
@@ -234,7 +239,7 @@ mod tests {
 
     #[test]
     fn a_store_that_recovers_its_data_lives_and_is_not_ready() {
-        let control = Control::start(&Address::At("127.0.0.1:0".to_owned())).unwrap();
+        let control = Control::start(&Address::At("127.0.0.1:0".to_owned()), None).unwrap();
         let code = |path: &str| {
             let mut socket = TcpStream::connect(control.address().unwrap()).unwrap();
             write!(socket, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").unwrap();

@@ -3,7 +3,7 @@
 //! A door translates requests to operations of the node, and outcomes to its protocol; it never learns
 //! the mode of the store.
 //!
-//! - [`listener`], [`worker`], [`connection`], [`stream`]: connections and their limits.
+//! - [`listener`], [`worker`], [`connection`], [`tls`], [`stream`]: connections and their limits.
 //! - [`resp`]: the protocol of Redis. [`native`]: ours. [`grpc`]: that of TiKV and PD.
 
 mod connection;
@@ -13,6 +13,7 @@ mod listener;
 mod native;
 mod resp;
 mod stream;
+mod tls;
 mod worker;
 
 pub(crate) use connection::Door;

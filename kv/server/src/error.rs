@@ -17,6 +17,9 @@ pub enum StartError {
         /// Error of the system.
         source: io::Error,
     },
+    /// The certificates cannot be used.
+    #[error("cannot use TLS")]
+    Tls(#[from] net::tls::TlsError),
     /// The configuration of the cluster does not fit.
     #[error("cannot be a store of a cluster: {reason}")]
     Cluster {

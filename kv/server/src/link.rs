@@ -4,11 +4,12 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use net::Stream;
+use net::tls::{Role, Tls};
 use proto::frame::{FRAME_BYTES_MAX, FrameDecoder};
 use proto::scheduler::{Request, Response};
 use proto::{Action, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 
 /// Maximum time for one attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,12 +22,13 @@ pub(crate) struct Link {
     /// The scheduler that is asked next: one that another named, or else a place in `addresses`.
     named: Option<String>,
     place: usize,
+    tls: Option<Tls>,
     connection: Option<Connection>,
 }
 
 #[derive(Debug)]
 struct Connection {
-    socket: TcpStream,
+    socket: Stream,
     input: BytesMut,
     decoder: FrameDecoder,
     next_id: u64,
@@ -44,8 +46,8 @@ pub(crate) enum LinkError {
 }
 
 impl Link {
-    pub(crate) fn new(addresses: Vec<String>) -> Link {
-        Link { addresses, named: None, place: 0, connection: None }
+    pub(crate) fn new(addresses: Vec<String>, tls: Option<Tls>) -> Link {
+        Link { addresses, named: None, place: 0, tls, connection: None }
     }
 
     /// Sends a request, to each scheduler in turn until one answers that leads.
@@ -84,16 +86,19 @@ impl Link {
     async fn attempt(&mut self, address: &str, message: &Message) -> io::Result<Message> {
         let connection = match self.connection.take() {
             Some(connection) => connection,
-            None => Connection::open(address).await?,
+            None => Connection::open(address, self.tls.as_ref()).await?,
         };
         self.connection.insert(connection).call(message).await
     }
 }
 
 impl Connection {
-    async fn open(address: &str) -> io::Result<Connection> {
-        let socket = TcpStream::connect(address).await?;
-        socket.set_nodelay(true)?;
+    async fn open(address: &str, tls: Option<&Tls>) -> io::Result<Connection> {
+        let socket = Stream::connect(address, tls).await?;
+        let role = tls.and_then(Tls::certificate).and_then(|own| own.role).map(|_| Role::Scheduler);
+        if socket.certificate().and_then(|it| it.role) != role {
+            return Err(io::Error::other("its certificate is not that of a scheduler"));
+        }
         let (input, decoder) = (BytesMut::new(), FrameDecoder::new(FRAME_BYTES_MAX));
         Ok(Connection { socket, input, decoder, next_id: 0 })
     }
@@ -104,6 +109,7 @@ impl Connection {
         let mut output = BytesMut::new();
         message.encode(self.next_id, FRAME_BYTES_MAX, &mut output).map_err(invalid)?;
         self.socket.write_all(&output).await?;
+        self.socket.flush().await?;
         loop {
             while let Some(frame) = self.decoder.decode(&mut self.input).map_err(invalid)? {
                 if frame.id == self.next_id || frame.id == 0 {

@@ -101,6 +101,8 @@ pub(crate) struct Rejected {
     pub(crate) read_pool: Counter,
     /// Frames and requests that are too large or no protocol.
     pub(crate) protocol: Counter,
+    /// Failed handshakes, and requests for which the certificate does not suffice.
+    pub(crate) tls: Counter,
     /// Connections that were idle for too long.
     pub(crate) idle: Counter,
     /// Connections that did not take their answers.

@@ -19,6 +19,7 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use net::tls::{Accept, Tls};
 use tokio::net::TcpListener;
 
 use crate::doors::Context;
@@ -32,8 +33,8 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 pub(crate) type Observed = Arc<OnceLock<Arc<Context>>>;
 
 /// Serves requests until the server has ended.
-pub(crate) async fn serve(listener: TcpListener, observed: Observed) {
-    if let Err(error) = axum::serve(Bounded::new(listener), router(observed)).await {
+pub(crate) async fn serve(listener: TcpListener, tls: Option<(Tls, Accept)>, observed: Observed) {
+    if let Err(error) = axum::serve(Bounded::new(listener, tls), router(observed)).await {
         log::error!("the status address failed"; "error" => error.to_string());
     }
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::thread;
 
 use engine::Engine;
+use net::tls::Role;
 use node::DirectReads;
 
 use crate::addresses::Addresses;
@@ -78,8 +79,10 @@ impl Server {
         if !config.is_leaderless() {
             leaderless::refuse_folder(&config.path)?;
         }
+        let role = if scheduler.is_some() { Role::Scheduler } else { Role::Store };
+        config.tls.open(role, config.is_clustered())?;
         // What is wrong with the folder is told before what is wrong with an address.
-        let control = Control::start(&config.status_addr);
+        let control = Control::start(&config.status_addr, config.tls.status());
         let (parts, doors) = match config.is_clustered() {
             true => {
                 let doors = Doors::listen(&config)?;
@@ -124,8 +127,8 @@ impl Server {
                 Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
                 Mode::Solo(_) => None,
             };
-            let service = Arc::clone(&context.service);
-            let _ = context.scheduling.set(Scheduling::start(options, service, cluster)?);
+            let (service, tls) = (Arc::clone(&context.service), context.config.tls.opened());
+            let _ = context.scheduling.set(Scheduling::start(options, service, cluster, tls)?);
         }
         let _ = context.addresses.set(addresses);
         let workers = (0..threads)

@@ -122,6 +122,9 @@ pub(crate) fn error(error: &anyhow::Error, json: bool) {
     }
     complain(&format!("tinykv: {error:#}"));
     match client_error {
+        Some(Error::Unreachable { source, .. }) if net::tls::Refusal::is_cause_of(source) => {
+            complain("Compare --tls-ca, --tls-cert and --tls-key with the server's configuration.");
+        }
         Some(Error::Unreachable { address, .. }) => complain(&format!(
             "Is it running? Start one with:  tinykv-server --addr {address}  \
              (in the source folder: make run)"

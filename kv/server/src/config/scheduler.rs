@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use super::{Address, Config, LogConfig, Members, OptionalAddress, Period};
+use super::{Address, Config, LogConfig, Members, OptionalAddress, Period, TlsConfig};
 
 /// The configuration of a scheduler.
 #[derive(Clone, Debug, Parser)]
@@ -24,6 +24,10 @@ pub struct SchedulerConfig {
     /// disables it.
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2381")]
     pub status_addr: Address,
+
+    /// Flags of TLS.
+    #[command(flatten)]
+    pub tls: TlsConfig,
 
     /// The data folder, created if it does not exist.
     #[arg(long, visible_alias = "data-dir", value_name = "DIR", default_value = "scheduler")]
@@ -81,6 +85,7 @@ impl SchedulerConfig {
             addr: self.addr,
             resp_addr: Address::Off,
             status_addr: self.status_addr,
+            tls: self.tls,
             path: self.path,
             cluster: self.cluster,
             store_id: self.id,

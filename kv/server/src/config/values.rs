@@ -146,7 +146,11 @@ impl FromStr for Servers {
 
     fn from_str(text: &str) -> Result<Servers, String> {
         let parts = text.split(',').map(str::trim).filter(|part| !part.is_empty());
-        let address = |part: &str| match part.trim_start_matches("http://").parse()? {
+        let address = |part: &str| match part
+            .trim_start_matches("http://")
+            .trim_start_matches("https://")
+            .parse()?
+        {
             Address::At(address) => Ok(address),
             Address::Off => Err("leave it empty instead".to_owned()),
         };

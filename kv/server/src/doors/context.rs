@@ -89,8 +89,13 @@ impl Context {
             addresses.extend(cluster.peers.status().into_iter().map(|it| (it.store_id, it.native)));
             leader = cluster.leader().await.err().unwrap_or(leader);
         }
+        let scheme = if self.config.tls.is_on() { "https" } else { "http" };
         let member = |(id, address): (u64, Option<String>)| {
-            Some(Member { id, is_leader: address == leader, url: format!("http://{}", address?) })
+            Some(Member {
+                id,
+                is_leader: address == leader,
+                url: format!("{scheme}://{}", address?),
+            })
         };
         addresses.into_iter().filter_map(member).collect()
     }

@@ -34,7 +34,6 @@ use hyper::service::service_fn;
 use hyper::{Request, header};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
-use tokio::net::TcpStream;
 use tonic::codegen::Service;
 use tonic::service::Routes;
 use tonic::{Code, Status};
@@ -58,7 +57,7 @@ pub(super) fn is_http(first: u8) -> bool {
 
 /// Serves one connection until it ends.
 pub(super) async fn serve(
-    socket: TcpStream,
+    socket: net::Stream,
     connection: &Arc<Connection>,
     context: &Arc<Context>,
     mailbox: &Arc<Mailbox>,

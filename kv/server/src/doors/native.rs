@@ -17,6 +17,7 @@ use proto::{Error, ErrorCode, Hello, Message};
 use crate::config::Config;
 use crate::doors::context::Context;
 use crate::doors::stream::Stream;
+use crate::doors::tls::refuse_impostor;
 use crate::service::{Mailbox, OutcomeSender, TaggedOutcome};
 use request::Flight;
 
@@ -52,7 +53,8 @@ pub(crate) async fn serve(
                         Ok(Message::Hello(hello)) => {
                             Some(greet(&hello, &context.config, &mut limits))
                         }
-                        Ok(message) => receive(message, id, &mut flight),
+                        Ok(message) => refuse_impostor(&message, stream.certificate(), context)
+                            .or_else(|| receive(message, id, &mut flight)),
                         Err(error) => Some(refuse(&error)),
                     };
                     if let Some(answer) = answer {

@@ -1,12 +1,16 @@
 //! The socket of one connection, which counts bytes and detects a stalled client: [`Stream`].
 
+use std::future::poll_fn;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{self, Poll, ready};
 use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use net::tls::Certificate;
+use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::task::coop::unconstrained;
 
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
@@ -24,7 +28,7 @@ const LINGER_MAX: Duration = Duration::from_secs(10);
 /// A connection's socket.
 #[derive(Debug)]
 pub(crate) struct Stream {
-    socket: TcpStream,
+    socket: net::Stream,
     pub(crate) connection: Arc<Connection>,
     context: Arc<Context>,
     share: IntakeShare,
@@ -43,12 +47,17 @@ impl Drop for Silence<'_> {
 
 impl Stream {
     pub(crate) fn new(
-        socket: TcpStream,
+        socket: net::Stream,
         connection: Arc<Connection>,
         context: Arc<Context>,
     ) -> Stream {
         let share = context.intake.share();
         Stream { socket, connection, context, share, kept_bytes: 0 }
+    }
+
+    /// Returns the verified certificate of the client, if it has presented one.
+    pub(crate) fn certificate(&self) -> Option<&Certificate> {
+        self.socket.certificate()
     }
 
     /// Reads available bytes, at least one. Returns false at the end of the stream.
@@ -92,28 +101,27 @@ impl Stream {
     /// Writes all of `output`, and clears it.
     pub(crate) async fn write(&mut self, output: &mut BytesMut) -> io::Result<()> {
         self.context.metrics.bytes_out.inc_by(output.len() as u64);
-        let mut held = None;
-        while !output.is_empty() {
-            match self.socket.try_write(output) {
-                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
-                Ok(written) => output.advance(written),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    // The client does not read: the bytes count in the backlog, and the sweep limits the
-                    // time.
-                    if held.is_none() {
-                        held = self.context.backlog.try_hold(output.len());
-                    }
-                    if held.is_none() {
-                        self.context.metrics.rejected.answers.inc();
-                        return Err(io::Error::other(NO_ROOM));
-                    }
-                    self.connection.set_stalled(Some(self.context.now()));
-                    self.socket.writable().await?;
-                    self.connection.set_stalled(None);
-                }
-                Err(error) => return Err(error),
+        let (mut held, mut left) = (None, None);
+        let write = poll_fn(|cx| {
+            if let Poll::Ready(result) = poll_write_all(&mut self.socket, cx, output) {
+                self.connection.set_stalled(None);
+                return Poll::Ready(result);
             }
-        }
+            // The client does not read: the bytes count in the backlog, and the sweep limits the time.
+            if held.is_none() {
+                held = self.context.backlog.try_hold(output.len());
+            }
+            if held.is_none() {
+                self.context.metrics.rejected.answers.inc();
+                return Poll::Ready(Err(io::Error::other(NO_ROOM)));
+            }
+            if left.replace(output.len()) != Some(output.len()) {
+                self.connection.set_stalled(Some(self.context.now()));
+            }
+            Poll::Pending
+        });
+        // Otherwise a task that has used up its turn would look like a client that does not read.
+        unconstrained(write).await?;
         if output.capacity() > KEEP_BYTES {
             *output = BytesMut::new();
         } else {
@@ -121,4 +129,19 @@ impl Stream {
         }
         Ok(())
     }
+}
+
+/// Writes and flushes as much of `output` as the socket takes, and advances it.
+fn poll_write_all(
+    socket: &mut net::Stream,
+    cx: &mut task::Context<'_>,
+    output: &mut BytesMut,
+) -> Poll<io::Result<()>> {
+    while !output.is_empty() {
+        match ready!(Pin::new(&mut *socket).poll_write(cx, output))? {
+            0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+            written => output.advance(written),
+        }
+    }
+    Pin::new(socket).poll_flush(cx)
 }

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::doors::connection::{Connection, Door, Registration};
 use crate::doors::context::Context;
 use crate::doors::stream::Stream;
-use crate::doors::{grpc, native, resp};
+use crate::doors::{grpc, native, resp, tls};
 use crate::service::Mailbox;
 
 /// Maximum number of tasks polled before the system is asked for more input.
@@ -115,13 +115,11 @@ impl Shared {
         socket: std::net::TcpStream,
         connection: &Arc<Connection>,
     ) -> io::Result<()> {
-        let socket = TcpStream::from_std(socket)?;
-        if connection.door == Door::Native {
-            let mut first = [0];
-            if socket.peek(&mut first).await? > 0 && grpc::is_http(first[0]) {
-                let pages = self.pages.clone();
-                return grpc::serve(socket, connection, &self.context, &self.mailbox, pages).await;
-            }
+        let mut socket =
+            tls::accept(TcpStream::from_std(socket)?, connection, &self.context).await?;
+        if connection.door == Door::Native && socket.peek().await?.is_some_and(grpc::is_http) {
+            let pages = self.pages.clone();
+            return grpc::serve(socket, connection, &self.context, &self.mailbox, pages).await;
         }
         let stream = Stream::new(socket, Arc::clone(connection), Arc::clone(&self.context));
         match connection.door {

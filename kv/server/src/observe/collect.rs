@@ -5,6 +5,7 @@ mod scheduler;
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::UNIX_EPOCH;
 
 use engine::Cf;
 use prometheus_client::collector::Collector;
@@ -49,6 +50,7 @@ impl Collector for Facts {
     fn encode(&self, mut out: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
         self.requests(&mut out)?;
         self.connections(&mut out)?;
+        self.certificates(&mut out)?;
         self.writes(&mut out)?;
         self.engine(&mut out)?;
         cluster::encode(&self.context, self.inspection.as_ref(), &mut out)
@@ -135,6 +137,7 @@ impl Facts {
             ("inflight", &rejected.inflight),
             ("read_pool", &rejected.read_pool),
             ("protocol", &rejected.protocol),
+            ("tls", &rejected.tls),
             ("idle", &rejected.idle),
             ("slow", &rejected.slow),
             ("answers", &rejected.answers),
@@ -148,6 +151,14 @@ impl Facts {
         gauge(out, "pending_request_bytes", "Large requests that have begun to arrive", begun)?;
         counter(out, "received_bytes", "Bytes read from clients", metrics.bytes_in.get())?;
         counter(out, "sent_bytes", "Bytes written to clients", metrics.bytes_out.get())
+    }
+
+    fn certificates(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let Some(tls) = self.context.config.tls.opened() else { return Ok(()) };
+        let expires = tls.certificate().and_then(|it| it.expires.duration_since(UNIX_EPOCH).ok());
+        let help = "End of the validity of this server's certificate, since the epoch";
+        gauge(out, "tls_expiry_timestamp_seconds", help, expires.unwrap_or_default().as_secs())?;
+        counter(out, "tls_reloads", "Times that changed certificates were taken up", tls.reloads())
     }
 
     fn writes(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {

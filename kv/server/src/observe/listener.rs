@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use net::Stream;
+use net::tls::{Accept, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::descriptors::{self, Peer};
 
@@ -28,11 +31,30 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(super) struct Bounded {
     listener: TcpListener,
     places: Arc<Semaphore>,
+    tls: Option<(Tls, Accept)>,
+    /// Connections before the end of their handshake, which must not delay others.
+    opening: JoinSet<io::Result<(Timed, SocketAddr)>>,
 }
 
 impl Bounded {
-    pub(super) fn new(listener: TcpListener) -> Bounded {
-        Bounded { listener, places: Arc::new(Semaphore::new(CONNECTIONS_MAX)) }
+    pub(super) fn new(listener: TcpListener, tls: Option<(Tls, Accept)>) -> Bounded {
+        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        Bounded { listener, places, tls, opening: JoinSet::new() }
+    }
+
+    /// Starts the handshake of a connection, if there is room for it.
+    fn open(&mut self, socket: TcpStream, from: SocketAddr) {
+        let Ok(place) = Arc::clone(&self.places).try_acquire_owned() else { return };
+        let tls = self.tls.clone();
+        self.opening.spawn(async move {
+            let socket = match tls {
+                Some((tls, accept)) => {
+                    timeout(IDLE, Stream::accept(socket, &tls, accept)).await??
+                }
+                None => socket.into(),
+            };
+            Ok((Timed { socket, idle: Box::pin(sleep(IDLE)), _place: place }, from))
+        });
     }
 }
 
@@ -42,14 +64,17 @@ impl axum::serve::Listener for Bounded {
 
     async fn accept(&mut self) -> (Timed, SocketAddr) {
         loop {
-            match self.listener.accept().await {
+            let accepted = tokio::select! {
+                biased;
+                Some(opened) = self.opening.join_next() => match opened {
+                    Ok(Ok(connection)) => return connection,
+                    _ => continue,
+                },
+                accepted = self.listener.accept() => accepted,
+            };
+            match accepted {
                 Ok((socket, from)) if descriptors::leaves_enough(&socket, Peer::Client) => {
-                    if let Ok(place) = Arc::clone(&self.places).try_acquire_owned() {
-                        return (
-                            Timed { socket, idle: Box::pin(sleep(IDLE)), _place: place },
-                            from,
-                        );
-                    }
+                    self.open(socket, from);
                 }
                 Ok(_) => {}
                 Err(error) => {
@@ -68,7 +93,7 @@ impl axum::serve::Listener for Bounded {
 /// A connection that fails once it is idle for too long.
 #[derive(Debug)]
 pub(super) struct Timed {
-    socket: TcpStream,
+    socket: Stream,
     idle: Pin<Box<Sleep>>,
     _place: OwnedSemaphorePermit,
 }
@@ -107,10 +132,15 @@ impl AsyncWrite for Timed {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(cx)
+        // A flush without anything to write is no progress.
+        match Pin::new(&mut self.socket).poll_flush(cx) {
+            Poll::Pending => self.limit(cx, Poll::Pending),
+            done => done,
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(cx)
+        let done = Pin::new(&mut self.socket).poll_shutdown(cx);
+        self.limit(cx, done)
     }
 }

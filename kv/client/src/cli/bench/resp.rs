@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use bytes::BytesMut;
+use net::Stream;
+use net::tls::Tls;
 use parking_lot::Mutex;
 use proto::resp::{Limits, ReplyDecoder, Value, Version, Writer};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, oneshot};
 
 /// The room that a read of the socket has at least, in bytes.
@@ -41,12 +41,11 @@ struct State {
 
 impl Resp {
     /// Connects to `address`.
-    pub(crate) async fn connect(address: &str) -> anyhow::Result<Resp> {
-        let stream = TcpStream::connect(address)
+    pub(crate) async fn connect(address: &str, tls: Option<&Tls>) -> anyhow::Result<Resp> {
+        let stream = Stream::connect(address, tls)
             .await
             .with_context(|| format!("cannot reach a server at {address}"))?;
-        stream.set_nodelay(true)?;
-        let (reader, writer) = stream.into_split();
+        let (reader, writer) = tokio::io::split(stream);
         let shared = Arc::new(Shared::default());
         let task = shared.clone();
         tokio::spawn(async move {
@@ -84,7 +83,7 @@ impl Resp {
 }
 
 /// Hands out answers until the connection ends.
-async fn read_answers(shared: &Shared, mut reader: OwnedReadHalf) {
+async fn read_answers(shared: &Shared, mut reader: ReadHalf<Stream>) {
     let mut decoder = ReplyDecoder::new(Limits::default());
     let mut input = BytesMut::new();
     loop {
@@ -107,7 +106,7 @@ async fn read_answers(shared: &Shared, mut reader: OwnedReadHalf) {
 }
 
 /// Writes what callers queue until the connection ends.
-async fn write_commands(shared: &Shared, mut writer: OwnedWriteHalf) {
+async fn write_commands(shared: &Shared, mut writer: WriteHalf<Stream>) {
     let mut out = BytesMut::new();
     loop {
         std::mem::swap(&mut out, &mut shared.state.lock().out);
@@ -117,7 +116,7 @@ async fn write_commands(shared: &Shared, mut writer: OwnedWriteHalf) {
             tokio::task::yield_now().await;
             continue;
         }
-        if writer.write_all(&out).await.is_err() {
+        if writer.write_all(&out).await.is_err() || writer.flush().await.is_err() {
             return;
         }
         out.clear();

@@ -44,8 +44,8 @@ impl Target {
     }
 
     /// Connects over the protocol of Redis.
-    pub(crate) async fn resp(address: &str) -> anyhow::Result<Target> {
-        Ok(Target::Resp(Resp::connect(address).await?))
+    pub(crate) async fn resp(address: &str, options: &Options) -> anyhow::Result<Target> {
+        Ok(Target::Resp(Resp::connect(address, options.tls.as_ref()).await?))
     }
 
     /// Sends a request; `check` is the workload that its value must belong to.
