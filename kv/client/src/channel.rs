@@ -7,10 +7,10 @@
 use std::io;
 use std::sync::Arc;
 
+use net::Backoff;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
 use crate::connect::Connect;
 use crate::connection::{Connection, Failure};
 use crate::error::{Cause, Error, Result};
@@ -80,7 +80,7 @@ impl Channel {
                 Ok(connection)
             }
             Err(error) => {
-                dialler.not_before = Some(Instant::now() + dialler.backoff.next());
+                dialler.not_before = Some(Instant::now() + dialler.backoff.pause());
                 Err(error)
             }
         }

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use net::Backoff;
 use proto::region::Located;
 use proto::{InRegion, Message, Request, Response, admin, raw, scheduler};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
-use crate::backoff::Backoff;
 use crate::connect::{Connect, Tcp};
 use crate::connection::{Connection, Failure};
 use crate::error::{Cause, Error, Result};
@@ -216,7 +216,7 @@ impl Client {
             retries += 1;
             let asked = error.pause();
             *stage = Stage::Waiting(Some(error.clone()));
-            tokio::time::sleep(backoff.next().max(asked)).await;
+            tokio::time::sleep(backoff.pause().max(asked)).await;
             last = Some(error);
         }
     }
@@ -261,7 +261,7 @@ impl Client {
             }
             let asked = error.pause();
             *stage = Stage::Waiting(Some(error.clone()));
-            tokio::time::sleep(backoff.next().max(asked)).await;
+            tokio::time::sleep(backoff.pause().max(asked)).await;
             last = Some(error);
         }
     }

@@ -69,7 +69,6 @@
 //!
 //! Left out: routing of requests for several keys. Any store takes them and asks the others.
 
-mod backoff;
 mod channel;
 mod client;
 mod connect;

@@ -25,6 +25,7 @@ use rustls::ServerConfig;
 
 pub use authority::{Authority, Subject};
 pub use certificate::{Certificate, Role};
+pub(crate) use error::check_processor;
 pub use error::{Refusal, TlsError};
 pub use files::TlsFiles;
 pub(crate) use session::Session;
@@ -67,7 +68,7 @@ impl Tls {
     /// # Errors
     /// [`TlsError`] names the file that cannot be used.
     pub fn open(files: TlsFiles) -> Result<Tls, TlsError> {
-        error::check_processor()?;
+        check_processor()?;
         let contents = files.read()?;
         let settings = RwLock::new(Arc::new(Settings::new(&contents)?));
         let (_stop, stopped) = mpsc::channel();

@@ -11,7 +11,7 @@
 //!  scheduling   the scheduler, in a process that is one
 //!  drive        one thread at a time that owns the node; disks and pools around it
 //!  service      requests on their way to the node, and outcomes back to their connections
-//!  peer         bytes between stores
+//!  peer         conditions for connections between stores
 //!  link         the way to the schedulers
 //!  pool, config, clock, descriptors, halt, metrics
 //! ```
@@ -31,7 +31,7 @@ mod histogram;
 mod link;
 mod metrics;
 mod observe;
-pub mod peer;
+mod peer;
 pub mod pool;
 pub mod program;
 mod scheduling;

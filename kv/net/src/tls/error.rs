@@ -40,7 +40,7 @@ impl TlsError {
 }
 
 /// Fails on a processor on which graviola would panic.
-pub(super) fn check_processor() -> Result<(), TlsError> {
+pub(crate) fn check_processor() -> Result<(), TlsError> {
     graviola::util::is_cpu_supported().then_some(()).ok_or(TlsError::Processor)
 }
 

@@ -86,7 +86,7 @@ impl Context {
         let mut addresses = BTreeMap::from([(self.config.store_id.max(1), own.clone())]);
         let mut leader = own;
         if let Mode::Cluster(cluster) = &self.mode {
-            addresses.extend(cluster.peers.status().into_iter().map(|it| (it.store_id, it.native)));
+            addresses.extend(cluster.peers.status().into_iter().map(|it| (it.id, it.native)));
             leader = cluster.leader().await.err().unwrap_or(leader);
         }
         let scheme = if self.config.tls.is_on() { "https" } else { "http" };

@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use net::transport::{Deliver, Incoming};
 use node::{ClusterStatus, ReadResult, Report, Request};
 use parking_lot::Mutex;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
 use tokio::sync::{Notify, oneshot};
 
-use crate::peer::{Deliver, Incoming};
 use crate::service::{Driver, Reply, Round};
 
 /// Maximum bytes of queued messages from other stores; more are dropped.
@@ -160,13 +160,20 @@ pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
                     })
                     .ok()
             };
-            let messages = messages.iter().filter_map(decode).collect();
+            // A store speaks only for its own peers.
+            let is_own = |message: &StoreMessage| match message {
+                StoreMessage::Peer(message) => message.from.store.0 == from,
+                _ => true,
+            };
+            let messages = messages.iter().filter_map(decode).filter(is_own).collect();
             inbox.push_messages(StoreId(from), messages);
         }
-        Incoming::Connected { store, native, address } => {
-            let store = StoreId(store);
+        Incoming::Connected { node, native, address } => {
+            let store = StoreId(node);
             inbox.push(Event::Report(Report::Connected { store, native, peer: address }));
         }
+        // A store takes none.
+        Incoming::Call { .. } => {}
         Incoming::Disconnected(store) => {
             inbox.push(Event::Report(Report::Disconnected(StoreId(store))));
         }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use dynamo::{Options, Start, Store};
+use net::transport::identify;
 use node::Node;
 use proto::peer::StoreId;
 
@@ -16,7 +17,7 @@ use super::open::Opened;
 use super::scheduled::peer_address;
 use crate::config::{Config, EngineKind, Join, Siblings};
 use crate::error::StartError;
-use crate::peer::{Disks, PeersOptions, identify};
+use crate::peer::{self, Disks};
 
 /// Folder of the engine.
 const FOLDER: &str = "ring";
@@ -130,7 +131,7 @@ fn options(config: &Config, address: String, start: Start) -> Options {
 
 /// Returns the id of the store at an address, once that answers.
 fn wait_for_member(config: &Config, address: &str) -> Result<u64, StartError> {
-    let options = PeersOptions::new(config.cluster_id, config.store_id, config.cluster.0.clone());
+    let options = peer::options(config, Disks::forgetful(config.store_id), 0);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut told: Option<Instant> = None;

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use net::transport::Peers;
 use parking_lot::Mutex;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
@@ -40,7 +41,7 @@ use crate::config::{Config, Sync};
 use crate::halt::Halt;
 use crate::link::Link;
 use crate::metrics::Metrics;
-use crate::peer::{Disks, Payload, Peers, PeersOptions};
+use crate::peer;
 use crate::pool::ThreadPool;
 use crate::service::Driver;
 use round::{Parts, RaftThread};
@@ -50,16 +51,6 @@ const SNAPSHOT_BYTES_PER_SECOND: u64 = 100 << 20;
 
 /// Maximum time for which a stopping store transfers leadership.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
-
-impl Payload for StoreMessage {
-    fn encode(&self, out: &mut bytes::BytesMut) {
-        StoreMessage::encode(self, out);
-    }
-
-    fn bytes(&self) -> usize {
-        self.size_bytes()
-    }
-}
 
 /// The running threads of a store of a cluster.
 pub(crate) struct Cluster {
@@ -98,8 +89,8 @@ impl Cluster {
         let metrics = Arc::new(ClusterMetrics::default());
         let Opened { node, raft, engine, disks, layout } = opened;
         let (wal, applier) = raft.unzip();
-        let mut options = peers_options(config, native, disks);
-        options.layout = layout;
+        let mut options = peer::options(config, disks, layout);
+        options.native = native_address(config, native).unwrap_or_default();
         // All readable sockets are read before the node is called, so that one round handles the
         // messages of all of them.
         let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -190,7 +181,7 @@ impl Cluster {
             return Ok(());
         }
         let others = self.peers.status();
-        Err(others.into_iter().find(|it| it.store_id == leader.store.0).and_then(|it| it.native))
+        Err(others.into_iter().find(|it| it.id == leader.store.0).and_then(|it| it.native))
     }
 
     /// Transfers leadership of all led regions, which avoids elections. Gives up after
@@ -238,12 +229,4 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         self.stop();
     }
-}
-
-fn peers_options(config: &Config, native: Option<SocketAddr>, disks: Disks) -> PeersOptions {
-    let mut options =
-        PeersOptions::new(config.cluster_id, config.store_id, config.cluster.0.clone());
-    options.disks = Arc::new(disks);
-    options.native = native_address(config, native).unwrap_or_default();
-    options
 }

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use net::transport::Peers;
 use node::Report;
 use proto::peer::StoreId;
 use proto::scheduler::{Addresses, Registered, Registration, Request, Response};
@@ -18,7 +19,6 @@ use super::open::native_address;
 use crate::config::Config;
 use crate::error::StartError;
 use crate::link::{Link, LinkError};
-use crate::peer::Peers;
 use crate::small_file;
 
 /// The file with the numbers of the cluster and of the store: `CLUSTER STORE`.

@@ -76,7 +76,7 @@ fn cluster(context: &Context, inspection: Option<&Inspection>) -> Value {
 fn stores(context: &Context, cluster: &Cluster) -> Value {
     let others = cluster.peers.status().into_iter().map(|peer| {
         json!({
-            "id": peer.store_id,
+            "id": peer.id,
             "peer_address": peer.address,
             "native_address": peer.native,
             "connected": peer.connected,

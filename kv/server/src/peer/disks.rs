@@ -5,7 +5,7 @@
 //! created, sends it with each greeting, and remembers those of the others. A store with another number
 //! than before is refused; it can come back as a new store.
 //!
-//! Anybody can greet with the number of a store. So a disk is remembered only of members: the stores of the
+//! Without TLS anybody can greet with the number of a store. So a disk is remembered only of members: the stores of the
 //! configuration and those with peers of regions, as they answer at the address where they are reached. What
 //! a caller says of itself is compared with that, and not remembered.
 //!
@@ -29,7 +29,7 @@ const DAMAGED: &str = "DISKS is damaged, so nobody can tell whether the folder i
 
 /// Numbers of the known disks.
 #[derive(Debug)]
-pub struct Disks {
+pub(crate) struct Disks {
     store: u64,
     own: u64,
     /// Folder of the file; `None` if nothing is stored.
@@ -45,7 +45,7 @@ impl Disks {
     ///
     /// # Errors
     /// `InvalidData` if the file is damaged or another store's, and errors of the file system.
-    pub fn open(store: u64, folder: &Path) -> io::Result<Disks> {
+    pub(crate) fn open(store: u64, folder: &Path) -> io::Result<Disks> {
         let Some(lines) = read(folder)? else {
             let disks = Disks { folder: Some(folder.to_owned()), ..Disks::forgetful(store) };
             disks.save(&BTreeMap::new())?;
@@ -70,20 +70,20 @@ impl Disks {
     ///
     /// # Errors
     /// `InvalidData` if the file is damaged, and errors of the file system.
-    pub fn owner(folder: &Path) -> io::Result<Option<u64>> {
+    pub(crate) fn owner(folder: &Path) -> io::Result<Option<u64>> {
         Ok(read(folder)?.map(|lines| lines[0].0))
     }
 
     /// Keeps the number of this store's disk from the others, which accept any disk then: a leaderless store
     /// makes no promises that need its own.
     #[must_use]
-    pub fn anonymous(self) -> Disks {
+    pub(crate) fn anonymous(self) -> Disks {
         Disks { own: 0, ..self }
     }
 
     /// Creates numbers that are not stored.
     #[must_use]
-    pub fn forgetful(store: u64) -> Disks {
+    pub(crate) fn forgetful(store: u64) -> Disks {
         // 0 means that there is none.
         let own = rand::random::<u64>().max(1);
         Disks { store, own, folder: None, known: Mutex::default(), others: Mutex::default() }
@@ -91,13 +91,13 @@ impl Disks {
 
     /// Returns the number of this store's disk.
     #[must_use]
-    pub fn own(&self) -> u64 {
+    pub(crate) fn own(&self) -> u64 {
         self.own
     }
 
     /// Whether this store has met others, and so may have made promises.
     #[must_use]
-    pub fn has_met(&self) -> bool {
+    pub(crate) fn has_met(&self) -> bool {
         !self.known.lock().is_empty()
     }
 

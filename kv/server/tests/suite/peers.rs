@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use bytes::Bytes;
-use tinykv_server::peer::{Incoming, Peers, PeersOptions};
+use net::transport::{Incoming, Peers, PeersOptions};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::support::proxy::{Proxy, Way};

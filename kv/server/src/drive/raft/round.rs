@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::Engine;
+use net::transport::Peers;
 use node::{EngineWrite, LogWrite, Node, Notice, RawMachine, Ready, Report, RoomReport, Work};
 use proto::dynamo::Message;
 use proto::peer::{PeerBody, StoreId};
@@ -27,7 +28,6 @@ use crate::drive::metrics::ClusterMetrics;
 use crate::drive::scrub::{DataScrub, LogScrub, Scrubber};
 use crate::halt::Halt;
 use crate::metrics::Metrics;
-use crate::peer::Peers;
 use crate::pool::ThreadPool;
 use crate::service::{Answers, Reply};
 

@@ -100,7 +100,7 @@ fn ring(status: &Status, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
 }
 
 /// Writes the counters of the connections between stores.
-fn peers(metrics: &crate::peer::PeerMetrics, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+fn peers(metrics: &net::transport::PeerMetrics, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
     for (name, help, value) in [
         ("peer_sent_messages", "Messages to other stores", &metrics.sent_messages),
         ("peer_sent_writes", "Writes that carried them", &metrics.sent_frames),

@@ -1,60 +1,66 @@
-//! The outgoing connection to one store, which reconnects after each loss.
+//! The outgoing connection to one node, which reconnects after each loss.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proto::peer_frame::{PeerFrame, PeerHello, encode_messages};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
-use super::backoff::Backoff;
 use super::lane::Lane;
 use super::repeats::Repeats;
-use super::wire::{Reader, WireError, Writer};
+use super::wire::{self, Reader, WireError, Writer};
 use super::{Deliver, Incoming, Kind, Payload, PeersOptions};
+use crate::backoff::Backoff;
+use crate::stream::Stream;
 
 /// Target of a connection.
 pub(super) struct Target {
     pub(super) kind: Kind,
-    /// The store; 0 if it is to say who it is.
+    /// The node; 0 if it is to say who it is.
     pub(super) id: u64,
     /// Its `HOST:PORT`.
     pub(super) address: Arc<Mutex<String>>,
-    /// The stores with peers of regions.
+    /// Members beside those of the options.
     pub(super) members: Arc<Mutex<BTreeSet<u64>>>,
 }
 
 impl Target {
+    /// Creates the target for whichever node is at an address.
+    fn at(address: &str) -> Target {
+        let address = Arc::new(Mutex::new(address.to_owned()));
+        Target { kind: Kind::Messages, id: 0, address, members: Arc::default() }
+    }
+
     fn is_member(&self) -> bool {
         self.members.lock().contains(&self.id)
     }
 }
 
-/// Keeps a connection to a store until the task is aborted.
+/// Keeps a connection to a node until the task is aborted.
 pub(super) async fn run<M: Payload>(
     target: Target,
     lane: Arc<Lane<M>>,
     options: Arc<PeersOptions>,
     deliver: Deliver,
 ) {
-    let mut backoff = Backoff::new(options.backoff);
+    let mut backoff = Backoff::new(options.backoff.0, options.backoff.1);
     let mut repeats = Repeats::default();
-    let id = target.id;
+    let (id, noun) = (target.id, options.noun);
     loop {
         let error = match connect(&target, &options).await {
             Err(error) => error,
             Ok((reader, writer, hello)) => {
                 let native = hello.native;
-                let failures = backoff.reset();
-                log::info!("connected to a store"; "store" => id, "failures_before" => failures);
+                let failures = backoff.failures();
+                backoff.reset();
+                log::info!("connected to a {}", noun; noun => id, "failures_before" => failures);
                 lane.metrics().connections.inc();
                 lane.open(native.clone());
                 let native = (!native.is_empty()).then_some(native);
                 let address = target.address.lock().clone();
-                deliver(Incoming::Connected { store: id, native, address });
+                deliver(Incoming::Connected { node: id, native, address });
                 let error = drive(&lane, &options, reader, writer).await;
                 lane.close();
                 deliver(Incoming::Disconnected(id));
@@ -62,58 +68,63 @@ pub(super) async fn run<M: Payload>(
             }
         };
         lane.metrics().failures.inc();
-        let reason = describe(&error);
+        let reason = error.to_string();
         let repeated = repeats.say(&reason, Instant::now());
-        if backoff.is_fresh() || repeated.is_some() {
-            log::warn!("no connection to a store"; "store" => id, "reason" => reason,
+        if backoff.failures() == 0 || repeated.is_some() {
+            log::warn!("no connection to a {}", noun; noun => id, "reason" => reason,
                 "repeated" => repeated.unwrap_or_default());
         }
-        tokio::time::sleep(backoff.next()).await;
+        tokio::time::sleep(backoff.pause()).await;
     }
 }
 
-/// Formats an error with its source.
-pub(super) fn describe(error: &WireError) -> String {
-    match std::error::Error::source(error) {
-        Some(source) => format!("{error}: {source}"),
-        None => error.to_string(),
-    }
-}
-
-/// Returns the id of the store at an address, which also learns of this one.
+/// Returns the id of the node at an address, which also learns of this one.
 ///
 /// # Errors
 /// The reason, if it cannot be reached or refuses.
 pub async fn identify(address: &str, options: &PeersOptions) -> Result<u64, String> {
-    let address = Arc::new(Mutex::new(address.to_owned()));
-    let target = Target { kind: Kind::Messages, id: 0, address, members: Arc::default() };
-    let greeting = connect(&target, options).await;
-    greeting.map(|(_, _, hello)| hello.from).map_err(|error| describe(&error))
+    let greeting = connect(&Target::at(address), options).await;
+    greeting.map(|(_, _, hello)| hello.from).map_err(|error| error.to_string())
 }
 
-/// Connects and exchanges greetings. Returns that of the store.
+/// Sends one request of at most 1 MiB over a connection of its own, and returns the answer. The id in
+/// `options` is [`STRANGER`](super::STRANGER).
+///
+/// # Errors
+/// The reason, if the node cannot be reached, refuses, or does not answer.
+pub async fn call(address: &str, options: &PeersOptions, request: Bytes) -> Result<Bytes, String> {
+    let exchange = async {
+        let (mut reader, mut writer, _) = connect(&Target::at(address), options).await?;
+        PeerFrame::Messages(vec![request]).encode(wire::CALL_BYTES_MAX, &mut writer.out)?;
+        writer.flush().await?;
+        reader.frame_bytes_max = options.frame_bytes_max;
+        reader.single(options.patience).await
+    };
+    exchange.await.map_err(|error| error.to_string())
+}
+
+/// Connects and exchanges greetings. Returns that of the node.
 async fn connect(
     target: &Target,
     options: &PeersOptions,
-) -> Result<(Reader<OwnedReadHalf>, Writer<OwnedWriteHalf>, PeerHello), WireError> {
+) -> Result<(Reader, Writer, PeerHello), WireError> {
     let address = target.address.lock().clone();
-    let connecting = TcpStream::connect(address);
-    let socket = tokio::time::timeout(options.patience, connecting)
+    let connecting = Stream::connect(&address, options.tls.as_ref());
+    let stream = tokio::time::timeout(options.patience, connecting)
         .await
         .map_err(|_| WireError::Silent)??;
-    socket.set_nodelay(true)?;
-    let (read, write) = socket.into_split();
-    let mut writer = Writer::new(write, options.patience);
-    PeerFrame::Hello(options.hello(target.kind, target.id))
-        .encode(options.frame_bytes_max, &mut writer.out)?;
-    writer.flush().await?;
-    let mut reader = Reader::new(read, options.frame_bytes_max);
+    let certificate = stream.certificate().cloned();
+    let (mut reader, mut writer) = wire::split(stream, options.patience);
+    writer.send(&PeerFrame::Hello(options.hello(target.kind, target.id))).await?;
     match reader.next(options.patience).await? {
+        PeerFrame::Welcome(hello) if hello.from != target.id && target.id != 0 => {
+            Err(WireError::Protocol("it answers under another id"))
+        }
         PeerFrame::Welcome(hello) => {
-            options.check(&hello).map_err(WireError::Refused)?;
+            // The handshake has verified the host.
+            options.check(&hello, certificate.as_ref(), None).map_err(WireError::Refused)?;
             let is_member = options.members.contains_key(&target.id) || target.is_member();
-            let answered = options.disks.answered(hello.from, hello.disk, is_member);
-            answered.map_err(WireError::Refused)?;
+            options.policy.answered(&hello, is_member).map_err(WireError::Refused)?;
             Ok((reader, writer, hello))
         }
         PeerFrame::Refused(reason) => Err(WireError::Refused(reason)),
@@ -125,8 +136,8 @@ async fn connect(
 async fn drive<M: Payload>(
     lane: &Lane<M>,
     options: &PeersOptions,
-    reader: Reader<OwnedReadHalf>,
-    writer: Writer<OwnedWriteHalf>,
+    reader: Reader,
+    writer: Writer,
 ) -> WireError {
     tokio::select! {
         error = write(lane, options, writer) => error,
@@ -137,7 +148,7 @@ async fn drive<M: Payload>(
 async fn write<M: Payload>(
     lane: &Lane<M>,
     options: &PeersOptions,
-    mut writer: Writer<OwnedWriteHalf>,
+    mut writer: Writer,
 ) -> WireError {
     loop {
         let messages = lane.take().await;
@@ -168,7 +179,7 @@ fn encode<M: Payload>(messages: &[M], frame_bytes_max: usize, out: &mut BytesMut
 }
 
 /// Receives signs of life of the other side.
-async fn listen(options: &PeersOptions, mut reader: Reader<OwnedReadHalf>) -> WireError {
+async fn listen(options: &PeersOptions, mut reader: Reader) -> WireError {
     loop {
         match reader.next(options.patience).await {
             Ok(PeerFrame::Alive) => {}

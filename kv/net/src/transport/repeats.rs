@@ -1,4 +1,4 @@
-//! Suppression of repeated log lines: each is logged at once, and then once a minute. A store that is
+//! Suppression of repeated log lines: each is logged at once, and then once a minute. A node that is
 //! refused reconnects several times a second, and would flood the log.
 
 use std::collections::BTreeMap;

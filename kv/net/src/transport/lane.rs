@@ -1,4 +1,4 @@
-//! Queue of messages to one store: [`Lane`].
+//! Queue of messages to one node: [`Lane`].
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -12,11 +12,13 @@ use super::{Payload, PeerMetrics, PeersOptions};
 /// Bytes after which a frame takes no further message.
 const FRAME_BYTES: usize = 4 << 20;
 
-/// Queue of messages to one store.
+/// Queue of messages to one node.
 pub(super) struct Lane<M> {
     state: Mutex<State<M>>,
     /// Notified when a message is queued.
     filled: Notify,
+    /// Notified when there may be room.
+    drained: Notify,
     metrics: Arc<PeerMetrics>,
     bytes_max: usize,
 }
@@ -48,6 +50,7 @@ impl<M: Payload> Lane<M> {
                 native: None,
             }),
             filled: Notify::new(),
+            drained: Notify::new(),
             metrics,
             bytes_max: options.lane_bytes_max,
         }
@@ -83,6 +86,7 @@ impl<M: Payload> Lane<M> {
         loop {
             let messages = self.take_now();
             if !messages.is_empty() {
+                self.drained.notify_waiters();
                 return messages;
             }
             self.filled.notified().await;
@@ -103,11 +107,12 @@ impl<M: Payload> Lane<M> {
         messages
     }
 
-    /// Records a connection to a store with this native address.
+    /// Records a connection to a node with this native address.
     pub(super) fn open(&self, native: String) {
         let mut state = self.state.lock();
         state.connected = true;
         state.native = (!native.is_empty()).then_some(native);
+        self.drained.notify_waiters();
     }
 
     /// Records the loss of the connection, and drops all queued messages.
@@ -117,6 +122,22 @@ impl<M: Payload> Lane<M> {
         (state.bytes, state.writing) = (0, 0);
         self.metrics.dropped_offline.inc_by(state.messages.len() as u64);
         state.messages.clear();
+    }
+
+    pub(super) fn has_room(&self) -> bool {
+        let state = self.state.lock();
+        state.connected && state.bytes * 2 < self.bytes_max
+    }
+
+    /// Waits until there is room.
+    pub(super) async fn room(&self) {
+        loop {
+            let drained = self.drained.notified();
+            if self.has_room() {
+                return;
+            }
+            drained.await;
+        }
     }
 
     pub(super) fn is_connected(&self) -> bool {

@@ -1,8 +1,9 @@
-//! Counters of the connections between stores: [`PeerMetrics`].
+//! Counters of the connections between nodes: [`PeerMetrics`].
 
 use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::gauge::Gauge;
 
-/// Counters of all connections to and from other stores.
+/// Counters of all connections to and from other nodes.
 #[derive(Debug, Default)]
 pub struct PeerMetrics {
     /// Messages sent.
@@ -21,6 +22,8 @@ pub struct PeerMetrics {
     pub dropped_full: Counter,
     /// Established connections, in both directions.
     pub connections: Counter,
+    /// Incoming connections whose messages are delivered now.
+    pub receiving: Gauge,
     /// Failed outgoing connections and attempts.
     pub failures: Counter,
     /// Refused incoming connections.

@@ -3,9 +3,17 @@
 use std::io;
 use std::time::Duration;
 
-use bytes::BytesMut;
-use proto::peer_frame::{PeerFrame, PeerFrameError};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use bytes::{Bytes, BytesMut};
+use proto::peer_frame::{PEER_FRAME_BYTES_MAX, PeerFrame, PeerFrameError};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+
+use crate::stream::Stream;
+
+/// Maximum size of a greeting in bytes.
+const GREETING_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum size of a stranger's request in bytes.
+pub(super) const CALL_BYTES_MAX: usize = 1 << 20;
 
 /// Minimum free space of the buffer for a read, in bytes.
 const READ_BYTES: usize = 64 << 10;
@@ -16,11 +24,11 @@ const KEEP_BYTES: usize = 8 << 20;
 /// Error that ended or prevented a connection.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum WireError {
-    #[error("the connection failed")]
+    #[error("the connection failed: {0}")]
     Io(#[from] io::Error),
     #[error(transparent)]
     Frame(#[from] PeerFrameError),
-    #[error("the store refused: {0}")]
+    #[error("refused: {0}")]
     Refused(String),
     #[error("the other side breaks the protocol: {0}")]
     Protocol(&'static str),
@@ -28,17 +36,30 @@ pub(super) enum WireError {
     Silent,
 }
 
+/// Divides a connection before its greetings.
+pub(super) fn split(stream: Stream, patience: Duration) -> (Reader, Writer) {
+    let (read, write) = tokio::io::split(stream);
+    (
+        Reader { socket: read, input: BytesMut::new(), frame_bytes_max: GREETING_BYTES_MAX },
+        Writer { socket: write, out: BytesMut::new(), patience },
+    )
+}
+
 /// Incoming frames of a socket.
 #[derive(Debug)]
-pub(super) struct Reader<R> {
-    socket: R,
+pub(super) struct Reader {
+    socket: ReadHalf<Stream>,
     input: BytesMut,
     pub(super) frame_bytes_max: usize,
 }
 
-impl<R: AsyncRead + Unpin> Reader<R> {
-    pub(super) fn new(socket: R, frame_bytes_max: usize) -> Reader<R> {
-        Reader { socket, input: BytesMut::new(), frame_bytes_max }
+impl Reader {
+    /// Reads a frame with exactly one message.
+    pub(super) async fn single(&mut self, patience: Duration) -> Result<Bytes, WireError> {
+        match self.next(patience).await? {
+            PeerFrame::Messages(mut messages) if messages.len() == 1 => Ok(messages.remove(0)),
+            _ => Err(WireError::Protocol("a call has one message each way")),
+        }
     }
 
     /// Reads the next frame. The other side may be silent for `patience`.
@@ -60,15 +81,17 @@ impl<R: AsyncRead + Unpin> Reader<R> {
 
 /// Outgoing frames of a socket.
 #[derive(Debug)]
-pub(super) struct Writer<W> {
-    socket: W,
+pub(super) struct Writer {
+    socket: WriteHalf<Stream>,
     pub(super) out: BytesMut,
     patience: Duration,
 }
 
-impl<W: AsyncWrite + Unpin> Writer<W> {
-    pub(super) fn new(socket: W, patience: Duration) -> Writer<W> {
-        Writer { socket, out: BytesMut::new(), patience }
+impl Writer {
+    /// Writes one frame.
+    pub(super) async fn send(&mut self, frame: &PeerFrame) -> Result<(), WireError> {
+        frame.encode(PEER_FRAME_BYTES_MAX, &mut self.out)?;
+        self.flush().await.map(drop)
     }
 
     /// Writes the bytes in `out`, and returns their number. Each write must make progress within the
@@ -83,6 +106,8 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
                 Ok(result) => written += result?,
             }
         }
+        let flush = tokio::time::timeout(self.patience, self.socket.flush());
+        flush.await.map_err(|_| WireError::Silent)??;
         if self.out.capacity() > KEEP_BYTES {
             self.out = BytesMut::new();
         }

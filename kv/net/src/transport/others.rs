@@ -1,6 +1,6 @@
-//! The other stores: those of the configuration, and those that have connected since.
+//! The other nodes: those of the configuration, and those that have connected since.
 //!
-//! Anybody can greet, under any number. So there is always room for one more: of the stores that are no
+//! Without TLS anybody can greet, under any number. So there is always room for one more: of the nodes that are no
 //! members, the one without a connection that greeted first is forgotten, or else the first of all.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,29 +13,29 @@ use super::lane::Lane;
 use super::outgoing::{self, Target};
 use super::{Deliver, Incoming, Kind, Payload, PeerMetrics, PeersOptions};
 
-/// Maximum number of known stores that are no members.
+/// Maximum number of known nodes that are no members.
 const STRANGERS_MAX: usize = 64;
 
-/// All other stores.
+/// All other nodes.
 pub(super) struct Others<M: Payload> {
     pub(super) options: Arc<PeersOptions>,
     deliver: Deliver,
     metrics: Arc<PeerMetrics>,
     known: RwLock<BTreeMap<u64, Lanes<M>>>,
-    /// Stores with peers of regions, whether the configuration names them or not.
+    /// Members, whether the configuration names them or not.
     members: Arc<Mutex<BTreeSet<u64>>>,
 }
 
-/// Lanes and connections to one store.
+/// Lanes and connections to one node.
 pub(super) struct Lanes<M: Payload> {
     pub(super) messages: Arc<Lane<M>>,
     /// For large messages that may be delayed.
     pub(super) bulk: Arc<Lane<M>>,
     address: Arc<Mutex<String>>,
-    /// Counts the stores in the order in which they became known.
+    /// Counts the nodes in the order in which they became known.
     number: u64,
     /// The tasks that keep the connections.
-    tasks: [AbortHandle; 2],
+    tasks: [Option<AbortHandle>; 2],
 }
 
 impl<M: Payload> std::fmt::Debug for Others<M> {
@@ -57,7 +57,7 @@ impl<M: Payload> Clone for Lanes<M> {
 }
 
 impl<M: Payload> Lanes<M> {
-    /// Returns the `HOST:PORT` of the store.
+    /// Returns the `HOST:PORT` of the node.
     pub(super) fn address(&self) -> String {
         self.address.lock().clone()
     }
@@ -66,7 +66,7 @@ impl<M: Payload> Lanes<M> {
     fn close(&self) {
         self.messages.close();
         self.bulk.close();
-        self.tasks.iter().for_each(AbortHandle::abort);
+        self.tasks.iter().flatten().for_each(AbortHandle::abort);
     }
 }
 
@@ -80,10 +80,10 @@ impl<M: Payload> Others<M> {
         Others { options, deliver, metrics, known, members }
     }
 
-    /// Keeps connections to a store from now on. The configuration determines the address of a member;
-    /// of another store, its last greeting does. Called on the thread of the connections.
+    /// Keeps connections to a node from now on. The configuration determines the address of a member;
+    /// of another node, its last greeting does. Called on the thread of the connections.
     pub(super) fn meet(&self, id: u64, address: &str) {
-        if id == self.options.store_id {
+        if id == self.options.id {
             return;
         }
         let mut known = self.known.write();
@@ -93,7 +93,7 @@ impl<M: Payload> Others<M> {
             }
             return;
         }
-        self.make_room(&mut known);
+        let disconnected = self.make_room(&mut known);
         let number = known.values().map(|lanes| lanes.number + 1).max().unwrap_or(0);
         let lane = || Arc::new(Lane::new(&self.options, Arc::clone(&self.metrics)));
         let address = Arc::new(Mutex::new(address.to_owned()));
@@ -105,14 +105,19 @@ impl<M: Payload> Others<M> {
             tokio::spawn(run).abort_handle()
         };
         let tasks = [
-            run(Kind::Messages, &messages, Arc::clone(&self.deliver)),
-            run(Kind::Bulk, &bulk, Arc::new(drop)),
+            Some(run(Kind::Messages, &messages, Arc::clone(&self.deliver))),
+            self.options.has_bulk.then(|| run(Kind::Bulk, &bulk, Arc::new(drop))),
         ];
         known.insert(id, Lanes { messages, bulk, address, number, tasks });
+        // The handler may send.
+        drop(known);
+        if let Some(id) = disconnected {
+            (self.deliver)(Incoming::Disconnected(id));
+        }
     }
 
-    /// Forgets a store that is no member, if there are as many as may be.
-    fn make_room(&self, known: &mut BTreeMap<u64, Lanes<M>>) {
+    /// Forgets a node that is no member, if there are as many as may be. Returns it if it was connected.
+    fn make_room(&self, known: &mut BTreeMap<u64, Lanes<M>>) -> Option<u64> {
         let members = self.members.lock();
         let is_member = |id: &u64| self.options.members.contains_key(id) || members.contains(id);
         let strangers = known.iter().filter(|(id, _)| !is_member(id));
@@ -122,25 +127,23 @@ impl<M: Payload> Others<M> {
         );
         let first = first.map(|(id, _)| *id).filter(|_| count >= STRANGERS_MAX);
         drop(members);
-        let Some((id, lanes)) = first.and_then(|id| known.remove_entry(&id)) else { return };
+        let (id, lanes) = known.remove_entry(&first?)?;
         let is_connected = lanes.messages.is_connected();
         lanes.close();
-        if is_connected {
-            (self.deliver)(Incoming::Disconnected(id));
-        }
+        is_connected.then_some(id)
     }
 
-    /// Records that stores have peers of regions.
-    pub(super) fn are_members(&self, stores: &[u64]) -> Result<(), String> {
-        self.members.lock().extend(stores);
-        self.options.disks.remember(stores)
+    /// Records that nodes are members.
+    pub(super) fn are_members(&self, nodes: &[u64]) -> Result<(), String> {
+        self.members.lock().extend(nodes);
+        self.options.policy.are_members(nodes)
     }
 
     pub(super) fn get(&self, id: u64) -> Option<Lanes<M>> {
         self.known.read().get(&id).cloned()
     }
 
-    /// Returns all stores, by id.
+    /// Returns all nodes, by id.
     pub(super) fn all(&self) -> Vec<(u64, Lanes<M>)> {
         self.known.read().iter().map(|(id, lanes)| (*id, lanes.clone())).collect()
     }
