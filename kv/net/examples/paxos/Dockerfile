@@ -1,0 +1,11 @@
+FROM rust:1.95-slim-bookworm AS build
+WORKDIR /src
+COPY . .
+RUN cargo build --release --locked --package tinykv-net --example paxos
+
+FROM debian:bookworm-slim
+RUN useradd --system --create-home paxos
+COPY --from=build /src/target/release/examples/paxos /usr/local/bin/
+USER paxos
+WORKDIR /home/paxos
+ENTRYPOINT ["paxos"]

@@ -1,0 +1,119 @@
+//! Hostile callers at the port of a node.
+
+use std::net::TcpListener;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
+use proto::peer_frame::{PeerFrame, PeerHello};
+use tinykv_net::Stream;
+use tinykv_net::tls::{Role, Subject, Tls};
+use tinykv_net::transport::{Incoming, Peers, PeersOptions, identify};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+use crate::support::Pki;
+
+/// Node 1, which knows a node 2 on this machine.
+struct Victim {
+    address: String,
+    delivered: Arc<Mutex<Vec<Bytes>>>,
+    _peers: Peers<Bytes>,
+}
+
+fn options(id: u64, tls: Option<Tls>) -> PeersOptions {
+    let members = [1, 2].map(|id| (id, "127.0.0.1:1".to_owned())).into();
+    PeersOptions { tls, patience: Duration::from_hours(1), ..PeersOptions::new(1, id, members) }
+}
+
+fn hello(from: u64, address: &str) -> PeerHello {
+    PeerHello { cluster_id: 1, from, to: 1, address: address.into(), ..PeerHello::default() }
+}
+
+/// Returns a greeting and two frames with a message each.
+fn frames(hello: PeerHello) -> BytesMut {
+    let (mut out, message) = (BytesMut::new(), PeerFrame::Messages(vec!["?".into()]));
+    for frame in [&PeerFrame::Hello(hello), &message, &message] {
+        frame.encode(usize::MAX, &mut out).unwrap();
+    }
+    out
+}
+
+impl Victim {
+    fn start(tls: Option<Tls>) -> Victim {
+        let delivered = Arc::new(Mutex::new(Vec::new()));
+        let record = Arc::clone(&delivered);
+        let deliver = Arc::new(move |event| {
+            if let Incoming::Messages { messages, .. } = event {
+                record.lock().extend(messages);
+            }
+        });
+        let (runtime, listener) =
+            (tokio::runtime::Handle::current(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let peers = Peers::start(&runtime, listener, options(1, tls), deliver).unwrap();
+        Victim { address: peers.address().to_string(), delivered, _peers: peers }
+    }
+
+    /// Sends bytes, and returns the number of delivered messages and the answer.
+    async fn talk(&self, tls: Option<&Tls>, bytes: &[u8]) -> (usize, String) {
+        let (mut stream, mut answer) =
+            (Stream::connect(&self.address, tls).await.unwrap(), Vec::new());
+        // It may close before it has read everything.
+        let _ = (stream.write_all(bytes).await, stream.shutdown().await);
+        let _ = stream.read_to_end(&mut answer).await;
+        (self.delivered.lock().drain(..).count(), String::from_utf8_lossy(&answer).into_owned())
+    }
+}
+
+#[tokio::test]
+async fn a_greeting_must_fit_its_certificate() {
+    let pki = Pki::new();
+    let victim = Victim::start(Some(pki.node(1)));
+    let [two, three] = [2, 3].map(|id| pki.node(id));
+    let client = pki.tls(&Subject { id: Some(2), ..Subject::local(Role::Client, "client") });
+    let far = Subject { hosts: vec!["127.0.0.9".into()], ..Subject::local(Role::Node, "far") };
+    let far = pki.tls(&far);
+    for (tls, hello, reason) in [
+        (None, hello(2, ""), "TLS only"),
+        (Some(&three), hello(2, ""), "is for number 3, not 2"),
+        (Some(&client), hello(2, ""), "has the role client, not node"),
+        (Some(&client), hello(0, ""), "node 0 is no other member"),
+        (Some(&far), hello(2, "127.0.0.9:1"), "not for 127.0.0.1:1"),
+        (Some(&three), hello(3, "127.0.0.9:1"), "not for 127.0.0.9:1"),
+        (Some(&two), PeerHello { cluster_id: 9, ..hello(2, "") }, "this is cluster 1, not 9"),
+        (Some(&two), PeerHello { to: 3, ..hello(2, "") }, "this is node 1, not 3"),
+    ] {
+        let (delivered, answer) = victim.talk(tls, &frames(hello)).await;
+        assert!(delivered == 0 && answer.contains(reason), "{answer}, not {reason}");
+    }
+    assert_eq!(victim.talk(Some(&two), &frames(hello(2, ""))).await.0, 2);
+    assert_eq!(victim.talk(Some(&far), &frames(hello(7, "127.0.0.9:1"))).await.0, 2);
+}
+
+#[tokio::test]
+async fn the_answering_node_must_prove_its_number_too() {
+    let pki = Pki::new();
+    let impostor = Victim::start(Some(pki.node(3)));
+    let error = identify(&impostor.address, &options(2, Some(pki.node(2)))).await.unwrap_err();
+    assert!(error.contains("is for number 3, not 1"), "{error}");
+}
+
+#[tokio::test]
+async fn nothing_behind_a_damaged_frame_is_delivered() {
+    let mut bytes = frames(hello(2, ""));
+    // The message of the first of two frames of 15 bytes.
+    let place = bytes.len() - 16;
+    assert_eq!(std::mem::replace(&mut bytes[place], b'!'), b'?');
+    assert_eq!(Victim::start(None).talk(None, &bytes).await.0, 0);
+}
+
+#[tokio::test]
+async fn silent_callers_do_not_keep_a_member_out() {
+    let (victim, mut crowd) = (Victim::start(None), Vec::new());
+    for _ in 0..100 {
+        crowd.push(TcpStream::connect(&victim.address).await.unwrap());
+    }
+    assert_eq!(victim.talk(None, &frames(hello(2, ""))).await.0, 2);
+    assert!(crowd[0].read_u8().await.is_err(), "the oldest is closed");
+}
