@@ -124,6 +124,17 @@ impl Setting {
         Ok(format!("--{name}={value}"))
     }
 
+    /// Returns the flag that a key of `[security]` implies: with an authority, TiKV and PD require certificates of
+    /// clients. A protection that is not supported is an error, since it must not be ignored.
+    fn security(&self, file: &Path) -> Result<Option<String>, ConfigError> {
+        let is_set = !matches!(self.value.as_deref(), Ok("" | "false" | "plaintext"));
+        match self.key.strip_prefix("security.").filter(|_| is_set) {
+            None | Some("cert-path" | "key-path") => Ok(None),
+            Some("ca-path" | "cacert-path") => Ok(Some("--tls-auth-clients".to_owned())),
+            Some(_) => Err(self.wrong(file, "this protection is not supported".to_owned())),
+        }
+    }
+
     fn wrong(&self, file: &Path, reason: String) -> ConfigError {
         ConfigError::Value { file: file.to_owned(), line: self.line, key: self.key.clone(), reason }
     }
@@ -134,6 +145,7 @@ fn add_store_file(file: &Path, given: &mut Flags) -> Result<(), ConfigError> {
     let command = Config::command();
     let mut flags = Vec::new();
     for setting in read(file, tikv::is_section)? {
+        flags.extend(setting.security(file)?);
         let Setting { line, key, .. } = &setting;
         let Some(name) = names(&command).find(|name| name == key).or(tikv::store_flag(key)) else {
             if !key.contains('.') {
@@ -161,6 +173,7 @@ pub(super) fn scheduler_flags(args: Vec<String>) -> Result<Flags, ConfigError> {
         let command = SchedulerConfig::command();
         let mut flags = Vec::new();
         for setting in read(&file, |_| true)? {
+            flags.extend(setting.security(&file)?);
             let key = &setting.key;
             match names(&command).find(|name| name == key).or(tikv::scheduler_flag(key)) {
                 Some(name) => flags.push(setting.flag(name, &file)?),

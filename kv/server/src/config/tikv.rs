@@ -20,6 +20,9 @@ const STORE: &[(&str, &str)] = &[
     ("raftstore.raft-election-timeout-ticks", "raft-election-ticks"),
     ("raftstore.raft-heartbeat-ticks", "raft-heartbeat-ticks"),
     ("raftstore.raft-log-gc-count-limit", "raft-log-entries"),
+    ("security.ca-path", "tls-ca"),
+    ("security.cert-path", "tls-cert"),
+    ("security.key-path", "tls-key"),
     ("server.addr", "addr"),
     ("server.advertise-addr", "advertise-addr"),
     ("server.grpc-concurrency", "threads"),
@@ -43,11 +46,15 @@ const SCHEDULER: &[(&str, &str)] = &[
     ("peer-urls", "peer-urls"),
     ("replication.max-replicas", "replicas"),
     ("schedule.max-store-down-time", "store-down-time"),
+    ("security.cacert-path", "tls-ca"),
+    ("security.cert-path", "tls-cert"),
+    ("security.key-path", "tls-key"),
 ];
 
 /// Sections of TiKV's file. In ours, any other section is a mistake.
 const SECTIONS: &str = "backup causal-ts cdc coprocessor coprocessor-v2 gc import log log-backup memory metric pd \
-    pessimistic-txn quota raft-engine raftdb raftstore readpool resolved-ts resource-control rocksdb server split storage";
+    pessimistic-txn quota raft-engine raftdb raftstore readpool resolved-ts resource-control rocksdb security server \
+    split storage";
 
 /// Flags of either program that take a value, and mean nothing here.
 const IGNORED: [&str; 4] =
@@ -150,5 +157,9 @@ pub(super) fn scheduler_flags(mut flags: Flags) -> Result<Flags, String> {
 
 /// Returns the `HOST:PORT` of the first of some URLs.
 fn address(urls: &str) -> &str {
-    urls.split(',').next().unwrap_or(urls).trim_start_matches("http://")
+    urls.split(',')
+        .next()
+        .unwrap_or(urls)
+        .trim_start_matches("http://")
+        .trim_start_matches("https://")
 }
