@@ -183,6 +183,16 @@ bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench
 	kv/server/bench/etcd.sh
 
+bench-tls: ## writes and reads of a cluster of three, with and without TLS (RUNS=5 CLIENTS=64)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/tls.sh
+
+bench-net: ## messages a second between two nodes, with each kind of protection, beside bare TCP
+	$(CARGO) run --release --package tinykv-net --example throughput
+
+sim-paxos: ## the Paxos example of the message layer on a faulty network, from 10,000 seeds
+	$(CARGO) run --release --package tinykv-net --example paxos simulate 10000
+
 bench-leaderless: ## compare a leaderless cluster at each level with one that replicates by raft (RUNS=5 CLIENTS='1 16 64' IDLE=1)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/bench/leaderless.sh

@@ -20,14 +20,14 @@ fn door(cluster: &Cluster) -> SocketAddr {
     cluster.stores[&1].field("peer").parse().unwrap()
 }
 
-fn encode(frame: &PeerFrame) -> Vec<u8> {
+pub(crate) fn encode(frame: &PeerFrame) -> Vec<u8> {
     let mut out = BytesMut::new();
     frame.encode(PEER_FRAME_BYTES_MAX, &mut out).unwrap();
     out.to_vec()
 }
 
 /// What a store of the cluster says first.
-fn hello(from: u64) -> PeerHello {
+pub(crate) fn hello(from: u64) -> PeerHello {
     let address = "127.0.0.1:1".to_owned();
     PeerHello { cluster_id: 1, from, to: 1, address, ..PeerHello::default() }
 }
@@ -167,18 +167,14 @@ fn strangers_take_neither_room_nor_numbers() {
     }
 }
 
-/// The leader, if that is who calls, was told that this store has entries which it has not. A store
-/// that has forgotten what it promised ends, and says what to do.
-#[test]
-fn a_store_that_learns_that_it_has_forgotten_ends() {
-    let mut cluster = Cluster::prepare(3, &[], BTreeMap::new());
-    cluster.start_store(1);
+/// Returns a greeting, and a heartbeat of store 2 that commits entries which store 1 lacks.
+pub(crate) fn fatal_heartbeat(greets_as: u64, commit: u64) -> Vec<u8> {
     let peer = |id| Peer::voter(id, id);
     let heartbeat = Message {
         from: NodeId(2),
         to: NodeId(1),
         term: Term(100),
-        body: Body::Heartbeat { commit: Index(1000), round: 1 },
+        body: Body::Heartbeat { commit: Index(commit), round: 1 },
     };
     let message = PeerMessage {
         region: RegionId(1),
@@ -190,9 +186,18 @@ fn a_store_that_learns_that_it_has_forgotten_ends() {
     };
     let mut body = BytesMut::new();
     StoreMessage::Peer(message).encode(&mut body);
-    let greeting = encode(&PeerFrame::Hello(hello(2)));
+    let greeting = encode(&PeerFrame::Hello(hello(greets_as)));
     let messages = encode(&PeerFrame::Messages(vec![body.freeze()]));
-    talk(&cluster, &[&greeting[..], &messages].concat());
+    [greeting, messages].concat()
+}
+
+/// The leader, if that is who calls, was told that this store has entries which it has not. A store
+/// that has forgotten what it promised ends, and says what to do.
+#[test]
+fn a_store_that_learns_that_it_has_forgotten_ends() {
+    let mut cluster = Cluster::prepare(3, &[], BTreeMap::new());
+    cluster.start_store(1);
+    talk(&cluster, &fatal_heartbeat(2, 1000));
     let (status, log) = cluster.stores.remove(&1).unwrap().wait();
     assert_eq!(status.code(), Some(1), "{log}");
     assert!(log.contains("entries up to 1000 were acknowledged from here"), "{log}");
