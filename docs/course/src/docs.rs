@@ -53,6 +53,7 @@ pub(crate) fn run(metadata: &Metadata) -> Result<bool> {
             "--example",
             "wal-tour",
         ])
+        .args(["--package", "tinykv-net", "--example", "ping_pong", "--example", "paxos"])
         .status()?;
     ensure!(status.success(), "cannot build the programs");
     let mut findings = Vec::new();
