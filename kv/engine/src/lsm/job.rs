@@ -115,24 +115,24 @@ impl Shared {
         Some(job)
     }
 
-    /// Finds a damaged table in which everything was removed since: it goes without being read.
+    /// Finds the tables that newer removed ranges cover. They go without being read, so even if they are damaged,
+    /// and without taking space first.
     fn pick_removed(&self, version: &Version) -> Option<(Cf, Pick)> {
         Cf::ALL.into_iter().find_map(|cf| {
-            let tree = version.tree(cf);
-            let is_damaged =
-                |table: &Table| table.is_damaged() && !table.busy.load(Ordering::Acquire);
-            let (to, table) = tree.tables().find(|(_, table)| is_damaged(table))?;
+            let tables = || version.tree(cf).tables().map(|(_, table)| table);
             let mems: Vec<_> = version.mems.iter().map(|mem| mem.ranges(cf)).collect();
-            let others = tree.tables().filter(|(_, other)| other.id != table.id);
-            let ranges = others.map(|(_, other)| &*other.facts.ranges);
+            let ranges = tables().map(|table| &*table.facts.ranges);
             let ranges = Ranges::merged(ranges.chain(mems.iter().map(|ranges| &***ranges)));
             // Every reader must see the removal.
-            let seqs = table.facts.newest + 1..=self.horizon().oldest();
-            let (low, high) = (&table.facts.low, table.facts.high.as_deref());
-            let inputs = vec![Arc::clone(table)];
-            ranges
-                .cover(low, high, &seqs)
-                .then_some((cf, Pick { inputs, to, moves: false, score: 1.0 }))
+            let oldest = self.horizon().oldest();
+            let is_removed = |table: &&Arc<Table>| {
+                let (low, high) = (&table.facts.low, table.facts.high.as_deref());
+                !table.busy.load(Ordering::Acquire)
+                    && ranges.cover(low, high, &(table.facts.newest + 1..=oldest))
+            };
+            let inputs: Vec<_> = tables().filter(is_removed).map(Arc::clone).collect();
+            (!inputs.is_empty())
+                .then_some((cf, Pick { inputs, to: LEVELS - 1, moves: false, score: 1.0 }))
         })
     }
 

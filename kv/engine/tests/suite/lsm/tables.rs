@@ -178,6 +178,32 @@ fn a_removed_range_goes_down_by_itself() {
     assert_eq!(left, 20);
 }
 
+/// As when a region has left a store that gets no further writes.
+#[test]
+fn tables_in_a_removed_range_go_unread_once_no_view_needs_them() {
+    let fs = MemFs::new();
+    let engine = open(shared(&fs)).unwrap();
+    let count = |view: &dyn View| view.keys(Cf::Default, Range::all(), Direction::Forward).count();
+    fill(&engine, 0..400);
+    engine.merge().unwrap();
+    let view = engine.view().unwrap();
+    let mut batch = Batch::new();
+    batch.delete_range(Cf::Default, Range::new(key(10), key(390)));
+    engine.write(batch, tinykv_engine::Durability::Never).unwrap();
+    maintain(&engine).unwrap();
+    assert_eq!(count(&*view), 400);
+
+    drop(view);
+    let before = engine.stats();
+    maintain(&engine).unwrap();
+    let after = engine.stats();
+    assert!(after.disk_bytes < before.disk_bytes / 4, "{before:?} {after:?}");
+    assert_eq!(after.written_bytes, before.written_bytes);
+    for crashed in fs.crash_states(16, 1).states {
+        assert_eq!(count(&*open(shared(&crashed)).unwrap().view().unwrap()), 20);
+    }
+}
+
 /// A view keeps the removal of a range from hiding what it sees, on every level.
 #[test]
 fn removed_ranges_on_several_levels_and_views() {
