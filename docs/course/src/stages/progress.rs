@@ -68,13 +68,14 @@ pub(crate) fn run(metadata: &Metadata, prefix: &str) -> Result<()> {
     for stage in solution.stages_of(prefix)? {
         let report = of(metadata, stage)?;
         print(stage, &report);
-        if !report.is_passed() && next.is_none() {
+        let is_skipped = stage.is_optional() && stage.name != prefix;
+        if !report.is_passed() && !is_skipped && next.is_none() {
             next = Some((stage, report));
         }
     }
     match next {
         Some((stage, report)) => advise(&solution, stage, &report),
-        None => println!("\nAll of it passes."),
+        None => println!("\nAll that is required passes."),
     }
     Ok(())
 }

@@ -22,6 +22,13 @@ pub(crate) struct Stage {
     pub(crate) folders: Vec<PathBuf>,
 }
 
+impl Stage {
+    /// Whether no later stage needs it, as its title says.
+    pub(crate) fn is_optional(&self) -> bool {
+        self.title.ends_with("(optional)")
+    }
+}
+
 /// The solution and its stages.
 #[derive(Debug)]
 pub(crate) struct Solution {

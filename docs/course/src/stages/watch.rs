@@ -29,7 +29,10 @@ pub(crate) fn run(metadata: &Metadata, stage: Option<&str>) -> Result<()> {
         None => 0,
     };
     let mut report = try_stage(metadata, &solution, &solution.stages[at])?;
-    while stage.is_none() && report.is_passed() && at + 1 < solution.stages.len() {
+    while stage.is_none()
+        && (report.is_passed() || solution.stages[at].is_optional())
+        && at + 1 < solution.stages.len()
+    {
         at += 1;
         report = try_stage(metadata, &solution, &solution.stages[at])?;
     }

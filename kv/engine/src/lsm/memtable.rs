@@ -254,6 +254,7 @@ impl Memtable {
 
     /// The newest version of a key up to `seq`: its number, and the value if it is a put.
     pub(super) fn get(&self, cf: Cf, probe: &Probe, seq: u64) -> Option<(u64, Option<Bytes>)> {
+        // stage 1e
         let at = self.seek(&self.lists[cf.index()], probe, seq);
         let node = (at != END).then(|| self.node(at))?;
         (node.compare_key(probe) == Ordering::Equal).then(|| (node.seq(), node.value()))
@@ -382,6 +383,7 @@ pub(super) struct Writer<'a> {
 impl Writer<'_> {
     /// Puts a batch in, which is newer than all that are there. Its versions are not published.
     pub(super) fn apply(&mut self, plan: &Plan, seq: u64) {
+        // stage 1e
         let table = self.table;
         for (cf, range) in &plan.ranges {
             let list = &table.lists[cf.index()];

@@ -29,6 +29,7 @@ impl Merger {
     /// Whether a source is to be read before another.
     #[inline]
     fn is_before(&self, a: usize, b: usize) -> bool {
+        // stage 1e
         let (a, b) = (&self.heap[a], &self.heap[b]);
         // Of one key, the newest version comes first, or last if it goes backward.
         let order = a.key().cmp(b.key()).then_with(|| b.seq().cmp(&a.seq()));
@@ -88,6 +89,7 @@ impl Merger {
     /// Goes on by one version. After an error it must not be used any more: it lacks a source.
     #[inline]
     pub(super) fn advance(&mut self) -> Result<()> {
+        // stage 1e
         self.heap[0].advance()?;
         if !self.heap[0].is_valid() {
             self.heap.swap_remove(0);

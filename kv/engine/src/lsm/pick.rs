@@ -71,6 +71,7 @@ fn removes_much(table: &Table) -> bool {
 }
 
 fn level0(tree: &Tree, options: &Options, base: usize, deepest: usize) -> Option<Pick> {
+    // stage 1e
     let tables = tree.level(0);
     let (to, below) = below_level0(tree, base);
     if tables.len() < options.level0_tables || !are_free(tables) || !are_free(&below) {
@@ -112,6 +113,7 @@ fn may_move(tables: &[Arc<Table>], to: usize, deepest: usize) -> bool {
 
 /// The tables of a level that overlap with others.
 fn overlapping(tree: &Tree, level: usize, tables: &[Arc<Table>]) -> Vec<Arc<Table>> {
+    // stage 1e
     let Some(low) = tables.iter().map(|table| &table.facts.low).min() else { return Vec::new() };
     let has_end = tables.iter().all(|table| table.facts.high.is_some());
     let high = tables.iter().filter_map(|table| table.facts.high.as_deref()).max();

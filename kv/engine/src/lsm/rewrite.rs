@@ -193,6 +193,7 @@ impl Rewrite {
 
     /// Rewrites all versions of the next key, and returns how many bytes they have.
     fn next_key(&mut self, number: &impl Fn() -> u64) -> Result<usize> {
+        // stage 1e
         let mut key = std::mem::take(&mut self.key);
         key.clear();
         key.extend_from_slice(self.merger.key());

@@ -99,7 +99,7 @@ impl Table {
         (size_of::<Table>() + self.groups.bytes() + self.facts.ranges.len() * 100) as u64
     }
 
-    /// Every version is below this one, or equal to it: the newest that `seq` may see.
+    /// Returns the newest version of a key up to `seq`: its number, and the value if it is a put.
     pub(super) fn get(
         &self,
         access: Access<'_>,
@@ -107,6 +107,7 @@ impl Table {
         hash: u64,
         seq: u64,
     ) -> Result<Option<(u64, Option<Bytes>)>> {
+        // stage 1e
         for number in self.groups.search(key)..self.groups.len() {
             let group = self.group(access, number)?;
             if !group.filter.may_hold(hash) {

@@ -128,6 +128,7 @@ impl Version {
 
     /// The value of a key; `None` if it has none, or was removed.
     pub(super) fn get(&self, wanted: Wanted<'_>, access: Access<'_>) -> Result<Option<Bytes>> {
+        // stage 1e
         let Wanted { cf, key, seq } = wanted;
         // What a removed range hides stands in the same table as the removal, or below it.
         let judge = |removed: u64, found: Option<(u64, Option<Bytes>)>| match found {
