@@ -2,6 +2,7 @@
 
 mod chart;
 mod page;
+mod summary;
 mod table;
 
 use std::collections::BTreeMap;

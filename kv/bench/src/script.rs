@@ -11,6 +11,7 @@ mod memory;
 mod reads;
 mod reopen;
 mod stall;
+mod versions;
 mod writers;
 
 use std::path::{Path, PathBuf};
@@ -46,6 +47,8 @@ pub enum Script {
     Reads,
     /// Point reads where the data is much larger than the engine's cache.
     SmallCache,
+    /// Scans of keys with several versions.
+    Versions,
     /// Removes nine keys of ten.
     Deletes,
     /// Latencies under overwriting, with and without a merge.
@@ -91,6 +94,7 @@ impl Script {
             Script::Writers => writers::run(&mut bench)?,
             Script::Reads => reads::run(&mut bench)?,
             Script::SmallCache => reads::small_cache(&mut bench)?,
+            Script::Versions => versions::run(&mut bench)?,
             Script::Deletes => deletes::run(&mut bench)?,
             Script::Stall => stall::run(&mut bench)?,
             Script::ReopenClean => reopen::run(&mut bench, reopen::End::Clean)?,
@@ -110,6 +114,7 @@ impl Script {
             // Reads do not depend on it; the mixed loads and overwrites write at `interval`.
             Script::Reads
             | Script::SmallCache
+            | Script::Versions
             | Script::Deletes
             | Script::Stall
             | Script::ReopenClean

@@ -65,6 +65,7 @@ fn every_question_has_an_answer_of_every_backend() {
         "point reads, cache an eighth of the data, hit, zipfian, -",
         "scans, 10 keys, backward, -",
         "scans, 1,000 keys, forward, -",
+        "scans over versions, 100 keys of 8 versions, -",
         "mixed load, 95% reads, uniform, interval",
         "mixed load, 50% reads, zipfian, interval",
         "delete-heavy, deletes, interval",

@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::chart::{escape, svg};
-use super::{Group, Results};
+use super::{Group, Results, summary};
 use crate::backend::SPACE;
 
 /// How to read the page: what was kept equal, and what the words mean.
@@ -36,13 +36,16 @@ pub(super) fn html(results: &Results, groups: &[Group]) -> String {
 <html lang="en"><head><meta charset="utf-8"><title>Storage backends compared</title>
 <style>body{{font-family:sans-serif;max-width:900px;margin:2em auto;padding:0 1em;line-height:1.45}}
 svg{{width:100%;height:auto;border:1px solid #ddd}} section{{margin-top:2em}}
-section p{{margin:.4em 0}} </style>
+section p{{margin:.4em 0}} table{{border-collapse:collapse;width:100%;font-size:.9em}}
+td+td{{text-align:center;width:11%;border:1px solid #fff}}</style>
 </head><body><h1>Storage backends compared</h1>
-<p>{} keys of 16 bytes ({} in fills at per-write), {} round(s), {}.</p>{INTRODUCTION}<h2>Questions</h2><ul>"##,
+<p>{} keys of 16 bytes ({} in fills at per-write), {} round(s), {}.</p>{}
+<h2>Method</h2>{INTRODUCTION}<h2>Questions</h2><ul>"##,
         results.scale.keys,
         results.scale.synced_keys,
         results.scale.rounds,
-        escape(&results.machine)
+        escape(&results.machine),
+        summary::html(groups)
     );
     for group in groups {
         let _ =
@@ -86,6 +89,9 @@ fn explain(question: &str) -> &'static str {
              not emptied: this is about what an engine keeps, not about the disk."
         }
         "scans" => "Neighbouring keys with their values; a figure counts keys, not scans.",
+        "scans over versions" => {
+            "The same as a transaction does it: of each key, one version counts."
+        }
         "mixed load" => "One thread reads and overwrites keys of a full store.",
         "delete-heavy" => {
             "Nine keys of ten are removed, one by one; then what is left is read in order."
