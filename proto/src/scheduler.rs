@@ -141,6 +141,14 @@ pub enum Request {
     /// Describes the cluster's health. Answered by [`Response::Status`].
     #[serde(rename = "status")]
     Status,
+    /// Has a new scheduler take the place of one whose state is lost. Answered by [`Response::Done`].
+    #[serde(rename = "recover")]
+    Recover {
+        /// The cluster.
+        cluster: u64,
+        /// All its stores, also those that are down.
+        stores: Vec<StoreId>,
+    },
 }
 
 /// Response to a [`Request`].

@@ -192,6 +192,7 @@ impl Leadership {
                 Ok(self.waits.add(wait, self.now_ms).map_or(Response::Done, Response::Deadlock))
             }
             Request::Status => Ok(self.status()),
+            Request::Recover { cluster, stores } => self.recover(cluster, &stores),
         }
     }
 

@@ -105,6 +105,11 @@ impl Timestamps {
         Timestamp::of_ms(self.now_ms)
     }
 
+    /// Skips the timestamps up to some time from now.
+    pub(crate) fn skip(&mut self, ms: u64) {
+        self.next = self.next.max(Timestamp::of_ms(self.now_ms + ms));
+    }
+
     pub(crate) fn set_time(&mut self, now: Time) {
         let before_ms = std::mem::replace(&mut self.now_ms, now.0.min(TIME_MAX_MS));
         let elapsed_ms = self.now_ms.saturating_sub(before_ms);

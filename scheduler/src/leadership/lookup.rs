@@ -45,6 +45,8 @@ impl Leadership {
     pub(super) fn addresses_but(&self, store: StoreId) -> Vec<StoreAddress> {
         let stores = self.saving.state().stores.iter();
         let others = stores.filter(|(id, record)| **id != store && record.phase != Phase::Removed);
+        // After a recovery, the address of a store is unknown until it registers.
+        let others = others.filter(|(_, record)| !record.addresses.peer.is_empty());
         let address = |(id, record): (&StoreId, &StoreRecord)| StoreAddress {
             store: *id,
             addresses: record.addresses.clone(),

@@ -6,11 +6,21 @@ use rand::RngExt as _;
 
 use super::Leadership;
 use crate::error::Error;
+use crate::ids::Ids;
 use crate::ready::Notice;
 use crate::state::{Phase, StoreRecord};
 
 /// Largest number of stores, tombstones among them: the state of all is one value.
 const STORES_MAX: usize = 10_000;
+
+/// Store ids that a recovery skips: stores remember the disks of others that were removed.
+const STORES_SKIPPED: u64 = 1000;
+
+/// Timestamps that a recovery skips: those of the lost scheduler may have been ahead of the clock.
+const TIME_SKIPPED_MS: u64 = 60_000;
+
+/// More ids than a cluster uses in a millisecond on average.
+const IDS_PER_MS: u64 = 1000;
 
 impl Leadership {
     pub(super) fn register(&mut self, registration: Registration) -> Result<Response, Error> {
@@ -38,6 +48,42 @@ impl Leadership {
         let first = state.founding.clone().filter(|region| region.peer_on(store).is_some());
         let stores = self.addresses_but(store);
         Ok(Response::Registered(Registered { cluster: state.cluster, store, stores, first }))
+    }
+
+    /// Adopts a cluster whose schedulers are lost. Regions come with the next heartbeats, and the addresses and
+    /// labels of a store when it registers again.
+    pub(super) fn recover(&mut self, cluster: u64, stores: &[StoreId]) -> Result<Response, Error> {
+        let is_valid = |store: &StoreId| (1..=u64::from(u32::MAX)).contains(&store.0);
+        if cluster == 0 || !(1..STORES_MAX).contains(&stores.len()) || !stores.iter().all(is_valid)
+        {
+            return Err(Error::invalid(
+                "name the cluster and its stores, as in their files CLUSTER",
+            ));
+        }
+        let state = self.saving.state();
+        if state.cluster == cluster && stores.iter().all(|it| state.stores.contains_key(it)) {
+            return Ok(Response::Done);
+        }
+        if state.cluster != 0 {
+            return Err(Error::invalid(format!(
+                "this scheduler has cluster {} already: recover with one that starts on an empty folder",
+                state.cluster
+            )));
+        }
+        let state = self.saving.change();
+        (state.cluster, state.is_founded) = (cluster, true);
+        // Stores have stocks of unused ids. The time is above all of them, also after an earlier recovery.
+        state.ids_end = state.ids_end.max(self.timestamps.now().physical_ms() * IDS_PER_MS);
+        for store in stores {
+            state.store_next = state.store_next.max(store.0 + STORES_SKIPPED);
+            state.stores.insert(*store, StoreRecord::default());
+            self.stores.join(*store, self.now_ms);
+        }
+        self.timestamps.skip(TIME_SKIPPED_MS);
+        state.timestamps_end = state.timestamps_end.max(self.timestamps.first_end());
+        self.ids = Ids::new(&self.saving);
+        self.find_places();
+        Ok(Response::Done)
     }
 
     /// Returns the id of a new store. One that repeats its request gets the same id again.

@@ -166,3 +166,31 @@ fn another_store_founds_the_cluster_if_the_first_is_given_up() {
     assert_eq!(region.peers[0].store, second.store);
     assert_ne!(region.id, first.first.unwrap().id);
 }
+
+#[test]
+fn a_new_scheduler_adopts_a_cluster_and_gives_out_nothing_twice() {
+    let next_id = |shell: &mut Shell| match shell.ask(Request::Ids { count: 10_000 }) {
+        Ok(Response::Ids { first, .. }) => first,
+        other => panic!("{other:?}"),
+    };
+    let mut lost = Shell::new(Options::default(), 1);
+    let [first, second] = [1, 2].map(|nonce| lost.register(nonce, &[]));
+    let recover = |cluster| Request::Recover { cluster, stores: vec![first.store, second.store] };
+    assert!(matches!(lost.ask(recover(first.cluster ^ 1)), Err(Error::Invalid { .. })));
+
+    let mut new = Shell::new(Options::default(), 2);
+    let heartbeat = Heartbeat { store: first.store, ..Heartbeat::default() };
+    assert!(new.ask(Request::Heartbeat(Box::new(heartbeat.clone()))).is_err());
+    (0..2).for_each(|_| assert_eq!(new.ask(recover(first.cluster)), Ok(Response::Done)));
+    assert_eq!(new.heartbeat(heartbeat).stores, [], "no address is known yet");
+    assert!(next_id(&mut new) > next_id(&mut lost) + 10_000);
+    let [old_ts, new_ts] =
+        [&mut lost, &mut new].map(|shell| match shell.ask(Request::Timestamps { count: 1 }) {
+            Ok(Response::Timestamps { first, .. }) => first,
+            other => panic!("{other:?}"),
+        });
+    assert!(new_ts > old_ts);
+    let third = new.register(3, &[]);
+    assert_eq!((third.cluster, third.first), (first.cluster, None));
+    assert!(third.store > second.store);
+}

@@ -20,6 +20,14 @@ use crate::cli::{Global, input};
 /// Number of regions that are asked for at a time.
 const REGIONS_PAGE: u32 = 1000;
 
+/// State that is lost with a scheduler, and how it comes back.
+const LOST: [(&str, &str); 4] = [
+    ("addresses and labels of stores", "restart the stores, one at a time"),
+    ("rules of placement", "repeat `admin config`"),
+    ("drains and evictions of leaders", "repeat `admin drain`, `admin evict-leaders`"),
+    ("safe points of services", "the services set them again"),
+];
+
 /// Commands that the scheduler carries out.
 #[derive(Subcommand)]
 pub(super) enum Placement {
@@ -92,6 +100,18 @@ pub(super) enum Placement {
     },
     /// A new timestamp, as transactions get them
     Timestamp,
+    /// Have a new, empty scheduler take the place of one that is lost for good
+    ///
+    /// The file CLUSTER in a store's folder has the number of the cluster and that of the store. No old
+    /// scheduler may run again, and the clock of the new one must not be behind theirs.
+    RecoverScheduler {
+        /// The number of the cluster
+        #[arg(long, value_name = "NUMBER")]
+        cluster: u64,
+        /// All its stores, also those that are down
+        #[arg(long, required = true, value_delimiter = ',', value_name = "STORE,STORE")]
+        stores: Vec<u64>,
+    },
 }
 
 /// An answer as JSON, and the columns of its table.
@@ -152,6 +172,12 @@ impl Placement {
             }
             Placement::Config { .. } => Request::Config,
             Placement::Timestamp => Request::Timestamps { count: 1 },
+            Placement::RecoverScheduler { cluster, stores } => {
+                let stores = stores.iter().copied().map(StoreId).collect();
+                client.scheduler(Request::Recover { cluster: *cluster, stores }).await?;
+                let rows = LOST.map(|(lost, remedy)| json!({ "lost": lost, "remedy": remedy }));
+                return Ok((json!(rows), &["lost", "remedy"]));
+            }
         };
         Ok(match client.scheduler(request).await? {
             Response::Status(status) => (status_row(&status), STATUS),
