@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::backup;
 use crate::region::Located;
 
 pub use crate::region::{EpochInfo, PeerInfo};
@@ -79,6 +80,9 @@ pub enum Request {
         /// change of the leader or of the region's range.
         index: u64,
     },
+    /// A step of a backup, in every mode. Answered by [`Response::Backup`].
+    #[serde(rename = "backup")]
+    Backup(backup::Request),
 }
 
 /// Response to a [`Request`]. Fields may be added.
@@ -102,6 +106,16 @@ pub enum Response {
     Schedulers(Vec<String>),
     /// Comparison of a region's peers.
     Consistency(Consistency),
+    /// Result of a step of a backup.
+    Backup(backup::Response),
+}
+
+impl Response {
+    /// Returns the bytes of keys and values in it.
+    pub(crate) fn bytes(&self) -> usize {
+        let Response::Backup(backup::Response::Page(page)) = self else { return 0 };
+        page.pairs.iter().map(|(key, value)| key.len() + value.len()).sum()
+    }
 }
 
 /// A region as its peer on a store sees it.

@@ -22,6 +22,7 @@
 //! Rules of compatibility: see [`message`].
 
 pub mod admin;
+pub mod backup;
 pub mod dynamo;
 pub mod error;
 pub mod frame;

@@ -213,6 +213,7 @@ pub fn response_bytes(response: &Response) -> usize {
         }
         Response::Txn(response) => response.bytes(),
         Response::Ring(response) => response.bytes(),
+        Response::Admin(response) => response.bytes(),
         _ => 0,
     }
 }

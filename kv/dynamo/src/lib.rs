@@ -74,6 +74,8 @@ pub use object::{Kind, Object};
 pub use options::{Options, Start};
 pub use ready::{Ready, Write};
 pub use request::{Level, Op, Quorum, Reply, Request, Seen};
+pub use ring::key_of;
+pub use storage::stored_object;
 pub use store::{Plan, Refusal, Status, Store};
 pub use update::{Event, Update};
 pub use version::{Actor, Dot, VersionVector};

@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use proto::ring::Update;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
@@ -194,6 +195,38 @@ impl Object {
         });
         let names: BTreeSet<Bytes> = names.collect();
         names.into_iter().filter_map(|it| self.value(Some(&it)).map(|value| (it, value))).collect()
+    }
+
+    /// Returns the updates that give an absent key this content, if they are sent in order and without a context.
+    /// Counters stay counters, and siblings of the key stay siblings.
+    #[must_use]
+    pub fn updates(&self) -> Vec<Update> {
+        let mut entries: Vec<&Entry> = self.entries.values().collect();
+        entries.sort_by_key(|entry| entry.time);
+        let items = || entries.iter().map(|entry| &entry.item);
+        let is_counter = |item: &Item| matches!(item, Item::Counter { .. });
+        let increment =
+            |field: Option<Bytes>| Update::Increment { by: self.sum(field.as_ref()), field };
+        match self.kind().filter(|_| items().next_back() != Some(&Item::Removed)) {
+            None => Vec::new(),
+            Some(Kind::Set) => vec![Update::AddMembers(self.members().into_iter().collect())],
+            Some(Kind::Hash) => {
+                let (counters, values): (Vec<_>, Vec<_>) =
+                    self.fields().into_iter().partition(|(name, _)| {
+                        items().rfind(|item| item.is_of(Some(name))).is_some_and(is_counter)
+                    });
+                let values = (!values.is_empty()).then_some(Update::SetFields(values));
+                counters.into_iter().map(|(name, _)| increment(Some(name))).chain(values).collect()
+            }
+            Some(Kind::Value) => {
+                let has_counter = items().any(|item| is_counter(item) && item.is_of(None));
+                let puts = items().filter_map(|item| match item {
+                    Item::Register { field: None, value } => Some(Update::Put(value.clone())),
+                    _ => None,
+                });
+                has_counter.then(|| increment(None)).into_iter().chain(puts).collect()
+            }
+        }
     }
 
     /// Encodes it: equal objects have equal bytes, and one that has never been written has none.

@@ -28,8 +28,9 @@ pub(crate) fn place_of(key: &[u8]) -> Bytes {
     place.freeze()
 }
 
-/// Returns the key of a place.
-pub(crate) fn key_of(place: &Bytes) -> Bytes {
+/// Returns the user's key of a place, which is the key of an object in the engine.
+#[must_use]
+pub fn key_of(place: &Bytes) -> Bytes {
     place.slice(HASH_BYTES.min(place.len())..)
 }
 

@@ -72,6 +72,10 @@ impl Storage {
         Storage { engine, in_flight, batch: Batch::new(), number: 1, bytes }
     }
 
+    pub(crate) fn engine(&self) -> &dyn Engine {
+        &*self.engine
+    }
+
     /// Reads what the store knew before a restart; `None` on an empty disk.
     pub(crate) fn local(&self) -> engine::Result<Option<Local>> {
         let stored = self.engine.get(Cf::Raft, LOCAL_KEY)?;
@@ -185,6 +189,12 @@ impl Storage {
     pub(crate) fn waiting_bytes(&self) -> usize {
         self.batch.bytes() + self.bytes.values().sum::<usize>()
     }
+}
+
+/// Decodes a value of the family `Default` to its object; `None` if the bytes are damaged.
+#[must_use]
+pub fn stored_object(value: &Bytes) -> Option<Object> {
+    decode(value).map(|record| record.object)
 }
 
 fn encode(record: &Record) -> Bytes {

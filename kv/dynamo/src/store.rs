@@ -266,6 +266,12 @@ impl Store {
         self.options.store
     }
 
+    /// Returns its engine, which has the durable objects.
+    #[must_use]
+    pub fn engine(&self) -> &dyn Engine {
+        self.storage.engine()
+    }
+
     fn send(&mut self, to: StoreId, message: Message) {
         match to == self.id() {
             true => self.to_self.push_back(message),

@@ -11,7 +11,7 @@
 //! - [`directory`]: where keys live. [`jobs`]: the requests in flight.
 //! - [`route`], [`split`], [`atomic`]: where a request goes. [`outbox`], [`messages`]: other stores.
 //! - [`reads`]: read indexes and views. [`commit_ts`]: commits whose timestamp a region chooses.
-//! - [`members`]: the admin API. [`room`]: a full disk.
+//! - [`members`]: the admin API. [`backup`]: its part for backups. [`room`]: a full disk.
 //! - [`scheduling`]: reports to the scheduler, and its steps. [`growth`]: splits of large regions.
 //! - [`consistency`]: comparison of a region's peers. [`damage`]: data that this store cannot read.
 //! - [`readiness`]: whether clients can be served.
@@ -23,6 +23,7 @@
 //! reach the leader, and then once.
 
 mod atomic;
+mod backup;
 mod commit_ts;
 mod consistency;
 mod damage;
@@ -64,6 +65,7 @@ use self::room::{MEASURE_TICKS, Reaction, Room};
 use self::route::Parked;
 use self::scheduling::Scheduling;
 use self::stores::Stores;
+use crate::pins::Pins;
 use crate::raw::codec::encode_sweep;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::format::CLUSTER_VALUE_BYTES_MAX;
@@ -150,6 +152,9 @@ pub struct Raft<R> {
     growth: Growth,
     scheduling: Scheduling,
     turns: Turns,
+    pins: Pins,
+    /// Tick until which writes wait for a backup.
+    paused_until: u64,
     /// The view of this round, once it was needed, and whether keys are held in it.
     view: Option<Arc<dyn View>>,
     may_hold: bool,
@@ -238,6 +243,8 @@ impl<R> Raft<R> {
             questions: BTreeMap::new(),
             commit_ts: CommitTimestamps::default(),
             locks: LockQueue::default(),
+            pins: Pins::default(),
+            paused_until: 0,
             view: None,
             may_hold: false,
             compactions: 0,
@@ -317,6 +324,7 @@ impl<R> Raft<R> {
         if self.halted.is_some() {
             return;
         }
+        self.pins.expire(self.now);
         self.end_lock_waits();
         self.expire();
         self.check_room();
@@ -439,6 +447,10 @@ impl<R> Raft<R> {
             self.store.collect_stale(due.stale);
         }
         for (region, entries) in due.expired {
+            if self.is_paused() {
+                // The next search finds them again.
+                break;
+            }
             mark!("expired keys are removed");
             let Some(known) = self.store.region(region) else { continue };
             let (epoch, keys) = (known.epoch, KeySpan::none_in(known));

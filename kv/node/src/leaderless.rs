@@ -18,10 +18,13 @@ use dynamo::Store;
 use engine::Durability;
 use proto::outcome::{Outcome, RequestError, Response, Time};
 use proto::peer::{RegionError, StoreId};
-use proto::ring;
 use proto::store::StoreMessage;
+use proto::{admin, backup, ring};
 
 use crate::cluster::ClusterStatus;
+use crate::pins::Pins;
+use crate::raw::format::VERSION;
+use crate::read_task::{ReadOp, ReadTask, ReadTo};
 use crate::ready::{EngineWrite, Notice, Ready, Report};
 use crate::request::{Op, Request};
 pub use commands::Siblings;
@@ -41,6 +44,10 @@ pub struct Leaderless<R> {
     tick: u64,
     /// Addresses of the other stores that the driver was told.
     addresses: BTreeMap<StoreId, String>,
+    /// Addresses where clients reach the other stores.
+    natives: BTreeMap<StoreId, String>,
+    pins: Pins,
+    now: Time,
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -77,6 +84,9 @@ impl<R> Leaderless<R> {
             last: 0,
             tick: 0,
             addresses: BTreeMap::new(),
+            natives: BTreeMap::new(),
+            pins: Pins::default(),
+            now: Time::default(),
             halted: None,
             out: Ready::default(),
         };
@@ -86,6 +96,7 @@ impl<R> Leaderless<R> {
     }
 
     pub(crate) fn set_time(&mut self, now: Time) {
+        self.now = now;
         self.store.set_time(now.0);
     }
 
@@ -108,6 +119,7 @@ impl<R> Leaderless<R> {
                 }
             },
             Op::Scan(_) | Op::Count(_) => Err(commands::refused("keys are not listed or counted")),
+            Op::Admin(admin::Request::Backup(request)) => return self.back_up(request, reply),
             Op::Admin(_) => {
                 Err(commands::refused("there are no regions: see `tinykv ring status`"))
             }
@@ -145,6 +157,21 @@ impl<R> Leaderless<R> {
             let results = results.into_iter().flatten();
             self.out.answers.push((reply, commands::outcome(self.siblings, forms, results)));
         }
+    }
+
+    /// Executes a request of a backup.
+    fn back_up(&mut self, request: backup::Request, reply: R) {
+        let status = || backup::Status {
+            format: VERSION,
+            store: self.store.id(),
+            others: self.natives.values().cloned().collect(),
+            mode: backup::Mode::Leaderless {
+                replicas: self.store.state().ring.replicas.clone(),
+                is_complete: self.store.status().incomplete == 0,
+            },
+        };
+        let task = self.pins.execute(request, (self.store.engine(), self.now), status);
+        self.out.reads.push(ReadTask { to: ReadTo::Client(reply), op: ReadOp::Backup(task) });
     }
 
     /// Executes a request about the cluster.
@@ -186,6 +213,7 @@ impl<R> Leaderless<R> {
 
     pub(crate) fn tick(&mut self) {
         self.tick += 1;
+        self.pins.expire(self.now);
         if self.halted.is_none() {
             self.store.tick();
         }
@@ -198,6 +226,9 @@ impl<R> Leaderless<R> {
                 let source = std::error::Error::source(&error);
                 let source = source.map(|it| format!(": {it}")).unwrap_or_default();
                 self.halt(format!("a write failed: {error}{source}"));
+            }
+            Report::Connected { store, native: Some(native), .. } => {
+                self.natives.insert(store, native);
             }
             Report::Failed(reason) => self.halt(reason),
             Report::Unsent(_, messages) if self.halted.is_none() => {

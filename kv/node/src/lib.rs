@@ -26,11 +26,13 @@ mod clock;
 mod cluster;
 mod leaderless;
 mod node;
+mod pins;
 mod raw;
 mod read_task;
 mod ready;
 mod request;
 mod solo;
+mod version;
 
 pub use clock::{Reading, SteadyClock};
 pub use cluster::{
@@ -38,12 +40,14 @@ pub use cluster::{
 };
 pub use leaderless::{Leaderless, Siblings};
 pub use node::{DirectReads, Node};
+pub use pins::read_page;
 pub use proto::outcome::{Failure, Outcome, RequestError, Response, Time, Ttl};
 pub use raw::codec::{decode_chunk, encode_chunk};
 pub use raw::command::{Chunk, Command, Condition, Expiry, Read, When, Write};
 pub use raw::decimal::is_float;
 pub use raw::error::engine_failure;
 pub use raw::format;
+pub use raw::hold::settled_value;
 pub use raw::machine::RawMachine;
 pub use raw::measure::{MeasureTask, Measured, RegionLimits};
 pub use raw::scan::Scan;
@@ -53,3 +57,4 @@ pub use read_task::{ReadDone, ReadResult, ReadTask};
 pub use ready::{EngineWrite, LogWrite, Notice, Ready, Report, RoomReport, Work};
 pub use request::{Op, Request};
 pub use solo::Solo;
+pub use version::{VERSION_FILE, check_version};

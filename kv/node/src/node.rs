@@ -17,7 +17,7 @@ use crate::raw::read;
 use crate::read_task::ReadTask;
 use crate::ready::{Ready, Report};
 use crate::request::{Op, Request};
-use crate::solo::{Solo, read_task};
+use crate::solo::{Backups, Solo, read_task};
 
 /// A store, by replication mode. One thread at a time calls it: the driver feeds inputs and then,
 /// while [`Node::has_ready`], executes what [`Node::ready`] returns and reports the results.
@@ -175,13 +175,16 @@ impl<R> Node<R> {
 #[derive(Clone, Debug)]
 pub struct DirectReads {
     engine: Arc<dyn Engine>,
+    backups: Arc<Backups>,
 }
 
 impl DirectReads {
-    /// Creates reads of an engine that only a [`Node::Solo`] writes to.
+    /// Returns the reads beside a node; `None` unless it is a [`Node::Solo`].
     #[must_use]
-    pub fn new(engine: Arc<dyn Engine>) -> DirectReads {
-        DirectReads { engine }
+    pub fn of<R>(node: &Node<R>) -> Option<DirectReads> {
+        let Node::Solo(solo) = node else { return None };
+        let (engine, backups) = solo.shared();
+        Some(DirectReads { engine, backups })
     }
 
     /// Executes a read of one key if it needs no disk access; otherwise returns `None`.
@@ -200,6 +203,6 @@ impl DirectReads {
         now: Time,
         reply: R,
     ) -> Result<ReadTask<R>, (R, proto::outcome::RequestError)> {
-        read_task((&self.engine, now), op, reply)
+        read_task((&self.engine, now), &self.backups, op, reply)
     }
 }

@@ -13,6 +13,7 @@ use engine::{Cf, Engine, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::store::response_bytes;
 
+use crate::pins::BackupTask;
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
@@ -46,6 +47,8 @@ pub(crate) enum ReadOp {
     Count(Cf, Arc<dyn Engine>),
     /// Newest entries of a region's raft log.
     RaftLog(crate::cluster::raft_log::RaftLogTask),
+    /// A request of a backup.
+    Backup(BackupTask),
 }
 
 /// Read-only commands and their source.
@@ -189,8 +192,8 @@ impl<R> ReadTask<R> {
     pub fn run_nowait(self, now: Time) -> Result<ReadDone<R>, ReadTask<R>> {
         let outcome = match &self.op {
             ReadOp::Commands(task) => commands_nowait(&task.chunk, &task.source, now),
-            ReadOp::Count(..) => return Ok(self.run(now)),
-            ReadOp::Scan(_) | ReadOp::RaftLog(_) => None,
+            ReadOp::Count(..) | ReadOp::Backup(BackupTask::Answer(_)) => return Ok(self.run(now)),
+            ReadOp::Scan(_) | ReadOp::RaftLog(_) | ReadOp::Backup(_) => None,
         };
         match outcome {
             Some(responses) => Ok(self.to.done(Ok(responses))),
@@ -209,6 +212,7 @@ impl<R> ReadTask<R> {
             }
             ReadOp::Scan(task) => task.run(self.to),
             ReadOp::RaftLog(task) => self.to.done(task.run()),
+            ReadOp::Backup(task) => self.to.done(task.run()),
         }
     }
 }

@@ -8,16 +8,19 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::{Batch, Cf, Durability, Engine};
 use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response, Time};
-use proto::peer::RegionError;
+use proto::peer::{RegionError, StoreId};
+use proto::{admin, backup};
 
 use crate::clock::conversion_ms;
+use crate::pins::Pins;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::error::{Error, engine_failure};
-use crate::raw::format::VALUE_BYTES_MAX;
+use crate::raw::format::{VALUE_BYTES_MAX, VERSION};
 use crate::raw::sweep::{expiring, sweep};
 use crate::raw::write::Writer;
 use crate::read_task::{
@@ -49,8 +52,17 @@ pub struct Solo<R> {
     number: u64,
     /// Whether expired keys must be removed.
     sweep_is_due: bool,
+    backups: Arc<Backups>,
     halted: Option<String>,
     out: Ready<R>,
+}
+
+/// State of backups, which the node shares with the reads beside it.
+#[derive(Debug, Default)]
+pub(crate) struct Backups {
+    pins: Pins,
+    /// By how much expiries are ahead of the wall clock.
+    ahead_ms: AtomicI64,
 }
 
 /// A batch in flight to the engine.
@@ -78,6 +90,7 @@ impl<R> Solo<R> {
             writing: None,
             number: 0,
             sweep_is_due: false,
+            backups: Arc::default(),
             halted: None,
             out: Ready::default(),
         })
@@ -89,6 +102,12 @@ impl<R> Solo<R> {
 
     pub(crate) fn set_ahead(&mut self, ms: i64) {
         self.ahead_ms = ms;
+        self.backups.ahead_ms.store(conversion_ms(ms), Ordering::Relaxed);
+    }
+
+    /// Returns what reads beside the node need.
+    pub(crate) fn shared(&self) -> (Arc<dyn Engine>, Arc<Backups>) {
+        (Arc::clone(&self.engine), Arc::clone(&self.backups))
     }
 
     pub(crate) fn request(&mut self, request: Request<R>) {
@@ -106,7 +125,7 @@ impl<R> Solo<R> {
                 let chunk = chunk.later(conversion_ms(self.ahead_ms)).map_or(chunk, Arc::new);
                 self.queue.push_back((chunk, reply));
             }
-            op => match read_task((&self.engine, self.now), op, reply) {
+            op => match read_task((&self.engine, self.now), &self.backups, op, reply) {
                 Ok(task) => self.out.reads.push(task),
                 Err((reply, error)) => self.out.answers.push((reply, Err(error))),
             },
@@ -114,6 +133,7 @@ impl<R> Solo<R> {
     }
 
     pub(crate) fn tick(&mut self) {
+        self.backups.pins.expire(self.now);
         self.sweep_is_due = self.may_expire.contains(&true) && self.halted.is_none();
     }
 
@@ -266,6 +286,7 @@ impl<R> Solo<R> {
 /// The reply with the reason, if the operation cannot be executed.
 pub(crate) fn read_task<R>(
     (engine, time): (&Arc<dyn Engine>, Time),
+    backups: &Backups,
     op: Op,
     reply: R,
 ) -> Result<ReadTask<R>, (R, RequestError)> {
@@ -289,6 +310,15 @@ pub(crate) fn read_task<R>(
             ReadOp::Scan(ScanTask { parts, progress, deadline, regions_max })
         }),
         Op::Count(cf) => Ok(ReadOp::Count(cf, Arc::clone(engine))),
+        Op::Admin(admin::Request::Backup(request)) => {
+            let status = || backup::Status {
+                format: VERSION,
+                store: StoreId(0),
+                others: Vec::new(),
+                mode: backup::Mode::Solo { ahead_ms: backups.ahead_ms.load(Ordering::Relaxed) },
+            };
+            Ok(ReadOp::Backup(backups.pins.execute(request, (&**engine, time), status)))
+        }
         Op::Admin(_) => {
             let text = "this store stands alone, and is no part of a cluster";
             Err(RequestError::Refused(text.to_owned()))

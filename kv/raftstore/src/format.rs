@@ -136,6 +136,12 @@ pub struct SnapshotMeta {
 }
 
 impl RegionState {
+    /// Decodes the value of a [`region_key`] with `r`.
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Option<RegionState> {
+        unpack(bytes)
+    }
+
     /// Returns the state of a new region.
     pub(crate) fn new(region: Region) -> RegionState {
         let ids = |learner: bool| {

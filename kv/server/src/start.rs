@@ -14,10 +14,11 @@ use std::thread;
 
 use engine::Engine;
 use node::DirectReads;
+use wal::RealFs;
 
 use crate::addresses::Addresses;
 use crate::clock::Clock;
-use crate::config::{Address, Config};
+use crate::config::{Address, Config, EngineKind};
 use crate::control::{Control, Doors, listen};
 use crate::doors::{COMMANDS, Context, Worker};
 use crate::drive::open::Beginning;
@@ -31,6 +32,7 @@ use crate::metrics::Metrics;
 use crate::pool::{self, PoolOptions, ThreadPool};
 use crate::scheduling::Scheduling;
 use crate::service::{Admission, Driver, Limits, Service};
+use crate::small_file;
 
 /// The way to start a server.
 #[derive(Debug)]
@@ -75,6 +77,7 @@ impl Server {
             PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
         let pool = pool::make(config.read_pool, pool_options)?;
         let base = Base { pool, clock: Arc::default(), halt: Arc::default(), metrics };
+        node::check_version(&RealFs, &config.path)?;
         if !config.is_leaderless() {
             leaderless::refuse_folder(&config.path)?;
         }
@@ -164,6 +167,7 @@ impl Base {
     /// Opens a store that stands alone.
     fn solo(&self, config: &Config) -> Result<Parts, StartError> {
         let engine = backend::open(config)?;
+        raise_version(config)?;
         let drive = Arc::new(SoloDrive::new(SoloOptions {
             engine: Arc::clone(&engine),
             durability: backend::durability(config),
@@ -173,9 +177,9 @@ impl Base {
             pool: Arc::clone(&self.pool),
             scrub_interval: config.log_scrub_interval.0,
         })?);
+        let direct = drive.direct_reads();
         let write_thread = Some(WriteThread::start(Arc::clone(&drive))?);
         let (driver, mode) = (Arc::clone(&drive) as Arc<dyn Driver>, Mode::Solo(drive));
-        let direct = Some(DirectReads::new(Arc::clone(&engine)));
         Ok(Parts { driver, mode, engine, direct, write_thread })
     }
 
@@ -204,6 +208,7 @@ impl Base {
         } else {
             open::open(config, Beginning::of(config), native)?
         };
+        raise_version(config)?;
         let engine = Arc::clone(&opened.engine);
         let surroundings = Surroundings {
             pool: Arc::clone(&self.pool),
@@ -269,6 +274,17 @@ impl Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.stop();
+    }
+}
+
+/// Records the format that this program writes in the data folder, which is open and so locked.
+fn raise_version(config: &Config) -> Result<(), StartError> {
+    match node::check_version(&RealFs, &config.path)? {
+        Some(text) if config.engine != EngineKind::Memory => {
+            small_file::replace(&config.path, node::VERSION_FILE, &text)
+                .map_err(|source| StartError::Folder { folder: config.path.clone(), source })
+        }
+        _ => Ok(()),
     }
 }
 

@@ -268,6 +268,7 @@ async fn ask(client: &Client, request: AdminRequest) -> anyhow::Result<Value> {
         AdminResponse::Transfer(transfer) => serde_json::to_value(transfer),
         AdminResponse::Member(member) => serde_json::to_value(member),
         AdminResponse::RaftLog(entries) => serde_json::to_value(entries),
+        AdminResponse::Backup(response) => serde_json::to_value(response),
         AdminResponse::Located(located) => Ok(row(&located)),
         AdminResponse::Schedulers(addresses) => serde_json::to_value(addresses),
         AdminResponse::Consistency(consistency) => serde_json::to_value(consistency),

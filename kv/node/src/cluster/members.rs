@@ -71,6 +71,7 @@ impl<R> Raft<R> {
                 return;
             }
             Request::CheckConsistency { region, index } => self.compared(RegionId(region), index),
+            Request::Backup(request) => return self.back_up(request, reply),
             Request::RaftLog { region, limit } => {
                 let (reader, region) = (self.store.log_reader(), RegionId(region));
                 let op = ReadOp::RaftLog(RaftLogTask { reader, region, limit });

@@ -17,7 +17,6 @@ use super::jobs::{Job, JobState, JobWork, Origin, Waiter, WholeOf, ticks_left};
 use super::outbox::{Forward, Outbox};
 use super::room::WriteDecision;
 use super::split::{Place, Split, Target, place};
-use crate::clock::conversion_ms;
 use crate::raw::codec::{encode_chunk, encode_scan, encode_writes};
 use crate::raw::command::Chunk;
 use crate::raw::span::span_of;
@@ -317,8 +316,11 @@ impl<R> Raft<R> {
         number
     }
 
-    /// Proposes a write, if the disk has space for it.
+    /// Proposes a write, if the disk has space for it and no backup holds it back.
     fn propose_if_room(&mut self, number: u64, chunk: &Arc<Chunk>, target: Target) {
+        if self.is_paused() {
+            return self.park(target.region, number);
+        }
         match self.room.admits(target.region, chunk, self.ticks) {
             WriteDecision::Admit => self.propose(number, chunk, target),
             WriteDecision::Wait => {
@@ -337,11 +339,10 @@ impl<R> Raft<R> {
     fn propose(&mut self, number: u64, chunk: &Arc<Chunk>, target: Target) {
         let ticks = self.ticks;
         // Times of day refer to the wall clock of this store, whatever the region's time is.
-        let time = self.store.time(target.region);
-        let ahead_ms = time.checked_signed_diff(self.now.0).unwrap_or(0) + self.ahead_ms;
+        let ahead_ms = self.region_ahead_ms(target.region);
         let stamped = self.with_max_read_ts(number, chunk, target.region);
         let chunk = stamped.as_ref().unwrap_or(chunk);
-        let converted = chunk.later(conversion_ms(ahead_ms)).map(Arc::new);
+        let converted = chunk.later(ahead_ms).map(Arc::new);
         let is_changed = stamped.is_some() || converted.is_some();
         let Some(job) = self.jobs.get_mut(number) else { return };
         job.state = JobState::Proposed;

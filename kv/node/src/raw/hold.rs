@@ -21,7 +21,7 @@ use proto::outcome::Time;
 use proto::peer::StoreId;
 
 use super::fields::{put_bytes, put_count, take_bytes};
-use super::format::split_held;
+use super::format::{decode_key, encode_key, split_held};
 
 /// A user's key with its column family.
 pub(crate) type Key = (Cf, Bytes);
@@ -108,6 +108,25 @@ impl Change {
 /// Returns the hold of an engine's value, if its key is held.
 pub(crate) fn hold_of(value: &Bytes) -> Option<Hold> {
     Hold::decode(split_held(value)?.0)
+}
+
+/// Returns the engine's value that an engine's key would have if its hold were resolved now; `value` itself if the
+/// key is not held. `get` reads an engine's key as of the same moment.
+///
+/// # Errors
+/// Those of `get`.
+pub fn settled_value<E>(
+    (cf, key): (Cf, &Bytes),
+    value: Bytes,
+    get: impl FnOnce(Cf, Bytes) -> Result<Option<Bytes>, E>,
+) -> Result<Bytes, E> {
+    let (Some(hold), Some((_, before))) = (hold_of(&value), split_held(&value)) else {
+        return Ok(value);
+    };
+    let first = get(hold.first.0, encode_key(&hold.first.1))?.and_then(|first| hold_of(&first));
+    let changes = first.filter(|first| first.id == hold.id).and_then(|first| first.decided);
+    let own = changes.into_iter().flatten().find(|change| change.key == (cf, decode_key(key)));
+    Ok(own.and_then(|change| change.value).unwrap_or(before))
 }
 
 impl Hold {

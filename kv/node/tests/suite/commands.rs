@@ -33,7 +33,7 @@ impl Store {
 
     /// Reads beside the node.
     fn read(&self, read: Read) -> Response {
-        let direct = DirectReads::new(Arc::clone(&self.engine));
+        let direct = DirectReads::of(&self.node).unwrap();
         let op = Op::from(Chunk::from(vec![read.into()]));
         let task = direct.task(op, self.now, ()).map_err(|(_, error)| error).unwrap();
         match task.run(self.now) {
@@ -43,7 +43,7 @@ impl Store {
     }
 
     fn read_nowait(&self, read: &Read) -> Option<Response> {
-        DirectReads::new(Arc::clone(&self.engine)).run_nowait(read, self.now)
+        DirectReads::of(&self.node).unwrap().run_nowait(read, self.now)
     }
 }
 
@@ -362,7 +362,7 @@ fn a_view_is_read_at_its_own_time() {
     let mut store = new_store();
     store.run(put_until("a", "1", 2_000));
     store.now = Time(1_999);
-    let direct = DirectReads::new(Arc::clone(&store.engine));
+    let direct = DirectReads::of(&store.node).unwrap();
     let both = Read::GetMany { cf: CF, keys: vec![b("a"), b("b")] };
     let op = Op::from(Chunk::from(vec![both.into()]));
     let task = direct.task(op, store.now, ()).map_err(|(_, error)| error).unwrap();

@@ -35,6 +35,7 @@ pub(crate) const DEADLINE_TICKS: u32 = 200;
 /// A node with its log, engine and applier.
 struct Store {
     node: Node<u64>,
+    fs: MemFs,
     wal: Wal<LogEntry>,
     applier: Applier<RawMachine>,
 }
@@ -91,8 +92,9 @@ impl Cluster {
         let open = |store: u64| {
             let (segment_bytes, pool_segments) = (4 << 20, 1);
             let options = wal::Options { segment_bytes, pool_segments, ..wal::Options::default() };
+            let fs = MemFs::new();
             let (mut wal, report) =
-                Wal::open(Arc::new(MemFs::new()), Path::new("wal"), options).unwrap();
+                Wal::open(Arc::new(fs.clone()), Path::new("wal"), options).unwrap();
             let engine: Arc<dyn Engine> = Arc::new(Memory::new());
             let applier = Applier::open(Arc::clone(&engine), RawMachine::default()).unwrap();
             let config = Config {
@@ -109,7 +111,7 @@ impl Cluster {
             (1..=regions).for_each(|id| raft.bootstrap(region(id, regions)).unwrap());
             let options =
                 ClusterOptions { election_ticks: 10, scheduled, ..ClusterOptions::default() };
-            (store, Store { node: Node::raft(raft, engine, options), wal, applier })
+            (store, Store { node: Node::raft(raft, engine, options), fs, wal, applier })
         };
         let mut cluster = Cluster {
             stores: STORES.map(open).into(),
@@ -136,8 +138,15 @@ impl Cluster {
 
     /// Takes a node out, and passes it on while its log and its engine still exist.
     pub(crate) fn end<T>(&mut self, store: u64, last: impl FnOnce(Node<u64>) -> T) -> T {
-        let Store { node, wal: _wal, applier: _applier } = self.stores.remove(&store).unwrap();
+        let Store { node, wal: _wal, applier: _applier, .. } = self.stores.remove(&store).unwrap();
         last(node)
+    }
+
+    /// Returns the engine of a store, and a copy of the disk with its log.
+    #[allow(dead_code, reason = "for the tests of backups")]
+    pub(crate) fn disk(&self, store: u64) -> (Arc<dyn Engine>, MemFs) {
+        let store = &self.stores[&store];
+        (Arc::clone(store.applier.engine()), store.fs.fork())
     }
 
     pub(crate) fn node(&mut self, store: u64) -> &mut Node<u64> {

@@ -12,7 +12,7 @@ use tinykv_node::{
 pub(crate) struct Store {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) now: Time,
-    node: Node<usize>,
+    pub(crate) node: Node<usize>,
     /// The number of batches that were written, and the operations of the largest.
     pub(crate) batches: (usize, usize),
 }

@@ -110,6 +110,11 @@ impl SoloDrive {
         })
     }
 
+    /// Returns the reads that run beside the node.
+    pub(crate) fn direct_reads(&self) -> Option<node::DirectReads> {
+        node::DirectReads::of(&self.owned.lock().node)
+    }
+
     /// Returns the error of the last write, if it failed.
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
@@ -223,6 +228,7 @@ impl SoloDrive {
         }
         let node = &mut owned.node;
         node.set_time(self.clock.now());
+        node.set_ahead(self.clock.ahead_ms());
         node.tick();
         let mut outcomes = Vec::new();
         let swept = catch_unwind(AssertUnwindSafe(|| self.process_ready(node, &mut outcomes)));

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use node::{Op, Outcome, Read, ReadDone, ReadTask, Request, RequestError, Response, Time};
 use parking_lot::Mutex;
+use proto::admin;
 use proto::peer::{Epoch, RegionId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
@@ -105,7 +106,7 @@ impl Mailbox {
     ) -> Result<(), RequestError> {
         let (requests, bytes, is_read) = match &op {
             Op::Commands(chunk) => (chunk.commands.len(), chunk.bytes(), chunk.is_read()),
-            Op::Scan(_) | Op::Count(_) => (1, 0, true),
+            Op::Scan(_) | Op::Count(_) | Op::Admin(admin::Request::Backup(_)) => (1, 0, true),
             Op::Ring(request) => (1, request.bytes(), false),
             Op::Admin(_) => (1, 0, false),
         };

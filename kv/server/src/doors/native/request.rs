@@ -71,7 +71,11 @@ impl<'a> Flight<'a> {
     pub(super) fn start(&mut self, request: Request, id: u64) -> Option<Message> {
         let is_scheduler = self.context.scheduling.get().is_some();
         let (request, named) = match request {
-            Request::Raw(_) | Request::InRegion(_) | Request::TxnRead(_) | Request::TxnWrite(_)
+            Request::Raw(_)
+            | Request::InRegion(_)
+            | Request::TxnRead(_)
+            | Request::TxnWrite(_)
+            | Request::Admin(AdminRequest::Backup(_))
                 if is_scheduler =>
             {
                 let text = "this server is a scheduler: keys are in the stores";
