@@ -11,11 +11,14 @@ mod table;
 mod words;
 
 mod admin;
+mod backup;
 mod bench;
 mod check;
 mod cluster;
 mod completions;
+mod convert;
 mod get;
+mod man;
 mod raw;
 mod ring;
 mod rm;
@@ -101,10 +104,16 @@ enum Command {
     Bench(Box<bench::Bench>),
     Cluster(cluster::Cluster),
     Admin(admin::Admin),
+    Backup(backup::Backup),
+    Restore(backup::Restore),
+    Verify(backup::Verify),
+    Recover(backup::Recover),
+    Convert(convert::Convert),
     Check(check::Check),
     Salvage(salvage::Salvage),
     Wal(wal::Wal),
     Completions(completions::Completions),
+    Man(man::Man),
 }
 
 /// Runs the program and tells how it ended.
@@ -135,10 +144,16 @@ fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Bench(command) => command.run(&global, out),
         Command::Cluster(command) => command.run(out),
         Command::Admin(command) => block_on(command.run(&global, out)),
+        Command::Backup(command) => command.run(&global, out),
+        Command::Restore(command) => command.run(&global, out),
+        Command::Verify(command) => command.run(&global, out),
+        Command::Recover(command) => command.run(out),
+        Command::Convert(command) => command.run(out),
         Command::Check(command) => command.run(out),
         Command::Salvage(command) => command.run(out),
         Command::Wal(command) => command.run(out),
         Command::Completions(command) => command.run(),
+        Command::Man(command) => command.run(),
     }
 }
 

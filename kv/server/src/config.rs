@@ -4,6 +4,7 @@
 //! A key of the file is the long name of its flag. A flag overrides the file, and the file the default.
 
 mod file;
+mod manual;
 mod print;
 mod scheduler;
 mod tikv;
@@ -11,7 +12,7 @@ mod values;
 
 use std::path::PathBuf;
 
-use clap::Parser;
+use clap::{CommandFactory, Parser};
 
 pub use file::ConfigError;
 pub use scheduler::SchedulerConfig;
@@ -408,6 +409,9 @@ struct CommandLine {
     /// Prints the resulting configuration as a file with comments, and exits.
     #[arg(long)]
     print_config: bool,
+
+    #[command(flatten)]
+    manual: manual::Manual,
 }
 
 /// Action that a command line requests.
@@ -438,6 +442,9 @@ impl Request {
         let tikv::Flags { args, ignored } = file::scheduler_flags(with_two_dashes(args).0)?;
         let parsed = SchedulerConfig::try_parse_from(args);
         let config = parsed.map_err(|error| ConfigError::Flags(Box::new(error)))?;
+        if let Some(text) = config.manual.text(SchedulerConfig::command()) {
+            return Ok(Request::Print(text));
+        }
         let (config, options) = config.divide().map_err(ConfigError::Together)?;
         Ok(Request::Schedule(Box::new(Config { ignored, ..config }), options))
     }

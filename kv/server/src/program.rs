@@ -167,6 +167,13 @@ fn advice(error: &StartError, is_clustered: bool, path: &Path) -> String {
             "`tinykv check --path {path}` tells all that is damaged, and `tinykv salvage --path \
              {path} --out NEW_DIR` copies what is whole to a new folder"
         ),
+        StartError::Engine(engine::Error::WrongEngine { found, wanted, .. })
+            if wanted != "memory" =>
+        {
+            format!(
+                "Start with `--engine {found}`, or convert the folder: `tinykv convert --path {path} --to {wanted}`"
+            )
+        }
         _ => String::new(),
     }
 }

@@ -1,10 +1,63 @@
 //! A data folder, looked at with the engine that made it.
 
+use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
 
-use anyhow::ensure;
-use engine::{Damage, Severity, bitcask, lsm};
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
+use engine::{Damage, Engine, Severity, bitcask, lsm};
+
+/// An engine that has a folder.
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum EngineKind {
+    Bitcask,
+    Lsm,
+    Rocksdb,
+}
+
+impl EngineKind {
+    /// Returns the engine that made a folder.
+    pub(crate) fn of(path: &Path) -> anyhow::Result<EngineKind> {
+        let text = std::fs::read_to_string(path.join("FORMAT"));
+        let text = text.with_context(|| {
+            format!("cannot read FORMAT in {}; is it a data folder?", path.display())
+        })?;
+        let name = text.lines().find_map(|line| line.strip_prefix("engine "));
+        let kind = name.and_then(|name| EngineKind::from_str(name, false).ok());
+        kind.with_context(|| format!("FORMAT in {} names no known engine", path.display()))
+    }
+
+    /// Opens or creates a folder, with the default options.
+    pub(crate) fn open(self, path: &Path) -> anyhow::Result<Arc<dyn Engine>> {
+        let (fs, uid) = (wal::RealFs::shared(), rand::random());
+        Ok(match self {
+            EngineKind::Bitcask => {
+                let disk_bytes = fs.room(path).map_or(u64::MAX, |room| room.total);
+                let options = bitcask::Options { uid, ..Default::default() }.for_disk(disk_bytes);
+                Arc::new(bitcask::open(fs, path, options)?)
+            }
+            EngineKind::Lsm => {
+                Arc::new(lsm::open(fs, path, lsm::Options { uid, ..Default::default() })?)
+            }
+            #[cfg(feature = "rocksdb")]
+            EngineKind::Rocksdb => {
+                Arc::new(engine::rocksdb::RocksDb::open(path, &Default::default())?)
+            }
+            #[cfg(not(feature = "rocksdb"))]
+            EngineKind::Rocksdb => anyhow::bail!(
+                "this program was built without RocksDB: `cargo build --release --package tinykv-client \
+                 --features rocksdb` builds one with it"
+            ),
+        })
+    }
+}
+
+impl fmt::Display for EngineKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.to_possible_value().expect("no engine is hidden").get_name())
+    }
+}
 
 /// What was found in a folder.
 pub(crate) struct Checked {
@@ -61,9 +114,8 @@ pub(crate) fn salvage(path: &Path, out: &Path) -> anyhow::Result<Rescued> {
 
 /// Whether the folder is one of lsm. Where `FORMAT`, which says so, is lost, the names of the files do.
 fn is_lsm(path: &Path) -> bool {
-    let text = std::fs::read_to_string(path.join("FORMAT")).unwrap_or_default();
-    if let Some(engine) = text.lines().find_map(|line| line.strip_prefix("engine ")) {
-        return engine == "lsm";
+    if let Ok(engine) = EngineKind::of(path) {
+        return engine == EngineKind::Lsm;
     }
     let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
     let mut names = entries.map(|entry| entry.path());

@@ -7,8 +7,10 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod availability;
+mod backup;
 mod faults;
 mod leaderless;
+mod monitoring;
 mod partition;
 mod running;
 mod scale;
@@ -71,6 +73,22 @@ fn main() -> ExitCode {
                 test(
                     "a_lock_of_a_dead_client_is_resolved",
                     transactions::a_lock_of_a_dead_client_is_resolved,
+                ),
+                test(
+                    "a_backup_and_a_survivor_fill_a_cluster_of_another_size",
+                    backup::a_backup_and_a_survivor_fill_a_cluster_of_another_size,
+                ),
+                test(
+                    "transactions_go_on_after_the_loss_of_the_scheduler",
+                    backup::transactions_go_on_after_the_loss_of_the_scheduler,
+                ),
+                test(
+                    "a_leaderless_backup_keeps_siblings",
+                    backup::a_leaderless_backup_keeps_siblings,
+                ),
+                test(
+                    "dashboard_and_alerts_use_metrics_that_exist",
+                    monitoring::dashboard_and_alerts_use_metrics_that_exist,
                 ),
             ];
             libtest_mimic::run(&Arguments::from_args(), tests).exit_code()

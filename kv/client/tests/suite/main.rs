@@ -4,6 +4,7 @@
 
 mod admin;
 mod anomalies;
+mod backup;
 mod bench;
 mod cli;
 mod client;

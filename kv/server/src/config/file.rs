@@ -72,6 +72,9 @@ pub(super) fn request(mut given: Flags) -> Result<Request, ConfigError> {
     let parse = |args: &[String]| CommandLine::command().try_get_matches_from(args);
     let mut matches = parse(&given.args).map_err(flags)?;
     let mut line = CommandLine::from_arg_matches(&matches).map_err(flags)?;
+    if let Some(text) = line.manual.text(CommandLine::command()) {
+        return Ok(Request::Print(text));
+    }
     if let Some(file) = line.config_file.clone() {
         add_store_file(&file, &mut given)?;
         matches = parse(&given.args).map_err(flags)?;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
+use super::manual::Manual;
 use super::{Address, Config, LogConfig, Members, OptionalAddress, Period};
 
 /// The configuration of a scheduler.
@@ -61,6 +62,9 @@ pub struct SchedulerConfig {
     /// Number of the process that starts this one, which stops as soon as that one ends; 0 for none.
     #[arg(long, value_name = "PID", default_value = "0")]
     pub parent: u32,
+
+    #[command(flatten)]
+    pub(super) manual: Manual,
 }
 
 impl SchedulerConfig {

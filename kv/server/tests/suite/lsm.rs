@@ -60,7 +60,23 @@ fn folders_of_lsm_and_of_bitcask_are_refused_to_each_other() {
         let error = complaint(folder.path(), &[&format!("--engine={wanted}")]);
         let told = format!("was made by the engine `{made}`, not `{wanted}`");
         assert!(error.contains(&told), "{error}");
+        assert!(
+            error.contains("`tinykv convert --path") && error.contains(&format!("--to {wanted}`"))
+        );
     }
+}
+
+#[test]
+fn a_downgrade_is_refused_in_words() {
+    let folder = tempfile::tempdir().unwrap();
+    assert!(Program::start(folder.path(), &[]).end("TERM").0.success());
+    let file = folder.path().join("VERSION");
+    assert!(std::fs::read_to_string(&file).unwrap().starts_with("format "));
+    let newer = "format 99\nprogram 7.0.0\n";
+    std::fs::write(&file, newer).unwrap();
+    let error = complaint(folder.path(), &[]);
+    assert!(error.contains("a downgrade is not possible: tinykv 7.0.0"), "{error}");
+    assert_eq!(std::fs::read_to_string(&file).unwrap(), newer);
 }
 
 #[test]

@@ -1,0 +1,203 @@
+//! `tinykv restore`: writes a backup through the API of any client, so the cluster splits and places it itself.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use backup::{Consistency, Records, Space, Value};
+use bytes::Bytes;
+use engine::Cf;
+use serde_json::json;
+use tinykv_client::{Client, CommitProtocol, Error, Level, Pair, Seen, TxnOptions, Update};
+use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
+
+use super::{Folder, now_ms, remote, with_progress};
+use crate::cli::output::Output;
+use crate::cli::{Global, block_on, table};
+
+/// Maximum bytes of a batch of several pairs.
+const BATCH_BYTES: usize = 128 << 10;
+
+/// Bytes that a pair counts beside its key and value.
+const PAIR_BYTES: usize = 64;
+
+/// Maximum bytes in flight, and the least that a request counts.
+const FLIGHT_BYTES: usize = 1 << 20;
+const REQUEST_BYTES_MIN: usize = 8 << 10;
+
+/// Delay before a failed write is repeated.
+const RETRY: Duration = Duration::from_millis(100);
+
+/// Writes a backup to an empty store or cluster, of any size and engine
+///
+/// The backup is verified first. Keys expire when they would have, and those that already have are left
+/// out. Keep clients away until it is done.
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  tinykv restore --path backups
+  tinykv restore --path backups --number 3")]
+pub(crate) struct Restore {
+    #[command(flatten)]
+    folder: Folder,
+    /// The backup [default: the newest]
+    #[arg(long)]
+    number: Option<u64>,
+    /// Accept a target that has keys, as after an interrupted restore; those not in the backup stay
+    #[arg(long)]
+    overwrite: bool,
+}
+
+/// A write that may be repeated.
+enum Write {
+    Pairs(Space, Vec<Pair>),
+    /// A raw key with its expiry in milliseconds since the Unix epoch.
+    Expiring(Cf, Pair, u64),
+    Object(Bytes, Vec<Update>),
+}
+
+/// Writes in flight.
+struct Flight {
+    client: Client,
+    timeout: Duration,
+    bytes: Arc<Semaphore>,
+    tasks: JoinSet<Result<(), Error>>,
+}
+
+impl Restore {
+    pub(in crate::cli) fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
+        let (repository, number) = (self.folder.repository(), self.folder.choose(self.number)?);
+        let manifest = repository.verify(number)?;
+        let (target, first) = remote::with_image(global, |image| {
+            Ok((image.consistency(), image.records().next().transpose()?))
+        })?;
+        ensure!(
+            (target == Consistency::PerKey) == (manifest.consistency == Consistency::PerKey),
+            "a backup of a leaderless cluster fits only a leaderless cluster, and no other backup does"
+        );
+        ensure!(
+            first.is_none() || self.overwrite,
+            "{} has keys already: restore into an empty store or cluster, or pass --overwrite",
+            global.addr
+        );
+        let expired = block_on(async {
+            let client = global.connect().await?;
+            if manifest.totals.txn > 0 {
+                let needs =
+                    "the backup has keys of transactions, which need a cluster with a scheduler";
+                client.timestamp().await.context(needs)?;
+            }
+            let (bytes, tasks) = (Arc::new(Semaphore::new(FLIGHT_BYTES)), JoinSet::new());
+            let flight = Flight { client, timeout: global.options().timeout, bytes, tasks };
+            let loaded = flight.load(with_progress(repository.records(number)?)).await;
+            loaded.context("the restore is incomplete; repeat it with --overwrite")
+        })?;
+        let row = json!({ "number": number, "restored": manifest.totals.keys() - expired, "expired": expired });
+        table::print(&mut out, &row, &["number", "restored", "expired"], false)?;
+        Ok(ExitCode::SUCCESS)
+    }
+}
+
+impl Flight {
+    /// Writes all records. Returns the number of those that had expired.
+    async fn load(mut self, records: Records<'_>) -> anyhow::Result<u64> {
+        let (mut space, mut batch, mut batch_bytes) = (Space::Default, Vec::new(), 0);
+        let mut expired = 0;
+        for record in records {
+            let (key, value) = record?;
+            match value {
+                Value::Plain(value) => {
+                    let bytes = key.bytes.len() + value.len() + PAIR_BYTES;
+                    if key.space != space || batch_bytes + bytes > BATCH_BYTES {
+                        self.start(batch_bytes, Write::Pairs(space, std::mem::take(&mut batch)))
+                            .await?;
+                        (space, batch_bytes) = (key.space, 0);
+                    }
+                    batch.push((key.bytes, value));
+                    batch_bytes += bytes;
+                }
+                Value::Expiring(_, at) if at <= now_ms() => expired += 1,
+                Value::Expiring(value, at) => {
+                    let cf = key.space.cf().context("a key that cannot expire has an expiry")?;
+                    self.start(value.len(), Write::Expiring(cf, (key.bytes, value), at)).await?;
+                }
+                Value::Object(updates) => {
+                    self.start(0, Write::Object(key.user_key(), updates)).await?
+                }
+            }
+        }
+        self.start(batch_bytes, Write::Pairs(space, batch)).await?;
+        while let Some(result) = self.tasks.join_next().await {
+            result??;
+        }
+        Ok(expired)
+    }
+
+    /// Starts a write of so many bytes once there is room. Fails if an earlier one has failed.
+    async fn start(&mut self, bytes: usize, write: Write) -> anyhow::Result<()> {
+        let bytes = bytes.clamp(REQUEST_BYTES_MIN, FLIGHT_BYTES) as u32;
+        let permit = Arc::clone(&self.bytes).acquire_many_owned(bytes).await?;
+        while let Some(result) = self.tasks.try_join_next() {
+            result??;
+        }
+        let (client, timeout) = (self.client.clone(), self.timeout);
+        self.tasks.spawn(async move {
+            let (_permit, mut failing_since) = (permit, None);
+            while let Err(error) = write.send(&client).await {
+                let since = failing_since.get_or_insert_with(Instant::now);
+                if !write.may_repeat(&error) || since.elapsed() >= timeout {
+                    return Err(error);
+                }
+                tokio::time::sleep(RETRY).await;
+            }
+            Ok(())
+        });
+        Ok(())
+    }
+}
+
+impl Write {
+    async fn send(&self, client: &Client) -> Result<(), Error> {
+        match self {
+            Write::Pairs(_, pairs) if pairs.is_empty() => Ok(()),
+            Write::Pairs(space, pairs) => {
+                if let Some(cf) = space.cf() {
+                    return client.raw().with_cf(cf.name()).batch_put(pairs.clone()).await;
+                }
+                let options =
+                    TxnOptions { commit: CommitProtocol::TwoPhase, ..TxnOptions::default() };
+                let mut txn = client.begin_with(options).await?;
+                pairs.iter().for_each(|(key, value)| txn.put(key.clone(), value.clone()));
+                txn.commit().await.map(drop)
+            }
+            Write::Expiring(cf, (key, value), at) => {
+                let ttl = Duration::from_millis(at.saturating_sub(now_ms()).max(1));
+                client.raw().with_cf(cf.name()).with_ttl(ttl).put(key.clone(), value.clone()).await
+            }
+            Write::Object(key, updates) => {
+                let ring = client.ring(Level::Quorum);
+                // What an earlier attempt has left would be added to.
+                if ring.get(key.clone()).await?.content
+                    != tinykv_client::Content::Values(Vec::new())
+                {
+                    ring.update(key.clone(), Update::Delete, Seen::Latest).await?;
+                }
+                for update in updates {
+                    ring.update(key.clone(), update.clone(), Seen::Nothing).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    fn may_repeat(&self, error: &Error) -> bool {
+        match error {
+            Error::Invalid(_) | Error::Rejected(_) | Error::Protocol { .. } => false,
+            // An increment that is still on its way would count twice.
+            Error::Undetermined { .. } => !matches!(self, Write::Object(..)),
+            _ => true,
+        }
+    }
+}

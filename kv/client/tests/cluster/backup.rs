@@ -1,0 +1,75 @@
+//! Backups of clusters, and the ways out of a lost majority and a lost scheduler.
+
+use crate::running::Programs;
+
+/// Returns the flag that names a folder of backups.
+fn backups(programs: &Programs) -> String {
+    format!("--path={}", programs.path().with_file_name("backups").display())
+}
+
+pub(crate) fn a_backup_and_a_survivor_fill_a_cluster_of_another_size() {
+    let (old, new) = (Programs::new(), Programs::new());
+    let (running, path) = (old.start(" --without-scheduler -- --split-keys m"), backups(&old));
+    running.client("set a 1");
+    old.ok("kill 3");
+    running.client(&format!("backup {path}"));
+
+    let folder = |store| old.path().join(format!("store-{store}/data")).display().to_string();
+    let recover = format!("recover {path} {}", folder(1));
+    assert!(running.client_fails(&recover).contains("is it stopped?"));
+    old.ok("kill 1");
+    old.ok("kill 2");
+    assert!(running.client_fails(&recover).contains("--accept-loss"));
+    assert!(running.client(&format!("{recover} --accept-loss")).contains("partial"));
+    running.client(&format!("convert --to lsm --path {}", folder(1)));
+    assert!(running.client(&format!("{recover} {}", folder(2))).contains("recovered"));
+    drop(running);
+
+    let running = new.start(" --nodes 1");
+    running.client(&format!("restore {path}"));
+    assert_eq!(running.client("raw scan"), "a\t1");
+    running.client(&format!("verify {path} --number 1 --compare"));
+}
+
+pub(crate) fn transactions_go_on_after_the_loss_of_the_scheduler() {
+    let programs = Programs::new();
+    let (running, path) = (programs.start(" --nodes 1"), backups(&programs));
+    running.client("txn put alice 1");
+    running.client(&format!("backup {path}"));
+
+    programs.ok("kill scheduler");
+    std::fs::remove_dir_all(programs.path().join("scheduler/data")).unwrap();
+    programs.ok("restart scheduler");
+    let numbers = std::fs::read_to_string(programs.path().join("store-1/data/CLUSTER")).unwrap();
+    let (cluster, store) = numbers.trim().split_once(' ').unwrap();
+    running.client(&format!("admin recover-scheduler --cluster {cluster} --stores {store}"));
+    programs.ok("restart 1");
+    assert_eq!(running.client("txn get alice"), "1");
+
+    running.client("txn put alice 2");
+    running.client(&format!("restore {path} --overwrite"));
+    assert_eq!(running.client("txn get alice"), "1");
+}
+
+pub(crate) fn a_leaderless_backup_keeps_siblings() {
+    let (old, new) = (Programs::new(), Programs::new());
+    let (running, path) = (old.start(" --mode leaderless"), backups(&old));
+    for command in ["ring put cart milk", "ring put cart eggs", "set removed 1", "rm removed"] {
+        running.client(command);
+    }
+    for address in running.native.split(',') {
+        while !running.client_at(address, "ring status --json").contains("\"incomplete\":0") {}
+    }
+    old.ok("kill 1");
+    running.client(&format!("backup {path}"));
+    drop(running);
+
+    let running = new.start(" --mode leaderless --nodes 4");
+    for flags in ["", " --overwrite"] {
+        assert!(
+            running.client(&format!("restore {path} --json{flags}")).contains("\"restored\":1")
+        );
+        let cart = running.client("ring get cart");
+        assert!(cart == "milk\neggs" || cart == "eggs\nmilk", "{cart}");
+    }
+}
