@@ -178,6 +178,18 @@ bench-scheduler: ## timestamps a second, and what a split and a move of a region
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/bench/scheduler.sh
 
+bench-backup: ## time of backups and of a restore, and what writers notice (MIB=1024 RATE=2000)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/backup.sh
+
+rolling-update: ## update a loaded cluster from the programs in the folder OLD, one process at a time
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/rolling.sh
+
+deb: ## build a Debian package into target/debian (needs dpkg-dev)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	docs/ops/debian/build.sh
+
 bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256' REGIONS='1 10 100' and the like)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench

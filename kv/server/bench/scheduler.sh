@@ -23,11 +23,6 @@ work=$(mktemp -d "${DIR:-${TMPDIR:-/tmp}}/tinykv-scheduler.XXXXXX")
 trap 'stop_cluster; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
 
-tinykv() { "$BIN/tinykv" --addr "$native" "$@"; }
-
-# figure NAME: the first number of this name in the last report, which is that of all requests.
-figure() { tr '{,' '\n\n' <"$work/report" | sed -n "s/.*\"$1\": *\([0-9.]*\).*/\1/p" | head -n 1; }
-
 start_cluster 4 1
 
 printf '%10s | %12s %9s %9s\n' clients timestamps/s p50us p99us
@@ -73,5 +68,5 @@ for event in nothing split move; do
     done
     wait $load || echo 'some writes failed:'
     printf '%10s | %9.0f %9.0f %9.0f %9.0f %6s\n' "$event" "$(figure p50)" "$(figure p99)" "$(figure p99.9)" \
-        "$(figure max | awk '{ print $1 / 1000 }')" "$(figure slowest_100ms | awk -v rate="$RATE" '{ printf "%.2f", $1 / rate * 10 }')"
+        "$(figure max | awk '{ print $1 / 1000 }')" "$(dip)"
 done

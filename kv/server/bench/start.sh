@@ -61,3 +61,11 @@ stop_cluster() {
     launcher=''
     rm -rf "$work/data"
 }
+
+tinykv() { "$BIN/tinykv" --addr "$native" "$@"; }
+
+# figure NAME [FILE]: the first number of this name in a report in $work, which is that of all requests.
+figure() { tr '{,' '\n\n' <"$work/${2:-report}" | sed -n "s/.*\"$1\": *\([0-9.]*\).*/\1/p" | head -n 1; }
+
+# The worst tenth of a second in the last report, as a part of RATE.
+dip() { figure slowest_100ms | awk -v rate="$RATE" '{ printf "%.2f", $1 / rate * 10 }'; }
