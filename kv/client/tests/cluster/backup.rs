@@ -1,5 +1,6 @@
 //! Backups of clusters, and the ways out of a lost majority and a lost scheduler.
 
+use crate::monitoring::exchange;
 use crate::running::Programs;
 
 /// Returns the flag that names a folder of backups.
@@ -57,6 +58,11 @@ pub(crate) fn a_leaderless_backup_keeps_siblings() {
     for command in ["ring put cart milk", "ring put cart eggs", "set removed 1", "rm removed"] {
         running.client(command);
     }
+    let redis = |programs: &Programs, commands: &str| {
+        exchange(&programs.column("resp_address")[1], &format!("{commands}\nQUIT\n"))
+            .replace("\r\n", " ")
+    };
+    redis(&old, "INCRBY n 5\nSADD s a\nHSET h f v\nHINCRBY h c 2");
     for address in running.native.split(',') {
         while !running.client_at(address, "ring status --json").contains("\"incomplete\":0") {}
     }
@@ -67,8 +73,10 @@ pub(crate) fn a_leaderless_backup_keeps_siblings() {
     let running = new.start(" --mode leaderless --nodes 4");
     for flags in ["", " --overwrite"] {
         assert!(
-            running.client(&format!("restore {path} --json{flags}")).contains("\"restored\":1")
+            running.client(&format!("restore {path} --json{flags}")).contains("\"restored\":4")
         );
+        let found = redis(&new, "INCR n\nSMEMBERS s\nHGET h f\nHINCRBY h c 1");
+        assert_eq!(found, ":6 *1 $1 a $1 v :3 +OK ");
         let cart = running.client("ring get cart");
         assert!(cart == "milk\neggs" || cart == "eggs\nmilk", "{cart}");
     }

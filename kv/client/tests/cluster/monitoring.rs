@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use crate::running::Programs;
 
-fn exchange(address: &Value, request: &str) -> String {
+/// Sends a request, and reads until the server closes the connection.
+pub(crate) fn exchange(address: &Value, request: &str) -> String {
     let mut socket = TcpStream::connect(address.as_str().unwrap()).unwrap();
     socket.write_all(request.as_bytes()).unwrap();
     let mut answer = String::new();
