@@ -9,13 +9,14 @@
 set -eu
 
 BIN=${BIN:-target/release} MIB=${MIB:-1024} RATE=${RATE:-2000} SECONDS_EACH=${SECONDS_EACH:-60}
+KEYS=$((MIB * 1024))
 
 work=$(mktemp -d "${DIR:-${TMPDIR:-/tmp}}/tinykv-backup.XXXXXX")
 . "$(dirname "$0")/start.sh"
 trap 'stop_cluster; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
 
-bench() { tinykv --json bench --keys $((MIB * 1024)) --value-size 1008 "$@" >"$work/report"; }
+bench() { tinykv --json bench --keys $KEYS --value-size 1008 "$@" >"$work/report"; }
 backup() { tinykv --json backup --path "$work/backups" "$@" >"$work/manifest"; }
 kill_store() { tinykv cluster --path "$work/data" kill "$1" >/dev/null; }
 now_ms() { date +%s%3N; }

@@ -22,16 +22,16 @@ start_cluster() {
     until is_settled; do sleep 0.2; done
 }
 
-# Splits the keys of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
+# Splits the KEYS of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
 split_keys() {
     while :; do
         "$BIN/tinykv" --addr "$native" admin regions >"$work/regions"
-        awk -v n="$regions" '
+        awk -v n="$regions" -v total="${KEYS:-100000}" '
             NR > 1 { id[++count] = $1; start[count] = ($2 == "-") ? "" : $2 }
             END {
                 at = 1
                 for (i = 1; i < n; i++) {
-                    key = sprintf("key:%012d", i * 100000 / n)
+                    key = sprintf("key:%012d", i * total / n)
                     while (at < count && start[at + 1] <= key) at++
                     if (start[at] != key && missing[at] < 100) { missing[at]++; keys[at] = keys[at] " --at " key }
                 }
