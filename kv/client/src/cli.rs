@@ -12,12 +12,15 @@ mod tls;
 mod words;
 
 mod admin;
+mod backup;
 mod bench;
 mod cert;
 mod check;
 mod cluster;
 mod completions;
+mod convert;
 mod get;
+mod man;
 mod raw;
 mod ring;
 mod rm;
@@ -109,10 +112,16 @@ enum Command {
     Cluster(cluster::Cluster),
     Cert(cert::Cert),
     Admin(admin::Admin),
+    Backup(backup::Backup),
+    Restore(backup::Restore),
+    Verify(backup::Verify),
+    Recover(backup::Recover),
+    Convert(convert::Convert),
     Check(check::Check),
     Salvage(salvage::Salvage),
     Wal(wal::Wal),
     Completions(completions::Completions),
+    Man(man::Man),
 }
 
 /// Runs the program and tells how it ended.
@@ -148,10 +157,16 @@ fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Cluster(command) => command.run(out),
         Command::Cert(command) => command.run(out),
         Command::Admin(command) => block_on(command.run(&global, out)),
+        Command::Backup(command) => command.run(&global, out),
+        Command::Restore(command) => command.run(&global, out),
+        Command::Verify(command) => command.run(&global, out),
+        Command::Recover(command) => command.run(out),
+        Command::Convert(command) => command.run(out),
         Command::Check(command) => command.run(out),
         Command::Salvage(command) => command.run(out),
         Command::Wal(command) => command.run(out),
         Command::Completions(command) => command.run(),
+        Command::Man(command) => command.run(),
     }
 }
 

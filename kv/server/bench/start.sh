@@ -22,16 +22,16 @@ start_cluster() {
     until is_settled; do sleep 0.2; done
 }
 
-# Splits the keys of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
+# Splits the KEYS of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
 split_keys() {
     while :; do
         "$BIN/tinykv" --addr "$native" admin regions >"$work/regions"
-        awk -v n="$regions" '
+        awk -v n="$regions" -v total="${KEYS:-100000}" '
             NR > 1 { id[++count] = $1; start[count] = ($2 == "-") ? "" : $2 }
             END {
                 at = 1
                 for (i = 1; i < n; i++) {
-                    key = sprintf("key:%012d", i * 100000 / n)
+                    key = sprintf("key:%012d", i * total / n)
                     while (at < count && start[at + 1] <= key) at++
                     if (start[at] != key && missing[at] < 100) { missing[at]++; keys[at] = keys[at] " --at " key }
                 }
@@ -61,3 +61,11 @@ stop_cluster() {
     launcher=''
     rm -rf "$work/data"
 }
+
+tinykv() { "$BIN/tinykv" --addr "$native" "$@"; }
+
+# figure NAME [FILE]: the first number of this name in a report in $work, which is that of all requests.
+figure() { tr '{,' '\n\n' <"$work/${2:-report}" | sed -n "s/.*\"$1\": *\([0-9.]*\).*/\1/p" | head -n 1; }
+
+# The worst tenth of a second in the last report, as a part of RATE.
+dip() { figure slowest_100ms | awk -v rate="$RATE" '{ printf "%.2f", $1 / rate * 10 }'; }
