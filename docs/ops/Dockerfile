@@ -1,5 +1,7 @@
 # tinykv-server, tinyscheduler-server and tinykv in a small image. Build it at the root of the repository:
 #   docker build -f docs/ops/Dockerfile -t tinykv .
+# Clients outside the container need a password (or --protected-mode=false):
+#   docker run -p 6380:6380 -v ./password:/password:ro tinykv --requirepass-file /password
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /src
 COPY . .

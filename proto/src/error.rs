@@ -86,6 +86,10 @@ pub enum ErrorCode {
     RegionNotFound,
     /// 15: a key is outside of the named region.
     KeyNotInRegion,
+    /// 16: the credentials are missing or wrong, or the server is in protected mode.
+    Unauthenticated,
+    /// 17: the user may not make this request.
+    PermissionDenied,
     /// Unknown code.
     Other(u16),
 }
@@ -108,6 +112,8 @@ impl From<u16> for ErrorCode {
             13 => ErrorCode::EpochNotMatch,
             14 => ErrorCode::RegionNotFound,
             15 => ErrorCode::KeyNotInRegion,
+            16 => ErrorCode::Unauthenticated,
+            17 => ErrorCode::PermissionDenied,
             other => ErrorCode::Other(other),
         }
     }
@@ -131,6 +137,8 @@ impl From<ErrorCode> for u16 {
             ErrorCode::EpochNotMatch => 13,
             ErrorCode::RegionNotFound => 14,
             ErrorCode::KeyNotInRegion => 15,
+            ErrorCode::Unauthenticated => 16,
+            ErrorCode::PermissionDenied => 17,
             ErrorCode::Other(other) => other,
         }
     }

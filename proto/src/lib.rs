@@ -22,6 +22,7 @@
 //! Rules of compatibility: see [`message`].
 
 pub mod admin;
+mod credentials;
 pub mod dynamo;
 pub mod error;
 pub mod frame;
@@ -39,5 +40,6 @@ pub mod scheduler;
 pub mod store;
 pub mod txn;
 
+pub use credentials::{Credentials, DEFAULT_USER, Password};
 pub use error::{Action, Error, ErrorCode};
 pub use message::{Hello, InRegion, Message, Request, Response};

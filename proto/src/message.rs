@@ -24,6 +24,7 @@ use rmp_serde::{decode, encode};
 use serde::de::{Error as _, IgnoredAny};
 use serde::{Deserialize, Serialize};
 
+use crate::credentials::Credentials;
 use crate::error::Error;
 use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
 use crate::region::NamedRegion;
@@ -31,7 +32,7 @@ use crate::{admin, raw, ring, scheduler, txn};
 
 /// Greeting of a client, and the server's answer to it.
 ///
-/// It is optional: a client that needs no facts about the server starts with a request.
+/// It is optional: a client that needs neither a login nor facts about the server starts with a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
     /// Program and version, like `tinykv-server 0.1.0`.
@@ -47,6 +48,10 @@ pub struct Hello {
     /// Whether the sender is a store of a cluster, which locates regions.
     #[serde(rename = "reg", default, skip_serializing_if = "is_false")]
     pub has_regions: bool,
+    /// The user as which a client logs in; `None` means the default user, without a password. A server that
+    /// refuses the client answers with an error instead of its greeting.
+    #[serde(rename = "auth", default, skip_serializing_if = "Option::is_none")]
+    pub credentials: Option<Credentials>,
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]

@@ -26,12 +26,13 @@ mod txn;
 mod wal;
 
 use std::io;
+use std::os::unix::ffi::OsStringExt;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context;
 use clap::{Parser, Subcommand};
-use tinykv_client::{Client, Error, Options};
+use tinykv_client::{Client, Credentials, Error, Options, Password, read_password};
 
 use crate::cli::output::Output;
 
@@ -74,6 +75,12 @@ struct Global {
         help_heading = GLOBAL
     )]
     addr: String,
+    /// The user to log in as [default: default]
+    #[arg(long, env = "TINYKV_USER", value_name = "NAME", global = true, help_heading = GLOBAL)]
+    user: Option<String>,
+    /// A file whose first line is the password; without it, TINYKV_PASSWORD is the password
+    #[arg(long = "password-file", value_name = "FILE", value_parser = read_password, global = true, help_heading = GLOBAL)]
+    password: Option<Password>,
     /// Print JSON, for programs; errors too, on stderr
     #[arg(long, global = true, help_heading = GLOBAL)]
     json: bool,
@@ -157,9 +164,19 @@ impl Global {
         Ok(Client::connect(&self.addr, self.options()).await?)
     }
 
+    /// Returns the credentials; `None` if neither a user nor a password is given.
+    fn credentials(&self) -> Option<Credentials> {
+        let variable = std::env::var_os("TINYKV_PASSWORD").map(|it| Password::new(it.into_vec()));
+        let password = self.password.clone().or(variable);
+        (self.user.is_some() || password.is_some()).then(|| Credentials {
+            user: self.user.clone().unwrap_or_else(|| proto::DEFAULT_USER.to_owned()),
+            password: password.unwrap_or_default(),
+        })
+    }
+
     /// The client's options.
     fn options(&self) -> Options {
-        let default = Options::default();
+        let default = Options { credentials: self.credentials(), ..Options::default() };
         let timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         Options { timeout, connect_timeout: default.connect_timeout.min(timeout), ..default }
     }

@@ -251,6 +251,7 @@ async fn greet(
         frame_bytes_max: options.frame_bytes_max as u64,
         message_bytes_max: options.message_bytes_max as u64,
         has_regions: false,
+        credentials: options.credentials.clone(),
     });
     let mut out = BytesMut::new();
     hello.encode(0, usize::MAX, &mut out).map_err(Cause::protocol)?;

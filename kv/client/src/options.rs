@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use proto::Credentials;
 use proto::frame::SizeLimits;
 
 use crate::error::{Error, Result};
@@ -9,6 +10,9 @@ use crate::error::{Error, Result};
 /// The settings of a [`Client`](crate::Client). Every limit is per client unless it says else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
+    /// The user as which it logs in to stores and schedulers; `None` means the default user, without a
+    /// password.
+    pub credentials: Option<Credentials>,
     /// Connections to the server, at least 1. Requests go round them in turn.
     pub connections: usize,
     /// Requests in flight on one connection, at least 1. Further ones wait in order.
@@ -40,6 +44,7 @@ impl Default for Options {
     /// leader, whose answer tells whether anything was done.
     fn default() -> Options {
         Options {
+            credentials: None,
             connections: 1,
             in_flight_max: 1024,
             timeout: Duration::from_secs(10),

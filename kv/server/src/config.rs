@@ -3,6 +3,7 @@
 //!
 //! A key of the file is the long name of its flag. A flag overrides the file, and the file the default.
 
+mod access;
 mod file;
 mod print;
 mod scheduler;
@@ -13,6 +14,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
+pub use access::AccessConfig;
 pub use file::ConfigError;
 pub use scheduler::SchedulerConfig;
 pub use values::{
@@ -72,6 +74,18 @@ pub struct Config {
     /// Flags of the log.
     #[command(flatten)]
     pub log: LogConfig,
+
+    /// Flags for users and passwords.
+    #[command(flatten)]
+    pub access: AccessConfig,
+
+    /// Duration from which on a request is listed by SLOWLOG; -1 for never.
+    #[arg(long, value_name = "MICROSECONDS", default_value = "10000", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+    pub slowlog_log_slower_than: i64,
+
+    /// Number of slow requests that are kept.
+    #[arg(long, value_name = "N", default_value = "128", value_parser = values::count(0, 1_000_000))]
+    pub slowlog_max_len: usize,
 
     /// Memory for the cache of values.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = values::size("0", "1TiB"))]

@@ -4,21 +4,25 @@
 //! the mode of the store.
 //!
 //! - [`listener`], [`worker`], [`connection`], [`stream`]: connections and their limits.
+//! - [`gate`], [`demands`]: the user of a connection, and the permissions that requests need. [`slow_log`].
 //! - [`resp`]: the protocol of Redis. [`native`]: ours. [`grpc`]: that of TiKV and PD.
 
 mod connection;
 mod context;
+mod demands;
+mod gate;
 mod grpc;
 mod listener;
 mod native;
 mod resp;
+mod slow_log;
 mod stream;
 mod worker;
 
 pub(crate) use connection::Door;
 pub(crate) use context::Context;
 pub(crate) use listener::Listener;
-pub(crate) use resp::COMMANDS;
+pub(crate) use resp::{COMMANDS, OPERATIONS};
 pub(crate) use worker::Worker;
 
 #[cfg(test)]

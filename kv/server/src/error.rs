@@ -39,6 +39,12 @@ pub enum StartError {
         /// Error of the system, or description of the damage.
         source: io::Error,
     },
+    /// The ACL file cannot be read, or is invalid.
+    #[error("cannot load the users: {reason}")]
+    Users {
+        /// The file, the line and the mistake.
+        reason: String,
+    },
     /// The raft store cannot be opened.
     #[error("cannot take up what is stored of the cluster")]
     Raft(#[from] raftstore::Error),

@@ -8,16 +8,18 @@
 //!  start        builds everything once
 //!  observe      /live, /ready, /health, /metrics, /status
 //!  doors        RESP and the native protocol  <->  operations and outcomes of the node
+//!  acl          users, their permissions and quotas
 //!  scheduling   the scheduler, in a process that is one
 //!  drive        one thread at a time that owns the node; disks and pools around it
 //!  service      requests on their way to the node, and outcomes back to their connections
 //!  peer         bytes between stores
 //!  link         the way to the schedulers
-//!  pool, config, clock, descriptors, halt, metrics
+//!  pool, config, clock, descriptors, glob, halt, metrics
 //! ```
 //!
 //! Each folder uses only those below it.
 
+mod acl;
 mod addresses;
 mod clock;
 pub mod config;
@@ -26,6 +28,7 @@ mod descriptors;
 mod doors;
 mod drive;
 mod error;
+mod glob;
 mod halt;
 mod histogram;
 mod link;

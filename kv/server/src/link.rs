@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use proto::frame::{FRAME_BYTES_MAX, FrameDecoder};
 use proto::scheduler::{Request, Response};
-use proto::{Action, Message};
+use proto::{Action, Credentials, ErrorCode, Hello, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -21,6 +21,7 @@ pub(crate) struct Link {
     /// The scheduler that is asked next: one that another named, or else a place in `addresses`.
     named: Option<String>,
     place: usize,
+    credentials: Option<Credentials>,
     connection: Option<Connection>,
 }
 
@@ -44,8 +45,8 @@ pub(crate) enum LinkError {
 }
 
 impl Link {
-    pub(crate) fn new(addresses: Vec<String>) -> Link {
-        Link { addresses, named: None, place: 0, connection: None }
+    pub(crate) fn new(addresses: Vec<String>, credentials: Option<Credentials>) -> Link {
+        Link { addresses, named: None, place: 0, credentials, connection: None }
     }
 
     /// Sends a request, to each scheduler in turn until one answers that leads.
@@ -67,6 +68,15 @@ impl Link {
                         (self.named, self.connection) = (Some(leader), None);
                         continue;
                     }
+                    Action::Reject
+                        if matches!(
+                            error.code,
+                            ErrorCode::Unauthenticated | ErrorCode::PermissionDenied
+                        ) =>
+                    {
+                        let advice = "check --cluster-user and --cluster-password-file";
+                        return Err(LinkError::Refused(format!("{error} ({advice})")));
+                    }
                     Action::Reject => return Err(LinkError::Refused(error.message)),
                     _ => failure = error.message,
                 },
@@ -84,7 +94,15 @@ impl Link {
     async fn attempt(&mut self, address: &str, message: &Message) -> io::Result<Message> {
         let connection = match self.connection.take() {
             Some(connection) => connection,
-            None => Connection::open(address).await?,
+            None => {
+                let mut connection = Connection::open(address).await?;
+                let hello = Hello { credentials: self.credentials.clone(), ..Hello::default() };
+                if let refusal @ Message::Error(_) = connection.call(&Message::Hello(hello)).await?
+                {
+                    return Ok(refusal);
+                }
+                connection
+            }
         };
         self.connection.insert(connection).call(message).await
     }

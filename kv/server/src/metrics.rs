@@ -107,6 +107,12 @@ pub(crate) struct Rejected {
     pub(crate) slow: Counter,
     /// Connections that did not take their answers while too many waited.
     pub(crate) answers: Counter,
+    /// Failed logins, and requests of clients that have not logged in.
+    pub(crate) auth: Counter,
+    /// Requests that their user may not make.
+    pub(crate) permission: Counter,
+    /// Connections and requests beyond the quota of their user.
+    pub(crate) quota: Counter,
 }
 
 /// Commands of the Redis protocol.

@@ -68,6 +68,8 @@ type Call = (Request, Reply);
 pub(crate) struct Scheduling {
     calls: Option<mpsc::UnboundedSender<Call>>,
     thread: Option<JoinHandle<()>>,
+    /// Options with which it connects to the other schedulers.
+    client: client::Options,
     /// An idle link to the scheduler at this address, which led when it was last used.
     to_leader: Mutex<Option<(String, Link)>>,
 }
@@ -98,6 +100,8 @@ struct Host {
     service: Arc<Service>,
     /// `None` if this process stands alone.
     cluster: Option<Arc<Cluster>>,
+    /// Options with which it connects to the stores.
+    client: client::Options,
     /// The scheduler that leads, if it is another one and known.
     leader: Option<String>,
     /// Whether the state is being read, to lead with it.
@@ -115,6 +119,7 @@ impl Scheduling {
         options: Options,
         service: Arc<Service>,
         cluster: Option<Arc<Cluster>>,
+        client: client::Options,
     ) -> io::Result<Scheduling> {
         let (calls, incoming) = mpsc::unbounded_channel();
         let host = Host {
@@ -122,6 +127,7 @@ impl Scheduling {
             store: Arc::new(Mailbox::new(Arc::clone(&service))),
             service,
             cluster,
+            client: client.clone(),
             leader: None,
             is_beginning: false,
             saved: [None, None],
@@ -132,7 +138,12 @@ impl Scheduling {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let body = move || runtime.block_on(host.run(incoming));
         let thread = thread::Builder::new().name("scheduler".into()).spawn(body)?;
-        Ok(Scheduling { calls: Some(calls), thread: Some(thread), to_leader: Mutex::default() })
+        Ok(Scheduling {
+            calls: Some(calls),
+            thread: Some(thread),
+            client,
+            to_leader: Mutex::default(),
+        })
     }
 
     /// Passes a request to the scheduler, which answers by the reply.
@@ -170,7 +181,8 @@ impl Scheduling {
         request: Request,
     ) -> Result<proto::scheduler::Response, RequestError> {
         let idle = self.to_leader.lock().take().filter(|(address, _)| *address == leader);
-        let mut link = idle.map_or_else(|| Link::new(vec![leader.clone()]), |(_, link)| link);
+        let connect = || Link::new(vec![leader.clone()], self.client.credentials.clone());
+        let mut link = idle.map_or_else(connect, |(_, link)| link);
         let answer = link.call(request).await;
         *self.to_leader.lock() = Some((leader, link));
         answer.map_err(|error| match error {
@@ -312,7 +324,9 @@ impl Host {
             self.work.spawn(async move { Done::Confirmed { number, value: read(&store).await } });
         }
         if let Some(collect) = ready.collect {
-            self.work.spawn(async move { Done::Collected(collect_garbage(collect).await) });
+            let options = self.client.clone();
+            self.work
+                .spawn(async move { Done::Collected(collect_garbage(collect, options).await) });
         }
         for (tag, answer) in ready.answers {
             let Some(reply) = self.replies.remove(&tag) else { continue };
@@ -333,8 +347,8 @@ impl Host {
 }
 
 /// Removes old versions, as a client of the stores.
-async fn collect_garbage(collect: Collect) -> client::Result<Timestamp> {
-    let client = Client::connect(collect.stores.join(","), client::Options::default()).await?;
+async fn collect_garbage(collect: Collect, options: client::Options) -> client::Result<Timestamp> {
+    let client = Client::connect(collect.stores.join(","), options).await?;
     client.collect_garbage(collect.safe_point).await
 }
 

@@ -15,11 +15,12 @@ use std::thread;
 use engine::Engine;
 use node::DirectReads;
 
+use crate::acl::{Denial, Users};
 use crate::addresses::Addresses;
 use crate::clock::Clock;
 use crate::config::{Address, Config};
 use crate::control::{Control, Doors, listen};
-use crate::doors::{COMMANDS, Context, Worker};
+use crate::doors::{COMMANDS, Context, OPERATIONS, Worker};
 use crate::drive::open::Beginning;
 use crate::drive::raft::Surroundings;
 use crate::drive::scheduled::{self, Listening};
@@ -70,6 +71,8 @@ impl Server {
         mut config: Config,
         scheduler: Option<scheduler::Options>,
     ) -> Result<Running, StartError> {
+        let users = Users::open(&config.access, &OPERATIONS)
+            .map_err(|error| StartError::Users { reason: error.to_string() })?;
         let metrics = Arc::new(Metrics::new(COMMANDS.iter().map(|spec| spec.name)));
         let pool_options =
             PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
@@ -117,17 +120,13 @@ impl Server {
             0 => thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
             threads => threads,
         };
-        let context = Context::new(config, Arc::new(service), engine, mode, base.halt);
+        let context = Context::new(config, users, Arc::new(service), engine, mode, base.halt);
         let context = Arc::new(context);
         if let Some(options) = scheduler {
-            let cluster = match &context.mode {
-                Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
-                Mode::Solo(_) => None,
-            };
-            let service = Arc::clone(&context.service);
-            let _ = context.scheduling.set(Scheduling::start(options, service, cluster)?);
+            start_scheduling(&context, options)?;
         }
         let _ = context.addresses.set(addresses);
+        warn_if_exposed(&context, addresses);
         let workers = (0..threads)
             .map(|index| Worker::start(index, Arc::clone(&context), control.pages()))
             .collect::<io::Result<Vec<_>>>()?;
@@ -140,6 +139,33 @@ impl Server {
             write_thread,
             control: Some(control),
         })
+    }
+}
+
+/// Starts a scheduler on the store of this process.
+fn start_scheduling(context: &Context, options: scheduler::Options) -> io::Result<()> {
+    let cluster = match &context.mode {
+        Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
+        Mode::Solo(_) => None,
+    };
+    let credentials = context.config.access.credentials();
+    let client = client::Options { credentials, ..client::Options::default() };
+    let service = Arc::clone(&context.service);
+    let _ = context.scheduling.set(Scheduling::start(options, service, cluster, client)?);
+    Ok(())
+}
+
+/// Warns if other machines can reach a door while the default user has no password.
+fn warn_if_exposed(context: &Context, addresses: Addresses) {
+    let mut doors = [addresses.native, addresses.resp].into_iter().flatten();
+    if !context.users.is_open() || doors.all(|door| door.ip().is_loopback()) {
+        return;
+    }
+    match context.config.access.protected_mode {
+        true => log::warn!("{}", Denial::Protected),
+        false => log::warn!(
+            "the default user has no password: everybody who can reach this server can use it"
+        ),
     }
 }
 

@@ -11,6 +11,12 @@ pub enum ProtocolError {
     /// The number of bytes of a bulk string is no number, or above the limit.
     #[error("ERR Protocol error: invalid bulk length")]
     BulkLength,
+    /// A client that has not authenticated sends more words than a login has.
+    #[error("ERR Protocol error: unauthenticated multibulk length")]
+    UnauthenticatedMultibulkLength,
+    /// A client that has not authenticated sends a longer word than a login has.
+    #[error("ERR Protocol error: unauthenticated bulk length")]
+    UnauthenticatedBulkLength,
     /// An argument of a command does not start as a bulk string does.
     #[error("ERR Protocol error: expected '$', got '{}'", printable(*.0))]
     ExpectedBulk(u8),

@@ -11,6 +11,12 @@ use super::line::LineScan;
 use super::number::parse_integer;
 use super::{Limits, ProtocolError, inline};
 
+/// Maximum number of words in a command before authentication, as in redis.
+const UNAUTHENTICATED_WORDS_MAX: usize = 10;
+
+/// Maximum bytes of a word before authentication, as in redis.
+const UNAUTHENTICATED_BULK_BYTES_MAX: usize = 16 << 10;
+
 /// State of the decoder: the next part of the stream.
 #[derive(Clone, Debug)]
 enum State {
@@ -43,6 +49,7 @@ enum State {
 #[derive(Clone, Debug)]
 pub struct RequestDecoder {
     limits: Limits,
+    is_authenticated: bool,
     state: State,
     /// Search for the end of the current line.
     line: LineScan,
@@ -61,11 +68,18 @@ impl RequestDecoder {
         limits.line_bytes_max = limits.line_bytes_max.min(limits.total_bytes_max);
         RequestDecoder {
             limits,
+            is_authenticated: true,
             state: State::Start,
             line: LineScan::default(),
             missing: 0,
             spans: Spans::new(),
         }
+    }
+
+    /// Sets whether the client has authenticated, which a new decoder assumes. Other clients may only send
+    /// small commands, so that they cannot fill the server's memory.
+    pub fn set_authenticated(&mut self, is_authenticated: bool) {
+        self.is_authenticated = is_authenticated;
     }
 
     /// Returns the number of examined bytes of lines. Bytes of bulk strings do not count: they are
@@ -136,6 +150,9 @@ impl RequestDecoder {
         if count > self.limits.elements_max {
             return Err(ProtocolError::MultibulkLength);
         }
+        if !self.is_authenticated && count > UNAUTHENTICATED_WORDS_MAX {
+            return Err(ProtocolError::UnauthenticatedMultibulkLength);
+        }
         if count == 0 {
             drop(buffer.split_to(next));
             self.restart();
@@ -163,6 +180,9 @@ impl RequestDecoder {
             .and_then(|length| usize::try_from(length).ok())
             .filter(|&length| length <= self.limits.bulk_bytes_max)
             .ok_or(ProtocolError::BulkLength)?;
+        if !self.is_authenticated && length > UNAUTHENTICATED_BULK_BYTES_MAX {
+            return Err(ProtocolError::UnauthenticatedBulkLength);
+        }
         let end = next.checked_add(length).ok_or(ProtocolError::TooBig)?;
         if end > self.limits.total_bytes_max {
             return Err(ProtocolError::TooBig);

@@ -60,7 +60,7 @@ fn messages() -> Vec<Message> {
         Error::undetermined(ErrorCode::Other(999), "who knows"),
     ];
     let agent = "test 1".to_owned();
-    let hello = Hello { agent, frame_bytes_max: 7, message_bytes_max: 9, has_regions: false };
+    let hello = Hello { agent, frame_bytes_max: 7, message_bytes_max: 9, ..Hello::default() };
     [Message::Ping, Message::Pong, Message::Hello(hello)]
         .into_iter()
         .chain(requests.into_iter().map(|r| Message::Request(Request::Raw(r))))

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use super::{Address, Config, LogConfig, Members, OptionalAddress, Period};
+use super::{AccessConfig, Address, Config, LogConfig, Members, OptionalAddress, Period};
 
 /// The configuration of a scheduler.
 #[derive(Clone, Debug, Parser)]
@@ -54,6 +54,10 @@ pub struct SchedulerConfig {
     #[arg(long, value_name = "TIME", default_value = "30m")]
     pub store_down_time: Period,
 
+    /// Flags for users and passwords.
+    #[command(flatten)]
+    pub access: AccessConfig,
+
     /// Flags of the log.
     #[command(flatten)]
     pub log: LogConfig,
@@ -82,6 +86,7 @@ impl SchedulerConfig {
             resp_addr: Address::Off,
             status_addr: self.status_addr,
             path: self.path,
+            access: self.access,
             cluster: self.cluster,
             store_id: self.id,
             peer_addr: self.peer_addr,

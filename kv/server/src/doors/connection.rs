@@ -61,6 +61,8 @@ enum Task {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Names {
     pub(crate) name: String,
+    /// Name of its user.
+    pub(crate) user: String,
     pub(crate) library: String,
     pub(crate) library_version: String,
     /// The version of RESP.
@@ -105,6 +107,21 @@ impl Connection {
             0 => 0,
             since => now.since_ms(Time(since)),
         }
+    }
+
+    /// Formats it with the fields of `CLIENT LIST` in redis; those that mean nothing here are 0. `running` is
+    /// the name and the size of the command that is being executed, if that is known.
+    pub(crate) fn describe(&self, now: Time, running: Option<(String, usize)>) -> String {
+        let Connection { id, peer, local, .. } = self;
+        let Names { name, user, library, library_version, resp, command } = &*self.names.lock();
+        let (age, idle) = (now.since_ms(self.since) / 1000, self.idle_ms(now) / 1000);
+        let (command, input_bytes) = running.unwrap_or_else(|| ((*command).to_owned(), 0));
+        format!(
+            "id={id} addr={peer} laddr={local} fd={id} name={name} age={age} idle={idle} flags=N db=0 \
+             sub=0 psub=0 ssub=0 multi=-1 qbuf={input_bytes} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 \
+             rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={command} user={user} redir=-1 resp={resp} \
+             lib-name={library} lib-ver={library_version}"
+        )
     }
 
     /// Sets the task that serves it.
@@ -168,7 +185,12 @@ impl Connections {
             active_ms: AtomicU64::new(now.0),
             busy: AtomicBool::new(false),
             stalled_ms: AtomicU64::new(0),
-            names: Mutex::new(Names { resp: 2, command: "NULL", ..Names::default() }),
+            names: Mutex::new(Names {
+                user: proto::DEFAULT_USER.to_owned(),
+                resp: 2,
+                command: "NULL",
+                ..Names::default()
+            }),
             task: Mutex::new(Task::Starting),
         });
         open.insert(connection.id, Arc::clone(&connection));

@@ -10,6 +10,8 @@ use node::Time;
 use parking_lot::Mutex;
 
 use super::connection::Connections;
+use super::slow_log::SlowLog;
+use crate::acl::Users;
 use crate::addresses::Addresses;
 use crate::config::Config;
 use crate::drive::Mode;
@@ -26,6 +28,8 @@ pub(crate) struct Context {
     pub(crate) service: Arc<Service>,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) connections: Arc<Connections>,
+    pub(crate) users: Users,
+    pub(crate) slow_log: SlowLog,
     pub(crate) started: Instant,
     /// Limit of answers that wait for their clients.
     pub(crate) backlog: Arc<Backlog>,
@@ -50,6 +54,7 @@ pub(crate) struct Context {
 impl Context {
     pub(crate) fn new(
         config: Config,
+        users: Users,
         service: Arc<Service>,
         engine: Arc<dyn Engine>,
         mode: Mode,
@@ -60,6 +65,8 @@ impl Context {
             intake: Intake::new(config.max_pending_requests.bytes()),
             connections: Arc::new(Connections::new(config.max_connections)),
             metrics: Arc::clone(&service.metrics),
+            users,
+            slow_log: SlowLog::new(&config),
             config,
             service,
             started: Instant::now(),

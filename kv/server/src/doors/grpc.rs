@@ -6,11 +6,13 @@
 //! - [`store`]: the methods of a store. [`raw`], [`txn`]: their requests and responses.
 //! - [`placement`]: the methods of a scheduler.
 //! - [`health`]: health checks of both. [`intake`]: the limit of messages that have begun to arrive.
+//! - [`auth`]: the user of a connection.
 //! - [`keys`]: keys and regions as each kind of client writes them. [`refusal`]: errors.
 //!
 //! `proto/tikv` has the messages, and `make grpc` makes [`api`] from them.
 
 mod api;
+mod auth;
 mod health;
 mod intake;
 mod keys;
@@ -28,7 +30,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use axum::response::Response;
-use futures_util::TryFutureExt;
+use futures_util::{FutureExt, TryFutureExt, future};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper::{Request, header};
@@ -47,6 +49,7 @@ use api::health::health_server::HealthServer;
 use api::keyspacepb::keyspace_server::KeyspaceServer;
 use api::pdpb::pd_server::PdServer;
 use api::tikvpb::tikv_server::TikvServer;
+use auth::Authentication;
 use health::Checks;
 use placement::Placement;
 use store::Store;
@@ -66,6 +69,7 @@ pub(super) async fn serve(
 ) -> io::Result<()> {
     let requests_max = context.config.max_request_size.bytes();
     let activity = Activity::new(connection, context);
+    let caller = Arc::clone(&activity);
     let grpc = match context.scheduling.get() {
         Some(_) => {
             let placement = Placement::new(Arc::clone(context), activity);
@@ -83,12 +87,15 @@ pub(super) async fn serve(
     let grpc = grpc.prepare().into_axum_router();
     let limits = Arc::clone(context);
     let service = service_fn(move |request: Request<Incoming>| {
+        if let Err(status) = caller.auth.check(&request, &caller.context, &caller.connection) {
+            return future::ok(auth::refusal(status, is_grpc(&request))).left_future();
+        }
         let method = request.uri().clone();
         let response = match is_grpc(&request) {
             true => grpc.clone().call(request.map(|body| intake::limited(body, &limits))),
             false => pages.clone().call(request),
         };
-        response.map_ok(move |response| name_absent(response, method.path()))
+        response.map_ok(move |response| name_absent(response, method.path())).right_future()
     });
     let mut server = auto::Builder::new(TokioExecutor::new());
     let streams_max = u32::try_from(context.config.max_connection_inflight).unwrap_or(u32::MAX);
@@ -115,6 +122,7 @@ fn is_grpc(request: &Request<Incoming>) -> bool {
 pub(super) struct Activity {
     connection: Arc<Connection>,
     context: Arc<Context>,
+    auth: Authentication,
     /// Number of [`InFlight`] that exist.
     requests: AtomicUsize,
 }
@@ -125,7 +133,12 @@ pub(super) struct InFlight(Arc<Activity>);
 impl Activity {
     fn new(connection: &Arc<Connection>, context: &Arc<Context>) -> Arc<Activity> {
         let (connection, context) = (Arc::clone(connection), Arc::clone(context));
-        Arc::new(Activity { connection, context, requests: AtomicUsize::new(0) })
+        Arc::new(Activity {
+            connection,
+            context,
+            auth: Authentication::default(),
+            requests: AtomicUsize::new(0),
+        })
     }
 
     fn begin(self: &Arc<Activity>) -> InFlight {

@@ -11,17 +11,21 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use proto::frame::{FrameDecoder, FrameError, SizeLimits};
+use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::{Error, ErrorCode, Hello, Message};
 
 use crate::config::Config;
 use crate::doors::context::Context;
+use crate::doors::gate::Gate;
 use crate::doors::stream::Stream;
 use crate::service::{Mailbox, OutcomeSender, TaggedOutcome};
 use request::Flight;
 
 /// Bytes of answers after which they are written before further requests are executed.
 const FLUSH_BYTES: usize = 256 << 10;
+
+/// Maximum bytes of an unfinished message of a client that has not authenticated.
+const UNAUTHENTICATED_BYTES_MAX: usize = 16 << 10;
 
 /// Program and version in the greeting.
 const AGENT: &str = concat!("tinykv-server ", env!("CARGO_PKG_VERSION"));
@@ -35,7 +39,7 @@ pub(crate) async fn serve(
     let accepted = accepted(&context.config);
     let mut decoder = FrameDecoder::joining(accepted);
     let (done, mut finished) = OutcomeSender::new(Arc::clone(&context.backlog));
-    let mut flight = Flight::new(context, mailbox, done);
+    let mut flight = Flight::new(context, mailbox, done, Gate::new(context, &stream.connection));
     // What the client accepts.
     let mut limits = SizeLimits::of_frame(accepted.frame_bytes);
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
@@ -48,14 +52,8 @@ pub(crate) async fn serve(
                 Ok(Some(frame)) => {
                     stream.connection.begin();
                     let id = frame.id;
-                    let answer = match Message::decode(&frame) {
-                        Ok(Message::Hello(hello)) => {
-                            Some(greet(&hello, &context.config, &mut limits))
-                        }
-                        Ok(message) => receive(message, id, &mut flight),
-                        Err(error) => Some(refuse(&error)),
-                    };
-                    if let Some(answer) = answer {
+                    if let Some(answer) = receive(&frame, &mut flight, &context.config, &mut limits)
+                    {
                         flight.count(&answer);
                         answer::write(&answer, id, limits, &mut output);
                     }
@@ -93,6 +91,12 @@ pub(crate) async fn serve(
             }
         }
         stream.kept_bytes = decoder.begun_bytes();
+        if input.len() + stream.kept_bytes > UNAUTHENTICATED_BYTES_MAX
+            && let Err(denial) = flight.gate.authenticate(None)
+        {
+            answer::write(&answer::of_denial(&denial), 0, limits, &mut output);
+            return stream.finish(&mut output).await;
+        }
         tokio::select! {
             biased;
             Some(arrived) = finished.recv() => {
@@ -138,15 +142,29 @@ fn greet(hello: &Hello, config: &Config, limits: &mut SizeLimits) -> Message {
         frame_bytes_max: accepted.frame_bytes as u64,
         message_bytes_max: accepted.message_bytes as u64,
         has_regions: config.is_clustered() && !config.is_leaderless(),
+        credentials: None,
     })
 }
 
-/// Handles a message. Returns the answer if it is available at once.
-fn receive(message: Message, id: u64, flight: &mut Flight<'_>) -> Option<Message> {
+/// Handles a frame. Returns the answer if it is available at once.
+fn receive(
+    frame: &Frame,
+    flight: &mut Flight<'_>,
+    config: &Config,
+    limits: &mut SizeLimits,
+) -> Option<Message> {
+    let message = match Message::decode(frame) {
+        Ok(message) => message,
+        Err(error) => return Some(refuse(&error)),
+    };
     match message {
-        Message::Request(request) => flight.start(request, id),
+        Message::Hello(hello) => Some(match flight.gate.authenticate(hello.credentials.as_ref()) {
+            Ok(()) => greet(&hello, config, limits),
+            Err(denial) => answer::of_denial(&denial),
+        }),
+        Message::Request(request) => flight.start(request, frame.id),
         Message::Ping => Some(Message::Pong),
-        Message::Pong | Message::Hello(_) => None,
+        Message::Pong => None,
         Message::Response(_) | Message::Error(_) => {
             let error = Error::reject(ErrorCode::InvalidRequest, "a client sends requests only");
             Some(Message::Error(error))

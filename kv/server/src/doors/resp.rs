@@ -1,7 +1,7 @@
 //! The Redis protocol.
 //!
 //! ```text
-//!  read ─> decode all commands that are there ─> each: table ─> its function ─> a Step
+//!  read ─> decode all commands that are there ─> each: table ─> permissions ─> its function ─> a Step
 //!      replied         its function has written the answer
 //!      read            answered at once if that is allowed and no command waits in the chunk
 //!      write           joins the chunk, as do reads after it
@@ -11,6 +11,7 @@
 //!
 //! Answers leave in the order of the commands, in the words of redis; the commands follow redis 7.0.
 
+mod acl;
 mod args;
 mod bits;
 mod client;
@@ -18,17 +19,19 @@ mod command_info;
 mod connection;
 mod dispatch;
 mod expiry;
-mod glob;
 mod info;
 mod integers;
 mod keys;
 mod object_render;
 mod objects;
+mod permissions;
 mod problem;
 mod queued;
 pub(super) mod render;
 mod session;
 mod set;
+mod settings;
+mod slowlog;
 mod spec;
 mod strings;
 mod subcommands;
@@ -41,6 +44,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use proto::resp::{Limits, RequestDecoder, Writer};
 
+pub(crate) use permissions::OPERATIONS;
 use session::Session;
 pub(crate) use table::COMMANDS;
 
@@ -68,6 +72,7 @@ pub(crate) async fn serve(
     while !context.is_stopping() && session.read(&mut input).await? {
         let mut begun = false;
         loop {
+            decoder.set_authenticated(session.gate.is_authenticated());
             match decoder.decode(&mut input) {
                 Ok(Some(command)) => {
                     if !begun {
@@ -75,9 +80,10 @@ pub(crate) async fn serve(
                         session.begin();
                         session.connection.begin();
                     }
-                    dispatch::run(&mut session, &command, &mut output).await;
+                    dispatch::run(&mut session, command, &mut output).await;
                     if output.len() >= FLUSH_BYTES {
                         session.complete(&mut output).await;
+                        slowlog::lap(&mut session);
                         session.stream.write(&mut output).await?;
                         session.count();
                         // The client may have delayed the write.
@@ -99,6 +105,7 @@ pub(crate) async fn serve(
             }
         }
         session.complete(&mut output).await;
+        slowlog::lap(&mut session);
         if !output.is_empty() {
             session.stream.write(&mut output).await?;
         }

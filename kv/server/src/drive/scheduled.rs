@@ -92,7 +92,7 @@ fn reached_at(config: &Config, address: SocketAddr) -> Result<String, StartError
 }
 
 async fn wait(config: &Config, registration: Registration) -> Result<Registered, StartError> {
-    let mut link = Link::new(config.scheduler.0.clone());
+    let mut link = Link::new(config.scheduler.0.clone(), config.access.credentials());
     let mut told: Option<Instant> = None;
     loop {
         let reason = match link.call(Request::Register(registration.clone())).await {

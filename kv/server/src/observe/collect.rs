@@ -138,6 +138,9 @@ impl Facts {
             ("idle", &rejected.idle),
             ("slow", &rejected.slow),
             ("answers", &rejected.answers),
+            ("auth", &rejected.auth),
+            ("permission", &rejected.permission),
+            ("quota", &rejected.quota),
         ] {
             let labels = [("limit", limit)];
             ConstCounter::new(count.get()).encode(family.encode_family(&labels)?)?;

@@ -1,5 +1,6 @@
 //! Comparison with redis, and the clients of others. They must be installed: `make test-interop`.
 
+mod acl;
 mod commands;
 mod connection;
 mod differential;

@@ -30,5 +30,6 @@ mod rot;
 mod shutdown;
 mod snapshots;
 mod strangers;
+mod users;
 
 mod support;

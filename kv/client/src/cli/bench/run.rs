@@ -93,7 +93,7 @@ impl Workers {
                         Protocol::Native => {
                             Target::native(&global.addr, &global.options(), api).await
                         }
-                        Protocol::Resp => Target::resp(&global.addr).await,
+                        Protocol::Resp => Target::resp(&global.addr, &global.options()).await,
                     }
                 })?;
                 targets.push(target);

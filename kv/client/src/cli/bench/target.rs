@@ -44,8 +44,15 @@ impl Target {
     }
 
     /// Connects over the protocol of Redis.
-    pub(crate) async fn resp(address: &str) -> anyhow::Result<Target> {
-        Ok(Target::Resp(Resp::connect(address).await?))
+    pub(crate) async fn resp(address: &str, options: &Options) -> anyhow::Result<Target> {
+        let resp = Resp::connect(address).await?;
+        if let Some(proto::Credentials { user, password }) = &options.credentials
+            && let Some(Value::Error(reason)) =
+                resp.call(&[b"AUTH", user.as_bytes(), password.expose()]).await
+        {
+            anyhow::bail!("cannot log in at {address}: {}", String::from_utf8_lossy(&reason));
+        }
+        Ok(Target::Resp(resp))
     }
 
     /// Sends a request; `check` is the workload that its value must belong to.

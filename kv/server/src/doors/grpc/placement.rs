@@ -72,6 +72,7 @@ impl Placement {
     }
 
     async fn ask(&self, request: Request) -> Result<Response, Status> {
+        self.activity.auth.gate()?.admit_scheduler(&request)?;
         let _in_flight = self.activity.begin();
         ask(&self.context, request).await.map_err(|error| match error {
             RequestError::Refused(reason) => Status::invalid_argument(reason),

@@ -51,7 +51,7 @@ pub(super) struct Call {
     keys: Keys,
     /// The region that the client names.
     region: Option<(RegionId, Epoch)>,
-    _in_flight: InFlight,
+    in_flight: InFlight,
 }
 
 impl Store {
@@ -73,7 +73,7 @@ impl Store {
             mailbox: Arc::clone(&self.mailbox),
             keys: Keys::new(api, is_v2),
             region: (context.region_id > 0).then_some((RegionId(context.region_id), epoch)),
-            _in_flight: self.activity.begin(),
+            in_flight: self.activity.begin(),
         }
     }
 
@@ -185,7 +185,11 @@ impl Call {
     }
 
     async fn execute(&self, op: Op) -> Outcome {
-        self.mailbox.run_in(op, self.region).await
+        let gate = self.in_flight.0.auth.gate()?;
+        let admitted = gate.admit(&op)?;
+        let outcome = self.mailbox.run_in(op, self.region).await;
+        gate.finish(&admitted, &outcome);
+        outcome
     }
 
     /// Returns the error for a response to another request.

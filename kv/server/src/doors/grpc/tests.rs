@@ -1,5 +1,6 @@
 //! Streams of requests as the clients for Go and Java send them, and malformed requests.
 
+mod auth;
 mod client;
 mod placement;
 mod random;
@@ -191,7 +192,7 @@ async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
     // The first store creates the cluster. The connection must not have cached that there was none.
     let addresses = Addresses { peer: "127.0.0.1:1".to_owned(), ..Addresses::default() };
     let store = Registration { nonce: 1, addresses, ..Registration::default() };
-    let mut link = Link::new(vec![address(&server).to_string()]);
+    let mut link = Link::new(vec![address(&server).to_string()], None);
     link.call(scheduling::Request::Register(store)).await.unwrap();
     let members: GetMembersResponse =
         client.call("pdpb.PD/GetMembers", &GetMembersRequest::default()).await.unwrap();

@@ -11,6 +11,8 @@ use proto::refusal::Refusal;
 use proto::region::{RegionLeader, RegionRange};
 use proto::{Error, ErrorCode, Message, Response};
 
+use crate::acl::Denial;
+
 /// Appends a message as a frame. One that is too large is replaced by an error.
 pub(super) fn write(message: &Message, id: u64, limits: SizeLimits, out: &mut BytesMut) {
     let Err(error) = message.encode_cut(id, limits, out) else { return };
@@ -90,6 +92,21 @@ pub(in crate::doors) fn of_error(error: &RequestError, names_region: bool) -> Er
         }
         RequestError::Engine(failure) => of_engine_failure(failure),
     }
+}
+
+/// Converts the refusal of a client or of its request.
+pub(super) fn of_denial(denial: &Denial) -> Message {
+    let text = denial.to_string();
+    Message::Error(match denial {
+        Denial::Unauthenticated | Denial::WrongPassword | Denial::Protected => {
+            Error::reject(ErrorCode::Unauthenticated, text)
+        }
+        Denial::Command(_) | Denial::Key(_) | Denial::Range(_) => {
+            Error::reject(ErrorCode::PermissionDenied, text)
+        }
+        Denial::Connections => Error::retry(ErrorCode::ServerIsBusy, 1000, text),
+        Denial::Rate { after_ms, .. } => Error::retry(ErrorCode::ServerIsBusy, *after_ms, text),
+    })
 }
 
 /// Converts a region error that a client which names the region handles; `None` if it is one that any

@@ -13,8 +13,9 @@ use proto::region::NamedRegion;
 use proto::scheduler::Request as SchedulerRequest;
 use proto::{Error, ErrorCode, InRegion, Message, Request, Response};
 
-use super::answer::{of_error, of_node};
+use super::answer::{of_denial, of_error, of_node};
 use crate::doors::context::Context;
+use crate::doors::gate::{Admitted, Gate};
 use crate::service::{Mailbox, OutcomeSender, Tag, TaggedOutcome, TaggedReply};
 
 /// Operation for a request.
@@ -33,18 +34,21 @@ pub(super) struct Flight<'a> {
     context: &'a Arc<Context>,
     mailbox: &'a Arc<Mailbox>,
     arrivals: OutcomeSender,
+    pub(super) gate: Gate,
     /// Requests by tag, since a client may reuse an id.
     requests: HashMap<Tag, InFlight>,
     next: Tag,
 }
 
 /// A request in flight.
-#[derive(Clone, Copy, Debug)]
+#[derive(Debug)]
 struct InFlight {
     /// The client's id.
     id: u64,
     /// Whether the client names the region, and so is told region errors.
     names_region: bool,
+    /// `None` for a request to the scheduler.
+    admitted: Option<Admitted>,
 }
 
 impl<'a> Flight<'a> {
@@ -53,8 +57,9 @@ impl<'a> Flight<'a> {
         context: &'a Arc<Context>,
         mailbox: &'a Arc<Mailbox>,
         arrivals: OutcomeSender,
+        gate: Gate,
     ) -> Flight<'a> {
-        Flight { context, mailbox, arrivals, requests: HashMap::new(), next: 0 }
+        Flight { context, mailbox, arrivals, gate, requests: HashMap::new(), next: 0 }
     }
 
     /// Returns the number of requests in flight.
@@ -69,6 +74,9 @@ impl<'a> Flight<'a> {
 
     /// Starts a request. Returns the answer if it is available at once.
     pub(super) fn start(&mut self, request: Request, id: u64) -> Option<Message> {
+        if let Err(denial) = self.gate.authenticate(None) {
+            return Some(of_denial(&denial));
+        }
         let is_scheduler = self.context.scheduling.get().is_some();
         let (request, named) = match request {
             Request::Raw(_) | Request::InRegion(_) | Request::TxnRead(_) | Request::TxnWrite(_)
@@ -102,8 +110,9 @@ impl<'a> Flight<'a> {
         match work {
             Work::Answer(response) => Some(Message::Response(Response::Raw(response))),
             Work::Read(read) => {
-                let is_routed = named.is_none();
-                match is_routed.then(|| self.mailbox.read_now(&read, self.context.now())).flatten()
+                // Permissions and quotas are checked in `launch`.
+                let is_direct = named.is_none() && self.gate.is_unrestricted();
+                match is_direct.then(|| self.mailbox.read_now(&read, self.context.now())).flatten()
                 {
                     Some(response) => Some(of_node(response)),
                     None => self.launch(id, Op::from(Chunk::from(vec![read.into()])), named),
@@ -116,7 +125,11 @@ impl<'a> Flight<'a> {
 
     /// Submits a request, and records it as in flight.
     fn launch(&mut self, id: u64, op: Op, named: Option<NamedRegion>) -> Option<Message> {
-        let (tag, to) = self.record(id, named.is_some());
+        let admitted = match self.gate.admit(&op) {
+            Ok(admitted) => Some(admitted),
+            Err(denial) => return Some(of_denial(&denial)),
+        };
+        let (tag, to) = self.record(InFlight { id, names_region: named.is_some(), admitted });
         let error: RequestError = self.mailbox.start(op, named.map(region_of), to).err()?;
         self.requests.remove(&tag);
         Some(Message::Error(of_error(&error, named.is_some())))
@@ -128,7 +141,10 @@ impl<'a> Flight<'a> {
             let text = "this server is a store, and no scheduler";
             return Some(Message::Error(Error::reject(ErrorCode::Unsupported, text)));
         };
-        let (tag, to) = self.record(id, false);
+        if let Err(denial) = self.gate.admit_scheduler(&request) {
+            return Some(of_denial(&denial));
+        }
+        let (tag, to) = self.record(InFlight { id, names_region: false, admitted: None });
         match self.mailbox.reply(to) {
             Ok(reply) => {
                 scheduling.call(request, reply);
@@ -142,16 +158,19 @@ impl<'a> Flight<'a> {
     }
 
     /// Records a request as in flight. Returns its tag and its reply.
-    fn record(&mut self, id: u64, names_region: bool) -> (Tag, TaggedReply) {
+    fn record(&mut self, request: InFlight) -> (Tag, TaggedReply) {
         let tag = self.next;
         self.next += 1;
-        self.requests.insert(tag, InFlight { id, names_region });
+        self.requests.insert(tag, request);
         (tag, TaggedReply::new(tag, self.arrivals.clone()))
     }
 
     /// Completes a request. Returns its id and the answer.
     pub(super) fn finish(&mut self, arrived: TaggedOutcome) -> Option<(u64, Message)> {
-        let InFlight { id, names_region } = self.requests.remove(&arrived.tag)?;
+        let InFlight { id, names_region, admitted } = self.requests.remove(&arrived.tag)?;
+        if let Some(admitted) = admitted {
+            self.gate.finish(&admitted, &arrived.outcome);
+        }
         let answer = match arrived.outcome {
             Ok(mut responses) => match responses.pop() {
                 Some(response) => of_node(response),

@@ -1,6 +1,5 @@
 //! `CLIENT`: connections and their names.
 
-use std::fmt::Write as _;
 use std::net::SocketAddr;
 
 use node::Time;
@@ -94,6 +93,8 @@ struct Filter {
     ids: Vec<u64>,
     address: Option<String>,
     local_address: Option<String>,
+    /// Name of a user, whose connections at all doors are selected.
+    user: Option<String>,
     /// Whether it names a kind of connection that does not exist here, such as replicas.
     is_other_type: bool,
     min_age_secs: u64,
@@ -105,7 +106,8 @@ impl Filter {
         let is = |address: &Option<String>, of: SocketAddr| {
             address.as_ref().is_none_or(|address| *address == of.to_string())
         };
-        connection.door == Door::Resp
+        let has_user = |user: &String| *user == connection.names.lock().user;
+        self.user.as_ref().map_or(connection.door == Door::Resp, has_user)
             && !self.is_other_type
             && (self.ids.is_empty() || self.ids.contains(&connection.id))
             && is(&self.address, connection.peer)
@@ -186,8 +188,8 @@ fn kill(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> A
         } else if is(command, index, "type") {
             filter.set_type(command, value)?;
         } else if is(command, index, "user") {
-            if command[value] != *b"default" {
-                let user = text(command, value);
+            let user = filter.user.insert(text(command, value));
+            if session.context.users.get(user).is_none() {
                 return Err(Problem::Owned(format!("ERR No such user '{user}'")));
             }
         } else if is(command, index, "maxage") {
@@ -209,11 +211,7 @@ fn kill(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> A
             continue;
         }
         killed += 1;
-        if is_me {
-            session.is_over = true;
-        } else {
-            connection.close();
-        }
+        session.close(&connection);
     }
     match command.len() {
         3 if killed == 0 => return Err(Problem::Text("ERR No such client")),
@@ -223,39 +221,13 @@ fn kill(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> A
     Ok(Step::Replied)
 }
 
-/// Formats a connection as a line of `CLIENT LIST`, with the fields of redis. Those that mean nothing
-/// here are 0. `command` is the one that is being executed.
+/// Formats a connection as a line of `CLIENT LIST`. `command` is the one that is being executed.
 fn line(connection: &Connection, session: &Session<'_>, command: &Command) -> String {
-    let names = connection.names.lock().clone();
-    let now = session.now;
-    let mut line = String::new();
-    let age = now.since_ms(connection.since) / 1000;
-    let idle = connection.idle_ms(now) / 1000;
-    let is_me = connection.id == session.connection.id;
-    let (last, input_bytes) = match is_me {
-        true => {
-            let name = [command.name(), b"|", &command[1]].concat().to_ascii_lowercase();
-            (name.escape_ascii().to_string(), request_bytes(command))
-        }
-        false => (names.command.to_owned(), 0),
-    };
-    writeln!(
-        line,
-        "id={} addr={} laddr={} fd={} name={} age={age} idle={idle} flags=N db=0 sub=0 psub=0 \
-         ssub=0 multi=-1 qbuf={input_bytes} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 \
-         oll=0 omem=0 tot-mem=0 events=r cmd={last} user=default redir=-1 resp={} lib-name={} \
-         lib-ver={}",
-        connection.id,
-        connection.peer,
-        connection.local,
-        connection.id,
-        names.name,
-        names.resp,
-        names.library,
-        names.library_version,
-    )
-    .expect("writing to memory does not fail");
-    line
+    let running = (connection.id == session.connection.id).then(|| {
+        let name = [command.name(), b"|", &command[1]].concat().to_ascii_lowercase();
+        (name.escape_ascii().to_string(), request_bytes(command))
+    });
+    connection.describe(session.now, running) + "\n"
 }
 
 /// Returns the size of a command in bytes as an array of strings.

@@ -3,11 +3,12 @@
 use proto::resp::{Command, Writer};
 
 use super::args::{SYNTAX, is};
-use super::glob;
+use super::permissions::operation;
 use super::problem::Problem;
-use super::spec::{Group, Spec};
+use super::spec::Spec;
 use super::subcommands::{help, subcommands, takes};
 use super::table::{COMMANDS, by_name};
+use crate::glob;
 
 /// `COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...] | GETKEYS command]`, whose subcommand and
 /// number of arguments the table has checked.
@@ -58,7 +59,7 @@ fn list(command: &Command, out: &mut Writer<'_>) -> Result<(), Problem> {
         None => true,
         Some(wanted) if is(command, 3, "pattern") => glob::matches(wanted, spec.name.as_bytes()),
         Some(wanted) if is(command, 3, "aclcat") => {
-            categories(spec).iter().any(|it| it.as_bytes()[1..] == **wanted)
+            operation(spec, None).categories.iter().any(|it| it.as_bytes() == wanted)
         }
         // There are no modules.
         Some(_) => false,
@@ -80,62 +81,38 @@ fn keys(command: &Command, out: &mut Writer<'_>) -> Result<(), Problem> {
         let text = "ERR Invalid number of arguments specified for command";
         return Err(Problem::Text(text));
     }
-    let (first, last, step) = spec.keys;
-    let place = |at: i64| usize::try_from(at).unwrap_or(words - at.unsigned_abs() as usize);
-    if first == 0 {
+    let places: Vec<usize> = spec.key_positions(words).collect();
+    if places.is_empty() {
         return Err(Problem::Text("ERR The command has no key arguments"));
     }
-    let places: Vec<usize> = (place(first)..=place(last)).step_by(place(step).max(1)).collect();
     out.array(places.len());
     places.into_iter().for_each(|at| out.bulk(&command[at + 2]));
     Ok(())
 }
 
-/// Returns the categories of a command in the access control lists of redis.
-fn categories(spec: &Spec) -> Vec<&'static str> {
-    let has = |flag: &str| spec.flags.contains(&flag);
-    let group = match spec.group {
-        Group::String => Some("@string"),
-        Group::Bitmap => Some("@bitmap"),
-        Group::Connection => Some("@connection"),
-        Group::Transactions => Some("@transaction"),
-        Group::Set => Some("@set"),
-        Group::Hash => Some("@hash"),
-        Group::Generic => Some("@keyspace"),
-        Group::Server => None,
-    };
-    let access = match (has("write"), has("readonly")) {
-        (true, _) => Some("@write"),
-        (_, true) => Some("@read"),
-        _ => None,
-    };
-    let speed = if has("fast") { "@fast" } else { "@slow" };
-    access.into_iter().chain(group).chain([speed]).collect()
-}
-
 /// Writes the entry of a command in `COMMAND INFO`.
 fn write_info(spec: &Spec, out: &mut Writer<'_>) {
-    write_entry(spec, spec.name, spec.arity, out);
+    write_entry(spec, None, spec.arity, out);
     let subcommands = subcommands(spec.name);
     out.array(subcommands.len());
     for (name, arity) in subcommands {
-        write_entry(spec, &format!("{}|{name}", spec.name), *arity, out);
+        write_entry(spec, Some(name), *arity, out);
         out.array(0);
     }
 }
 
 /// Writes the entry of a command or subcommand up to its own subcommands.
-fn write_entry(spec: &Spec, name: &str, arity: i64, out: &mut Writer<'_>) {
+fn write_entry(spec: &Spec, subcommand: Option<&'static str>, arity: i64, out: &mut Writer<'_>) {
+    let operation = operation(spec, subcommand);
     out.array(10);
-    out.bulk(name.as_bytes());
+    out.bulk(operation.to_string().as_bytes());
     out.integer(arity);
     out.set(spec.flags.len());
     spec.flags.iter().for_each(|flag| out.simple(flag));
     let (first, last, step) = spec.keys;
     [first, last, step].into_iter().for_each(|number| out.integer(number));
-    let categories = categories(spec);
-    out.set(categories.len());
-    categories.into_iter().for_each(|category| out.simple(category));
+    out.set(operation.categories.len());
+    operation.categories.iter().for_each(|category| out.simple(&format!("@{category}")));
     // There are neither tips nor key specifications.
     out.array(0);
     out.array(0);

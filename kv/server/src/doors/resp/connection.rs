@@ -1,15 +1,24 @@
 //! Commands on the connection itself.
 
 use proto::resp::{Command, Version, Writer, parse_integer};
+use proto::{Credentials, DEFAULT_USER};
 
-use super::args::{NOT_INTEGER, is, text};
+use super::args::{NOT_INTEGER, SYNTAX, bytes, is, text};
 use super::client::{INVALID_NAME, is_name};
 use super::problem::{Problem, wrong_arity};
 use super::session::Session;
 use super::spec::{Answer, Step};
+use crate::acl::Denial;
+use crate::doors::gate::Gate;
 
 /// The version of redis whose behaviour the commands follow; clients look at it.
 pub(super) const REDIS_VERSION: &str = "7.0.15";
+
+const HELLO_WITHOUT_AUTH: Problem = Problem::Text(
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> \
+     <pass> option can be used to authenticate the client and select the RESP protocol version at the \
+     same time",
+);
 
 /// `PING [message]`
 pub(super) fn ping(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
@@ -51,32 +60,27 @@ pub(super) fn reset(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>
     session.transaction = None;
     session.watched.clear();
     session.connection.names.lock().name.clear();
+    session.gate = Gate::new(session.context, &session.connection);
     out.simple("RESET");
     Ok(Step::Replied)
 }
 
-/// `AUTH [user] password`. There are no passwords: the user `default` may do everything.
-pub(super) fn auth(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
-    match command.len() {
-        2 => Err(Problem::Text(
-            "ERR AUTH <password> called without any password configured for the default user. \
-             Are you sure your configuration is correct?",
-        )),
-        3 => {
-            check_user(&command[1])?;
-            out.ok();
-            Ok(Step::Replied)
+/// `AUTH [user] password`
+pub(super) fn auth(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
+    let credentials = match command.len() {
+        2 if session.context.users.is_open() => {
+            return Err(Problem::Text(
+                "ERR AUTH <password> called without any password configured for the default user. \
+                 Are you sure your configuration is correct?",
+            ));
         }
-        _ => Err(super::args::SYNTAX),
-    }
-}
-
-/// Checks the name of a user; any password is accepted.
-fn check_user(name: &[u8]) -> Result<(), Problem> {
-    if name == b"default" {
-        return Ok(());
-    }
-    Err(Problem::Text("WRONGPASS invalid username-password pair or user is disabled."))
+        2 => Credentials::new(DEFAULT_USER, bytes(command, 1)),
+        3 => Credentials::new(text(command, 1), bytes(command, 2)),
+        _ => return Err(SYNTAX),
+    };
+    session.gate.authenticate(Some(&credentials))?;
+    out.ok();
+    Ok(Step::Replied)
 }
 
 /// `HELLO [version [AUTH user password] [SETNAME name]]`
@@ -93,11 +97,12 @@ pub(super) fn hello(session: &mut Session<'_>, command: &Command, out: &mut Writ
             }
         };
     }
-    let mut name = None;
+    let (mut name, mut credentials) = (None, None);
     let mut index = 2;
     while index < command.len() {
         if is(command, index, "auth") && index + 2 < command.len() {
-            check_user(&command[index + 1])?;
+            credentials =
+                Some(Credentials::new(text(command, index + 1), bytes(command, index + 2)));
             index += 3;
         } else if is(command, index, "setname") && index + 1 < command.len() {
             if !is_name(&command[index + 1]) {
@@ -110,6 +115,10 @@ pub(super) fn hello(session: &mut Session<'_>, command: &Command, out: &mut Writ
             return Err(Problem::Owned(format!("ERR Syntax error in HELLO option '{option}'")));
         }
     }
+    session.gate.authenticate(credentials.as_ref()).map_err(|denial| match denial {
+        Denial::Unauthenticated => HELLO_WITHOUT_AUTH,
+        denial => denial.into(),
+    })?;
     session.set_version(version);
     if let Some(name) = name {
         session.connection.names.lock().name = name;

@@ -4,17 +4,18 @@ use bytes::BytesMut;
 use node::{Chunk, Command as NodeCommand, Failure, Op, Outcome as NodeOutcome, Read, Response};
 use proto::resp::{Command, Writer};
 
-use super::problem::Problem;
+use super::problem::{Problem, revoked};
 use super::queued::Transaction;
 use super::render::{Render, write_error};
 use super::session::{Replies, Session};
 use super::spec::{CF, KeyScan, Spec, Step};
 use super::table::{self, COMMANDS};
 use super::transaction::run_watch;
-use super::{command_info, keys, objects};
+use super::{command_info, keys, objects, permissions, slowlog};
+use crate::acl::Scope;
 
 /// Executes a command of a connection, or appends it to the chunk.
-pub(super) async fn run(session: &mut Session<'_>, command: &Command, output: &mut BytesMut) {
+pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mut BytesMut) {
     let replies = session.replies;
     if replies == Replies::All {
         return run_one(session, command, output).await;
@@ -35,13 +36,13 @@ pub(super) async fn run(session: &mut Session<'_>, command: &Command, output: &m
     }
 }
 
-async fn run_one(session: &mut Session<'_>, command: &Command, output: &mut BytesMut) {
-    let spec = match table::find(command) {
+async fn run_one(session: &mut Session<'_>, command: Command, output: &mut BytesMut) {
+    let spec = match table::find(&command) {
         Ok(spec) => spec,
         Err(problem) => {
             session.complete(output).await;
             session.context.metrics.resp.unknown.inc();
-            let problem = refused(session, command, problem);
+            let problem = refused(session, &command, problem);
             if is_web_request(command.name()) {
                 session.is_over = true;
                 return;
@@ -50,9 +51,26 @@ async fn run_one(session: &mut Session<'_>, command: &Command, output: &mut Byte
         }
     };
     session.last = spec.name;
+    if let Err(denial) = permissions::admit(session, spec, &command) {
+        session.complete(output).await;
+        session.count_one(spec.index, false);
+        let problem = refused(session, &command, denial.into());
+        return problem.write(&mut Writer::new(output, session.version));
+    }
     if !spec.joins_chunk() {
         session.complete(output).await;
+        slowlog::lap(session);
     }
+    execute(session, spec, &command, output).await;
+    session.timed.push(command);
+    if !spec.joins_chunk() {
+        session.complete(output).await;
+        slowlog::lap(session);
+    }
+}
+
+/// Executes an admitted command, queues it, or appends it to the chunk.
+async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, output: &mut BytesMut) {
     if let Some(transaction) = &mut session.transaction
         && !runs_at_once(spec)
     {
@@ -96,10 +114,13 @@ fn is_web_request(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
-/// Describes the command table. Returns whether that succeeded.
+/// Answers from the command table. Returns whether that succeeded.
 fn describe(session: &Session<'_>, command: &Command, output: &mut BytesMut) -> bool {
     let mut writer = Writer::new(output, session.version);
-    let described = command_info::describe(command, &mut writer);
+    let described = match command.name().eq_ignore_ascii_case(b"acl") {
+        true => permissions::dry_run(&session.context.users, command, &mut writer),
+        false => command_info::describe(command, &mut writer),
+    };
     described.map_err(|problem| problem.write(&mut writer)).is_ok()
 }
 
@@ -111,6 +132,7 @@ fn refused(session: &mut Session<'_>, command: &Command, problem: Problem) -> Pr
         return problem;
     }
     session.transaction = None;
+    session.watched.clear();
     match problem {
         Problem::Owned(text) => {
             let why = text.trim_start_matches("ERR ");
@@ -212,6 +234,9 @@ async fn read(
     command: Command,
     chunk: &mut Vec<NodeCommand>,
 ) -> Outcome {
+    if let Err(denial) = permissions::check(session, spec, &command, Scope::Multi) {
+        return Outcome::Refused(revoked(&denial));
+    }
     if !spec.needs_node() {
         return Outcome::Later(command);
     }

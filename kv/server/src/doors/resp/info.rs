@@ -1,18 +1,15 @@
-//! `INFO` and `CONFIG`: facts about the server.
+//! `INFO` and `TIME`: facts about the server.
 
 use std::fmt::{Display, Write as _};
 
 use engine::Stats;
 use proto::resp::{Command, Writer};
 
-use super::args::{is, pairs};
+use super::args::is;
 use super::connection::REDIS_VERSION;
-use super::glob;
-use super::problem::{Problem, wrong_arity};
 use super::session::Session;
 use super::spec::{Answer, Step};
-use super::subcommands::help;
-use crate::config::{EngineKind, Sync};
+use crate::config::EngineKind;
 use crate::doors::context::Context;
 
 /// Writer of a section.
@@ -143,7 +140,7 @@ fn persistence(context: &Context, engine: &Stats, text: &mut String) {
 }
 
 /// Returns the counters that `CONFIG RESETSTAT` sets back.
-fn counters(context: &Context) -> [(&'static str, u64); 9] {
+pub(super) fn counters(context: &Context) -> [(&'static str, u64); 9] {
     let metrics = &context.metrics;
     let failed = metrics.resp.commands.iter().map(|it| it.failed.get()).sum::<u64>();
     [
@@ -228,95 +225,4 @@ pub(super) fn time(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>)
     out.bulk((ms / 1000).to_string().as_bytes());
     out.bulk((ms % 1000 * 1000).to_string().as_bytes());
     Ok(Step::Replied)
-}
-
-/// `CONFIG GET pattern ... | SET name value ... | RESETSTAT | REWRITE`, whose subcommand and number of
-/// arguments the table has checked.
-pub(super) fn config(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
-    let subcommand = command[1].to_ascii_lowercase();
-    match &subcommand[..] {
-        b"get" => {
-            let words: Vec<_> = command.iter().skip(2).map(<[u8]>::to_ascii_lowercase).collect();
-            let asked = |key: &str| words.iter().any(|it| glob::matches(it, key.as_bytes()));
-            let mut facts = redis_config(session);
-            facts.retain(|(key, _)| asked(key));
-            out.map(facts.len());
-            for (key, value) in facts {
-                out.bulk(key.as_bytes());
-                out.bulk(value.as_bytes());
-            }
-        }
-        b"set" => {
-            check_settings(session, command)?;
-            out.ok();
-        }
-        b"resetstat" => {
-            let context = session.context;
-            *context.counters_before.lock() = counters(context).map(|(_, count)| count).to_vec();
-            out.ok();
-        }
-        b"rewrite" => {
-            return Err(Problem::Text("ERR the configuration file is not written by the server"));
-        }
-        _ => help("config", out),
-    }
-    Ok(Step::Replied)
-}
-
-/// Checks that settings have the values that `CONFIG SET` asks for: they are not changed at run time.
-fn check_settings(session: &Session<'_>, command: &Command) -> Result<(), Problem> {
-    let settings = pairs(command, 2).ok_or_else(|| wrong_arity("config|set"))?;
-    let facts = redis_config(session);
-    for (name, wanted) in settings {
-        let fact = facts.iter().find(|(key, _)| name.eq_ignore_ascii_case(key.as_bytes()));
-        let name = name.escape_ascii();
-        match fact {
-            None => {
-                let text =
-                    format!("ERR Unknown option or number of arguments for CONFIG SET - '{name}'");
-                return Err(Problem::Owned(text));
-            }
-            Some((_, value)) if !wanted.eq_ignore_ascii_case(value.as_bytes()) => {
-                return Err(Problem::Owned(format!(
-                    "ERR CONFIG SET failed (possibly related to argument '{name}') - it is set when \
-                     the server starts; see tinykv-server --print-config"
-                )));
-            }
-            Some(_) => {}
-        }
-    }
-    Ok(())
-}
-
-/// Returns the configuration with the names of redis.
-fn redis_config(session: &Session<'_>) -> Vec<(&'static str, String)> {
-    let config = &session.context.config;
-    let keeps = config.engine != EngineKind::Memory;
-    let fsync = match config.sync {
-        Sync::Always => "always",
-        Sync::Interval => "everysec",
-        Sync::Never => "no",
-    };
-    let addresses = session.context.addresses.get().copied().unwrap_or_default();
-    let port = addresses.resp.map_or(0, |address| address.port());
-    let host = addresses.resp.map(|address| address.ip().to_string()).unwrap_or_default();
-    vec![
-        ("appendfsync", fsync.into()),
-        ("appendonly", if keeps { "yes" } else { "no" }.into()),
-        ("bind", host),
-        ("cluster-enabled", "no".into()),
-        ("databases", "1".into()),
-        ("dir", config.path.display().to_string()),
-        ("maxclients", config.max_connections.to_string()),
-        ("maxmemory", "0".into()),
-        ("maxmemory-policy", "noeviction".into()),
-        ("notify-keyspace-events", String::new()),
-        ("port", port.to_string()),
-        ("proto-max-bulk-len", config.max_request_size.0.to_string()),
-        ("replicaof", String::new()),
-        ("requirepass", String::new()),
-        ("save", String::new()),
-        ("slaveof", String::new()),
-        ("timeout", config.idle_timeout.0.as_secs().to_string()),
-    ]
 }

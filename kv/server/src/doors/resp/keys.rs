@@ -6,11 +6,11 @@ use node::{Chunk, Command as NodeCommand, Cursor, Op, Read, Response, Walk, Writ
 use proto::resp::{Command, Writer, parse_integer};
 
 use super::args::{NOT_INTEGER, SYNTAX, bytes, is, kept, rest};
-use super::glob;
 use super::problem::Problem;
 use super::render::{Render, write_error};
 use super::session::Session;
 use super::spec::{Answer, CF, KeyScan, Step, read, write};
+use crate::glob;
 
 /// Maximum number of keys that one `SCAN` examines.
 const SCAN_KEYS_MAX: usize = 100_000;

@@ -2,6 +2,8 @@
 
 use proto::resp::{Command, Writer};
 
+use crate::acl::Denial;
+
 /// Error of a command.
 #[derive(Debug)]
 pub(crate) enum Problem {
@@ -14,6 +16,11 @@ pub(crate) enum Problem {
 }
 
 impl Problem {
+    /// Creates an `ERR` with the text of an error.
+    pub(crate) fn of(error: impl std::fmt::Display) -> Problem {
+        Problem::Owned(format!("ERR {error}"))
+    }
+
     /// Appends it as an error reply.
     pub(crate) fn write(&self, out: &mut Writer<'_>) {
         match self {
@@ -22,6 +29,38 @@ impl Problem {
             Problem::Bytes(text) => out.error_bytes(text),
         }
     }
+}
+
+impl From<Denial> for Problem {
+    fn from(denial: Denial) -> Problem {
+        Problem::Owned(match denial {
+            Denial::Unauthenticated => "NOAUTH Authentication required.".to_owned(),
+            Denial::WrongPassword => format!("WRONGPASS {denial}"),
+            Denial::Protected => format!("DENIED {denial}"),
+            Denial::Command(_) | Denial::Key(_) | Denial::Range(_) => format!("NOPERM {denial}"),
+            Denial::Connections => format!("ERR {denial}"),
+            Denial::Rate { .. } => format!("BUSY {denial}"),
+        })
+    }
+}
+
+/// Returns the error for a queued command whose permission was revoked before `EXEC`.
+pub(super) fn revoked(denial: &Denial) -> Problem {
+    let action = match denial {
+        Denial::Key(_) => "touch the specified keys",
+        _ => "execute the command or subcommand",
+    };
+    Problem::Owned(format!(
+        "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC \
+         call. This command is no longer allowed for the following reason: no permission to {action}"
+    ))
+}
+
+/// Returns the error for too many arguments of a known subcommand.
+pub(super) fn subcommand_syntax(command: &Command) -> Problem {
+    let name = command.name().to_ascii_uppercase();
+    let text = b"ERR unknown subcommand or wrong number of arguments for '";
+    Problem::Bytes([text, &command[1], b"'. Try ", &name, b" HELP."].concat())
 }
 
 /// Returns the error for a wrong number of arguments.

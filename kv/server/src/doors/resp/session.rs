@@ -6,12 +6,14 @@ use std::time::Instant;
 use bytes::{Bytes, BytesMut};
 use node::{Chunk, Command as NodeCommand, Op, Outcome, RequestError, Response, Time};
 use proto::outcome::each;
-use proto::resp::{Version, Writer};
+use proto::resp::{Command, Version, Writer};
+use proto::store::{outcome_bytes, response_bytes};
 
 use super::queued::Transaction;
 use super::render::{Render, write_error};
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
+use crate::doors::gate::Gate;
 use crate::doors::stream::Stream;
 use crate::service::Mailbox;
 
@@ -28,6 +30,7 @@ pub(crate) struct Session<'a> {
     mailbox: &'a Arc<Mailbox>,
     pub(crate) connection: Arc<Connection>,
     pub(super) stream: Stream,
+    pub(super) gate: Gate,
     /// RESP version of the connection.
     pub(crate) version: Version,
     /// Whether the connection is closed after the pending answers.
@@ -58,6 +61,9 @@ pub(crate) struct Session<'a> {
     /// Executed commands of that input: index in the command table, and whether the command succeeded.
     /// Their latency is measured once for all of them.
     counts: Vec<(usize, bool)>,
+    /// Commands that are timed together for the slow log, and when the first began.
+    pub(super) timed: Vec<Command>,
+    pub(super) timed_since: Instant,
 }
 
 /// Which commands of a connection are answered, as `CLIENT REPLY` sets it.
@@ -82,6 +88,7 @@ impl<'a> Session<'a> {
             context,
             mailbox,
             connection: Arc::clone(&stream.connection),
+            gate: Gate::new(context, &stream.connection),
             stream,
             version: Version::V2,
             is_over: false,
@@ -98,6 +105,8 @@ impl<'a> Session<'a> {
             begun: Instant::now(),
             is_leaderless: false,
             counts: Vec::new(),
+            timed: Vec::new(),
+            timed_since: Instant::now(),
         }
     }
 
@@ -105,7 +114,16 @@ impl<'a> Session<'a> {
     pub(crate) fn begin(&mut self) {
         self.is_leaderless = false;
         self.begun = Instant::now();
+        self.timed_since = self.begun;
         self.now = self.context.now();
+    }
+
+    /// Closes a connection; this one after its answers.
+    pub(super) fn close(&mut self, connection: &Connection) {
+        match connection.id == self.connection.id {
+            true => self.is_over = true,
+            false => connection.close(),
+        }
     }
 
     /// Returns what the wall clock shows.
@@ -153,6 +171,7 @@ impl<'a> Session<'a> {
             return Err(RequestError::NoLeader);
         }
         let outcome = self.mailbox.run(op).await;
+        self.gate.charge(|| outcome_bytes(&outcome));
         self.is_leaderless = matches!(outcome, Err(RequestError::NoLeader));
         self.now = self.context.now();
         outcome
@@ -171,6 +190,7 @@ impl<'a> Session<'a> {
             return None;
         }
         let response = self.mailbox.read_now(read, self.now)?;
+        self.gate.charge(|| response_bytes(&response));
         Some(self.answer(render, &response, output))
     }
 

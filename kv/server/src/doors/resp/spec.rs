@@ -56,7 +56,7 @@ pub(crate) enum Step {
     Transaction(Transaction),
     /// Remember the present values of keys.
     Watch(Vec<Bytes>),
-    /// Describe the command table.
+    /// Answer from the command table: `COMMAND`, `ACL DRYRUN`.
     Describe,
 }
 
@@ -109,6 +109,14 @@ impl Spec {
     /// Whether its arguments contain keys, so that it can be part of a chunk.
     pub(crate) fn joins_chunk(&self) -> bool {
         self.keys.0 > 0
+    }
+
+    /// Returns the positions of its keys among a valid number of words.
+    pub(crate) fn key_positions(&self, words: usize) -> impl Iterator<Item = usize> {
+        let (first, last, step) = self.keys;
+        let place =
+            |at: i64| usize::try_from(at).unwrap_or_else(|_| words - at.unsigned_abs() as usize);
+        (place(first).max(1)..=place(last)).step_by(place(step).max(1))
     }
 
     /// Whether the node executes it.

@@ -10,6 +10,21 @@ pub(super) type Subcommands = &'static [(&'static str, i64)];
 /// Returns the subcommands of a command; none if it has no such form.
 pub(super) fn subcommands(name: &str) -> Subcommands {
     match name {
+        "acl" => &[
+            ("cat", -2),
+            ("deluser", -3),
+            ("dryrun", -4),
+            ("genpass", -2),
+            ("getuser", 3),
+            ("help", 2),
+            ("list", 2),
+            ("load", 2),
+            ("log", -2),
+            ("save", 2),
+            ("setuser", -3),
+            ("users", 2),
+            ("whoami", 2),
+        ],
         "client" => &[
             ("caching", 3),
             ("getname", 2),
@@ -32,6 +47,7 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
             &[("count", 2), ("docs", -2), ("getkeys", -3), ("help", 2), ("info", -2), ("list", -2)]
         }
         "config" => &[("get", -3), ("help", 2), ("resetstat", 2), ("rewrite", 2), ("set", -4)],
+        "slowlog" => &[("get", -2), ("help", 2), ("len", 2), ("reset", 2)],
         _ => &[],
     }
 }

@@ -6,7 +6,10 @@ use super::problem::{Problem, unknown, wrong_arity};
 use super::spec::{Group, Spec};
 use super::subcommands::{check, takes};
 use super::transaction;
-use super::{bits, client, connection, expiry, info, integers, keys, objects, set, strings};
+use super::{
+    acl, bits, client, connection, expiry, info, integers, keys, objects, set, settings, slowlog,
+    strings,
+};
 
 const R: &[&str] = &["readonly"];
 const RF: &[&str] = &["readonly", "fast"];
@@ -39,11 +42,12 @@ macro_rules! commands {
 }
 
 commands! {
+    "acl", -2, CS, (0, 0, 0), Server, "6.0.0", acl::acl, "Manages users and their permissions.";
     "append", 3, WMF, (1, 1, 1), String, "2.0.0", strings::append, "Adds bytes at the end of a value.";
     "auth", -2, C, (0, 0, 0), Connection, "1.0.0", connection::auth, "Authenticates the connection.";
     "client", -2, CS, (0, 0, 0), Connection, "2.4.0", client::client, "Describes and configures connections.";
     "command", -1, L, (0, 0, 0), Server, "2.8.13", connection::command, "Describes the commands.";
-    "config", -2, CS, (0, 0, 0), Server, "2.0.0", info::config, "Returns the configuration.";
+    "config", -2, CS, (0, 0, 0), Server, "2.0.0", settings::config, "Returns or changes the configuration.";
     "copy", -3, WM, (1, 2, 1), Generic, "6.2.0", keys::copy, "Copies a key.";
     "dbsize", 1, RF, (0, 0, 0), Server, "1.0.0", keys::dbsize, "Counts the keys.";
     "decr", 2, WMF, (1, 1, 1), String, "1.0.0", integers::decr, "Subtracts one from a number.";
@@ -100,6 +104,7 @@ commands! {
     "setnx", 3, WMF, (1, 1, 1), String, "1.0.0", set::setnx, "Sets a value if the key does not exist.";
     "setrange", 4, WM, (1, 1, 1), String, "2.2.0", strings::setrange, "Overwrites a part of a value.";
     "sismember", 3, RF, (1, 1, 1), Set, "1.0.0", objects::sismember, "Tells whether an element is in a set; only in a leaderless cluster.";
+    "slowlog", -2, L, (0, 0, 0), Server, "2.2.12", slowlog::slowlog, "Lists the slow requests.";
     "smembers", 2, R, (1, 1, 1), Set, "1.0.0", objects::smembers, "Reads all elements of a set; only in a leaderless cluster.";
     "srem", -3, WF, (1, 1, 1), Set, "1.0.0", objects::srem, "Removes elements of a set; only in a leaderless cluster.";
     "strlen", 2, RF, (1, 1, 1), String, "2.2.0", strings::strlen, "Returns the length of a value.";

@@ -51,6 +51,13 @@ impl Resp {
         self.run_words(&words)
     }
 
+    /// Sends a command, and asserts that the reply contains a text.
+    #[track_caller]
+    pub(crate) fn expect(&mut self, words: &str, part: &str) {
+        let reply = self.run(words);
+        assert!(reply.contains(part), "{words}: {reply}");
+    }
+
     /// Sends a command, and shows the reply.
     pub(crate) fn run_words(&mut self, words: &[&[u8]]) -> String {
         self.send(words);

@@ -16,6 +16,8 @@ const HEAD_BYTES: usize = 5;
 /// A connection to a server.
 pub(super) struct Client {
     requests: SendRequest<Bytes>,
+    /// Value of the header `authorization` in its calls.
+    pub(super) authorization: Option<&'static str>,
 }
 
 /// A call of a method, with streams in both directions.
@@ -48,16 +50,19 @@ impl Client {
         let builder = builder.data_frame_budget(1 << 30);
         let (requests, connection) = builder.handshake(socket).await.unwrap();
         tokio::spawn(connection);
-        Client { requests }
+        Client { requests, authorization: None }
     }
 
     /// Begins a call of a method, such as `tikvpb.Tikv/RawGet`.
     pub(super) async fn begin(&self, method: &str) -> Call {
-        let request = Request::post(format!("http://server/{method}"))
+        let mut request = Request::post(format!("http://server/{method}"))
             .header("content-type", "application/grpc")
             .header("te", "trailers")
             .body(())
             .unwrap();
+        if let Some(value) = self.authorization {
+            request.headers_mut().insert("authorization", value.parse().unwrap());
+        }
         let mut requests = self.requests.clone().ready().await.unwrap();
         let (response, to) = requests.send_request(request, false).unwrap();
         Call { to, response: Some(response), from: None, input: BytesMut::new() }

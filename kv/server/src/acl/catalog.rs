@@ -1,0 +1,52 @@
+//! The commands and categories that rules can name: [`Operation`].
+
+use std::fmt;
+
+/// The categories of Redis, in its order. Some have no commands here.
+#[rustfmt::skip]
+pub(crate) const CATEGORIES: [&str; 21] = [
+    "keyspace", "read", "write", "set", "sortedset", "list", "hash", "string", "bitmap", "hyperloglog",
+    "geo", "stream", "pubsub", "admin", "fast", "slow", "blocking", "dangerous", "connection",
+    "transaction", "scripting",
+];
+
+/// Commands of Redis 7.0 that this server lacks. Rules may name them, so that an ACL file of Redis loads;
+/// any other unknown name is refused, since a misspelled `-flushall` would forbid nothing.
+const ABSENT: &str = "\
+    asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop \
+    brpoplpush bzmpop bzpopmax bzpopmin client|pause client|unpause cluster command|getkeysandflags \
+    debug dump eval eval_ro evalsha evalsha_ro failover fcall fcall_ro function geoadd geodist geohash \
+    geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore \
+    hexists hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hsetnx hstrlen hvals lastsave latency \
+    lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory \
+    migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish \
+    pubsub punsubscribe readonly readwrite replconf replicaof restore restore-asking role rpop rpoplpush \
+    rpush rpushx save script sdiff sdiffstore shutdown sinter sintercard sinterstore slaveof smismember \
+    smove sort sort_ro spop spublish srandmember sscan ssubscribe subscribe sunion sunionstore \
+    sunsubscribe swapdb sync unsubscribe wait xack xadd xautoclaim xclaim xdel xgroup xinfo xlen \
+    xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby \
+    zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex \
+    zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange \
+    zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore";
+
+/// A command or subcommand.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Operation {
+    /// Name of the command in lower case.
+    pub(crate) command: &'static str,
+    pub(crate) subcommand: Option<&'static str>,
+    /// Its categories, from [`CATEGORIES`].
+    pub(crate) categories: Vec<&'static str>,
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.command)?;
+        self.subcommand.map_or(Ok(()), |subcommand| write!(f, "|{subcommand}"))
+    }
+}
+
+/// Whether `name`, such as `debug` or `client|pause`, exists in Redis but not here.
+pub(super) fn is_absent(name: &str) -> bool {
+    ABSENT.split(' ').any(|absent| absent == name)
+}

@@ -1,0 +1,47 @@
+//! Users at the gRPC door.
+
+use tonic::Code;
+
+use super::super::api::pdpb::{UpdateGcSafePointRequest, UpdateGcSafePointResponse};
+use super::client::Client;
+use super::{RawPutRequest, RawPutResponse, Running, Server, address, config};
+
+/// `app:secret` and `app:wrong`.
+const RIGHT: Option<&str> = Some("Basic YXBwOnNlY3JldA==");
+const WRONG: Option<&str> = Some("Basic YXBwOndyb25n");
+
+async fn connect(server: &Running) -> Client {
+    let users = &server.context.users;
+    users.set("default", &[b"off"]).unwrap();
+    users.set("app", &[b"on", b">secret", b"~app:*", b"+set"]).unwrap();
+    Client::connect(address(server)).await
+}
+
+#[tokio::test]
+async fn every_request_needs_the_credentials_of_its_connection() {
+    let server = Server::start(config(&[])).unwrap();
+    let mut client = connect(&server).await;
+    let mut put = async |authorization, key: &'static str| {
+        client.authorization = authorization;
+        let request = RawPutRequest { key: key.into(), value: "v".into(), ..Default::default() };
+        client.call("tikvpb.Tikv/RawPut", &request).await.map(|it: RawPutResponse| it.error)
+    };
+    // Before the connection has a user, and after.
+    for _ in 0..2 {
+        for authorization in [None, WRONG, Some("Basic ?")] {
+            assert_eq!(put(authorization, "app:1").await, Err(Code::Unauthenticated));
+        }
+        assert_eq!(put(RIGHT, "app:1").await.unwrap(), "");
+    }
+    assert!(put(RIGHT, "other").await.unwrap().contains("no permissions"));
+}
+
+#[tokio::test]
+async fn only_administrators_move_the_safe_point() {
+    let server = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
+    let mut client = connect(&server).await;
+    client.authorization = RIGHT;
+    let request = UpdateGcSafePointRequest { safe_point: 1, ..Default::default() };
+    let moved = client.call::<UpdateGcSafePointResponse>("pdpb.PD/UpdateGCSafePoint", &request);
+    assert_eq!(moved.await, Err(Code::PermissionDenied));
+}

@@ -1,0 +1,152 @@
+//! `CONFIG`: the configuration under the names of Redis. A few settings can be changed until the next start.
+
+use std::sync::atomic::Ordering::Relaxed;
+
+use proto::resp::{Command, Writer, parse_integer};
+
+use super::args::pairs;
+use super::info::counters;
+use super::problem::{Problem, wrong_arity};
+use super::session::Session;
+use super::spec::{Answer, Step};
+use super::subcommands::help;
+use crate::config::{EngineKind, Sync};
+use crate::doors::context::Context;
+use crate::glob;
+
+/// A validated change of a setting.
+type Change<'a> = Box<dyn FnOnce() + 'a>;
+
+/// `CONFIG GET pattern ... | SET name value ... | RESETSTAT | REWRITE`, whose subcommand and number of
+/// arguments the table has checked.
+pub(super) fn config(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
+    let subcommand = command[1].to_ascii_lowercase();
+    match &subcommand[..] {
+        b"get" => {
+            let words: Vec<_> = command.iter().skip(2).map(<[u8]>::to_ascii_lowercase).collect();
+            let asked = |key: &str| words.iter().any(|it| glob::matches(it, key.as_bytes()));
+            let mut facts = redis_config(session.context);
+            facts.retain(|(key, _)| asked(key));
+            out.map(facts.len());
+            for (key, value) in facts {
+                out.bulk(key.as_bytes());
+                out.bulk(value.as_bytes());
+            }
+        }
+        b"set" => {
+            set(session.context, command)?;
+            out.ok();
+        }
+        b"resetstat" => {
+            let context = session.context;
+            *context.counters_before.lock() = counters(context).map(|(_, count)| count).to_vec();
+            out.ok();
+        }
+        b"rewrite" => {
+            return Err(Problem::Text("ERR the configuration file is not written by the server"));
+        }
+        _ => help("config", out),
+    }
+    Ok(Step::Replied)
+}
+
+/// `CONFIG SET name value ...`: changes all settings, or none.
+fn set(context: &Context, command: &Command) -> Result<(), Problem> {
+    let settings = pairs(command, 2).ok_or_else(|| wrong_arity("config|set"))?;
+    let changes = settings.iter().map(|(name, value)| {
+        let name = name.escape_ascii().to_string();
+        match change(context, &name.to_ascii_lowercase(), value) {
+            Ok(Some(change)) => Ok(change),
+            Ok(None) => {
+                Err(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"))
+            }
+            Err(reason) => {
+                Err(format!("CONFIG SET failed (possibly related to argument '{name}') - {reason}"))
+            }
+        }
+    });
+    let changes = changes.collect::<Result<Vec<_>, _>>().map_err(Problem::of)?;
+    changes.into_iter().for_each(|change| change());
+    Ok(())
+}
+
+/// Validates the new value of a setting. Returns `None` if there is no such setting.
+fn change<'a>(
+    context: &'a Context,
+    name: &str,
+    value: &'a [u8],
+) -> Result<Option<Change<'a>>, String> {
+    let Context { users, slow_log, .. } = context;
+    let number = |min: i64| match parse_integer(value) {
+        Some(number) if number >= min => Ok(number),
+        Some(_) => Err(format!("argument must be between {min} and {} inclusive", i64::MAX)),
+        None => Err("argument couldn't be parsed into an integer".to_owned()),
+    };
+    let length = || number(0).map(|number| usize::try_from(number).unwrap_or(usize::MAX));
+    let is = |word: &str| value.eq_ignore_ascii_case(word.as_bytes());
+    Ok(Some(match name {
+        "acllog-max-len" => defer(length()?, |it| users.denials.lock().entries_max = it),
+        "protected-mode" if is("yes") || is("no") => {
+            defer(is("yes"), |it| users.is_protected.store(it, Relaxed))
+        }
+        "protected-mode" => return Err("argument must be 'yes' or 'no'".to_owned()),
+        "requirepass" => defer(value, |it| users.require_password(it)),
+        "slowlog-log-slower-than" => {
+            defer(number(-1)?, |it| slow_log.threshold_us.store(it, Relaxed))
+        }
+        "slowlog-max-len" => defer(length()?, |it| slow_log.entries_max.store(it, Relaxed)),
+        _ => match redis_config(context).iter().find(|(key, _)| *key == name) {
+            None => return Ok(None),
+            Some((_, present)) if is(present) => Box::new(|| {}),
+            Some(_) => {
+                let reason = "it is set when the server starts; see tinykv-server --print-config";
+                return Err(reason.to_owned());
+            }
+        },
+    }))
+}
+
+fn defer<'a, T: 'a>(value: T, apply: impl FnOnce(T) + 'a) -> Change<'a> {
+    Box::new(|| apply(value))
+}
+
+/// Returns the configuration with the names of redis.
+fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
+    let Context { config, users, slow_log, .. } = context;
+    let keeps = config.engine != EngineKind::Memory;
+    let fsync = match config.sync {
+        Sync::Always => "always",
+        Sync::Interval => "everysec",
+        Sync::Never => "no",
+    };
+    let addresses = context.addresses.get().copied().unwrap_or_default();
+    let port = addresses.resp.map_or(0, |address| address.port());
+    let host = addresses.resp.map(|address| address.ip().to_string()).unwrap_or_default();
+    let mut settings = vec![
+        ("acl-pubsub-default", "resetchannels".into()),
+        ("aclfile", config.access.aclfile.clone().unwrap_or_default().display().to_string()),
+        ("acllog-max-len", users.denials.lock().entries_max.to_string()),
+        ("appendfsync", fsync.into()),
+        ("appendonly", if keeps { "yes" } else { "no" }.into()),
+        ("bind", host),
+        ("cluster-enabled", "no".into()),
+        ("databases", "1".into()),
+        ("dir", config.path.display().to_string()),
+        ("maxclients", config.max_connections.to_string()),
+        ("maxmemory", "0".into()),
+        ("maxmemory-policy", "noeviction".into()),
+        ("notify-keyspace-events", String::new()),
+        ("port", port.to_string()),
+        ("protected-mode", if users.is_protected.load(Relaxed) { "yes" } else { "no" }.into()),
+        ("proto-max-bulk-len", config.max_request_size.0.to_string()),
+        ("replicaof", String::new()),
+        ("save", String::new()),
+        ("slaveof", String::new()),
+        ("slowlog-log-slower-than", slow_log.threshold_us.load(Relaxed).to_string()),
+        ("slowlog-max-len", slow_log.entries_max.load(Relaxed).to_string()),
+        ("timeout", config.idle_timeout.0.as_secs().to_string()),
+    ];
+    // Unlike Redis, this server never reveals a password.
+    settings.extend(users.is_open().then(|| ("requirepass", String::new())));
+    settings
+}
