@@ -61,6 +61,9 @@ pub enum Request {
     /// Names the schedulers of the cluster. Answered by [`Response::Schedulers`].
     #[serde(rename = "schedulers")]
     Schedulers,
+    /// Lists the recent events of the process, in any mode. Answered by [`Response::Events`].
+    #[serde(rename = "events")]
+    Events,
     /// Reads the newest entries of a region's raft log. Answered by [`Response::RaftLog`].
     #[serde(rename = "log")]
     RaftLog {
@@ -96,6 +99,8 @@ pub enum Response {
     Member(Member),
     /// Entries of a raft log, ascending.
     RaftLog(Vec<EntryInfo>),
+    /// Events, the oldest first.
+    Events(Vec<Event>),
     /// The region of a key.
     Located(Located),
     /// The `HOST:PORT` of each scheduler; empty if the cluster has none.
@@ -135,6 +140,44 @@ pub struct RegionInfo {
     pub proposals: u64,
     /// Number of pending reads.
     pub reads: u64,
+}
+
+/// Something that happened to a store or a scheduler.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Event {
+    /// Wall-clock time of the process, in milliseconds since the Unix epoch.
+    pub time_ms: u64,
+    /// Its kind.
+    pub kind: EventKind,
+    /// The region that it concerns, if any.
+    pub region: Option<u64>,
+    /// Description, for people.
+    pub message: String,
+}
+
+/// The kind of an [`Event`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum EventKind {
+    /// A leader changed.
+    Election,
+    /// A region was split.
+    Split,
+    /// A region took over its neighbour.
+    Merge,
+    /// The peers of a region changed, or an operator began or ended.
+    Move,
+    /// A process started, or the state of a store changed.
+    Store,
+    /// The disk refuses writes, or accepts them again.
+    Disk,
+    /// The wall clock jumped.
+    Clock,
+    /// Damaged data was found or repaired.
+    Damage,
+    /// Anything else, including kinds of a later version.
+    #[serde(other)]
+    Other,
 }
 
 /// A store as another one knows it.

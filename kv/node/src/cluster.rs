@@ -49,7 +49,7 @@ use std::sync::Arc;
 use engine::{Engine, View};
 use mark::mark;
 use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
-use proto::peer::{RegionId, StoreId};
+use proto::peer::{Region, RegionId, StoreId};
 use proto::store::ReadIndex;
 use raftstore::{KeySpan, Metrics, Proposal, RegionStatus, Store};
 
@@ -126,6 +126,8 @@ pub struct Raft<R> {
     stores: Stores,
     /// Stores that have, or had, peers of regions that are here.
     members: BTreeSet<StoreId>,
+    /// The regions that are here, as of their last [`Notice::Region`].
+    announced: BTreeMap<RegionId, Region>,
     jobs: Jobs<R>,
     /// Jobs to route.
     queue: VecDeque<u64>,
@@ -213,10 +215,13 @@ impl<R> Raft<R> {
             directory.learn(region.clone());
         }
         let first: Vec<RegionId> = store.regions().collect();
+        let announced =
+            first.iter().filter_map(|id| Some((*id, store.region(*id)?.clone()))).collect();
         let mut raft = Raft {
             directory,
             stores: Stores::new(options.members.clone()),
             members: BTreeSet::new(),
+            announced,
             room: Room::new(options.reserve_bytes, options.election_ticks),
             growth: Growth::new(options.scheduled),
             scheduling: Scheduling::new(options.scheduled.is_some()),

@@ -8,7 +8,7 @@
 
 use engine::{Batch, Durability};
 use proto::outcome::{Outcome, Shortage};
-use proto::peer::{RegionId, StoreId};
+use proto::peer::{Region, RegionId, StoreId};
 use proto::scheduler;
 use proto::store::StoreMessage;
 use raftstore::{ChunkRead, ChunkTask, Done, LogEntry, Task};
@@ -147,6 +147,15 @@ pub struct RoomReport {
 pub enum Notice {
     /// The known leader of a region changed.
     Leader(RegionId, Option<StoreId>),
+    /// The range or the peers of a region changed; `None` means that it is not on this store.
+    Region {
+        /// Its id.
+        id: RegionId,
+        /// The region before the change.
+        before: Option<Box<Region>>,
+        /// The region after the change.
+        after: Option<Box<Region>>,
+    },
     /// These stores have peers of a region that is here: they are members of the cluster.
     Members(Vec<StoreId>),
     /// This store is a member of a leaderless cluster, and is reached at this `HOST:PORT`.

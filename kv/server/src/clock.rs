@@ -1,11 +1,15 @@
 //! The clock of a server: [`Clock`], a [`SteadyClock`] on the system's clocks.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use node::{Reading, SteadyClock, Time};
 use parking_lot::Mutex;
+use proto::admin::EventKind;
 use rustix::time::{ClockId, clock_gettime};
+
+use crate::events::Events;
 
 /// Change of the difference to the wall clock, in milliseconds, from which on it is logged as a jump.
 const LOGGED_FROM_MS: u64 = 100;
@@ -16,9 +20,15 @@ pub(crate) struct Clock {
     steady: Mutex<SteadyClock>,
     /// By how much it is ahead of the wall clock, in milliseconds.
     ahead_ms: AtomicI64,
+    events: Arc<Events>,
 }
 
 impl Clock {
+    /// Creates a clock that records its jumps as events.
+    pub(crate) fn new(events: Arc<Events>) -> Clock {
+        Clock { events, ..Clock::default() }
+    }
+
     /// Returns the time, which never goes back.
     pub(crate) fn now(&self) -> Time {
         let mut steady = self.steady.lock();
@@ -28,8 +38,14 @@ impl Clock {
         drop(steady);
         let before = self.ahead_ms.swap(ahead, Ordering::Relaxed);
         if ahead.abs_diff(before) >= LOGGED_FROM_MS {
+            let by_ms = before.saturating_sub(ahead);
+            self.events.record(
+                EventKind::Clock,
+                None,
+                format!("the system's clock jumped by {by_ms} ms"),
+            );
             log::warn!("the system's clock jumped: times to live are not shortened or prolonged by it";
-                "by_ms" => before.saturating_sub(ahead), "difference_ms" => ahead.saturating_neg());
+                "by_ms" => by_ms, "difference_ms" => ahead.saturating_neg());
         }
         now
     }

@@ -14,7 +14,7 @@
 //!  service      requests on their way to the node, and outcomes back to their connections
 //!  peer         bytes between stores
 //!  link         the way to the schedulers
-//!  pool, config, clock, descriptors, glob, halt, metrics
+//!  pool, config, clock, descriptors, events, glob, halt, metrics
 //! ```
 //!
 //! Each folder uses only those below it.
@@ -28,6 +28,7 @@ mod descriptors;
 mod doors;
 mod drive;
 mod error;
+mod events;
 mod glob;
 mod halt;
 mod histogram;

@@ -1,5 +1,6 @@
 //! Counters of a server: [`Metrics`]. They are fields, so that no request looks one up by name.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use node::{Outcome, Response};
 use prometheus_client::metrics::counter::Counter;
 use proto::outcome::{EngineFailureKind, Failure};
 
+use crate::events::Events;
 use crate::histogram::Histogram;
 
 /// All counters of a server.
@@ -32,6 +34,7 @@ pub(crate) struct Metrics {
     pub(crate) rejected: Rejected,
     /// Checks of the engine's data.
     pub(crate) data: DataMetrics,
+    pub(crate) events: Arc<Events>,
 }
 
 /// Checks of the engine's data, and what they found.
@@ -162,6 +165,7 @@ impl Metrics {
             swept: Counter::default(),
             rejected: Rejected::default(),
             data: DataMetrics::default(),
+            events: Arc::default(),
         }
     }
 }

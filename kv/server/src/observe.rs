@@ -7,6 +7,7 @@
 //! - `/metrics` for Prometheus, `/status` as JSON.
 //! - `/` and `/pd/api/v1`: what a scheduler knows.
 
+mod alarms;
 mod collect;
 mod json;
 mod listener;
@@ -86,15 +87,10 @@ async fn health(State(observed): State<Observed>) -> Response {
             .filter(|_| status.raft.leaders > 0)
             .map(|it| format!("the disk is {it}: writes that need space are refused")),
     };
-    let damage = match &context.mode {
-        Mode::Solo(_) => (context.metrics.data.damaged_keys(), "keys"),
-        Mode::Cluster(_) => (inspection.as_ref().map_or(0, |it| it.status.raft.damaged), "regions"),
-    };
+    let damage = alarms::damage(context, inspection.as_ref());
     match (unready(context, inspection.as_ref()).or_else(refuses), damage) {
         // The store goes on serving what is sound, and in a cluster the rest through other stores.
-        (None, (count, of)) if count > 0 => {
-            format!("ok, but data of {count} {of} is damaged: see the log\n").into_response()
-        }
+        (None, Some(damage)) => format!("ok, but {damage}\n").into_response(),
         (problem, _) => answer(problem),
     }
 }

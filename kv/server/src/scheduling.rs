@@ -24,8 +24,9 @@ use client::Client;
 use engine::Cf;
 use node::{Chunk, Condition, Expiry, Op, Read, RequestError, Response, Write};
 use parking_lot::Mutex;
+use proto::admin::EventKind;
 use proto::scheduler::{Request, Timestamp};
-use scheduler::{Collect, Error, Options, Ready, Save, Scheduler};
+use scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -342,6 +343,13 @@ impl Host {
         }
         for notice in ready.notices {
             log::info!("{notice}");
+            let (kind, region) = match &notice {
+                Notice::Leads { .. } | Notice::Resigned => (EventKind::Election, None),
+                Notice::StoreJoined { .. } | Notice::StoreState { .. } => (EventKind::Store, None),
+                Notice::Operator(operator) => (EventKind::Move, Some(operator.region)),
+                _ => (EventKind::Other, None),
+            };
+            self.service.metrics.events.record(kind, region, notice.to_string());
         }
     }
 }

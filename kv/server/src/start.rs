@@ -14,6 +14,7 @@ use std::thread;
 
 use engine::Engine;
 use node::DirectReads;
+use proto::admin::EventKind;
 
 use crate::acl::{Denial, Users};
 use crate::addresses::Addresses;
@@ -73,11 +74,7 @@ impl Server {
     ) -> Result<Running, StartError> {
         let users = Users::open(&config.access, &OPERATIONS)
             .map_err(|error| StartError::Users { reason: error.to_string() })?;
-        let metrics = Arc::new(Metrics::new(COMMANDS.iter().map(|spec| spec.name)));
-        let pool_options =
-            PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
-        let pool = pool::make(config.read_pool, pool_options)?;
-        let base = Base { pool, clock: Arc::default(), halt: Arc::default(), metrics };
+        let base = Base::new(&config)?;
         if !config.is_leaderless() {
             leaderless::refuse_folder(&config.path)?;
         }
@@ -187,6 +184,20 @@ struct Parts {
 }
 
 impl Base {
+    fn new(config: &Config) -> Result<Base, StartError> {
+        let metrics = Arc::new(Metrics::new(COMMANDS.iter().map(|spec| spec.name)));
+        let pool_options =
+            PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
+        let pool = pool::make(config.read_pool, pool_options)?;
+        metrics.events.record(
+            EventKind::Store,
+            None,
+            concat!("started, version ", env!("CARGO_PKG_VERSION")),
+        );
+        let clock = Arc::new(Clock::new(Arc::clone(&metrics.events)));
+        Ok(Base { pool, clock, halt: Arc::default(), metrics })
+    }
+
     /// Opens a store that stands alone.
     fn solo(&self, config: &Config) -> Result<Parts, StartError> {
         let engine = backend::open(config)?;

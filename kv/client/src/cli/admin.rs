@@ -2,6 +2,7 @@
 //! cluster is answered by its scheduler, if it has one.
 
 mod consistency;
+mod events;
 mod placement;
 
 use std::ffi::OsString;
@@ -28,6 +29,7 @@ Examples:
   tinykv admin stores
   tinykv admin regions
   tinykv admin status --watch
+  tinykv admin events --kind election,disk
   tinykv admin drain 3
   tinykv admin locate user:7
   tinykv admin transfer-leader 1 --to 2
@@ -67,6 +69,8 @@ enum Command {
         #[arg(long)]
         local: bool,
     },
+    /// Recent elections, splits, moves, and faults of disks and clocks
+    Events(events::Events),
     /// Have another store lead a region
     TransferLeader {
         /// The region
@@ -133,6 +137,7 @@ impl Command {
     async fn run(&self, global: &Global) -> anyhow::Result<Answer> {
         let (request, columns): (_, &'static [&'static str]) = match self {
             Command::Placement(command) => return command.run(global).await,
+            Command::Events(command) => return command.run(global).await,
             Command::CheckConsistency { region } => {
                 return consistency::check(global, *region).await;
             }
@@ -268,6 +273,7 @@ async fn ask(client: &Client, request: AdminRequest) -> anyhow::Result<Value> {
         AdminResponse::Transfer(transfer) => serde_json::to_value(transfer),
         AdminResponse::Member(member) => serde_json::to_value(member),
         AdminResponse::RaftLog(entries) => serde_json::to_value(entries),
+        AdminResponse::Events(events) => serde_json::to_value(events),
         AdminResponse::Located(located) => Ok(row(&located)),
         AdminResponse::Schedulers(addresses) => serde_json::to_value(addresses),
         AdminResponse::Consistency(consistency) => serde_json::to_value(consistency),

@@ -43,6 +43,7 @@ impl<R> Raft<R> {
             Request::Region { id } => self.region_info(id),
             Request::Stores => Ok(AdminResponse::Stores(self.store_infos())),
             Request::Schedulers => Ok(AdminResponse::Schedulers(self.options.schedulers.clone())),
+            Request::Events => Err(RequestError::Refused("the driver keeps the events".to_owned())),
             Request::TransferLeader { region, store } => self.transfer(region, store),
             // It would undo the change, and a peer that is not its own could get an id that is too small.
             Request::AddPeer { .. } | Request::RemovePeer { .. }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response, Time};
-use proto::peer::{RegionError, RegionId, StoreId};
+use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raftstore::{Alarm, Answer, PermittedRead};
 
@@ -74,7 +74,25 @@ impl<R> Raft<R> {
         }
     }
 
+    /// Emits a notice if the range or the peers of a region have changed.
+    fn announce(&mut self, id: RegionId) {
+        // A peer that waits for its first snapshot does not know its region yet.
+        let is_known = |region: &Region| !region.peers.is_empty();
+        let before = self.announced.remove(&id).filter(is_known);
+        let after = self.store.region(id).cloned().filter(is_known);
+        self.announced.extend(after.clone().map(|region| (id, region)));
+        let has_changed = match (&before, &after) {
+            (Some(old), Some(new)) => *old != Region { epoch: old.epoch, ..new.clone() },
+            _ => before != after,
+        };
+        if has_changed {
+            let (before, after) = (before.map(Box::new), after.map(Box::new));
+            self.out.notices.push(Notice::Region { id, before, after });
+        }
+    }
+
     fn region_changed(&mut self, id: RegionId) {
+        self.announce(id);
         self.leadership_changed(id);
         self.led_ranges = None;
         self.scheduling.changed(id);

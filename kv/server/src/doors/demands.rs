@@ -47,7 +47,11 @@ impl<'a> Demands<'a> {
             // Every client routes its requests with these.
             Op::Admin(Admin::Locate { .. } | Admin::Schedulers) => {}
             Op::Admin(
-                Admin::Regions | Admin::Region { .. } | Admin::Stores | Admin::RaftLog { .. },
+                Admin::Events
+                | Admin::Regions
+                | Admin::Region { .. }
+                | Admin::Stores
+                | Admin::RaftLog { .. },
             ) => demands.admin("view"),
             Op::Admin(_) => demands.admin("change"),
         }

@@ -14,6 +14,7 @@
 //! Invariants: the raft thread never waits for a disk; missed ticks are processed before requests, so
 //! that the lease of a thread that was suspended expires before a read is served.
 
+mod notices;
 mod round;
 
 use std::io;

@@ -10,10 +10,13 @@ use std::time::{Duration, Instant};
 
 use engine::{Engine, Unreadable};
 use parking_lot::Mutex;
+use proto::admin::EventKind;
+use proto::peer::RegionId;
 use raftstore::LogEntry;
 use wal::{FaultyEntry, WalReader};
 
 use super::metrics::ClusterMetrics;
+use crate::events::Events;
 use crate::metrics::DataMetrics;
 use crate::pool::ThreadPool;
 
@@ -65,7 +68,12 @@ pub(super) struct LogScrub(Mutex<wal::ScrubPosition>);
 
 impl LogScrub {
     /// Checks the next piece.
-    pub(super) fn check(&self, log: &WalReader<LogEntry>, metrics: &ClusterMetrics) {
+    pub(super) fn check(
+        &self,
+        log: &WalReader<LogEntry>,
+        metrics: &ClusterMetrics,
+        events: &Events,
+    ) {
         let mut next = self.0.lock();
         let found = log.scrub(*next, PIECE_BYTES);
         // Start over after the last group.
@@ -74,13 +82,15 @@ impl LogScrub {
         metrics.scrubbed_bytes.inc_by(found.bytes);
         metrics.scrub_rounds.inc_by(u64::from(found.next.is_none()));
         metrics.scrub_damaged.inc_by((found.faulty.len() + found.unreadable.len()) as u64);
-        tell("an entry of the log is damaged", &found.faulty);
-        tell("the disk refuses to read an entry of the log", &found.unreadable);
+        tell("an entry of the log is damaged", &found.faulty, events);
+        tell("the disk refuses to read an entry of the log", &found.unreadable, events);
     }
 }
 
-fn tell(what: &str, entries: &[FaultyEntry]) {
+fn tell(what: &str, entries: &[FaultyEntry], events: &Events) {
     for entry in entries {
+        let message = format!("{what}: index {}", entry.index);
+        events.record(EventKind::Damage, Some(RegionId(entry.group.0)), message);
         log::error!("{}", what; "group" => entry.group.0, "index" => entry.index,
             "term" => entry.term);
     }
@@ -160,7 +170,7 @@ mod tests {
         let place = Arc::new(LogScrub::default());
         let check = || {
             let (place, log, metrics) = (Arc::clone(&place), wal.reader(), Arc::clone(&metrics));
-            move || place.check(&log, &metrics)
+            move || place.check(&log, &metrics, &Events::default())
         };
         let mut scrubber = Scrubber::new(Duration::from_secs(60));
         scrubber.step(start, &Here, check);

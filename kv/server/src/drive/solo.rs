@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use engine::{Durability, Engine, Unreadable};
 use node::{Node, Notice, Outcome, ReadResult, Ready, Report, Request};
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use proto::admin::EventKind;
 
 use super::scrub::{DataScrub, Scrubber};
 use crate::clock::Clock;
@@ -115,6 +116,16 @@ impl SoloDrive {
         self.failure.lock().clone()
     }
 
+    /// Records the error of the last write; `None` if it succeeded.
+    fn set_failure(&self, failure: Option<String>) {
+        let mut last = self.failure.lock();
+        if last.is_some() != failure.is_some() {
+            let message = failure.as_deref().unwrap_or("writes succeed again");
+            self.metrics.events.record(EventKind::Disk, None, message);
+        }
+        *last = failure;
+    }
+
     /// Returns the number of requests that wait for the write thread.
     pub(crate) fn queued(&self) -> usize {
         self.queue.lock().requests
@@ -191,7 +202,7 @@ impl SoloDrive {
         let Some(write) = write else { return 0 };
         let writes = write.batch.len();
         let result = self.engine.write(write.batch, write.durability);
-        *self.failure.lock() = result.as_ref().err().map(ToString::to_string);
+        self.set_failure(result.as_ref().err().map(ToString::to_string));
         if let Err(error) = &result {
             log::error!("a write failed"; "error" => error.to_string());
         }
@@ -207,6 +218,7 @@ impl SoloDrive {
             move || {
                 let (unreadable, _) = place.check(&*engine, &metrics.data);
                 for Unreadable { cf, key, error } in unreadable {
+                    metrics.events.record(EventKind::Damage, None, error.to_string());
                     log::error!("a value is damaged, and this store has no other copy: set the key \
                         again, or restore a backup"; "cf" => cf.name(),
                         "key" => key.escape_ascii().to_string(), "error" => error.to_string());

@@ -3,6 +3,7 @@
 use engine::Cf;
 use serde_json::{Value, json};
 
+use super::alarms::alarms;
 use crate::doors::Context;
 use crate::drive::open::native_address;
 use crate::drive::{Cluster, Inspection, Mode};
@@ -27,6 +28,7 @@ pub(super) fn status(context: &Context, inspection: Option<&Inspection>) -> Valu
             Mode::Cluster(_) if config.is_leaderless() => "leaderless",
             Mode::Cluster(_) => "cluster",
         },
+        "alarms": alarms(context, inspection),
         "cluster": cluster(context, inspection),
         "uptime_seconds": context.started.elapsed().as_secs(),
         "engine": config.engine.name(),

@@ -1,6 +1,9 @@
 //! Wall clocks that jump while real processes run: how long keys live does not depend on it.
 
+use proto::admin::EventKind;
+
 use crate::support::cluster::Cluster;
+use crate::support::events::{has_alarm, has_event};
 use crate::support::http;
 use crate::support::program::{Program, command};
 use crate::support::resp::Resp;
@@ -76,6 +79,7 @@ fn a_store_that_stands_alone_tells_a_jump_and_goes_on() {
         let ahead = http::metric(status, "tinykv_clock_ahead_ms") / 1000.0;
         assert!((ahead + seconds as f64).abs() < 60.0, "{ahead} s with the clock set to {seconds}");
     }
+    assert!(has_alarm(&program, "clock") && has_event(&program, EventKind::Clock, "jumped"));
     // Times of day are those of the wall clock.
     let now: i64 = client.run("TIME").split('"').nth(1).unwrap().parse().unwrap();
     assert_eq!(client.run(&format!("SET day value EXAT {}", now + LIFE)), "OK");

@@ -1,7 +1,10 @@
 //! A store that lacks room on its disk refuses what needs room, says so, and does not lead if another
 //! one can. What a disk without any room does is tried by `full_disk_mounted.rs`.
 
+use proto::admin::EventKind;
+
 use crate::support::cluster::Cluster;
+use crate::support::events::{has_alarm, has_event};
 
 /// More than any disk has.
 const SHORT: &str = "--disk-reserve=1024TiB";
@@ -27,6 +30,8 @@ fn a_leader_without_room_has_another_store_lead() {
     cluster.set_flags(leader, &[SHORT]);
     cluster.start_store(leader);
     wait_short(&cluster, leader, 1.0);
+    assert!(has_alarm(&cluster.stores[&leader], "disk"));
+    while !has_event(&cluster.stores[&leader], EventKind::Disk, "the disk is") {}
     // Whoever leads: a write through any store is carried out, and the short one does not keep
     // leadership.
     for round in 0..10 {

@@ -4,7 +4,10 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
+use proto::admin::EventKind;
+
 use crate::support::cluster::Cluster;
+use crate::support::events::{has_alarm, has_event};
 use crate::support::http;
 use crate::support::program::Program;
 use crate::support::resp::Resp;
@@ -132,6 +135,8 @@ fn a_store_alone_tells_of_damaged_data_and_goes_on() {
     rot(&path);
     let status = program.field("status").parse().unwrap();
     while http::metric(status, "tinykv_engine_damaged_keys") == 0.0 {}
+    assert!(has_alarm(&program, "damage"));
+    while !has_event(&program, EventKind::Damage, "") {}
     let (code, health) = http::get(status, "/health");
     assert!(code == 200 && health.contains("damaged"), "{code} {health}");
     for command in ["GET key", "APPEND key more"] {

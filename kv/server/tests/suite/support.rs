@@ -1,6 +1,7 @@
 //! What the suites share: servers in this process and as programs, clusters of them, and clients.
 
 pub(crate) mod cluster;
+pub(crate) mod events;
 pub(crate) mod http;
 pub(crate) mod members;
 pub(crate) mod ours;

@@ -183,6 +183,7 @@ fn stores_and_clients_log_in_to_the_scheduler() {
         assert_forbidden(write("shared:1").await);
         assert_forbidden(app.begin().await.unwrap().get("other").await);
         assert_forbidden(app.admin(admin::Request::TransferLeader { region: 1, store: 1 }).await);
+        assert_forbidden(app.admin(admin::Request::Events).await);
         let app = connect(&placement, Some("app")).await.unwrap();
         assert_forbidden(app.scheduler(scheduler::Request::Ids { count: 1 }).await);
     });

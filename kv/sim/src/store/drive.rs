@@ -119,6 +119,8 @@ impl Store {
             node::Notice::Alarm(region, message) => {
                 self.output.alarms.push(format!("region {region}: {message}"));
             }
+            // Two whole regions would drown the rest of a trace.
+            node::Notice::Region { .. } => {}
             other => self.output.notes.push(format!("{other:?}")),
         }
     }

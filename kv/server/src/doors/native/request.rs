@@ -93,6 +93,7 @@ impl<'a> Flight<'a> {
                 let own = own.map(|address| address.to_string()).into_iter().collect();
                 return Some(Message::Response(Response::Admin(AdminResponse::Schedulers(own))));
             }
+            Request::Admin(AdminRequest::Events) => return Some(self.events()),
             Request::Admin(request) => return self.launch(id, Op::Admin(request), None),
             Request::Ring(request) => return self.launch(id, Op::Ring(request), None),
             Request::Scheduler(request) => return self.schedule(id, request),
@@ -121,6 +122,15 @@ impl<'a> Flight<'a> {
             Work::Scan(scan) => self.launch(id, Op::Scan(scan), named),
             Work::Write(write) => self.launch(id, Op::from(Chunk::from(vec![write.into()])), named),
         }
+    }
+
+    /// Returns the events of this process.
+    fn events(&self) -> Message {
+        if let Err(denial) = self.gate.admit(&Op::Admin(AdminRequest::Events)) {
+            return of_denial(&denial);
+        }
+        let events = self.context.metrics.events.list();
+        Message::Response(Response::Admin(AdminResponse::Events(events)))
     }
 
     /// Submits a request, and records it as in flight.

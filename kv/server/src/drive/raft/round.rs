@@ -20,6 +20,7 @@ use raftstore::{ChunkTask, LogEntry, Task};
 use tokio::sync::mpsc;
 use wal::{DiskRoom, Durability, Fs, RealFs, SharedWal};
 
+use super::notices;
 use crate::clock::{Clock, running};
 use crate::drive::apply::Tasks;
 use crate::drive::inbox::{Event, Inbox, Inspection};
@@ -211,7 +212,7 @@ impl RaftThread {
             let server_metrics = Arc::clone(&parts.server_metrics);
             move || {
                 if let Some(log) = log {
-                    log_scrub.check(&log, &metrics);
+                    log_scrub.check(&log, &metrics, &server_metrics.events);
                 }
                 let (unreadable, is_sound) = data_scrub.check(&*engine, &server_metrics.data);
                 if !unreadable.is_empty() {
@@ -277,6 +278,7 @@ impl RaftThread {
         self.read_chunks();
         work.into_iter().for_each(|work| self.begin(work));
         for notice in ready.notices {
+            notices::record(&notice, &self.parts.server_metrics.events);
             if matches!(notice, Notice::Damaged(..)) {
                 self.parts.metrics.data_damaged.inc();
             }
@@ -286,7 +288,7 @@ impl RaftThread {
                     self.parts.peers.meet(store.0, &address);
                     self.meet_members(&[store]);
                 }
-                notice => tell(notice, &self.parts.folder),
+                notice => notices::tell(notice, &self.parts.folder),
             }
         }
         if let Some(reason) = ready.stop {
@@ -467,37 +469,5 @@ fn lot_of(message: &StoreMessage) -> Lot {
             _ => Lot::Normal,
         },
         _ => Lot::Normal,
-    }
-}
-
-/// Writes a notice to the log output.
-fn tell(notice: Notice, folder: &std::path::Path) {
-    match notice {
-        Notice::Leader(region, leader) => {
-            log::info!("the leader has changed"; "region" => region.0,
-                "store" => leader.map_or(0, |store| store.0));
-        }
-        // The connections are told.
-        Notice::Members(_) | Notice::Address(..) => {}
-        Notice::RoomShort(shortage) => {
-            log::warn!("the disk lacks room: free space on it, or make it larger";
-                "path" => folder.display().to_string(), "is" => shortage.to_string());
-        }
-        Notice::RoomAgain => log::info!("there is room on the disk again"),
-        Notice::Alarm(region, message) => log::warn!("{message}"; "region" => region.0),
-        Notice::Damaged(region, reason) => {
-            log::error!("data of a region is damaged: it is fetched from another store, if one has it";
-                "region" => region.0, "error" => reason);
-        }
-        Notice::Repaired(region) => {
-            log::info!("damaged data of a region was replaced by that of another store";
-                "region" => region.0);
-        }
-        Notice::SweepFailed(error) => {
-            log::warn!("expired keys cannot be removed"; "error" => error);
-        }
-        Notice::NotHandedOver(region, reason) => {
-            log::info!("leadership is not handed over"; "region" => region.0, "reason" => reason);
-        }
     }
 }
