@@ -68,7 +68,7 @@ pub enum ErrorCode {
     ShuttingDown,
     /// 6: the deadline of the request passed.
     DeadlineExceeded,
-    /// 7: the disk is full; reads and deletes still work.
+    /// 7: the disk is full, or the store is at its `maxmemory`; reads and deletes still work.
     DiskFull,
     /// 8: stored bytes are damaged.
     Corrupt,

@@ -168,6 +168,9 @@ pub enum Failure {
          FLUSHALL out of the transaction"
     )]
     SeveralRegions,
+    /// The store holds more data than its limit allows, and has nothing to evict.
+    #[error("command not allowed when used memory > 'maxmemory'.")]
+    OutOfMemory,
     /// The engine failed.
     #[error(transparent)]
     Engine(#[from] EngineFailure),

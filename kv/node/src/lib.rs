@@ -25,6 +25,7 @@
 mod clock;
 mod cluster;
 mod leaderless;
+mod memory;
 mod node;
 mod raw;
 mod read_task;
@@ -37,6 +38,7 @@ pub use cluster::{
     ClusterOptions, ClusterStatus, Counts, HOW_TO_REPLACE, Raft, describe, disk_reserve,
 };
 pub use leaderless::{Leaderless, Siblings};
+pub use memory::{EvictionPolicy, MemoryLimit};
 pub use node::{DirectReads, Node};
 pub use proto::outcome::{Failure, Outcome, RequestError, Response, Time, Ttl};
 pub use raw::codec::{decode_chunk, encode_chunk};

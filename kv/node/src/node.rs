@@ -11,6 +11,7 @@ use raftstore::Store;
 
 use crate::cluster::{ClusterOptions, ClusterStatus, Raft};
 use crate::leaderless::{Leaderless, Siblings};
+use crate::memory::MemoryLimit;
 use crate::raw::command::Read;
 use crate::raw::machine::RawMachine;
 use crate::raw::read;
@@ -61,6 +62,16 @@ impl<R> Node<R> {
         contacts: BTreeMap<StoreId, String>,
     ) -> Node<R> {
         Node::Dynamo(Box::new(Leaderless::new(store, durability, siblings, contacts)))
+    }
+
+    /// Returns the limit on the size of the data, which the driver sets and tells of all requests; `None` in a
+    /// cluster.
+    #[must_use]
+    pub fn memory_limit(&self) -> Option<Arc<MemoryLimit>> {
+        match self {
+            Node::Solo(solo) => Some(solo.memory_limit()),
+            Node::Raft(_) | Node::Dynamo(_) => None,
+        }
     }
 
     /// Sets the time: that of a [`SteadyClock`](crate::SteadyClock). An earlier time than before is

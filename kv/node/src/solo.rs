@@ -5,6 +5,8 @@
 //!     (requests that arrive meanwhile form the next group)
 //! ```
 
+mod eviction;
+
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -14,7 +16,9 @@ use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response, Time};
 use proto::peer::RegionError;
 
+use self::eviction::Eviction;
 use crate::clock::conversion_ms;
+use crate::memory::MemoryLimit;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::format::VALUE_BYTES_MAX;
@@ -49,6 +53,7 @@ pub struct Solo<R> {
     number: u64,
     /// Whether expired keys must be removed.
     sweep_is_due: bool,
+    eviction: Eviction,
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -78,9 +83,14 @@ impl<R> Solo<R> {
             writing: None,
             number: 0,
             sweep_is_due: false,
+            eviction: Eviction::default(),
             halted: None,
             out: Ready::default(),
         })
+    }
+
+    pub(crate) fn memory_limit(&self) -> Arc<MemoryLimit> {
+        Arc::clone(&self.eviction.limit)
     }
 
     pub(crate) fn set_time(&mut self, now: Time) {
@@ -119,7 +129,10 @@ impl<R> Solo<R> {
 
     pub(crate) fn report(&mut self, report: Report<R>) {
         match report {
-            Report::Written(number, result) => self.written(number, result),
+            Report::Written(number, result) => {
+                self.eviction.is_suspended = result.is_err();
+                self.written(number, result);
+            }
             Report::Failed(reason) => self.halt(reason),
             _ => {}
         }
@@ -137,9 +150,9 @@ impl<R> Solo<R> {
     pub(crate) fn ready(&mut self) -> Ready<R> {
         if self.writing.is_none() {
             match self.queue.is_empty() {
-                false => self.begin_group(),
+                false if self.make_room() => self.begin_group(),
                 true if self.sweep_is_due => self.begin_sweep(),
-                true => {}
+                _ => {}
             }
         }
         std::mem::take(&mut self.out)
@@ -186,12 +199,15 @@ impl<R> Solo<R> {
             }
             return;
         }
-        // No client waits for it, and a lost removal is repeated.
-        let durability = match self.durability {
+        self.begin_write(slice.batch, self.removal_durability(), Vec::new(), slice.has_more);
+    }
+
+    /// Returns the durability of expiry and eviction: no client waits for them, and a lost removal is repeated.
+    fn removal_durability(&self) -> Durability {
+        match self.durability {
             Durability::Always | Durability::Interval => Durability::Interval,
             Durability::Never => Durability::Never,
-        };
-        self.begin_write(slice.batch, durability, Vec::new(), slice.has_more);
+        }
     }
 
     fn begin_write(

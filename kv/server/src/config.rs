@@ -87,6 +87,15 @@ pub struct Config {
     #[arg(long, value_name = "N", default_value = "128", value_parser = values::count(0, 1_000_000))]
     pub slowlog_max_len: usize,
 
+    /// Limit on the keys and values of a stand-alone store on bitcask or in memory; 0 for none.
+    #[arg(long, value_name = "SIZE", default_value = "0")]
+    pub maxmemory: Size,
+
+    /// The keys that are removed at `maxmemory`: `allkeys-lru`, `allkeys-lfu`, `allkeys-random`; of those with a
+    /// time to live `volatile-lru`, `volatile-lfu`, `volatile-random`, `volatile-ttl`. `noeviction` refuses writes.
+    #[arg(long, value_name = "POLICY", default_value = "noeviction")]
+    pub maxmemory_policy: node::EvictionPolicy,
+
     /// Memory for the cache of values.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = values::size("0", "1TiB"))]
     pub cache_size: Size,
@@ -324,8 +333,21 @@ impl Config {
         !self.scheduler.0.is_empty()
     }
 
+    /// Checks that the store can keep a limit on its data.
+    pub(crate) fn check_maxmemory(&self, limit: Size) -> Result<(), String> {
+        let counts_exactly = matches!(self.engine, EngineKind::Bitcask | EngineKind::Memory);
+        match limit.0 == 0 || counts_exactly && !self.is_clustered() {
+            true => Ok(()),
+            false => {
+                Err("maxmemory needs a stand-alone store with the engine bitcask or memory"
+                    .to_owned())
+            }
+        }
+    }
+
     /// Checks the values against each other.
     fn check(&self) -> Result<(), String> {
+        self.check_maxmemory(self.maxmemory)?;
         if self.is_leaderless() {
             return self.check_leaderless();
         }

@@ -19,7 +19,7 @@ mod reply;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use node::{DirectReads, ReadResult, Request};
+use node::{DirectReads, MemoryLimit, ReadResult, Request};
 
 pub(crate) use admission::{Admission, Limits};
 pub(crate) use backlog::{Backlog, NO_ROOM};
@@ -58,6 +58,8 @@ pub(crate) struct Service {
     pub(crate) driver: Arc<dyn Driver>,
     /// Direct reads, if the mode allows them.
     pub(crate) direct: Option<DirectReads>,
+    /// Limit on the size of the data; never set in a cluster.
+    pub(crate) memory: Arc<MemoryLimit>,
     pub(crate) admission: Admission,
     pub(crate) clock: Arc<Clock>,
     pub(crate) pool: Arc<dyn ThreadPool>,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::thread;
 
 use engine::Engine;
-use node::DirectReads;
+use node::{DirectReads, MemoryLimit};
 use proto::admin::EventKind;
 
 use crate::acl::{Denial, Users};
@@ -96,7 +96,7 @@ impl Server {
             status: control.address(),
             peer: None,
         };
-        let Parts { driver, mode, engine, direct, write_thread } = parts;
+        let Parts { driver, mode, engine, direct, memory, write_thread } = parts;
         if let Mode::Cluster(cluster) = &mode {
             addresses.peer = Some(cluster.peers.address());
         }
@@ -104,6 +104,7 @@ impl Server {
         let service = Service {
             driver,
             direct,
+            memory,
             admission: Admission::new(Limits {
                 requests_max: config.max_inflight,
                 bytes_max: config.max_pending_writes.bytes(),
@@ -180,6 +181,7 @@ struct Parts {
     mode: Mode,
     engine: Arc<dyn Engine>,
     direct: Option<DirectReads>,
+    memory: Arc<MemoryLimit>,
     write_thread: Option<WriteThread>,
 }
 
@@ -210,10 +212,13 @@ impl Base {
             pool: Arc::clone(&self.pool),
             scrub_interval: config.log_scrub_interval.0,
         })?);
+        let memory = drive.memory_limit();
+        memory.set_bytes_max(config.maxmemory.0);
+        memory.set_policy(config.maxmemory_policy);
         let write_thread = Some(WriteThread::start(Arc::clone(&drive))?);
         let (driver, mode) = (Arc::clone(&drive) as Arc<dyn Driver>, Mode::Solo(drive));
         let direct = Some(DirectReads::new(Arc::clone(&engine)));
-        Ok(Parts { driver, mode, engine, direct, write_thread })
+        Ok(Parts { driver, mode, engine, direct, memory, write_thread })
     }
 
     /// Opens a store of a cluster. A scheduler completes the configuration.
@@ -250,7 +255,7 @@ impl Base {
         };
         let cluster = Cluster::start(config, opened, listener, native, surroundings)?;
         let (driver, mode) = (cluster.driver(), Mode::Cluster(Arc::new(cluster)));
-        Ok(Parts { driver, mode, engine, direct: None, write_thread: None })
+        Ok(Parts { driver, mode, engine, direct: None, memory: Arc::default(), write_thread: None })
     }
 }
 

@@ -27,6 +27,7 @@ mod objects;
 mod permissions;
 mod problem;
 mod queued;
+mod random_key;
 pub(super) mod render;
 mod session;
 mod set;

@@ -15,7 +15,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use engine::{Durability, Engine, Unreadable};
-use node::{Node, Notice, Outcome, ReadResult, Ready, Report, Request};
+use node::{MemoryLimit, Node, Notice, Outcome, ReadResult, Ready, Report, Request};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use proto::admin::EventKind;
 
@@ -109,6 +109,11 @@ impl SoloDrive {
             changed: Condvar::new(),
             failure: Mutex::default(),
         })
+    }
+
+    /// Returns the node's limit on the size of its data.
+    pub(crate) fn memory_limit(&self) -> Arc<MemoryLimit> {
+        self.owned.lock().node.memory_limit().expect("the node stands alone")
     }
 
     /// Returns the error of the last write, if it failed.

@@ -20,10 +20,12 @@ pub(super) struct Alarm {
 pub(super) fn alarms(context: &Context, inspection: Option<&Inspection>) -> Vec<Alarm> {
     let skew_ms = context.service.clock.ahead_ms().unsigned_abs();
     let shortage = inspection.and_then(|it| it.status.shortage);
+    let is_exhausted = context.service.memory.is_exhausted(&context.engine.stats());
     let mut conditions = vec![
         ("unready", super::unready(context, inspection)),
         ("disk", context.failure()),
         ("disk", shortage.map(|it| format!("the disk is {it}"))),
+        ("memory", is_exhausted.then(|| "maxmemory is reached: writes are refused".to_owned())),
         ("damage", damage(context, inspection)),
         (
             "clock",

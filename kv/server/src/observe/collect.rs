@@ -159,6 +159,8 @@ impl Facts {
         let help = "Chunks of clients in one group";
         let family = out.encode_descriptor("write_group_chunks", help, None, MetricType::Histogram);
         histogram(&mut family?, &metrics.group_chunks, 1.0)?;
+        let evicted = service.memory.evicted_keys();
+        counter(out, "evicted_keys", "Keys removed because of maxmemory", evicted)?;
         counter(out, "swept_writes", "Writes that removed expired keys", metrics.swept.get())?;
         let help =
             "By how much the time of the keys is ahead of the wall clock, after a jump of this";

@@ -60,7 +60,7 @@ impl Mailbox {
     pub(crate) fn read_now(&self, read: &Read, now: Time) -> Option<Response> {
         let direct = self.service.direct.as_ref()?;
         self.reads.fetch_add(1, Ordering::Relaxed);
-        direct.run_nowait(read, now)
+        direct.run_nowait(read, now).inspect(|_| self.service.memory.touch_read(read))
     }
 
     /// Submits an operation, and waits for its outcome.
@@ -113,6 +113,9 @@ impl Mailbox {
         let permit = permit.inspect_err(|_| {
             self.service.metrics.rejected.inflight.inc();
         })?;
+        if let Op::Commands(chunk) = &op {
+            self.service.memory.touch(chunk);
+        }
         // Only clients of the native protocol follow redirects.
         let may_redirect = matches!(to, Destination::Tagged(_));
         let reply = Reply::new(to, is_read, self.back.clone(), permit);

@@ -19,6 +19,7 @@ mod kill;
 mod leaderless;
 mod limits;
 mod lsm;
+mod maxmemory;
 mod native;
 mod peers;
 mod recovery;

@@ -586,3 +586,25 @@ fn lines_that_a_person_types() {
     assert_eq!(error, "(error) ERR Protocol error: expected '$', got '!'");
     assert_eq!(client.receive(), None);
 }
+
+#[test]
+fn randomkey_reaches_all_parts_of_the_key_space() {
+    let server = start::start_memory(&[]);
+    let mut client = Resp::connect(start::resp(&server));
+    client.expect("RANDOMKEY", "(nil)");
+    for (command, reply) in [
+        ("MULTI", "OK"),
+        ("SET key: v", "QUEUED"),
+        ("RANDOMKEY", "QUEUED"),
+        ("EXEC", "[OK, \"key:\"]"),
+    ] {
+        client.expect(command, reply);
+    }
+    let pairs: String =
+        (0..300).map(|number| format!(" key:a{number} v key:b{number} v")).collect();
+    client.expect(&format!("MSET{pairs}"), "OK");
+    // A half is missed with a probability of about 2^-100.
+    let keys = [(); 100].map(|()| client.run("RANDOMKEY"));
+    assert!(keys.iter().all(|key| key.starts_with("\"key:")), "{keys:?}");
+    assert!([":a", ":b"].iter().all(|half| keys.concat().contains(half)), "{keys:?}");
+}

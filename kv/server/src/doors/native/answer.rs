@@ -144,6 +144,7 @@ fn refusal(error: &RegionError) -> Option<Refusal> {
 pub(in crate::doors) fn of_failure(failure: &Failure) -> Error {
     match failure {
         Failure::SeveralRegions => Error::reject(ErrorCode::SeveralRegions, failure.to_string()),
+        Failure::OutOfMemory => Error::reject(ErrorCode::DiskFull, failure.to_string()),
         Failure::Engine(failure) => of_engine_failure(failure),
         _ => Error::reject(ErrorCode::InvalidRequest, failure.to_string()),
     }

@@ -11,7 +11,7 @@ use super::session::{Replies, Session};
 use super::spec::{CF, KeyScan, Spec, Step};
 use super::table::{self, COMMANDS};
 use super::transaction::run_watch;
-use super::{command_info, keys, objects, permissions, slowlog};
+use super::{command_info, keys, objects, permissions, random_key, slowlog};
 use crate::acl::Scope;
 
 /// Executes a command of a connection, or appends it to the chunk.
@@ -97,6 +97,7 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
         }
         Ok(Step::Transaction(it)) => run_queued(session, it, output).await,
         Ok(Step::Watch(keys)) => run_watch(session, keys, output).await,
+        Ok(Step::RandomKey) => random_key::run(session, output).await,
         Ok(Step::Size) => keys::run_size(session, output).await,
         Ok(Step::Scan(scan)) => keys::run_scan(session, scan, output).await,
         Err(problem) => {
@@ -180,9 +181,14 @@ async fn run_queued(
             return false;
         }
     };
-    if responses.contains(&Response::Failed(Failure::SeveralRegions)) {
-        // None of them was executed.
-        let text = format!("EXECABORT Transaction discarded because {}", Failure::SeveralRegions);
+    // After these failures none of the commands was executed.
+    let abort = responses.iter().find_map(|response| match response {
+        Response::Failed(it @ Failure::SeveralRegions) => Some(it.to_string()),
+        Response::Failed(it @ Failure::OutOfMemory) => Some(format!("of: OOM {it}")),
+        _ => None,
+    });
+    if let Some(reason) = abort {
+        let text = format!("EXECABORT Transaction discarded because {reason}");
         Writer::new(output, session.version).error(&text);
         return false;
     }
@@ -254,6 +260,13 @@ async fn read(
         Ok(Step::Scan(mut scan)) => {
             chunk.push(scan.begin(session).await);
             Outcome::Keys(scan)
+        }
+        Ok(Step::RandomKey) => {
+            // A descent takes several requests, and a transaction is one.
+            let count = Some(random_key::PAGE_KEYS);
+            let mut scan = KeyScan { cursor: None, pattern: None, count, strings: true };
+            chunk.push(scan.begin(session).await);
+            Outcome::InChunk(Render::RandomKey)
         }
         Ok(Step::Object(..)) => Outcome::Refused(objects::IN_TRANSACTION),
         Ok(_) => unreachable!("a command on keys is a step of the node"),

@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write as _};
 
 use engine::Stats;
+use node::MemoryLimit;
 use proto::resp::{Command, Writer};
 
 use super::args::is;
@@ -112,15 +113,21 @@ fn process_memory() -> (u64, u64) {
     (bytes("VmRSS:"), bytes("VmHWM:"))
 }
 
-fn memory(_: &Context, engine: &Stats, text: &mut String) {
+fn memory(context: &Context, engine: &Stats, text: &mut String) {
     let (now, peak) = process_memory();
-    size(text, "used_memory", now);
+    let limit = &context.service.memory;
+    // Monitoring divides it by `maxmemory`.
+    size(
+        text,
+        "used_memory",
+        if limit.bytes_max() > 0 { MemoryLimit::used_bytes(engine) } else { now },
+    );
     size(text, "used_memory_rss", now);
     size(text, "used_memory_peak", peak);
     fact(text, "used_memory_dataset", engine.cfs.iter().map(|cf| cf.bytes).sum::<u64>());
     size(text, "used_memory_lua", 0);
-    size(text, "maxmemory", 0);
-    fact(text, "maxmemory_policy", "noeviction");
+    size(text, "maxmemory", limit.bytes_max());
+    fact(text, "maxmemory_policy", limit.policy());
     fact(text, "mem_fragmentation_ratio", "1.00");
     none(text, &["active_defrag_running", "lazyfree_pending_objects"]);
 }
@@ -140,7 +147,7 @@ fn persistence(context: &Context, engine: &Stats, text: &mut String) {
 }
 
 /// Returns the counters that `CONFIG RESETSTAT` sets back.
-pub(super) fn counters(context: &Context) -> [(&'static str, u64); 9] {
+pub(super) fn counters(context: &Context) -> [(&'static str, u64); 10] {
     let metrics = &context.metrics;
     let failed = metrics.resp.commands.iter().map(|it| it.failed.get()).sum::<u64>();
     [
@@ -151,6 +158,7 @@ pub(super) fn counters(context: &Context) -> [(&'static str, u64); 9] {
         ("rejected_connections", metrics.rejected.connections.get()),
         // A removal takes the key and its entry in the index of expiries.
         ("expired_keys", metrics.swept.get() / 2),
+        ("evicted_keys", context.service.memory.evicted_keys()),
         ("keyspace_hits", metrics.resp.hits.get()),
         ("keyspace_misses", metrics.resp.misses.get()),
         ("total_error_replies", failed + metrics.resp.unknown.get()),
@@ -162,7 +170,7 @@ fn stats(context: &Context, engine: &Stats, text: &mut String) {
     for (index, (key, count)) in counters(context).into_iter().enumerate() {
         fact(text, key, count - before.get(index).copied().unwrap_or(0));
     }
-    none(text, &["instantaneous_ops_per_sec", "evicted_keys", "pubsub_channels"]);
+    none(text, &["instantaneous_ops_per_sec", "pubsub_channels"]);
     none(text, &["pubsub_patterns", "latest_fork_usec", "sync_full", "sync_partial_ok"]);
     none(text, &["sync_partial_err", "tracking_total_keys"]);
     fact(text, "instantaneous_input_kbps", "0.00");

@@ -4,6 +4,7 @@ use node::format::VALUE_BYTES_MAX;
 use node::{Failure, RequestError, Response, Time, Ttl};
 use proto::outcome::{Effect, EngineFailure, EngineFailureKind};
 use proto::resp::Writer;
+use rand::seq::IndexedRandom;
 
 /// Difference between the time of the keys and the wall clock, in milliseconds, from which on times are
 /// shown by the wall clock.
@@ -30,6 +31,8 @@ pub(crate) enum Render {
     Range(i64, i64),
     /// A bit of the value.
     Bit(u64),
+    /// A random key of a page, or null.
+    RandomKey,
     /// The kind of the value: `string` or `none`.
     Type,
     /// The time to live in seconds, in milliseconds, or as the time of expiry.
@@ -71,6 +74,9 @@ impl Render {
             }
             (Render::Type, Response::Count(count)) => {
                 out.simple(if *count > 0 { "string" } else { "none" });
+            }
+            (Render::RandomKey, Response::Page { pairs, .. }) => {
+                out.bulk_or_null(pairs.choose(&mut rand::rng()).map(|(key, _)| &key[..]));
             }
             (render, Response::Ttl(ttl)) => out.integer(render.ttl(*ttl, wall)),
             (_, Response::Value(value)) => out.bulk_or_null(value.as_deref()),
@@ -147,6 +153,7 @@ pub(in crate::doors) fn write_failure(failure: &Failure, out: &mut Writer<'_>) {
         }
         // The word of redis is the whole difference.
         Failure::WrongType => out.error(&format!("WRONGTYPE {failure}")),
+        Failure::OutOfMemory => out.error(&format!("OOM {failure}")),
         // The error of redis for keys in several slots.
         Failure::SeveralRegions => out.error(&format!("CROSSSLOT {failure}")),
         failure => out.error(&format!("ERR {failure}")),

@@ -10,7 +10,7 @@ use super::problem::{Problem, wrong_arity};
 use super::session::Session;
 use super::spec::{Answer, Step};
 use super::subcommands::help;
-use crate::config::{EngineKind, Sync};
+use crate::config::{EngineKind, Size, Sync};
 use crate::doors::context::Context;
 use crate::glob;
 
@@ -84,8 +84,15 @@ fn change<'a>(
     };
     let length = || number(0).map(|number| usize::try_from(number).unwrap_or(usize::MAX));
     let is = |word: &str| value.eq_ignore_ascii_case(word.as_bytes());
+    let (memory, text) = (&context.service.memory, String::from_utf8_lossy(value));
     Ok(Some(match name {
         "acllog-max-len" => defer(length()?, |it| users.denials.lock().entries_max = it),
+        "maxmemory" => {
+            let limit: Size = text.parse().map_err(|_| "argument must be a memory value")?;
+            context.config.check_maxmemory(limit)?;
+            defer(limit.0, |it| memory.set_bytes_max(it))
+        }
+        "maxmemory-policy" => defer(text.parse()?, |it| memory.set_policy(it)),
         "protected-mode" if is("yes") || is("no") => {
             defer(is("yes"), |it| users.is_protected.store(it, Relaxed))
         }
@@ -133,8 +140,8 @@ fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
         ("databases", "1".into()),
         ("dir", config.path.display().to_string()),
         ("maxclients", config.max_connections.to_string()),
-        ("maxmemory", "0".into()),
-        ("maxmemory-policy", "noeviction".into()),
+        ("maxmemory", context.service.memory.bytes_max().to_string()),
+        ("maxmemory-policy", context.service.memory.policy().to_string()),
         ("notify-keyspace-events", String::new()),
         ("port", port.to_string()),
         ("protected-mode", if users.is_protected.load(Relaxed) { "yes" } else { "no" }.into()),

@@ -50,6 +50,8 @@ pub(crate) enum Step {
     Object(Request, ObjectRender),
     /// List keys.
     Scan(KeyScan),
+    /// Find a random key.
+    RandomKey,
     /// Count the keys.
     Size,
     /// Execute the queued commands atomically.

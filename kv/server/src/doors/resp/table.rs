@@ -7,8 +7,8 @@ use super::spec::{Group, Spec};
 use super::subcommands::{check, takes};
 use super::transaction;
 use super::{
-    acl, bits, client, connection, expiry, info, integers, keys, objects, set, settings, slowlog,
-    strings,
+    acl, bits, client, connection, expiry, info, integers, keys, objects, random_key, set,
+    settings, slowlog, strings,
 };
 
 const R: &[&str] = &["readonly"];
@@ -91,6 +91,7 @@ commands! {
     "psetex", 4, WM, (1, 1, 1), String, "2.6.0", set::psetex, "Sets a value and its time to live in milliseconds.";
     "pttl", 2, RF, (1, 1, 1), Generic, "2.6.0", expiry::pttl, "Returns the time to live in milliseconds.";
     "quit", -1, C, (0, 0, 0), Connection, "1.0.0", connection::quit, "Ends the connection.";
+    "randomkey", 1, R, (0, 0, 0), Generic, "1.0.0", random_key::randomkey, "Returns a random key.";
     "rename", 3, W, (1, 2, 1), Generic, "1.0.0", keys::rename, "Renames a key.";
     "renamenx", 3, WF, (1, 2, 1), Generic, "1.0.0", keys::renamenx, "Renames a key if the new name is free.";
     "reset", 1, C, (0, 0, 0), Connection, "6.2.0", connection::reset, "Resets the connection to its initial state.";
