@@ -101,7 +101,7 @@ tidy: ## check the source tree: allowed arrows, circles of files, file rules, li
 include docs/course/stages.mk
 
 # What needs programs that this repository does not bring along.
-.PHONY: test-interop test-tikv test-full-disk grpc grpc-check
+.PHONY: test-interop test-browser test-tikv test-full-disk grpc grpc-check
 INTEROP_NODE := target/interop/node_modules
 # One build for all of them.
 TEST_OUTSIDE = $(CARGO) test --package tinykv-server --features interop,mounts --test suite
@@ -109,8 +109,11 @@ TEST_OUTSIDE = $(CARGO) test --package tinykv-server --features interop,mounts -
 test-interop: $(INTEROP_NODE)/redis ## compare with redis, and run its clients and TiKV's (SEED=7 or SEEDS=500 chooses what is sent)
 	@command -v redis-server redis-cli redis-benchmark > /dev/null || { echo 'install redis 7: apt install redis-server'; exit 1; }
 	@python3 -c 'import redis' || { echo 'install redis-py: python3 -m pip install redis'; exit 1; }
-	NODE_MODULES=$(abspath $(INTEROP_NODE)) $(TEST_OUTSIDE) interop:: $(ARGS) -- \
+	NODE_MODULES=$(abspath $(INTEROP_NODE)) $(TEST_OUTSIDE) interop:: $(ARGS) -- --skip browser \
 	  $$(python3 -c 'import tikv_client' 2> /dev/null || echo --skip tikv_client)
+
+test-browser: ## open the pages of a store and a scheduler in headless Chromium
+	$(TEST_OUTSIDE) interop::browser $(ARGS)
 
 test-tikv: ## run TiKV's client for Python against a cluster
 	@python3 -c 'import tikv_client' || { echo "install TiKV's client: python3 -m pip install tikv-client"; exit 1; }

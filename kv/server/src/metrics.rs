@@ -188,3 +188,14 @@ impl RespMetrics {
             + self.unknown.get()
     }
 }
+
+/// Returns the memory of this process in bytes: now, and the most it had.
+pub(crate) fn process_memory() -> (u64, u64) {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib = |key: &str| -> Option<u64> {
+        let line = status.lines().find_map(|line| line.strip_prefix(key))?;
+        line.split_whitespace().next()?.parse().ok()
+    };
+    let bytes = |key| kib(key).unwrap_or(0) * 1024;
+    (bytes("VmRSS:"), bytes("VmHWM:"))
+}

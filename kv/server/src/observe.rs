@@ -5,12 +5,13 @@
 //!   recovers, has no leader it can reach, or is being stopped.
 //! - `/health`: clients are served, and writes succeed. Somebody should look otherwise.
 //! - `/metrics` for Prometheus, `/status` as JSON.
-//! - `/` and `/pd/api/v1`: what a scheduler knows.
+//! - `/`: a page for people. `/pd/api/v1`: what a scheduler knows.
 
 mod alarms;
 mod collect;
 mod json;
 mod listener;
+mod pages;
 mod placement;
 
 use std::sync::{Arc, OnceLock};
@@ -47,7 +48,7 @@ pub(crate) fn router(observed: Observed) -> Router {
         .route("/ready", get(ready))
         .route("/health", get(health))
         .route("/status", get(status));
-    placement::routes(router).with_state(observed)
+    placement::routes(pages::routes(router)).with_state(observed)
 }
 
 /// Answers whether all is well, or what is not.

@@ -1,16 +1,21 @@
 //! The contents of `/status`.
 
 use engine::Cf;
+use node::MemoryLimit;
 use serde_json::{Value, json};
 
 use super::alarms::alarms;
 use crate::doors::Context;
 use crate::drive::open::native_address;
 use crate::drive::{Cluster, Inspection, Mode};
+use crate::metrics::process_memory;
+
+/// Number of slow commands that are listed.
+const SLOW_COMMANDS_MAX: usize = 10;
 
 /// Returns the status of the server.
 pub(super) fn status(context: &Context, inspection: Option<&Inspection>) -> Value {
-    let config = &context.config;
+    let (config, metrics, memory) = (&context.config, &context.metrics, &context.service.memory);
     let addresses = context.addresses.get().copied().unwrap_or_default();
     let text = |address: Option<std::net::SocketAddr>| address.map(|it| it.to_string());
     let engine = context.engine.stats();
@@ -42,6 +47,15 @@ pub(super) fn status(context: &Context, inspection: Option<&Inspection>) -> Valu
             "status": text(addresses.status),
         },
         "connections": context.connections.len(),
+        "commands": metrics.resp.total() + metrics.native_ok.get() + metrics.native_failed.get(),
+        "slow_commands": slow_commands(context),
+        "memory": {
+            "resident_bytes": process_memory().0,
+            "data_bytes": MemoryLimit::used_bytes(&engine),
+            "limit_bytes": memory.bytes_max(),
+            "policy": memory.policy().to_string(),
+            "evicted_keys": memory.evicted_keys(),
+        },
         "requests_in_flight": context.service.admission.requests(),
         "keys": engine.cfs[Cf::Default.index()].keys,
         "column_families": cfs,
@@ -50,6 +64,20 @@ pub(super) fn status(context: &Context, inspection: Option<&Inspection>) -> Valu
         "engine_counters": engine.extra.into_iter().map(|(name, value)| (name.to_owned(), value.into()))
             .collect::<serde_json::Map<String, Value>>(),
     })
+}
+
+/// Returns the newest slow commands without their arguments, since the status address asks for no login.
+fn slow_commands(context: &Context) -> Value {
+    let entries = context.slow_log.entries.lock();
+    let rows = entries.iter().take(SLOW_COMMANDS_MAX).map(|entry| {
+        json!({
+            "time_ms": entry.time.0,
+            "command": String::from_utf8_lossy(&entry.words[0]).to_uppercase(),
+            "duration_us": entry.duration_us,
+            "client": entry.peer.to_string(),
+        })
+    });
+    rows.collect()
 }
 
 /// Returns the status of the cluster; null for a stand-alone store.

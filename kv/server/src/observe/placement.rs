@@ -1,8 +1,8 @@
-//! The scheduler over HTTP: a page for people, and JSON at the paths of PD for programs.
+//! The scheduler over HTTP: JSON at the paths of PD, for programs and for its page.
 
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
-use axum::response::{Html, IntoResponse, Response as HttpResponse};
+use axum::response::{IntoResponse, Response as HttpResponse};
 use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
@@ -17,16 +17,12 @@ use super::Observed;
 use super::collect::Overview;
 use crate::scheduling::Member;
 
-/// The page, which asks for the JSON once a second.
-const PAGE: &str = include_str!("placement.html");
-
 /// Maximum number of regions in an answer.
 const REGIONS_MAX: u32 = 10_000;
 
 /// Adds the paths to a router.
 pub(super) fn routes(router: Router<Observed>) -> Router<Observed> {
     router
-        .route("/", get(page))
         .route("/pd/api/v1/status", get(status))
         .route("/pd/api/v1/members", get(members))
         .route("/pd/api/v1/leader", get(leader))
@@ -70,14 +66,6 @@ async fn ask(observed: &Observed, request: Request) -> Result<Response, Refusal>
 /// An answer to another request: a defect.
 fn mismatch() -> Refusal {
     Refusal(StatusCode::INTERNAL_SERVER_ERROR, "the scheduler answered another request".to_owned())
-}
-
-async fn page(State(observed): State<Observed>) -> HttpResponse {
-    let is_scheduler = observed.get().is_none_or(|context| context.scheduling.get().is_some());
-    match is_scheduler {
-        true => Html(PAGE).into_response(),
-        false => (StatusCode::NOT_FOUND, "see /status, /health and /metrics\n").into_response(),
-    }
 }
 
 async fn status(State(observed): State<Observed>) -> Answer {

@@ -1,6 +1,7 @@
 //! Comparison with redis, and the clients of others. They must be installed: `make test-interop`.
 
 mod acl;
+mod browser;
 mod commands;
 mod connection;
 mod differential;

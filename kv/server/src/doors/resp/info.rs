@@ -12,6 +12,7 @@ use super::session::Session;
 use super::spec::{Answer, Step};
 use crate::config::EngineKind;
 use crate::doors::context::Context;
+use crate::metrics::process_memory;
 
 /// Writer of a section.
 type Section = fn(&Context, &Stats, &mut String);
@@ -100,17 +101,6 @@ fn clients(context: &Context, _: &Stats, text: &mut String) {
     none(text, &["cluster_connections"]);
     fact(text, "maxclients", context.config.max_connections);
     none(text, &["blocked_clients", "tracking_clients", "clients_in_timeout_table"]);
-}
-
-/// Returns the memory of this process in bytes: now, and the most it had.
-fn process_memory() -> (u64, u64) {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let kib = |key: &str| -> Option<u64> {
-        let line = status.lines().find_map(|line| line.strip_prefix(key))?;
-        line.split_whitespace().next()?.parse().ok()
-    };
-    let bytes = |key| kib(key).unwrap_or(0) * 1024;
-    (bytes("VmRSS:"), bytes("VmHWM:"))
 }
 
 fn memory(context: &Context, engine: &Stats, text: &mut String) {
