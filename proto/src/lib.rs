@@ -23,6 +23,7 @@
 
 pub mod admin;
 pub mod backup;
+mod credentials;
 pub mod dynamo;
 pub mod error;
 pub mod frame;
@@ -40,5 +41,6 @@ pub mod scheduler;
 pub mod store;
 pub mod txn;
 
+pub use credentials::{Credentials, DEFAULT_USER, Password};
 pub use error::{Action, Error, ErrorCode};
 pub use message::{Hello, InRegion, Message, Request, Response};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use net::tls::Tls;
+use proto::Credentials;
 use proto::frame::SizeLimits;
 
 use crate::error::{Error, Result};
@@ -10,6 +11,9 @@ use crate::error::{Error, Result};
 /// The settings of a [`Client`](crate::Client). Every limit is per client unless it says else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
+    /// The user as which it logs in to stores and schedulers; `None` means the default user, without a
+    /// password.
+    pub credentials: Option<Credentials>,
     /// Connections to the server, at least 1. Requests go round them in turn.
     pub connections: usize,
     /// Certificates with which [`Client::connect`](crate::Client::connect) speaks TLS; `None` for plain TCP.
@@ -43,6 +47,7 @@ impl Default for Options {
     /// leader, whose answer tells whether anything was done.
     fn default() -> Options {
         Options {
+            credentials: None,
             connections: 1,
             tls: None,
             in_flight_max: 1024,

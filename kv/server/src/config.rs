@@ -3,6 +3,7 @@
 //!
 //! A key of the file is the long name of its flag. A flag overrides the file, and the file the default.
 
+mod access;
 mod file;
 mod manual;
 mod print;
@@ -15,6 +16,7 @@ use std::path::PathBuf;
 
 use clap::{CommandFactory, Parser};
 
+pub use access::AccessConfig;
 pub use file::ConfigError;
 pub use scheduler::SchedulerConfig;
 pub use tls::TlsConfig;
@@ -79,6 +81,27 @@ pub struct Config {
     /// Flags of the log.
     #[command(flatten)]
     pub log: LogConfig,
+
+    /// Flags for users and passwords.
+    #[command(flatten)]
+    pub access: AccessConfig,
+
+    /// Duration from which on a request is listed by SLOWLOG; -1 for never.
+    #[arg(long, value_name = "MICROSECONDS", default_value = "10000", allow_negative_numbers = true, value_parser = clap::value_parser!(i64).range(-1..))]
+    pub slowlog_log_slower_than: i64,
+
+    /// Number of slow requests that are kept.
+    #[arg(long, value_name = "N", default_value = "128", value_parser = values::count(0, 1_000_000))]
+    pub slowlog_max_len: usize,
+
+    /// Limit on the keys and values of a stand-alone store on bitcask or in memory; 0 for none.
+    #[arg(long, value_name = "SIZE", default_value = "0")]
+    pub maxmemory: Size,
+
+    /// The keys that are removed at `maxmemory`: `allkeys-lru`, `allkeys-lfu`, `allkeys-random`; of those with a
+    /// time to live `volatile-lru`, `volatile-lfu`, `volatile-random`, `volatile-ttl`. `noeviction` refuses writes.
+    #[arg(long, value_name = "POLICY", default_value = "noeviction")]
+    pub maxmemory_policy: node::EvictionPolicy,
 
     /// Memory for the cache of values.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = values::size("0", "1TiB"))]
@@ -317,8 +340,27 @@ impl Config {
         !self.scheduler.0.is_empty()
     }
 
+    /// Checks that the store can keep a limit on its data.
+    pub(crate) fn check_maxmemory(&self, limit: Size) -> Result<(), String> {
+        let counts_exactly = matches!(self.engine, EngineKind::Bitcask | EngineKind::Memory);
+        match limit.0 == 0 || counts_exactly && !self.is_clustered() {
+            true => Ok(()),
+            false => {
+                Err("maxmemory needs a stand-alone store with the engine bitcask or memory"
+                    .to_owned())
+            }
+        }
+    }
+
+    /// Returns the options with which this server is a client of the others.
+    pub(crate) fn client_options(&self) -> client::Options {
+        let (tls, credentials) = (self.tls.opened(), self.access.credentials());
+        client::Options { tls, credentials, ..client::Options::default() }
+    }
+
     /// Checks the values against each other.
     fn check(&self) -> Result<(), String> {
+        self.check_maxmemory(self.maxmemory)?;
         if self.is_leaderless() {
             return self.check_leaderless();
         }

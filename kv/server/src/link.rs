@@ -8,7 +8,7 @@ use net::Stream;
 use net::tls::{Role, Tls};
 use proto::frame::{FRAME_BYTES_MAX, FrameDecoder};
 use proto::scheduler::{Request, Response};
-use proto::{Action, Message};
+use proto::{Action, ErrorCode, Hello, Message};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 /// Maximum time for one attempt.
@@ -22,7 +22,8 @@ pub(crate) struct Link {
     /// The scheduler that is asked next: one that another named, or else a place in `addresses`.
     named: Option<String>,
     place: usize,
-    tls: Option<Tls>,
+    /// Certificates and credentials.
+    options: client::Options,
     connection: Option<Connection>,
 }
 
@@ -46,8 +47,8 @@ pub(crate) enum LinkError {
 }
 
 impl Link {
-    pub(crate) fn new(addresses: Vec<String>, tls: Option<Tls>) -> Link {
-        Link { addresses, named: None, place: 0, tls, connection: None }
+    pub(crate) fn new(addresses: Vec<String>, options: client::Options) -> Link {
+        Link { addresses, named: None, place: 0, options, connection: None }
     }
 
     /// Sends a request, to each scheduler in turn until one answers that leads.
@@ -69,6 +70,15 @@ impl Link {
                         (self.named, self.connection) = (Some(leader), None);
                         continue;
                     }
+                    Action::Reject
+                        if matches!(
+                            error.code,
+                            ErrorCode::Unauthenticated | ErrorCode::PermissionDenied
+                        ) =>
+                    {
+                        let advice = "check --cluster-user and --cluster-password-file";
+                        return Err(LinkError::Refused(format!("{error} ({advice})")));
+                    }
                     Action::Reject => return Err(LinkError::Refused(error.message)),
                     _ => failure = error.message,
                 },
@@ -86,7 +96,16 @@ impl Link {
     async fn attempt(&mut self, address: &str, message: &Message) -> io::Result<Message> {
         let connection = match self.connection.take() {
             Some(connection) => connection,
-            None => Connection::open(address, self.tls.as_ref()).await?,
+            None => {
+                let mut connection = Connection::open(address, self.options.tls.as_ref()).await?;
+                let hello =
+                    Hello { credentials: self.options.credentials.clone(), ..Hello::default() };
+                if let refusal @ Message::Error(_) = connection.call(&Message::Hello(hello)).await?
+                {
+                    return Ok(refusal);
+                }
+                connection
+            }
         };
         self.connection.insert(connection).call(message).await
     }

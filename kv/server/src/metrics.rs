@@ -1,5 +1,6 @@
 //! Counters of a server: [`Metrics`]. They are fields, so that no request looks one up by name.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -7,6 +8,7 @@ use node::{Outcome, Response};
 use prometheus_client::metrics::counter::Counter;
 use proto::outcome::{EngineFailureKind, Failure};
 
+use crate::events::Events;
 use crate::histogram::Histogram;
 
 /// All counters of a server.
@@ -32,6 +34,7 @@ pub(crate) struct Metrics {
     pub(crate) rejected: Rejected,
     /// Checks of the engine's data.
     pub(crate) data: DataMetrics,
+    pub(crate) events: Arc<Events>,
 }
 
 /// Checks of the engine's data, and what they found.
@@ -109,6 +112,12 @@ pub(crate) struct Rejected {
     pub(crate) slow: Counter,
     /// Connections that did not take their answers while too many waited.
     pub(crate) answers: Counter,
+    /// Failed logins, and requests of clients that have not logged in.
+    pub(crate) auth: Counter,
+    /// Requests that their user may not make.
+    pub(crate) permission: Counter,
+    /// Connections and requests beyond the quota of their user.
+    pub(crate) quota: Counter,
 }
 
 /// Commands of the Redis protocol.
@@ -158,6 +167,7 @@ impl Metrics {
             swept: Counter::default(),
             rejected: Rejected::default(),
             data: DataMetrics::default(),
+            events: Arc::default(),
         }
     }
 }
@@ -179,4 +189,15 @@ impl RespMetrics {
         self.commands.iter().map(|it| it.ok.get() + it.failed.get()).sum::<u64>()
             + self.unknown.get()
     }
+}
+
+/// Returns the memory of this process in bytes: now, and the most it had.
+pub(crate) fn process_memory() -> (u64, u64) {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let kib = |key: &str| -> Option<u64> {
+        let line = status.lines().find_map(|line| line.strip_prefix(key))?;
+        line.split_whitespace().next()?.parse().ok()
+    };
+    let bytes = |key| kib(key).unwrap_or(0) * 1024;
+    (bytes("VmRSS:"), bytes("VmHWM:"))
 }

@@ -22,11 +22,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use client::Client;
 use engine::Cf;
-use net::tls::Tls;
 use node::{Chunk, Condition, Expiry, Op, Read, RequestError, Response, Write};
 use parking_lot::Mutex;
+use proto::admin::EventKind;
 use proto::scheduler::{Request, Timestamp};
-use scheduler::{Collect, Error, Options, Ready, Save, Scheduler};
+use scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 
@@ -68,8 +68,9 @@ type Call = (Request, Reply);
 #[derive(Debug)]
 pub(crate) struct Scheduling {
     calls: Option<mpsc::UnboundedSender<Call>>,
-    tls: Option<Tls>,
     thread: Option<JoinHandle<()>>,
+    /// Options with which it connects to the other schedulers.
+    client: client::Options,
     /// An idle link to the scheduler at this address, which led when it was last used.
     to_leader: Mutex<Option<(String, Link)>>,
 }
@@ -100,8 +101,8 @@ struct Host {
     service: Arc<Service>,
     /// `None` if this process stands alone.
     cluster: Option<Arc<Cluster>>,
-    /// Certificates with which it is a client of the stores.
-    tls: Option<Tls>,
+    /// Options with which it connects to the stores.
+    client: client::Options,
     /// The scheduler that leads, if it is another one and known.
     leader: Option<String>,
     /// Whether the state is being read, to lead with it.
@@ -119,7 +120,7 @@ impl Scheduling {
         options: Options,
         service: Arc<Service>,
         cluster: Option<Arc<Cluster>>,
-        tls: Option<Tls>,
+        client: client::Options,
     ) -> io::Result<Scheduling> {
         let (calls, incoming) = mpsc::unbounded_channel();
         let host = Host {
@@ -127,7 +128,7 @@ impl Scheduling {
             store: Arc::new(Mailbox::new(Arc::clone(&service))),
             service,
             cluster,
-            tls: tls.clone(),
+            client: client.clone(),
             leader: None,
             is_beginning: false,
             saved: [None, None],
@@ -140,8 +141,8 @@ impl Scheduling {
         let thread = thread::Builder::new().name("scheduler".into()).spawn(body)?;
         Ok(Scheduling {
             calls: Some(calls),
-            tls,
             thread: Some(thread),
+            client,
             to_leader: Mutex::default(),
         })
     }
@@ -181,8 +182,8 @@ impl Scheduling {
         request: Request,
     ) -> Result<proto::scheduler::Response, RequestError> {
         let idle = self.to_leader.lock().take().filter(|(address, _)| *address == leader);
-        let mut link = idle
-            .map_or_else(|| Link::new(vec![leader.clone()], self.tls.clone()), |(_, link)| link);
+        let connect = || Link::new(vec![leader.clone()], self.client.clone());
+        let mut link = idle.map_or_else(connect, |(_, link)| link);
         let answer = link.call(request).await;
         *self.to_leader.lock() = Some((leader, link));
         answer.map_err(|error| match error {
@@ -324,8 +325,9 @@ impl Host {
             self.work.spawn(async move { Done::Confirmed { number, value: read(&store).await } });
         }
         if let Some(collect) = ready.collect {
-            let tls = self.tls.clone();
-            self.work.spawn(async move { Done::Collected(collect_garbage(collect, tls).await) });
+            let options = self.client.clone();
+            self.work
+                .spawn(async move { Done::Collected(collect_garbage(collect, options).await) });
         }
         for (tag, answer) in ready.answers {
             let Some(reply) = self.replies.remove(&tag) else { continue };
@@ -341,13 +343,19 @@ impl Host {
         }
         for notice in ready.notices {
             log::info!("{notice}");
+            let (kind, region) = match &notice {
+                Notice::Leads { .. } | Notice::Resigned => (EventKind::Election, None),
+                Notice::StoreJoined { .. } | Notice::StoreState { .. } => (EventKind::Store, None),
+                Notice::Operator(operator) => (EventKind::Move, Some(operator.region)),
+                _ => (EventKind::Other, None),
+            };
+            self.service.metrics.events.record(kind, region, notice.to_string());
         }
     }
 }
 
 /// Removes old versions, as a client of the stores.
-async fn collect_garbage(collect: Collect, tls: Option<Tls>) -> client::Result<Timestamp> {
-    let options = client::Options { tls, ..client::Options::default() };
+async fn collect_garbage(collect: Collect, options: client::Options) -> client::Result<Timestamp> {
     let client = Client::connect(collect.stores.join(","), options).await?;
     client.collect_garbage(collect.safe_point).await
 }

@@ -14,14 +14,16 @@ use std::thread;
 
 use engine::Engine;
 use net::tls::Role;
-use node::DirectReads;
+use node::{DirectReads, MemoryLimit};
+use proto::admin::EventKind;
 use wal::RealFs;
 
+use crate::acl::{Denial, Users};
 use crate::addresses::Addresses;
 use crate::clock::Clock;
 use crate::config::{Address, Config, EngineKind};
 use crate::control::{Control, Doors, listen};
-use crate::doors::{COMMANDS, Context, Worker};
+use crate::doors::{COMMANDS, Context, OPERATIONS, Worker};
 use crate::drive::open::Beginning;
 use crate::drive::raft::Surroundings;
 use crate::drive::scheduled::{self, Listening};
@@ -73,11 +75,9 @@ impl Server {
         mut config: Config,
         scheduler: Option<scheduler::Options>,
     ) -> Result<Running, StartError> {
-        let metrics = Arc::new(Metrics::new(COMMANDS.iter().map(|spec| spec.name)));
-        let pool_options =
-            PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
-        let pool = pool::make(config.read_pool, pool_options)?;
-        let base = Base { pool, clock: Arc::default(), halt: Arc::default(), metrics };
+        let users = Users::open(&config.access, &OPERATIONS)
+            .map_err(|error| StartError::Users { reason: error.to_string() })?;
+        let base = Base::new(&config)?;
         node::check_version(&RealFs, &config.path)?;
         if !config.is_leaderless() {
             leaderless::refuse_folder(&config.path)?;
@@ -102,7 +102,7 @@ impl Server {
             status: control.address(),
             peer: None,
         };
-        let Parts { driver, mode, engine, direct, write_thread } = parts;
+        let Parts { driver, mode, engine, direct, memory, write_thread } = parts;
         if let Mode::Cluster(cluster) = &mode {
             addresses.peer = Some(cluster.peers.address());
         }
@@ -110,6 +110,7 @@ impl Server {
         let service = Service {
             driver,
             direct,
+            memory,
             admission: Admission::new(Limits {
                 requests_max: config.max_inflight,
                 bytes_max: config.max_pending_writes.bytes(),
@@ -123,17 +124,13 @@ impl Server {
             0 => thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
             threads => threads,
         };
-        let context = Context::new(config, Arc::new(service), engine, mode, base.halt);
+        let context = Context::new(config, users, Arc::new(service), engine, mode, base.halt);
         let context = Arc::new(context);
         if let Some(options) = scheduler {
-            let cluster = match &context.mode {
-                Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
-                Mode::Solo(_) => None,
-            };
-            let (service, tls) = (Arc::clone(&context.service), context.config.tls.opened());
-            let _ = context.scheduling.set(Scheduling::start(options, service, cluster, tls)?);
+            start_scheduling(&context, options)?;
         }
         let _ = context.addresses.set(addresses);
+        warn_if_exposed(&context, addresses);
         let workers = (0..threads)
             .map(|index| Worker::start(index, Arc::clone(&context), control.pages()))
             .collect::<io::Result<Vec<_>>>()?;
@@ -146,6 +143,32 @@ impl Server {
             write_thread,
             control: Some(control),
         })
+    }
+}
+
+/// Starts a scheduler on the store of this process.
+fn start_scheduling(context: &Context, options: scheduler::Options) -> io::Result<()> {
+    let cluster = match &context.mode {
+        Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
+        Mode::Solo(_) => None,
+    };
+    let client = context.config.client_options();
+    let service = Arc::clone(&context.service);
+    let _ = context.scheduling.set(Scheduling::start(options, service, cluster, client)?);
+    Ok(())
+}
+
+/// Warns if other machines can reach a door while the default user has no password.
+fn warn_if_exposed(context: &Context, addresses: Addresses) {
+    let mut doors = [addresses.native, addresses.resp].into_iter().flatten();
+    if !context.users.is_open() || doors.all(|door| door.ip().is_loopback()) {
+        return;
+    }
+    match context.config.access.protected_mode {
+        true => log::warn!("{}", Denial::Protected),
+        false => log::warn!(
+            "the default user has no password: everybody who can reach this server can use it"
+        ),
     }
 }
 
@@ -163,10 +186,25 @@ struct Parts {
     mode: Mode,
     engine: Arc<dyn Engine>,
     direct: Option<DirectReads>,
+    memory: Arc<MemoryLimit>,
     write_thread: Option<WriteThread>,
 }
 
 impl Base {
+    fn new(config: &Config) -> Result<Base, StartError> {
+        let metrics = Arc::new(Metrics::new(COMMANDS.iter().map(|spec| spec.name)));
+        let pool_options =
+            PoolOptions { threads: config.read_pool_threads, jobs_max: config.max_inflight };
+        let pool = pool::make(config.read_pool, pool_options)?;
+        metrics.events.record(
+            EventKind::Store,
+            None,
+            concat!("started, version ", env!("CARGO_PKG_VERSION")),
+        );
+        let clock = Arc::new(Clock::new(Arc::clone(&metrics.events)));
+        Ok(Base { pool, clock, halt: Arc::default(), metrics })
+    }
+
     /// Opens a store that stands alone.
     fn solo(&self, config: &Config) -> Result<Parts, StartError> {
         let engine = backend::open(config)?;
@@ -181,9 +219,12 @@ impl Base {
             scrub_interval: config.log_scrub_interval.0,
         })?);
         let direct = drive.direct_reads();
+        let memory = drive.memory_limit();
+        memory.set_bytes_max(config.maxmemory.0);
+        memory.set_policy(config.maxmemory_policy);
         let write_thread = Some(WriteThread::start(Arc::clone(&drive))?);
         let (driver, mode) = (Arc::clone(&drive) as Arc<dyn Driver>, Mode::Solo(drive));
-        Ok(Parts { driver, mode, engine, direct, write_thread })
+        Ok(Parts { driver, mode, engine, direct, memory, write_thread })
     }
 
     /// Opens a store of a cluster. A scheduler completes the configuration.
@@ -221,7 +262,7 @@ impl Base {
         };
         let cluster = Cluster::start(config, opened, listener, native, surroundings)?;
         let (driver, mode) = (cluster.driver(), Mode::Cluster(Arc::new(cluster)));
-        Ok(Parts { driver, mode, engine, direct: None, write_thread: None })
+        Ok(Parts { driver, mode, engine, direct: None, memory: Arc::default(), write_thread: None })
     }
 }
 

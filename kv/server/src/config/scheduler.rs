@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use super::manual::Manual;
-use super::{Address, Config, LogConfig, Members, OptionalAddress, Period, TlsConfig};
+use super::{
+    AccessConfig, Address, Config, LogConfig, Members, OptionalAddress, Period, TlsConfig,
+};
 
 /// The configuration of a scheduler.
 #[derive(Clone, Debug, Parser)]
@@ -59,6 +61,10 @@ pub struct SchedulerConfig {
     #[arg(long, value_name = "TIME", default_value = "30m")]
     pub store_down_time: Period,
 
+    /// Flags for users and passwords.
+    #[command(flatten)]
+    pub access: AccessConfig,
+
     /// Flags of the log.
     #[command(flatten)]
     pub log: LogConfig,
@@ -91,6 +97,7 @@ impl SchedulerConfig {
             status_addr: self.status_addr,
             tls: self.tls,
             path: self.path,
+            access: self.access,
             cluster: self.cluster,
             store_id: self.id,
             peer_addr: self.peer_addr,

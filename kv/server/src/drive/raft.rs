@@ -14,6 +14,7 @@
 //! Invariants: the raft thread never waits for a disk; missed ticks are processed before requests, so
 //! that the lease of a thread that was suspended expires before a read is served.
 
+mod notices;
 mod round;
 
 use std::io;
@@ -98,7 +99,7 @@ impl Cluster {
         let (tasks, mut tasks_out) = mpsc::unbounded_channel();
         let (writes, mut writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
-        let link = Link::new(config.scheduler.0.clone(), config.tls.opened());
+        let link = Link::new(config.scheduler.0.clone(), config.client_options());
         let report = scheduled::report(link, scheduler_out, Arc::clone(&inbox), Arc::clone(&peers));
         let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;

@@ -15,8 +15,9 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use engine::{Durability, Engine, Unreadable};
-use node::{Node, Notice, Outcome, ReadResult, Ready, Report, Request};
+use node::{MemoryLimit, Node, Notice, Outcome, ReadResult, Ready, Report, Request};
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use proto::admin::EventKind;
 
 use super::scrub::{DataScrub, Scrubber};
 use crate::clock::Clock;
@@ -115,9 +116,24 @@ impl SoloDrive {
         node::DirectReads::of(&self.owned.lock().node)
     }
 
+    /// Returns the node's limit on the size of its data.
+    pub(crate) fn memory_limit(&self) -> Arc<MemoryLimit> {
+        self.owned.lock().node.memory_limit().expect("the node stands alone")
+    }
+
     /// Returns the error of the last write, if it failed.
     pub(crate) fn failure(&self) -> Option<String> {
         self.failure.lock().clone()
+    }
+
+    /// Records the error of the last write; `None` if it succeeded.
+    fn set_failure(&self, failure: Option<String>) {
+        let mut last = self.failure.lock();
+        if last.is_some() != failure.is_some() {
+            let message = failure.as_deref().unwrap_or("writes succeed again");
+            self.metrics.events.record(EventKind::Disk, None, message);
+        }
+        *last = failure;
     }
 
     /// Returns the number of requests that wait for the write thread.
@@ -196,7 +212,7 @@ impl SoloDrive {
         let Some(write) = write else { return 0 };
         let writes = write.batch.len();
         let result = self.engine.write(write.batch, write.durability);
-        *self.failure.lock() = result.as_ref().err().map(ToString::to_string);
+        self.set_failure(result.as_ref().err().map(ToString::to_string));
         if let Err(error) = &result {
             log::error!("a write failed"; "error" => error.to_string());
         }
@@ -212,6 +228,7 @@ impl SoloDrive {
             move || {
                 let (unreadable, _) = place.check(&*engine, &metrics.data);
                 for Unreadable { cf, key, error } in unreadable {
+                    metrics.events.record(EventKind::Damage, None, error.to_string());
                     log::error!("a value is damaged, and this store has no other copy: set the key \
                         again, or restore a backup"; "cf" => cf.name(),
                         "key" => key.escape_ascii().to_string(), "error" => error.to_string());

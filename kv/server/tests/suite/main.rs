@@ -5,6 +5,7 @@
 mod clocks;
 mod cluster;
 mod config;
+mod events;
 mod fail_stop;
 mod failover;
 mod faults;
@@ -18,6 +19,7 @@ mod kill;
 mod leaderless;
 mod limits;
 mod lsm;
+mod maxmemory;
 mod native;
 mod peers;
 mod recovery;
@@ -31,5 +33,6 @@ mod shutdown;
 mod snapshots;
 mod strangers;
 mod tls;
+mod users;
 
 mod support;
