@@ -325,7 +325,7 @@ impl Client {
         let slot = connection.slot().await;
         *stage = Stage::Sent;
         let call = slot.call(message);
-        let timeout = self.inner.options.attempt_timeout;
+        let timeout = self.inner.options.attempt_timeout + expected_delay(message);
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {
             call.await
         } else {
@@ -346,6 +346,16 @@ impl Inner {
     async fn connection(&self, server: &Server) -> Result<Arc<Connection>> {
         server.channel().connection(&*self.connector, &server.address, &self.options).await
     }
+}
+
+/// Returns how much longer than for a read a healthy server may be silent: a step of a transaction takes time for each
+/// key, and may wait for a lock.
+fn expected_delay(message: &Message) -> Duration {
+    use proto::txn::{Target, Write};
+    let Message::Request(Request::TxnWrite(write)) = message else { return Duration::ZERO };
+    let keys = if let Target::Keys(keys) = write.target() { keys.len() as u64 } else { 0 };
+    let wait_ms = if let Write::PessimisticLock(lock) = write { lock.wait_ms } else { 0 };
+    Duration::from_millis(wait_ms + keys)
 }
 
 /// Sorts the failure of one attempt by what the caller can do.

@@ -19,6 +19,7 @@ mod async_commit;
 mod locks;
 mod snapshot;
 
+mod lease;
 mod reads;
 
 mod commit;
@@ -26,20 +27,22 @@ mod garbage;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::txn::{KeyError, LockInfo, Op, PessimisticLock, Response, Timestamp, Versions};
 
 use crate::client::Client;
 use crate::error::{Error, Result};
-use locks::{KeepAlive, LOCK_TTL_MS, Patience};
+use locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS, WAIT_MAX};
 use reads::Reads;
 use requests::unexpected;
 
 pub use cluster::{Cluster, Pending};
+pub use lease::Lease;
 pub use options::{CommitProtocol, Isolation, TxnOptions};
 pub use requests::Transactions;
-pub use snapshot::Snapshot;
+pub use snapshot::{Page, Snapshot};
 
 /// A transaction. It sees the keys as they were when it began, and its own writes; nobody else sees these before
 /// the commit, and then all at once.
@@ -66,6 +69,8 @@ pub struct Transaction {
     primary: Option<Bytes>,
     /// Renews the locks while there are any.
     keep_alive: Option<KeepAlive>,
+    /// Longest wait of a write for the locks of others.
+    lock_wait: Duration,
 }
 
 /// Buffered operation on a key.
@@ -153,8 +158,17 @@ impl Transactions {
         let snapshot = self.snapshot(self.timestamp().await?);
         let (writes, for_update_ts) = (BTreeMap::new(), Timestamp::default());
         let reads = (options.isolation == Isolation::Serializable).then(Reads::default);
-        let (primary, keep_alive) = (None, None);
-        Ok(Transaction { options, snapshot, writes, reads, for_update_ts, primary, keep_alive })
+        let (primary, keep_alive, lock_wait) = (None, None, WAIT_MAX);
+        Ok(Transaction {
+            options,
+            snapshot,
+            writes,
+            reads,
+            for_update_ts,
+            primary,
+            keep_alive,
+            lock_wait,
+        })
     }
 }
 
@@ -179,6 +193,22 @@ impl Transaction {
             reads.add(key, value.clone());
         }
         Ok(value)
+    }
+
+    /// Reads many keys: a place for each, in the order asked for.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn batch_get(&self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let mut values = self.snapshot.batch_get(keys.iter().cloned()).await?;
+        for (key, value) in keys.iter().zip(&mut values) {
+            if let Some(own) = self.writes.get(key).and_then(Change::value) {
+                *value = own;
+            } else if let Some(reads) = &self.reads {
+                reads.add(key.clone(), value.clone());
+            }
+        }
+        Ok(values)
     }
 
     /// Reads the keys from `start` to before `end`, ascending, at most `limit` of them.
@@ -243,39 +273,72 @@ impl Transaction {
     /// # Errors
     /// See [`Error`].
     pub async fn get_for_update(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>> {
-        let (key, txns) = (key.into(), self.snapshot.txns().clone());
-        let primary = self.primary.as_ref().unwrap_or(&key).clone();
-        let mut patience = Patience::in_queue(self.start_ts());
-        let stored = loop {
-            let for_update_ts = txns.timestamp().await?;
+        let key = key.into();
+        let (_, mut stored) = self.lock(std::slice::from_ref(&key), None).await?;
+        let own = self.writes.get(&key).and_then(Change::value);
+        Ok(own.unwrap_or(stored.pop().flatten()))
+    }
+
+    /// Locks keys that were read at `read_ts`, which is not before the start. Returns whether those that were not
+    /// locked yet are known to be unchanged since. If not, read them again at a new timestamp.
+    ///
+    /// # Errors
+    /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
+    pub async fn lock_keys(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
+        let is_locked = |key: &Bytes| self.writes.get(key).is_some_and(|it| it.is_locked);
+        let keys: Vec<Bytes> = keys.iter().filter(|key| !is_locked(key)).cloned().collect();
+        // The primary goes first: the other locks live as long as its lock is renewed.
+        let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
+        let mut is_unchanged = true;
+        for keys in primary.chunks(1).chain(others.chunks(STEP_KEYS)) {
+            is_unchanged &= self.lock(keys, Some(read_ts)).await?.0 <= read_ts;
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
+    pub fn limit_lock_wait(&mut self, limit: Duration) {
+        self.lock_wait = limit;
+    }
+
+    /// Locks at least one key. Returns a timestamp since which the keys are unchanged, and their values.
+    async fn lock(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+    ) -> Result<(Timestamp, Vec<Option<Bytes>>)> {
+        let txns = self.snapshot.txns().clone();
+        let primary = self.primary.as_ref().unwrap_or(&keys[0]).clone();
+        let mut patience = Patience::in_queue(self.start_ts()).at_most(self.lock_wait);
+        let (for_update_ts, values) = loop {
+            let now = txns.timestamp().await?;
             let request = PessimisticLock {
-                keys: vec![key.clone()],
+                keys: keys.to_vec(),
                 primary: primary.clone(),
                 start_ts: self.start_ts(),
-                ttl_ms: LOCK_TTL_MS + self.start_ts().ms_until(for_update_ts),
-                for_update_ts,
+                ttl_ms: LOCK_TTL_MS + self.start_ts().ms_until(now),
+                for_update_ts: read_ts.unwrap_or(now),
                 returns_values: true,
                 only_if_exists: false,
                 wait_ms: patience.wait_ms(),
                 takes_newest: true,
             };
             match txns.step(request.into()).await? {
-                Response::Locked { for_update_ts, mut values } => {
-                    self.for_update_ts = self.for_update_ts.max(for_update_ts);
-                    break values.pop().flatten();
-                }
+                Response::Locked { for_update_ts, values } => break (for_update_ts, values),
                 Response::Failed(errors) => txns.resolve(errors, &mut patience).await?,
                 _ => return Err(unexpected()),
             }
         };
+        self.for_update_ts = self.for_update_ts.max(for_update_ts);
         if self.primary.is_none() {
             self.keep_alive = Some(KeepAlive::start(&txns, primary.clone(), self.start_ts()));
             self.primary = Some(primary);
         }
-        let own = self.writes.get(&key).and_then(Change::value);
-        let op = self.writes.remove(&key).map_or(Op::Lock, |it| it.op);
-        self.writes.insert(key, Change { op, is_locked: true });
-        Ok(own.unwrap_or(stored))
+        for key in keys {
+            let op = self.writes.remove(key).map_or(Op::Lock, |it| it.op);
+            self.writes.insert(key.clone(), Change { op, is_locked: true });
+        }
+        Ok((for_update_ts, values))
     }
 
     /// Rolls the transaction back, and releases its locks at once instead of at their expiry.

@@ -1,14 +1,16 @@
 //! The commit of a transaction: in one phase, asynchronously, or in two phases.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use proto::txn::{
     CommitMode, ConflictReason, KeyError, Mutation, Prewrite, Response, Timestamp, Write,
 };
 
-use super::locks::{KeepAlive, LOCK_TTL_MS, Patience};
+use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS};
 use super::reads::ReadSet;
 use super::requests::{Transactions, failed, unexpected};
-use super::{CommitProtocol, Transaction};
+use super::{CommitProtocol, Lease, Transaction};
 use crate::error::{Error, Result};
 
 /// Bytes of keys and values after which a prewrite ends, and another one begins.
@@ -29,7 +31,15 @@ impl Transaction {
     /// [`Error::Conflict`] if another transaction has changed one of the keys: run this one again.
     /// [`Error::Undetermined`] if nobody knows whether it is committed. See [`Error`] for the others; nothing was
     /// changed then.
-    pub async fn commit(mut self) -> Result<Timestamp> {
+    pub async fn commit(self) -> Result<Timestamp> {
+        self.commit_under(None).await
+    }
+
+    /// Commits at a timestamp at which a lease is valid. It is renewed if necessary.
+    ///
+    /// # Errors
+    /// As [`Transaction::commit`]; [`KeyError::ReadChanged`] if the lease has expired and cannot be renewed.
+    pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // Prewrites fail if a key has changed that the transaction writes; other reads are checked apart.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);
@@ -54,12 +64,16 @@ impl Transaction {
             primary,
             start_ts,
             for_update_ts: self.for_update_ts,
+            // A region that would choose a later timestamp falls back to two phases.
+            max_commit_ts: lease.as_ref().map(Lease::expiry),
             ..Prewrite::default()
         };
-        let committed = match txns.prewrite(&prewrite, mutations).await {
+        let committed = match txns.prewrite(&prewrite, mutations, self.lock_wait).await {
             Ok(Prewritten::Committed(commit_ts)) => return Ok(commit_ts),
             Ok(Prewritten::At(commit_ts)) => Ok(commit_ts),
-            Ok(Prewritten::Locked) => txns.commit_primary(&prewrite.primary, start_ts, reads).await,
+            Ok(Prewritten::Locked) => {
+                txns.commit_primary(&prewrite.primary, start_ts, reads, lease).await
+            }
             // Without a second phase it is not committed.
             Err(error) if prewrite.mode == CommitMode::TwoPhase || is_final(&error) => {
                 Err(error.into_unfinished())
@@ -77,8 +91,11 @@ impl Transaction {
             }
         };
         // It is committed. Whoever meets a lock of it first finishes it as well.
-        let (cluster, commit) = (txns.cluster.clone(), Write::Commit { keys, start_ts, commit_ts });
-        cluster.spawn(Box::pin(async move { drop(txns.step(commit).await) }));
+        txns.cluster.clone().spawn(Box::pin(async move {
+            for keys in keys.chunks(STEP_KEYS) {
+                drop(txns.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
+            }
+        }));
         Ok(commit_ts)
     }
 }
@@ -123,10 +140,11 @@ impl Transactions {
         &self,
         common: &Prewrite,
         mut mutations: Vec<Mutation>,
+        lock_wait: Duration,
     ) -> Result<Prewritten> {
         mutations.sort_by_key(|it| it.key != common.primary);
         if common.mode != CommitMode::TwoPhase {
-            return self.prewrite_part(common, &mutations).await;
+            return self.prewrite_part(common, &mutations, lock_wait).await;
         }
         let mut rest = &mutations[..];
         while !rest.is_empty() {
@@ -137,13 +155,18 @@ impl Transactions {
             };
             let len = rest.iter().position(is_full).map_or(rest.len(), |last| last + 1);
             let part = rest.split_off(..len).unwrap_or_default();
-            self.prewrite_part(common, part).await?;
+            self.prewrite_part(common, part, lock_wait).await?;
         }
         Ok(Prewritten::Locked)
     }
 
-    async fn prewrite_part(&self, common: &Prewrite, mutations: &[Mutation]) -> Result<Prewritten> {
-        let mut patience = Patience::new(Some(common.start_ts));
+    async fn prewrite_part(
+        &self,
+        common: &Prewrite,
+        mutations: &[Mutation],
+        lock_wait: Duration,
+    ) -> Result<Prewritten> {
+        let mut patience = Patience::new(Some(common.start_ts)).at_most(lock_wait);
         loop {
             let now = self.timestamp().await?;
             let prewrite = Prewrite {
@@ -151,7 +174,11 @@ impl Transactions {
                 ttl_ms: LOCK_TTL_MS + common.start_ts.ms_until(now),
                 // After all transactions that were committed before.
                 min_commit_ts: now.next(),
-                max_commit_ts: Some(now.after_ms(MAX_COMMIT_MS)),
+                max_commit_ts: common
+                    .max_commit_ts
+                    .into_iter()
+                    .chain([now.after_ms(MAX_COMMIT_MS)])
+                    .min(),
                 ..common.clone()
             };
             match self.step(prewrite.into()).await? {
@@ -173,10 +200,14 @@ impl Transactions {
         primary: &Bytes,
         start_ts: Timestamp,
         reads: Option<ReadSet>,
+        mut lease: Option<Lease>,
     ) -> Result<Timestamp> {
         let mut patience = Patience::new(None);
         loop {
             let commit_ts = self.timestamp().await?;
+            if let Some(lease) = lease.as_mut().filter(|lease| lease.expiry() < commit_ts) {
+                lease.renew(self.snapshot(commit_ts), start_ts).await?;
+            }
             if let Some(reads) = &reads {
                 patience.check(commit_ts)?;
                 let snapshot = self.snapshot(commit_ts).ignoring(start_ts);

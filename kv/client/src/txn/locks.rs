@@ -15,13 +15,19 @@ use super::requests::{Transactions, failed, unexpected};
 use crate::error::{Error, Result};
 
 /// Longest time for which a request waits for other transactions' locks.
-const WAIT_MAX: Duration = Duration::from_secs(10);
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// Time to live of locks in milliseconds. A transaction that takes longer renews them.
 pub(super) const LOCK_TTL_MS: u64 = 3000;
 
 /// Time in milliseconds after which the scheduler is told again that a transaction still waits.
 const WAIT_KNOWN_MS: u64 = 1000;
+
+/// Maximum number of keys that one request locks, commits or rolls back.
+pub(super) const STEP_KEYS: usize = 1024;
+
+/// Number of locks from which on those of one transaction are resolved together.
+const MANY_LOCKS: usize = 16;
 
 /// State of a transaction, as its primary key shows it.
 enum Fate {
@@ -47,6 +53,8 @@ pub(super) struct Patience {
     is_queued: bool,
     /// Time in milliseconds until a lock that it met expires.
     expires_ms: u64,
+    /// Longest wait; `None` means [`WAIT_MAX`].
+    limit: Option<Duration>,
 }
 
 impl Patience {
@@ -59,6 +67,11 @@ impl Patience {
         Patience { is_queued: true, ..Patience::new(Some(waiter)) }
     }
 
+    /// Limits the wait. Locks that are met first are resolved in any case: their transactions may have ended.
+    pub(super) fn at_most(self, limit: Duration) -> Patience {
+        Patience { limit: Some(limit.max(Duration::from_millis(1))), ..self }
+    }
+
     /// Returns the time in milliseconds for which a store should let the next request wait. It is 0 until the
     /// scheduler knows of the wait, and ends when the lock may have expired.
     pub(super) fn wait_ms(&mut self) -> u64 {
@@ -66,7 +79,8 @@ impl Patience {
             None => 0,
             Some(_) => {
                 let pause_ms = self.next_pause().as_millis() as u64;
-                self.expires_ms.clamp(pause_ms, WAIT_KNOWN_MS)
+                let limit_ms = self.limit.unwrap_or(WAIT_MAX).as_millis() as u64;
+                self.expires_ms.clamp(pause_ms, WAIT_KNOWN_MS).min(limit_ms)
             }
         }
     }
@@ -77,7 +91,8 @@ impl Patience {
     /// [`Error::LockTimeout`] if it has waited too long.
     pub(super) fn check(&mut self, now: Timestamp) -> Result<()> {
         let waited = Duration::from_millis(self.since.get_or_insert(now).ms_until(now));
-        if waited < WAIT_MAX { Ok(()) } else { Err(Error::LockTimeout { after: WAIT_MAX }) }
+        let limit = self.limit.unwrap_or(WAIT_MAX);
+        if waited < limit { Ok(()) } else { Err(Error::LockTimeout { after: limit }) }
     }
 
     /// Returns the longest time of the next pause: it doubles from 2 to 100 ms.
@@ -117,18 +132,21 @@ impl Transactions {
         let locks = locks.collect::<Result<Vec<LockInfo>>>()?;
         let (mut is_alive, now) = (false, self.timestamp().await?);
         patience.check(now)?;
-        for lock in locks {
+        let is_same =
+            |a: &LockInfo, b: &LockInfo| (a.start_ts, &a.primary) == (b.start_ts, &b.primary);
+        for same in locks.chunk_by(|a, b| locks.len() >= MANY_LOCKS && is_same(a, b)) {
+            let (lock, keys) = (&same[0], same.iter().map(|it| it.key.clone()).collect());
             let (key, start_ts) = (lock.key.clone(), lock.start_ts);
             let expires_ms = lock.ttl_ms.saturating_sub(start_ts.ms_until(now));
-            match self.fate(&lock, point.ts, now).await? {
+            match self.fate(lock, point.ts, now).await? {
                 Fate::Committed(commit_ts) => {
                     let is_seen = commit_ts <= point.ts;
                     if is_seen { &mut point.committed } else { &mut point.ignored }.push(start_ts);
-                    self.step(Write::Commit { keys: vec![key], start_ts, commit_ts }).await?;
+                    self.step(Write::Commit { keys, start_ts, commit_ts }).await?;
                 }
                 Fate::RolledBack => {
                     point.ignored.push(start_ts);
-                    self.roll_back(vec![key], start_ts).await?;
+                    self.roll_back(keys, start_ts).await?;
                 }
                 Fate::Later => point.ignored.push(start_ts),
                 Fate::Alive => {
@@ -216,14 +234,14 @@ impl Transactions {
 
     /// Removes the locks of a transaction on some keys.
     pub(super) async fn roll_back(&self, keys: Vec<Bytes>, start_ts: Timestamp) -> Result<()> {
-        if keys.is_empty() {
-            return Ok(());
+        for keys in keys.chunks(STEP_KEYS) {
+            match self.step(Write::Rollback { keys: keys.to_vec(), start_ts }).await? {
+                Response::Done => {}
+                Response::Failed(errors) => return Err(failed(errors)),
+                _ => return Err(unexpected()),
+            }
         }
-        match self.step(Write::Rollback { keys, start_ts }).await? {
-            Response::Done => Ok(()),
-            Response::Failed(errors) => Err(failed(errors)),
-            _ => Err(unexpected()),
-        }
+        Ok(())
     }
 
     /// Removes them in the background.

@@ -21,6 +21,15 @@ pub struct Snapshot {
     ignored: Option<Timestamp>,
 }
 
+/// A part of a range.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    /// Keys and values, in the requested order.
+    pub pairs: Vec<(Bytes, Bytes)>,
+    /// Start of the rest of the range, or its end if the order is descending; `None` if nothing is left.
+    pub next: Option<Bytes>,
+}
+
 impl Transactions {
     /// See [`Client::snapshot`](crate::Client::snapshot).
     #[must_use]
@@ -85,19 +94,36 @@ impl Snapshot {
         let (mut all, mut from) = (Vec::new(), Some(start.into()));
         while let Some(start) = from.take().filter(|_| all.len() < limit) {
             let limit = u32::try_from(limit - all.len()).unwrap_or(u32::MAX).min(PAGE);
-            let read = |point| {
-                let (start, end) = (start.clone(), end.clone());
-                Read::Scan { start, end, limit, reverse: false, keys_only: false, point }
-            };
-            match self.read(read).await? {
-                Response::Pairs { pairs, next } if next.as_ref() != Some(&start) => {
-                    all.extend(pairs);
-                    from = next;
-                }
-                _ => return Err(unexpected()),
-            }
+            let page = self.page(start, end.clone(), limit, false).await?;
+            all.extend(page.pairs);
+            from = page.next;
         }
         Ok(all)
+    }
+
+    /// Reads as many of the keys from `start` to before `end` as one response holds, at most `limit`: the first ones,
+    /// or with `reverse` the last ones in descending order.
+    ///
+    /// # Errors
+    /// See [`Error`](crate::Error).
+    pub async fn page(
+        &self,
+        start: Bytes,
+        end: Option<Bytes>,
+        limit: u32,
+        reverse: bool,
+    ) -> Result<Page> {
+        let read = |point| {
+            let (start, end) = (start.clone(), end.clone());
+            Read::Scan { start, end, limit, reverse, keys_only: false, point }
+        };
+        let from = if reverse { end.as_ref() } else { Some(&start) };
+        match self.read(read).await? {
+            Response::Pairs { pairs, next } if next.is_none() || next.as_ref() != from => {
+                Ok(Page { pairs, next })
+            }
+            _ => Err(unexpected()),
+        }
     }
 
     /// Sends a read until no lock stops it.
