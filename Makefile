@@ -139,6 +139,37 @@ grpc-check: ## see whether that code is what the files in proto/tikv say
 test-full-disk: ## fill disks, alone and in a cluster, and make room again (mounts small ones; needs util-linux; DISK_MIB="700 3072" for others)
 	DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount $(TEST_OUTSIDE) full_disk_mounted:: $(ARGS)
 
+# The SQL server.
+.PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-index
+PYTHON ?= python3
+SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop $(PYTHON) -B
+
+test-sql: ## the tests of the SQL server, on a cluster in memory (SQL_SEEDS=100 for more random statements)
+	$(CARGO) test --package tinykv-sql $(ARGS)
+
+test-sql-interop: target/interop-sql/node_modules/mysql2 ## run mysql, mysqldump, sysbench and drivers of Python, Node and Java against it
+	@for program in mysql sysbench java; do command -v $$program > /dev/null || \
+	  { echo 'install the clients: apt install mariadb-client sysbench default-jdk-headless libmariadb-java'; exit 1; }; done
+	@$(PYTHON) -c 'import pymysql, mysql.connector, sqlalchemy' || \
+	  { echo 'install the drivers: python3 -m pip install pymysql mysql-connector-python sqlalchemy'; exit 1; }
+	$(CARGO) build --bins --examples
+	NODE_PATH=target/interop-sql/node_modules $(SQL_PYTHON) kv/sql/tests/interop/clients.py $(ARGS)
+
+target/interop-sql/node_modules/mysql2:
+	npm install --no-fund --no-audit --prefix target/interop-sql mysql2@3
+
+sqllogictest: ## run files of SQLite's sqllogictest on it (FILES='../sqllogictest/test/select*.test')
+	$(CARGO) run --release --package tinykv-sql --example sqllogictest -- $(FILES)
+
+faults-sql: sql-release ## a bank and lists in SQL, while servers, stores and the scheduler are killed (MINUTES=10 SEED=1)
+	BIN=target/release MINUTES=$(MINUTES) SEED=$(SEED) $(SQL_PYTHON) kv/sql/tests/interop/faults.py
+
+bench-sql: sql-release ## compare with MariaDB and Galera under sysbench (THREADS='1 16 64' RUNS=3 TIME=10 ROWS=100000)
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/galera.py
+
+bench-sql-index: sql-release ## build an index while its table is written (ROWS=1000000)
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/index.py
+
 # What takes long. CI runs short forms.
 .PHONY: mutants designs mutants-rocksdb book course-docs course-gate fuzz
 

@@ -1,4 +1,4 @@
-# What a learner's Makefile and that of the solution have in common: the simulators, and a target for each
+# What a learner's Makefile and that of the solution have in common: the simulators, SQL, and a target for each
 # suite of the course, such as project1a.
 
 SEEDS ?= 1000
@@ -13,6 +13,14 @@ sim-placement: ## placement by the scheduler with 10, 100 and 1,000 simulated st
 
 sim-membership: ## how soon leaderless stores notice deaths and joins, with 5, 50 and 500 of them (ARGS='--stores 50 --seed 7')
 	$(CARGO) run --release --package tinykv-sim --example membership -- $(ARGS)
+
+.PHONY: sql sql-release
+sql-release:
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release --package tinykv-sql
+
+sql: sql-release ## build and start a cluster in ./cluster with tinysql-server on port 4000 (NODES=1, ARGS='-P 3306')
+	BIN=target/release NODES=$(NODES) kv/sql/cluster.sh $(ARGS)
 
 # The stages of the course: one file tests/stage_<name>.rs in each crate that has a part in it.
 STAGE_FILES := $(wildcard raft/tests/stage_*.rs scheduler/tests/stage_*.rs kv/*/tests/stage_*.rs)

@@ -1,20 +1,56 @@
 //! `tinysql-server`: a MySQL server that keeps everything in the transactions of a cluster, so that any number of
-//! servers may stand in front of the same stores.
+//! servers can stand in front of the same stores.
 //!
-//! A statement takes this way:
+//! Each module uses only those below it:
 //!
 //! ```text
-//!  mysql     the protocol: packets, logins, prepared statements, rows as text or binary
-//!  executor  the statement: its names, its plan, its rows, its transaction
-//!  client    the keys of the rows, wherever they are
+//!  server     sockets, a thread for each connection, status pages, stopping
+//!  mysql      the protocol: packets, logins, prepared statements, rows as text or binary
+//!  session    variables, the open transaction, SHOW, information_schema
+//!  instance   what sessions share: process list, metrics
+//!  ddl        changes of the catalog, while other servers go on
+//!  executor   runs a plan
+//!  store      transactions made of statements, on kv/client; the schema lease
+//!  planner    names, types, privileges, indexes, the order of joins
+//!  plan       the operators
+//!  function   scalar and aggregate functions
+//!  syntax     from text to a tree
+//!  catalog    databases, tables, users
+//!  codec      from rows to keys and values
+//!  value      MySQL's types, comparisons and conversions
 //! ```
 //!
-//! The two halves meet in [`Execute`].
+//! Nothing below `store` does IO.
 
 mod error;
-mod execute;
 mod value;
 
+pub mod codec;
+
+mod catalog;
+mod syntax;
+
+mod function;
+mod plan;
+mod planner;
+
+mod store;
+
+mod executor;
+
+mod ddl;
+mod instance;
+mod result;
+mod session;
+
+mod mysql;
+mod server;
+
 pub use error::{Error, Kind, Result};
-pub use execute::{Done, Execute, Prepared, Sink};
-pub use value::{Column, ColumnType, Value};
+pub use instance::{Instance, Options};
+pub use mysql::{Transport, serve};
+pub use result::{Done, ResultColumn, Rows, Sink};
+pub use server::{Discovery, Server};
+pub use session::Session;
+pub use syntax::{Parsed, Script};
+pub use value::{Collation, Length, Type, Value};

@@ -1,93 +1,269 @@
-//! Values and columns, as the protocol and the executor exchange them.
+//! Values with MySQL's rules for comparing and converting them: [`Value`], and their static types: [`Type`].
 
+mod collation;
+pub(crate) mod json;
+pub(crate) mod number;
+pub(crate) mod time;
+mod types;
+
+mod convert;
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
 use bytes::Bytes;
+use chrono::{NaiveDate, NaiveDateTime};
 
-/// Value of a cell or of a parameter.
+pub use collation::Collation;
+pub use types::{Length, Type};
+
+/// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
+pub(crate) const PACKET_BYTES_MAX: usize = 64 << 20;
+
+/// Value of a cell, a parameter or an expression. Cloning it is cheap.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value {
     /// No value.
     #[default]
     Null,
-    /// A signed integer.
-    Int(i64),
-    /// An integer above those that are signed.
-    UInt(u64),
-    /// A number with a fraction.
+    /// An integer from `i64::MIN` to `u64::MAX`.
+    Int(i128),
+    /// An exact number.
+    Decimal(Arc<BigDecimal>),
+    /// A finite floating-point number.
     Double(f64),
-    /// Characters: text, and also decimals, dates and times in MySQL's notation.
-    Text(String),
+    /// Characters.
+    Text(Arc<str>, Collation),
     /// Bytes without a character set.
     Bytes(Bytes),
-}
-
-/// A column of a result.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Column {
-    /// Its name or alias.
-    pub name: String,
-    /// Its name in its table; empty if it is computed.
-    pub original_name: String,
-    /// Its table; empty if it is computed.
-    pub table: String,
-    /// The database of its table; empty if it is computed.
-    pub database: String,
-    /// Its type.
-    pub kind: ColumnType,
-    /// Whether its integers have no sign.
-    pub is_unsigned: bool,
-    /// Whether it is never null.
-    pub is_not_null: bool,
-    /// Whether it belongs to the primary key.
-    pub is_primary_key: bool,
-    /// The number of digits after the point of a decimal.
-    pub decimals: u8,
-}
-
-/// Type of a column, with the number that the protocol has for it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[repr(u8)]
-pub enum ColumnType {
-    /// Eight bits.
-    TinyInt = 1,
-    /// 16 bits.
-    SmallInt = 2,
-    /// 32 bits.
-    Int = 3,
-    /// Single precision.
-    Float = 4,
-    /// Double precision.
-    Double = 5,
-    /// Only nulls.
-    Null = 6,
-    /// A moment, stored in UTC.
-    Timestamp = 7,
-    /// 64 bits.
-    BigInt = 8,
-    /// 24 bits.
-    MediumInt = 9,
     /// A day.
-    Date = 10,
-    /// A time of a day, or between two moments.
-    Time = 11,
-    /// A day and a time.
-    DateTime = 12,
-    /// A year.
-    Year = 13,
-    /// Bits.
-    Bit = 16,
-    /// A document.
-    Json = 245,
-    /// A number with a fixed count of digits after the point.
-    Decimal = 246,
-    /// One of some words.
-    Enum = 247,
-    /// Any of some words.
-    Set = 248,
-    /// Long bytes.
-    Blob = 252,
-    /// Characters.
-    #[default]
-    VarChar = 253,
-    /// Characters, padded.
-    Char = 254,
+    Date(NaiveDate),
+    /// A moment in UTC, and the number of fractional digits that are shown.
+    DateTime(NaiveDateTime, u8),
+    /// A duration in microseconds, and the number of fractional digits that are shown.
+    Time(i64, u8),
 }
+
+impl Value {
+    /// Returns text if the bytes are UTF-8, and bytes otherwise.
+    pub(crate) fn of_string(bytes: &[u8]) -> Value {
+        str::from_utf8(bytes)
+            .map_or_else(|_| Value::Bytes(Bytes::copy_from_slice(bytes)), Value::from)
+    }
+
+    pub(crate) fn is_null(&self) -> bool {
+        matches!(self, Value::Null)
+    }
+
+    /// Returns the value as a condition; `None` means unknown.
+    pub(crate) fn truth(&self) -> Option<bool> {
+        match self {
+            Value::Null => None,
+            Value::Int(int) => Some(*int != 0),
+            Value::Decimal(decimal) => Some(!decimal.is_zero()),
+            other => Some(other.to_double() != 0.0),
+        }
+    }
+
+    /// Returns the nearest integer, saturating.
+    pub(crate) fn to_int(&self) -> i128 {
+        match self {
+            Value::Int(int) => *int,
+            Value::Double(double) => double.round_ties_even() as i128,
+            other => {
+                let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
+                rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
+            }
+        }
+    }
+
+    /// Returns the nearest 64-bit integer, saturating.
+    pub(crate) fn to_i64(&self) -> i64 {
+        self.to_int().clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+
+    pub(crate) fn to_double(&self) -> f64 {
+        match self {
+            Value::Int(int) => *int as f64,
+            Value::Double(double) => *double,
+            other => number::parse_double(&other.digits()),
+        }
+    }
+
+    pub(crate) fn to_decimal(&self) -> Cow<'_, BigDecimal> {
+        match self {
+            Value::Int(int) => Cow::Owned((*int).into()),
+            Value::Decimal(decimal) => Cow::Borrowed(decimal),
+            other => Cow::Owned(number::parse_decimal(&other.digits())),
+        }
+    }
+
+    /// Returns the text from which a number is read: a date counts as `YYYYMMDD`.
+    fn digits(&self) -> Cow<'_, str> {
+        match self {
+            Value::Date(_) | Value::DateTime(..) => {
+                self.to_string().replace(['-', ' ', ':'], "").into()
+            }
+            Value::Time(..) => self.to_string().replace(':', "").into(),
+            other => other.to_text(),
+        }
+    }
+
+    pub(crate) fn to_text(&self) -> Cow<'_, str> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text),
+            Value::Bytes(bytes) => String::from_utf8_lossy(bytes),
+            other => Cow::Owned(other.to_string()),
+        }
+    }
+
+    pub(crate) fn to_bytes(&self) -> Cow<'_, [u8]> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
+            Value::Bytes(bytes) => Cow::Borrowed(bytes),
+            other => Cow::Owned(other.to_string().into_bytes()),
+        }
+    }
+
+    /// Returns the value as a moment; `None` if it is not a valid one.
+    pub(crate) fn to_datetime(&self) -> Option<NaiveDateTime> {
+        match self {
+            Value::Date(date) => Some((*date).into()),
+            Value::DateTime(moment, _) => Some(*moment),
+            Value::Time(..) => None,
+            other => time::parse_datetime(&other.to_text()),
+        }
+    }
+
+    /// Returns the value as a duration or a time of day, in microseconds.
+    pub(crate) fn to_time(&self) -> Option<i64> {
+        match self {
+            Value::Time(micros, _) => Some(*micros),
+            other => {
+                time::parse_time(&other.to_text()).or_else(|| other.to_datetime().map(time::of_day))
+            }
+        }
+    }
+
+    pub(crate) fn collation(&self) -> Collation {
+        match self {
+            Value::Text(_, collation) => *collation,
+            Value::Bytes(_) => Collation::Binary,
+            _ => Collation::default(),
+        }
+    }
+
+    /// Compares as SQL does; `None` if a value is null, or no valid date where one is needed.
+    pub(crate) fn compare(&self, other: &Value) -> Option<Ordering> {
+        use Value::{Bytes, Date, DateTime, Double, Int, Null, Text, Time};
+        Some(match (self, other) {
+            (Null, _) | (_, Null) => return None,
+            (Int(a), Int(b)) => a.cmp(b),
+            (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
+            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
+            (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
+                self.to_datetime()?.cmp(&other.to_datetime()?)
+            }
+            (Time(..), _) | (_, Time(..)) => self.to_time()?.cmp(&other.to_time()?),
+            (Double(_), _) | (_, Double(_)) => self.to_double().partial_cmp(&other.to_double())?,
+            _ => self.to_decimal().cmp(&other.to_decimal()),
+        })
+    }
+
+    /// Returns roughly the number of bytes that it occupies in memory.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of::<Value>()
+            + match self {
+                Value::Text(text, _) => text.len(),
+                Value::Bytes(bytes) => bytes.len(),
+                Value::Decimal(_) => size_of::<BigDecimal>(),
+                _ => 0,
+            }
+    }
+
+    /// Returns the value as it is written in a statement.
+    pub(crate) fn to_literal(&self) -> String {
+        match self {
+            Value::Null | Value::Int(_) | Value::Decimal(_) | Value::Double(_) => self.to_string(),
+            Value::Bytes(bytes) => format!("x'{}'", hex::encode(bytes)),
+            other => quote(&other.to_text()),
+        }
+    }
+}
+
+/// Returns text as a string literal.
+pub(crate) fn quote(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Null => f.write_str("NULL"),
+            Value::Int(int) => write!(f, "{int}"),
+            Value::Decimal(decimal) => decimal.write_plain_string(f),
+            Value::Double(double) if *double == 0.0 || (1e-15..1e15).contains(&double.abs()) => {
+                write!(f, "{double}")
+            }
+            Value::Double(double) => write!(f, "{double:e}"),
+            Value::Text(..) | Value::Bytes(_) => f.write_str(&self.to_text()),
+            Value::Date(date) => write!(f, "{date}"),
+            Value::DateTime(moment, digits) => {
+                write!(f, "{} {}", moment.date(), Value::Time(time::of_day(*moment), *digits))
+            }
+            Value::Time(micros, digits) => time::write(f, *micros, *digits),
+        }
+    }
+}
+
+impl From<&str> for Value {
+    fn from(text: &str) -> Value {
+        Value::Text(text.into(), Collation::default())
+    }
+}
+
+impl From<String> for Value {
+    fn from(text: String) -> Value {
+        text.as_str().into()
+    }
+}
+
+impl From<Vec<u8>> for Value {
+    fn from(bytes: Vec<u8>) -> Value {
+        Value::Bytes(bytes.into())
+    }
+}
+
+impl From<BigDecimal> for Value {
+    fn from(decimal: BigDecimal) -> Value {
+        Value::Decimal(Arc::new(decimal))
+    }
+}
+
+impl From<f64> for Value {
+    /// Returns null for what is not finite.
+    fn from(double: f64) -> Value {
+        if double.is_finite() { Value::Double(double) } else { Value::Null }
+    }
+}
+
+impl<T: Into<Value>> From<Option<T>> for Value {
+    fn from(value: Option<T>) -> Value {
+        value.map_or(Value::Null, Into::into)
+    }
+}
+
+macro_rules! from_integers {
+    ($($int:ty),+) => {$(
+        impl From<$int> for Value {
+            fn from(int: $int) -> Value {
+                Value::Int(int as i128)
+            }
+        }
+    )+};
+}
+
+from_integers!(bool, u8, u16, i32, u32, i64, u64, usize);

@@ -13,11 +13,12 @@ use crate::files::{self, Files};
 pub(crate) const OVERLAY: &str = "docs/course/start";
 
 /// Files and folders that are for those who work on the solution.
-const LEFT_OUT: [&str; 9] = [
+const LEFT_OUT: [&str; 10] = [
     ".ci",
     "deny.toml",
     "kv/server/bench",
     "kv/sim/corpus.txt",
+    "kv/sql/bench",
     "kv/wal/bench",
     "kv/wal/fuzz",
     "proto/fuzz",

@@ -1,0 +1,165 @@
+//! Databases, tables, views and users: [`Catalog`]. It is stored in the cluster, as the rows are.
+//!
+//! ```text
+//!  "m_version"              -> counter that every change raises; also the source of table ids
+//!  "m_object/" kind "/" id  -> an [`Object`] as JSON
+//!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
+//!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
+//! ```
+
+mod table;
+mod user;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::error::{Error, Result, bail, error};
+use crate::value::Collation;
+
+pub(crate) use table::{Check, Column, Index, IndexState, Table};
+pub(crate) use user::{Level, Password, Privilege, User};
+
+pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
+pub(crate) const OBJECT_PREFIX: &str = "m_object/";
+
+/// The database whose tables describe the others.
+pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
+
+/// The objects of a cluster at one version.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Catalog {
+    /// 0 until the first server has started.
+    pub(crate) version: u64,
+    /// The default collation of each database.
+    pub(crate) databases: BTreeMap<String, Collation>,
+    pub(crate) tables: BTreeMap<Name, Arc<Table>>,
+    pub(crate) views: BTreeMap<Name, View>,
+    pub(crate) users: BTreeMap<String, User>,
+    /// Prefixes of dropped tables and indexes whose keys are still to be deleted.
+    pub(crate) garbage: BTreeSet<Vec<u8>>,
+}
+
+/// Full name of a table or a view. Case matters, as in MySQL on Linux.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Name {
+    pub(crate) database: String,
+    pub(crate) table: String,
+}
+
+/// A stored query.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct View {
+    pub(crate) name: Name,
+    pub(crate) columns: Vec<Column>,
+    pub(crate) query: String,
+    /// The user with whose privileges the query runs.
+    pub(crate) definer: String,
+    /// The database of the tables that the query names without one.
+    pub(crate) default_database: Option<String>,
+}
+
+/// An entry of the catalog.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Object {
+    Database(String, Collation),
+    Table(Arc<Table>),
+    View(View),
+    User(User),
+    Garbage(Vec<u8>),
+}
+
+impl Object {
+    pub(crate) fn key(&self) -> Bytes {
+        match self {
+            Object::Database(name, _) => format!("{OBJECT_PREFIX}database/{name}"),
+            Object::Table(table) => format!("{OBJECT_PREFIX}table/{}", table.id),
+            Object::View(View { name, .. }) => format!(
+                "{OBJECT_PREFIX}view/{}.{}",
+                quote_name(&name.database),
+                quote_name(&name.table)
+            ),
+            Object::User(user) => format!("{OBJECT_PREFIX}user/{}", user.name),
+            Object::Garbage(prefix) => format!("{OBJECT_PREFIX}garbage/{}", hex::encode(prefix)),
+        }
+        .into()
+    }
+
+    pub(crate) fn encode(&self) -> Bytes {
+        serde_json::to_vec(self).expect("objects contain no maps").into()
+    }
+}
+
+impl Catalog {
+    /// Adds an object as it is stored.
+    pub(crate) fn add(&mut self, stored: Bytes) -> Result<()> {
+        match serde_json::from_slice(&stored).map_err(|_| Error::corrupt("the catalog"))? {
+            Object::Database(name, collation) => drop(self.databases.insert(name, collation)),
+            Object::Table(mut table) => {
+                Arc::make_mut(&mut table).stored = stored;
+                self.tables.insert(table.name.clone(), table);
+            }
+            Object::View(view) => drop(self.views.insert(view.name.clone(), view)),
+            Object::User(user) => drop(self.users.insert(user.name.clone(), user)),
+            Object::Garbage(prefix) => drop(self.garbage.insert(prefix)),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn table(&self, name: &Name) -> Result<&Arc<Table>> {
+        if self.views.contains_key(name) {
+            bail!(WrongObject, "'{name}' is not BASE TABLE");
+        }
+        self.tables.get(name).ok_or_else(|| error!(UnknownTable, "Table '{name}' doesn't exist"))
+    }
+
+    /// Returns the default collation of a database.
+    pub(crate) fn database(&self, name: &str) -> Result<Collation> {
+        self.databases
+            .get(name)
+            .copied()
+            .ok_or_else(|| error!(UnknownDatabase, "Unknown database '{name}'"))
+    }
+
+    pub(crate) fn user(&self, name: &str) -> Result<&User> {
+        self.users.get(name).ok_or_else(|| error!(UserOperation, "User '{name}' does not exist"))
+    }
+
+    /// Whether a table or a view has the name.
+    pub(crate) fn contains(&self, name: &Name) -> bool {
+        self.tables.contains_key(name) || self.views.contains_key(name)
+    }
+
+    /// Whether a table still has this definition.
+    pub(crate) fn is_current(&self, table: &Table) -> bool {
+        self.tables.get(&table.name).is_some_and(|it| it.stored == table.stored)
+    }
+}
+
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.database, self.table)
+    }
+}
+
+/// Returns a name in backticks.
+pub(crate) fn quote_name(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
+}
+
+pub(crate) fn counter_key(counter: u64) -> Bytes {
+    format!("m_next/{counter}").into()
+}
+
+pub(crate) fn owner_key(table: u64) -> Bytes {
+    format!("m_owner/{table}").into()
+}
+
+/// Decodes a counter, which is stored in decimal digits and is 0 if absent.
+pub(crate) fn decode_counter(stored: Option<Bytes>) -> Result<u64> {
+    stored.map_or(Ok(0), |it| serde_json::from_slice(&it).map_err(|_| Error::corrupt("a counter")))
+}

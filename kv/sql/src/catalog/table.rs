@@ -1,0 +1,168 @@
+//! Definition of a table, and the keys that it gives to a row: [`Table`].
+
+use bytes::Bytes;
+use client::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::Name;
+use crate::codec::{key, row};
+use crate::error::{Error, Result, error};
+use crate::value::{Collation, Type, Value};
+
+/// Definition of a table.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Table {
+    /// Prefix of its keys. `TRUNCATE` and a rebuild give it a new one.
+    pub(crate) id: u64,
+    /// The counter of its `AUTO_INCREMENT` column.
+    pub(crate) counter_id: u64,
+    pub(crate) name: Name,
+    pub(crate) columns: Vec<Column>,
+    /// Positions of the columns of the primary key; empty if handles are generated.
+    pub(crate) primary_key: Vec<usize>,
+    pub(crate) indexes: Vec<Index>,
+    pub(crate) checks: Vec<Check>,
+    /// Default for new columns.
+    pub(crate) collation: Collation,
+    pub(crate) comment: String,
+    /// The greatest id that a column or an index has ever had.
+    pub(crate) last_id: u32,
+    /// Snapshots before this timestamp do not have its rows under this id.
+    pub(crate) readable_since: Timestamp,
+    /// Whether writers wait for an `ALTER TABLE`.
+    pub(crate) is_frozen: bool,
+    /// The id to which its rows are being copied.
+    pub(crate) copy_id: Option<u64>,
+    /// The bytes from which this definition was decoded.
+    #[serde(skip)]
+    pub(crate) stored: Bytes,
+}
+
+/// Definition of a column.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Column {
+    pub(crate) id: u32,
+    pub(crate) name: String,
+    #[serde(rename = "type")]
+    pub(crate) ty: Type,
+    pub(crate) is_not_null: bool,
+    pub(crate) is_auto_increment: bool,
+    /// Expressions in SQL.
+    pub(crate) default: Option<String>,
+    pub(crate) on_update: Option<String>,
+    /// Its value in rows that were written before it was added, as text; `None` means null.
+    pub(crate) initial: Option<Vec<u8>>,
+    pub(crate) comment: String,
+}
+
+/// A secondary index.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Index {
+    pub(crate) id: u32,
+    pub(crate) name: String,
+    /// Positions of its columns.
+    pub(crate) columns: Vec<usize>,
+    pub(crate) is_unique: bool,
+    pub(crate) state: IndexState,
+}
+
+/// The states through which an index is added and dropped (Rae et al., "Online, Asynchronous Schema Change in F1").
+/// Servers whose states are neighbours can write at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum IndexState {
+    /// Writers remove entries, and add none.
+    DeleteOnly,
+    /// Writers maintain it, but entries of older rows may be missing.
+    WriteOnly,
+    /// It is complete in all snapshots since the timestamp.
+    Public(Timestamp),
+}
+
+/// A condition that no row may make false.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Check {
+    pub(crate) name: String,
+    pub(crate) condition: String,
+}
+
+impl Table {
+    /// Returns the position of a column.
+    pub(crate) fn column(&self, name: &str) -> Result<usize> {
+        let found = self.columns.iter().position(|it| it.name.eq_ignore_ascii_case(name));
+        found.ok_or_else(|| {
+            error!(UnknownColumn, "Unknown column '{name}' in '{}'", self.name.table)
+        })
+    }
+
+    /// Returns the position of the `AUTO_INCREMENT` column.
+    pub(crate) fn auto_increment(&self) -> Option<usize> {
+        self.columns.iter().position(|it| it.is_auto_increment)
+    }
+
+    /// Returns the name, the columns and the uniqueness of the primary key and of each public index.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = (&str, &[usize], bool)> {
+        let primary =
+            (!self.primary_key.is_empty()).then_some(("PRIMARY", &self.primary_key[..], true));
+        let indexes = self.indexes.iter().filter(|it| it.is_public());
+        primary
+            .into_iter()
+            .chain(indexes.map(|it| (it.name.as_str(), &it.columns[..], it.is_unique)))
+    }
+
+    /// Whether a schema change has begun and not ended.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.is_frozen || !self.indexes.iter().all(Index::is_public)
+    }
+
+    /// Returns the key of a row; `None` without a primary key.
+    pub(crate) fn row_key(&self, row: &[Value]) -> Option<Bytes> {
+        let handle = key::encode(self.primary_key.iter().map(|at| &row[*at]));
+        (!handle.is_empty()).then(|| key::row_key(self.id, &handle).into())
+    }
+
+    /// Returns the key of a row's entry in an index.
+    pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
+        let mut entry = key::index_prefix(self.id, index.id);
+        index.columns.iter().for_each(|at| key::append(&mut entry, &row[*at]));
+        if !index.constrains(row) {
+            entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
+        }
+        entry.into()
+    }
+
+    pub(crate) fn encode_row(&self, values: &[Value]) -> Bytes {
+        row::encode(self.columns.iter().map(|it| it.id).zip(values)).into()
+    }
+
+    pub(crate) fn decode_row(&self, stored: &[u8]) -> Result<Vec<Value>> {
+        let corrupt = || Error::corrupt(&format!("a row of '{}'", self.name));
+        let cells = row::split(stored).ok_or_else(corrupt)?;
+        let decode = |(at, column): (usize, &Column)| {
+            // Unless the table was altered, the cell is at the position of its column.
+            match cells.get(at).into_iter().chain(&cells).find(|(id, _)| *id == column.id) {
+                Some((_, Some(cell))) => row::decode_cell(cell, &column.ty).ok_or_else(corrupt),
+                Some((_, None)) => Ok(Value::Null),
+                None => Ok(column.initial_value()),
+            }
+        };
+        self.columns.iter().enumerate().map(decode).collect()
+    }
+}
+
+impl Column {
+    /// Returns its value in rows that are older than the column.
+    pub(crate) fn initial_value(&self) -> Value {
+        self.ty.widened().cast(self.initial.clone().into())
+    }
+}
+
+impl Index {
+    pub(crate) fn is_public(&self) -> bool {
+        matches!(self.state, IndexState::Public(_))
+    }
+
+    /// Whether no other row may have the same values. Nulls are never the same.
+    pub(crate) fn constrains(&self, row: &[Value]) -> bool {
+        self.is_unique && self.columns.iter().all(|at| !row[*at].is_null())
+    }
+}

@@ -1,0 +1,93 @@
+//! The value of a row's key: its cells, each with the id of its column. So columns can be added and dropped without
+//! rewriting rows.
+//!
+//! ```text
+//!  row    01  cell ...
+//!  cell   column id (varint)  length + 1, or 0 for null (varint)  bytes
+//!  bytes  integer, date, time: zigzag varint    double: 8 bytes, little-endian    others: as text
+//! ```
+
+use bytes::Bytes;
+
+use crate::value::{Type, Value, number, time};
+
+const VERSION: u8 = 1;
+
+/// The id of a column, and the bytes of its value unless that is null.
+pub type Cell<'a> = (u32, Option<&'a [u8]>);
+
+/// Encodes cells with the ids of their columns.
+#[must_use]
+pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
+    let (mut row, mut cell) = (vec![VERSION], Vec::new());
+    for (column, value) in cells {
+        let mut put_int =
+            |int: i128| put_varint(&mut cell, ((int << 1) ^ (int >> 127)).cast_unsigned());
+        match value {
+            Value::Null => {}
+            Value::Int(int) => put_int(*int),
+            Value::Date(date) => put_int(time::to_micros((*date).into()).into()),
+            Value::DateTime(moment, _) => put_int(time::to_micros(*moment).into()),
+            Value::Time(micros, _) => put_int((*micros).into()),
+            Value::Double(double) => cell.extend(double.to_le_bytes()),
+            other => cell.extend_from_slice(&other.to_bytes()),
+        }
+        put_varint(&mut row, column.into());
+        put_varint(&mut row, if value.is_null() { 0 } else { cell.len() as u128 + 1 });
+        row.append(&mut cell);
+    }
+    row
+}
+
+/// Splits a row into its cells; `None` if it is damaged.
+#[must_use]
+pub fn split(row: &[u8]) -> Option<Vec<Cell<'_>>> {
+    let (mut rest, mut cells) = (row.strip_prefix(&[VERSION])?, Vec::new());
+    while !rest.is_empty() {
+        let column = take_varint(&mut rest)?.try_into().ok()?;
+        let cell = match usize::try_from(take_varint(&mut rest)?).ok()? {
+            0 => None,
+            length => Some(rest.split_off(..length - 1)?),
+        };
+        cells.push((column, cell));
+    }
+    Some(cells)
+}
+
+/// Decodes the bytes of a cell; `None` if they are not of that type.
+#[must_use]
+pub fn decode_cell(cell: &[u8], ty: &Type) -> Option<Value> {
+    let int =
+        || take_varint(&mut { cell }).map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
+    let micros = || i64::try_from(int()?).ok();
+    Some(match ty.widened() {
+        Type::Decimal(..) => number::parse_decimal(str::from_utf8(cell).ok()?).into(),
+        Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),
+        Type::Text(_, collation) => Value::Text(str::from_utf8(cell).ok()?.into(), collation),
+        Type::Bytes(_) => Value::Bytes(Bytes::copy_from_slice(cell)),
+        Type::Date => Value::Date(time::from_micros(micros()?)?.date()),
+        Type::DateTime(digits) => Value::DateTime(time::from_micros(micros()?)?, digits),
+        Type::Time(digits) => Value::Time(micros()?, digits),
+        _ => Value::Int(int()?),
+    })
+}
+
+fn put_varint(bytes: &mut Vec<u8>, mut int: u128) {
+    while int >= 0x80 {
+        bytes.push(int as u8 | 0x80);
+        int >>= 7;
+    }
+    bytes.push(int as u8);
+}
+
+fn take_varint(bytes: &mut &[u8]) -> Option<u128> {
+    let mut int = 0;
+    for shift in (0..70).step_by(7) {
+        let byte = bytes.split_off_first()?;
+        int |= u128::from(byte & 0x7f) << shift;
+        if *byte < 0x80 {
+            return Some(int);
+        }
+    }
+    None
+}

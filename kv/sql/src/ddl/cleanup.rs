@@ -1,0 +1,64 @@
+//! What schema changes leave behind: the keys of dropped objects, and the unfinished changes of dead servers.
+
+use std::sync::Arc;
+
+use super::batch::in_batches;
+use super::edit::Editor;
+use crate::catalog::{IndexState, Object, Table};
+use crate::codec::key;
+use crate::error::{Kind, Result};
+use crate::store::Txn;
+
+/// The id, which no table has, whose owner deletes garbage.
+const GARBAGE_OWNER: u64 = 0;
+
+/// Settles the tables that nobody owns, and deletes garbage unless another server is doing so.
+pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
+    for table in editor.store.current_catalog()?.tables.values().filter(|it| it.is_changing()) {
+        if let Some(_ownership) = try_own(editor, table.id)? {
+            log::warn!("clearing an unfinished schema change"; "table" => table.name.to_string());
+            editor.store.outlast_leases()?;
+            settle(editor, table.id)?;
+        }
+    }
+    let catalog = editor.store.cached_catalog();
+    if !catalog.garbage.is_empty()
+        && let Some(_ownership) = try_own(editor, GARBAGE_OWNER)?
+    {
+        editor.store.outlast_leases()?;
+        for prefix in &catalog.garbage {
+            in_batches(editor, prefix.clone(), |txn, pairs| {
+                pairs.into_iter().try_for_each(|(key, _)| txn.set(key, None))
+            })?;
+            editor.change(|_, edit| edit.remove(&Object::Garbage(prefix.clone())))?;
+        }
+    }
+    Ok(())
+}
+
+/// Thaws a table and drops its indexes that are not public. The caller owns it. Returns it, unless it is gone.
+pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>> {
+    loop {
+        let table = editor.store.current_catalog()?.tables.values().find(|it| it.id == id).cloned();
+        let Some(changing) = table.as_ref().filter(|it| it.is_changing()) else { return Ok(table) };
+        editor.step(changing, |table, _, edit| {
+            for index in table.indexes.extract_if(.., |it| it.state == IndexState::DeleteOnly) {
+                edit.add(&Object::Garbage(key::index_prefix(id, index.id)))?;
+            }
+            table
+                .indexes
+                .iter_mut()
+                .filter(|it| !it.is_public())
+                .for_each(|it| it.state = IndexState::DeleteOnly);
+            table.is_frozen = false;
+            table.copy_id.take().map_or(Ok(()), |copy| edit.discard(copy))
+        })?;
+    }
+}
+
+fn try_own(editor: &Editor<'_>, id: u64) -> Result<Option<Txn>> {
+    match editor.own(id) {
+        Err(error) if error.kind == Kind::LockTimeout => Ok(None),
+        result => result.map(Some),
+    }
+}

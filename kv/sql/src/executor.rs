@@ -1,0 +1,185 @@
+//! Runs plans: [`Executor`].
+//!
+//! Operators push: each fills its slots and calls its consumer, which may tell it to stop. Rows stream from the store
+//! to the client, except through sorts, groups, windows and hash tables, whose memory is limited.
+
+mod memory;
+
+mod eval;
+mod explain;
+mod group;
+mod hash;
+mod operator;
+mod scan;
+mod window;
+mod write;
+
+use std::collections::HashMap;
+use std::rc::Rc;
+
+use crate::codec::key;
+use crate::error::{Error, Result, error};
+use crate::plan::{Expr, Plan, Slot, SortKey};
+use crate::store::{Interrupt, Store, Txn};
+use crate::value::Value;
+use memory::Reservation;
+
+pub(crate) use write::Changes;
+
+/// Maximum number of warnings that a statement keeps.
+const WARNINGS_MAX: usize = 1024;
+
+/// Takes the row that is in the slots. Returns whether it wants more.
+type Consumer<'c, 'a> = &'c mut dyn FnMut(&mut Executor<'a>) -> Result<bool>;
+
+/// What a statement may use.
+#[derive(Clone, Copy)]
+pub(crate) struct Resources<'a> {
+    pub(crate) store: &'a Store,
+    pub(crate) interrupt: &'a Interrupt,
+    /// Limit of buffered rows in bytes.
+    pub(crate) memory_max: usize,
+    /// Limit of the iterations of a recursive query.
+    pub(crate) recursion_max: usize,
+    /// Whether 0 is stored in an `AUTO_INCREMENT` column as it is.
+    pub(crate) keeps_zero_ids: bool,
+}
+
+/// State of one run of a statement.
+pub(crate) struct Executor<'a> {
+    resources: Resources<'a>,
+    /// `None` if the statement names no table.
+    txn: Option<&'a mut Txn>,
+    slots: Vec<Value>,
+    /// Memory that is held until the statement ends.
+    memory: Reservation,
+    /// The rows of hash operators and subqueries, by the address of their plan.
+    tables: HashMap<*const Plan, Rc<hash::HashTable>>,
+    /// The number of index lookups of each hash operator that has no table yet.
+    lookups: HashMap<*const Plan, usize>,
+    /// The number of rows so far; now and then the interrupt is checked.
+    steps: usize,
+    /// Whether a warning is an error, as it is in writes.
+    is_strict: bool,
+    pub(crate) warnings: Vec<Error>,
+}
+
+impl<'a> Executor<'a> {
+    pub(crate) fn new(
+        resources: Resources<'a>,
+        txn: Option<&'a mut Txn>,
+        slots: usize,
+    ) -> Executor<'a> {
+        Executor {
+            resources,
+            txn,
+            slots: vec![Value::Null; slots],
+            memory: Reservation::new(resources.memory_max),
+            tables: HashMap::new(),
+            lookups: HashMap::new(),
+            steps: 0,
+            is_strict: false,
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Passes each row of a plan on.
+    pub(crate) fn stream(
+        &mut self,
+        plan: &Plan,
+        slots: &[Slot],
+        mut emit: impl FnMut(&[Value]) -> Result<()>,
+    ) -> Result<()> {
+        self.for_each(plan, |executor| {
+            let row = executor.save(slots);
+            executor.memory.sibling().add_row(&row)?;
+            emit(&row)
+        })
+    }
+
+    /// Returns all rows of a plan.
+    pub(crate) fn collect(&mut self, plan: &Plan, slots: &[Slot]) -> Result<Vec<Vec<Value>>> {
+        let mut rows = Vec::new();
+        self.for_each(plan, |executor| {
+            let row = executor.save(slots);
+            executor.memory.add_row(&row).map(|()| rows.push(row))
+        })?;
+        Ok(rows)
+    }
+
+    fn for_each(
+        &mut self,
+        plan: &Plan,
+        mut visit: impl FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        self.run(plan, &mut |executor| visit(executor).map(|()| true)).map(drop)
+    }
+
+    /// Calls `produce` for each element until it returns false, and returns whether it never did.
+    fn each<T>(
+        &mut self,
+        elements: impl IntoIterator<Item = T>,
+        mut produce: impl FnMut(&mut Self, T) -> Result<bool>,
+    ) -> Result<bool> {
+        for element in elements {
+            self.step()?;
+            if !produce(self, element)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn step(&mut self) -> Result<()> {
+        self.steps += 1;
+        if self.steps.is_multiple_of(64) { self.resources.interrupt.check() } else { Ok(()) }
+    }
+
+    fn txn(&mut self) -> Result<&mut Txn> {
+        self.txn.as_deref_mut().ok_or_else(|| error!(NoTables, "This statement cannot read tables"))
+    }
+
+    fn warn(&mut self, warning: Error) -> Result<()> {
+        if self.is_strict {
+            return Err(warning);
+        }
+        self.warnings.push(warning);
+        self.warnings.truncate(WARNINGS_MAX);
+        Ok(())
+    }
+
+    fn save(&self, slots: &[Slot]) -> Vec<Value> {
+        slots.iter().map(|slot| self.slots[*slot].clone()).collect()
+    }
+
+    fn restore(&mut self, slots: &[Slot], row: &[Value]) {
+        slots.iter().zip(row).for_each(|(slot, value)| self.slots[*slot] = value.clone());
+    }
+
+    /// Returns bytes that are equal for rows that `DISTINCT` considers equal.
+    fn key_of(&self, slots: &[Slot]) -> Vec<u8> {
+        key::encode(slots.iter().map(|slot| &self.slots[*slot]))
+    }
+
+    /// Returns bytes that have the wanted order of rows.
+    fn sort_key(&mut self, keys: &[SortKey]) -> Result<Vec<u8>> {
+        let mut bytes = Vec::new();
+        for SortKey { expr, is_descending } in keys {
+            let start = bytes.len();
+            key::append(&mut bytes, &self.eval(expr)?);
+            self.memory.check(bytes.len())?;
+            if *is_descending {
+                key::invert(&mut bytes[start..]);
+            }
+        }
+        Ok(bytes)
+    }
+
+    fn eval_all<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) -> Result<Vec<Value>> {
+        let mut memory = self.memory.sibling();
+        exprs
+            .into_iter()
+            .map(|expr| self.eval(expr).and_then(|it| memory.add(it.memory_bytes()).map(|()| it)))
+            .collect()
+    }
+}

@@ -1,0 +1,151 @@
+//! `EXPLAIN`: a plan as indented lines, with the keys that it reads.
+
+use std::fmt::Display;
+
+use super::Executor;
+use crate::codec::key;
+use crate::error::Result;
+use crate::plan::{Bounds, Expr, Operator, Plan, Scan, Statement};
+use crate::syntax::ast::SetOperator;
+use crate::value::quote;
+
+/// Maximum number of ranges that are shown for a scan.
+const RANGES_SHOWN: usize = 8;
+
+impl Executor<'_> {
+    pub(crate) fn explain(&mut self, statement: &Statement) -> Result<Vec<String>> {
+        let (title, plan) = match statement {
+            Statement::Query(query) => return self.lines(&query.plan),
+            Statement::Insert(insert) => ("Insert", &insert.rows),
+            Statement::Update { rows, .. } => ("Update", rows),
+            Statement::Delete { rows, .. } => ("Delete", rows),
+        };
+        Ok(tree(title, self.lines(plan)?))
+    }
+
+    fn lines(&mut self, plan: &Plan) -> Result<Vec<String>> {
+        let (title, left, right) = match plan {
+            Plan::Values { rows, .. } => return Ok(vec![format!("Values: {} rows", rows.len())]),
+            Plan::Scan(scan) => return self.scan_lines(scan),
+            Plan::Unary(input, operator) => return self.operator_lines(input, operator),
+            Plan::Join { left, right } => ("Join", left, right),
+            Plan::Set { operator: SetOperator::Union, left, right, .. } => ("Union", left, right),
+            Plan::Set { operator: SetOperator::Intersect, left, right, .. } => {
+                ("Intersect", left, right)
+            }
+            Plan::Set { operator: SetOperator::Except, left, right, .. } => ("Except", left, right),
+            Plan::Recursive { anchor, step, .. } => ("Recursive union", anchor, step),
+        };
+        Ok(tree(title, [self.lines(left)?, self.lines(right)?].concat()))
+    }
+
+    fn operator_lines(&mut self, input: &Plan, operator: &Operator) -> Result<Vec<String>> {
+        let (title, exprs): (&str, Vec<&Expr>) = match operator {
+            Operator::Filter(conditions) => ("Filter", conditions.iter().collect()),
+            Operator::Project(columns) => ("Compute", columns.iter().map(|(_, it)| it).collect()),
+            Operator::OrNulls(_) => ("Nulls if empty", Vec::new()),
+            Operator::Hash(hash) => match &hash.lookup {
+                Some(lookup) => {
+                    return Ok(tree(
+                        "Lookups, or a hash table once that is cheaper",
+                        self.scan_lines(lookup)?,
+                    ));
+                }
+                None => (
+                    if hash.build.is_empty() { "Cache" } else { "Hash table" },
+                    hash.build.iter().collect(),
+                ),
+            },
+            Operator::Group { keys, .. } => ("Aggregate", keys.iter().collect()),
+            Operator::Window { call, .. } => {
+                (&format!("Window {}", call.result.name), call.partition.iter().collect())
+            }
+            Operator::Distinct(_) => ("Distinct", Vec::new()),
+            Operator::Sort { keys, .. } => ("Sort", keys.iter().map(|it| &it.expr).collect()),
+            Operator::Limit { offset: 0, count } => (&format!("Limit {count}"), Vec::new()),
+            Operator::Limit { offset, count } => {
+                (&format!("Limit {count} offset {offset}"), Vec::new())
+            }
+            Operator::Lock(_) => ("Lock", Vec::new()),
+        };
+        let (mut below, mut parts) = (self.lines(input)?, Vec::new());
+        exprs.iter().for_each(|it| it.walk(&mut |part| parts.push(part)));
+        for part in parts {
+            if let Expr::Subquery(subquery, _) = part {
+                below.extend(tree("Subquery", self.lines(&subquery.query.plan)?));
+            }
+        }
+        below.iter().try_for_each(|line| self.memory.add(line.len()))?;
+        Ok(tree(&titled(title, exprs), below))
+    }
+
+    fn scan_lines(&mut self, scan: &Scan) -> Result<Vec<String>> {
+        let table = &scan.source.table;
+        let method = match &scan.bounds[..] {
+            [] => "Full scan",
+            _ if !scan.is_point_get() => "Range scan",
+            bounds if bounds.iter().all(|it| it.points() == Some(1)) => "Point get",
+            _ => "Batch get",
+        };
+        let (name, prefix, prefix_bytes) = match scan.index.map(|at| &table.indexes[at]) {
+            Some(index) => (
+                format!(" by {}", index.name),
+                format!("t{}_i{}", table.id, index.id),
+                key::index_prefix(0, 0).len(),
+            ),
+            None => (String::new(), format!("t{}_r", table.id), key::ROW_PREFIX_BYTES),
+        };
+        let mut keys = Vec::new();
+        if scan.bounds.is_empty() || !scan.bounds.iter().all(Bounds::is_constant) {
+            keys.push(format!("keys {prefix} *"));
+        } else {
+            let (ranges, show) =
+                (self.key_ranges(scan)?, |key: &[u8]| hex::encode(&key[prefix_bytes..]));
+            keys.extend(ranges.iter().take(RANGES_SHOWN).map(|it| match scan.is_point_get() {
+                true => format!("key {prefix} {}", show(&it.start)),
+                false => format!("keys {prefix} [{}, {})", show(&it.start), show(&it.end)),
+            }));
+            keys.extend(
+                (ranges.len() > RANGES_SHOWN)
+                    .then(|| format!("and {} more", ranges.len() - RANGES_SHOWN)),
+            );
+        }
+        let title = format!(
+            "{method} of {}{name}{}",
+            table.name.table,
+            if scan.is_reverse { ", descending" } else { "" }
+        );
+        let bounds = scan
+            .bounds
+            .iter()
+            .zip(scan.key_columns())
+            .map(|(it, at)| describe(it, &table.columns[*at].name));
+        Ok(tree(&titled(&title, bounds), keys))
+    }
+}
+
+fn describe(bounds: &Bounds, column: &str) -> String {
+    let joined = |parts: &[Bounds], word| {
+        parts.iter().map(|it| describe(it, column)).collect::<Vec<_>>().join(word)
+    };
+    match bounds {
+        Bounds::Null => format!("{column} is null"),
+        Bounds::Compare(comparison, value) => format!("{column} {} {value}", comparison.symbol()),
+        Bounds::Prefix(prefix) => format!("{column} begins with {}", quote(prefix)),
+        Bounds::All(parts) => joined(parts, " and "),
+        Bounds::Any(parts) => format!("({})", joined(parts, " or ")),
+    }
+}
+
+fn titled(title: &str, details: impl IntoIterator<Item = impl Display>) -> String {
+    let details: Vec<String> = details.into_iter().map(|it| it.to_string()).collect();
+    if details.is_empty() {
+        title.to_owned()
+    } else {
+        format!("{title}: {:.200}", details.join(", "))
+    }
+}
+
+fn tree(title: &str, below: Vec<String>) -> Vec<String> {
+    [title.to_owned()].into_iter().chain(below.iter().map(|line| format!("  {line}"))).collect()
+}

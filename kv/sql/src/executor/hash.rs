@@ -1,0 +1,156 @@
+//! Rows that are read once and used many times: the inner sides of joins, and subqueries.
+
+use std::collections::HashMap;
+use std::ptr;
+use std::rc::Rc;
+
+use super::eval::connect;
+use super::memory::Reservation;
+use super::{Consumer, Executor};
+use crate::codec::key;
+use crate::error::{Kind, Result, bail};
+use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
+use crate::syntax::ast::Comparison;
+use crate::value::Value;
+
+/// The number of scanned rows that cost about as much as one index lookup.
+const ROWS_PER_LOOKUP: usize = 32;
+
+/// The number of index lookups before a hash table is first considered.
+const LOOKUPS_MIN: usize = 32;
+
+/// Rows by their keys. Those with a null in the key are under `None`.
+pub(super) struct HashTable {
+    rows: HashMap<Option<Vec<u8>>, Vec<Vec<Value>>>,
+    len: usize,
+    /// The values of the outer slots for which it was built.
+    outer: Vec<Value>,
+    memory: Reservation,
+}
+
+impl HashTable {
+    fn get(&self, key: Option<Vec<u8>>) -> &[Vec<Value>] {
+        self.rows.get(&key).map_or(&[], Vec::as_slice)
+    }
+}
+
+impl<'a> Executor<'a> {
+    pub(super) fn probe(
+        &mut self,
+        input: &Plan,
+        hash: &Hash,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let table = match (self.cached(input, &hash.outer), &hash.lookup) {
+            (Some(table), _) => table,
+            (None, None) => self.build(input, &hash.build, &hash.kept, &hash.outer, usize::MAX)?,
+            (None, Some(lookup)) => match self.build_if_cheaper(input, hash)? {
+                Some(table) => table,
+                None => return self.scan(lookup, consume),
+            },
+        };
+        let Some(key) = hash_key(&self.eval_all(&hash.probe)?) else { return Ok(true) };
+        self.each(table.get(Some(key)), |executor, row| {
+            executor.restore(&hash.kept, row);
+            consume(executor)
+        })
+    }
+
+    /// Tries to read a table of unknown size for the cost of the lookups so far, whenever that has doubled. So a join
+    /// costs a small multiple of the better of both methods, without statistics.
+    fn build_if_cheaper(&mut self, input: &Plan, hash: &Hash) -> Result<Option<Rc<HashTable>>> {
+        let lookups = *self.lookups.entry(input).and_modify(|it| *it += 1).or_insert(1);
+        if lookups < LOOKUPS_MIN || !lookups.is_power_of_two() || self.txn()?.is_serializable() {
+            return Ok(None);
+        }
+        let limit = lookups * ROWS_PER_LOOKUP;
+        match self.build(input, &hash.build, &hash.kept, &hash.outer, limit) {
+            Ok(table)
+                if table.len < limit
+                    && self.memory.check(self.resources.memory_max / 2).is_ok() =>
+            {
+                Ok(Some(table))
+            }
+            Err(error) if error.kind != Kind::OutOfMemory => Err(error),
+            _ => Ok(self.tables.remove(&ptr::from_ref(input)).and(None)),
+        }
+    }
+
+    pub(super) fn subquery(
+        &mut self,
+        Subquery { query, test, outer }: &Subquery,
+        row: &[Expr],
+    ) -> Result<Value> {
+        let is_keyed = *test == Test::Any(Comparison::Eq)
+            && row.iter().zip(&query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty));
+        let table = match self.cached(&query.plan, outer) {
+            Some(table) => table,
+            None => {
+                let keys: Vec<Expr> =
+                    query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
+                let limit = match test {
+                    Test::Exists => 1,
+                    Test::Scalar => 2,
+                    Test::Any(_) => usize::MAX,
+                };
+                self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)?
+            }
+        };
+        let mut all = table.rows.values().flatten();
+        let comparison = match test {
+            Test::Exists => return Ok((table.len > 0).into()),
+            Test::Scalar if table.len > 1 => {
+                bail!(SubqueryRows, "Subquery returns more than 1 row")
+            }
+            Test::Scalar => return Ok(all.next().map(|row| row[0].clone()).into()),
+            Test::Any(comparison) => comparison,
+        };
+        let row = self.eval_all(row)?;
+        let holds = |other: &Vec<Value>| {
+            connect(
+                row.iter().zip(other).map(|(a, b)| Ok(a.compare(b).map(|it| comparison.holds(it)))),
+                false,
+            )
+        };
+        match hash_key(&row).filter(|_| is_keyed) {
+            None => connect(all.map(holds), true),
+            key => connect(table.get(key).iter().chain(table.get(None)).map(holds), true),
+        }
+        .map(Value::from)
+    }
+
+    fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {
+        self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
+    }
+
+    /// Reads and caches at most `limit` rows of a plan.
+    fn build(
+        &mut self,
+        plan: &Plan,
+        keys: &[Expr],
+        kept: &[Slot],
+        outer: &[Slot],
+        limit: usize,
+    ) -> Result<Rc<HashTable>> {
+        self.tables.remove(&ptr::from_ref(plan));
+        let mut table = HashTable {
+            rows: HashMap::new(),
+            len: 0,
+            outer: self.save(outer),
+            memory: self.memory.sibling(),
+        };
+        self.run(plan, &mut |executor| {
+            let (key, row) = (hash_key(&executor.eval_all(keys)?), executor.save(kept));
+            table.memory.add(key.as_ref().map_or(0, Vec::len))?;
+            table.memory.add_row(&row)?;
+            table.rows.entry(key).or_default().push(row);
+            table.len += 1;
+            Ok(table.len < limit)
+        })?;
+        Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
+    }
+}
+
+fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
+    (!values.iter().any(Value::is_null)).then(|| key::encode(values))
+}

@@ -1,0 +1,185 @@
+//! The simple operators. Each returns whether its consumer wants more rows.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use super::{Consumer, Executor};
+use crate::codec::key;
+use crate::error::{Result, bail};
+use crate::plan::{Expr, Operator, Plan, Slot, SortKey};
+use crate::syntax::ast::SetOperator;
+use crate::value::Value;
+
+impl<'a> Executor<'a> {
+    pub(super) fn run(&mut self, plan: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
+        match plan {
+            Plan::Values { rows, slots } => self.each(rows, |executor, row| {
+                let row = executor.eval_all(row)?;
+                executor.restore(slots, &row);
+                consume(executor)
+            }),
+            Plan::Scan(scan) => self.scan(scan, consume),
+            Plan::Join { left, right } => {
+                self.run(left, &mut |executor| executor.run(right, consume))
+            }
+            Plan::Set { operator: SetOperator::Union, left, right, .. } => {
+                Ok(self.run(left, consume)? && self.run(right, consume)?)
+            }
+            Plan::Set { operator, left, right, slots } => {
+                self.match_rows([left, right], slots, *operator == SetOperator::Intersect, consume)
+            }
+            Plan::Recursive { anchor, step, derived, slots, is_distinct } => {
+                self.recurse([anchor, step], derived, slots, *is_distinct, consume)
+            }
+            Plan::Unary(input, operator) => self.unary(input, operator, consume),
+        }
+    }
+
+    fn unary(
+        &mut self,
+        input: &Plan,
+        operator: &Operator,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        match operator {
+            Operator::Filter(conditions) => self.run(input, &mut |executor| {
+                let passes = executor
+                    .each(conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))?;
+                Ok(!passes || consume(executor)?)
+            }),
+            Operator::Project(columns) => self.run(input, &mut |executor| {
+                let values = executor.eval_all(columns.iter().map(|(_, expr)| expr))?;
+                columns
+                    .iter()
+                    .zip(values)
+                    .for_each(|((slot, _), value)| executor.slots[*slot] = value);
+                consume(executor)
+            }),
+            Operator::OrNulls(slots) => {
+                let mut is_empty = true;
+                let wants_more = self.run(input, &mut |executor| {
+                    is_empty = false;
+                    consume(executor)
+                })?;
+                if !is_empty {
+                    return Ok(wants_more);
+                }
+                slots.iter().for_each(|slot| self.slots[*slot] = Value::Null);
+                consume(self)
+            }
+            Operator::Distinct(slots) => {
+                let (mut seen, mut memory) = (HashSet::new(), self.memory.sibling());
+                self.run(input, &mut |executor| {
+                    let key = executor.key_of(slots);
+                    let bytes = key.len();
+                    Ok(!seen.insert(key) || memory.add(bytes).and_then(|()| consume(executor))?)
+                })
+            }
+            Operator::Limit { count: 0, .. } => Ok(true),
+            Operator::Limit { offset, count } => {
+                let (mut seen, mut wants_more) = (0, true);
+                self.run(input, &mut |executor| {
+                    seen += 1;
+                    wants_more = seen <= *offset || consume(executor)?;
+                    Ok(wants_more && seen < offset.saturating_add(*count))
+                })?;
+                Ok(wants_more)
+            }
+            Operator::Lock(slots) => self.run(input, &mut |executor| {
+                for value in executor.save(slots) {
+                    if let Value::Bytes(key) = value {
+                        executor.txn()?.lock(key)?;
+                    }
+                }
+                consume(executor)
+            }),
+            Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),
+            Operator::Hash(hash) => self.probe(input, hash, consume),
+            Operator::Group { keys, aggregates, kept } => {
+                self.group(input, keys, aggregates, kept, consume)
+            }
+            Operator::Window { call, kept } => self.window(input, call, kept, consume),
+        }
+    }
+
+    /// Sorts stably, and holds at most `limit` rows.
+    fn sort(
+        &mut self,
+        input: &Plan,
+        keys: &[SortKey],
+        limit: Option<usize>,
+        kept: &[Slot],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let (mut rows, mut arrivals) = (BTreeMap::new(), 0_usize..);
+        self.for_each(input, |executor| {
+            let (key, row, mut memory) =
+                (executor.sort_key(keys)?, executor.save(kept), executor.memory.sibling());
+            memory.add(key.len())?;
+            memory.add_row(&row)?;
+            rows.insert((key, arrivals.next()), (row, memory));
+            if limit.is_some_and(|limit| rows.len() > limit) {
+                rows.pop_last();
+            }
+            Ok(())
+        })?;
+        self.each(rows.into_values(), |executor, (row, _)| {
+            executor.restore(kept, &row);
+            consume(executor)
+        })
+    }
+
+    /// Pairs rows of `left` with equal ones of `right`, and produces either those with a partner or those without.
+    fn match_rows(
+        &mut self,
+        [left, right]: [&Plan; 2],
+        slots: &[Slot],
+        wants_paired: bool,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let (mut partners, mut memory) = (HashMap::<_, usize>::new(), self.memory.sibling());
+        self.for_each(right, |executor| {
+            let key = executor.key_of(slots);
+            memory.add(key.len()).map(|()| *partners.entry(key).or_default() += 1)
+        })?;
+        self.run(left, &mut |executor| {
+            let partner = partners.get_mut(&executor.key_of(slots)).filter(|count| **count > 0);
+            Ok(partner.map(|count| *count -= 1).is_some() != wants_paired || consume(executor)?)
+        })
+    }
+
+    fn recurse(
+        &mut self,
+        [anchor, step]: [&Plan; 2],
+        derived: &[Expr],
+        slots: &[Slot],
+        is_distinct: bool,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let (mut rows, mut seen, mut memory) =
+            (self.collect(anchor, slots)?, HashSet::new(), self.memory.sibling());
+        for _ in 0..=self.resources.recursion_max {
+            let mut round = std::mem::take(&mut rows);
+            round.retain(|row| !is_distinct || seen.insert(key::encode(row)));
+            let wants_more = self.each(round, |executor, row| {
+                executor.restore(slots, &row);
+                let derive = |executor: &mut Self| {
+                    let row = executor.eval_all(derived)?;
+                    memory.add_row(&row).map(|()| rows.push(row))
+                };
+                if consume(executor)? {
+                    executor.for_each(step, derive).map(|()| true)
+                } else {
+                    Ok(false)
+                }
+            })?;
+            if !wants_more || rows.is_empty() {
+                return Ok(wants_more);
+            }
+        }
+        bail!(
+            RecursionLimit,
+            "Recursive query aborted after {} iterations; try increasing @@cte_max_recursion_depth",
+            self.resources.recursion_max + 1
+        )
+    }
+}

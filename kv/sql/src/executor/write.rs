@@ -1,0 +1,276 @@
+//! `INSERT`, `UPDATE` and `DELETE`. Each finds all its rows before it writes, so that it never reads its own output.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use super::Executor;
+use crate::catalog::{Column, Table};
+use crate::error::{Error, Kind, Result, bail, error};
+use crate::plan::{Expr, Insert, Plan, TableRef, Target};
+use crate::store::rows::{Duplicate, Row, checked};
+use crate::value::Value;
+
+/// The number of rows whose unique keys are fetched together.
+const BATCH_ROWS: usize = 256;
+
+/// What a writing statement did.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Changes {
+    /// The number of rows that it was given or has found.
+    pub(crate) rows: u64,
+    /// As MySQL counts: a row that was replaced, or updated instead of inserted, counts twice.
+    pub(crate) affected: u64,
+    /// The number of rows that were set to the values that they had.
+    pub(crate) unchanged: u64,
+    pub(crate) duplicates: u64,
+    /// The first value that `AUTO_INCREMENT` gave to an inserted row.
+    pub(crate) generated_id: Option<u64>,
+    /// The value of that column in the last row that was written.
+    pub(crate) last_id: u64,
+}
+
+impl Executor<'_> {
+    pub(crate) fn insert(&mut self, insert: &Insert) -> Result<Changes> {
+        self.will_write(&insert.new.table, insert.target.ignore)?;
+        let rows = self.collect(&insert.rows, &insert.new.columns().collect::<Vec<_>>())?;
+        self.insert_rows(insert, rows)
+    }
+
+    /// Inserts rows that have a value for each column.
+    pub(crate) fn insert_rows(
+        &mut self,
+        insert: &Insert,
+        mut rows: Vec<Vec<Value>>,
+    ) -> Result<Changes> {
+        let (table, mut changes) = (&insert.new.table, Changes::default());
+        self.is_strict = !insert.target.ignore;
+        for (row, number) in rows.iter_mut().zip(1..) {
+            for (value, column) in row
+                .iter_mut()
+                .zip(&table.columns)
+                .filter(|(value, it)| !(it.is_auto_increment && value.is_null()))
+            {
+                *value = self.convert(value, column, number)?;
+            }
+        }
+        let generated = self.generate_ids(table, &mut rows)?;
+        let txn = self.txn()?;
+        let rows: Vec<Row> =
+            rows.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+        for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
+            let claims = rows.iter().flat_map(|it| it.claims(table, None));
+            self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
+            for (row, is_generated) in rows.iter().zip(generated) {
+                changes.rows += 1;
+                if self.passes_checks(&insert.target, row)?
+                    && self.make_room(insert, row, &mut changes)?
+                {
+                    self.txn()?.write_row(table, None, Some(row))?;
+                    changes.affected += 1;
+                    changes.last_id = id_of(table, row);
+                    changes.generated_id =
+                        changes.generated_id.or(is_generated.then_some(changes.last_id));
+                }
+            }
+        }
+        Ok(changes)
+    }
+
+    pub(crate) fn update(&mut self, rows: &Plan, targets: &[Target]) -> Result<Changes> {
+        targets.iter().try_for_each(|it| self.will_write(&it.source.table, it.ignore))?;
+        let (mut updates, mut seen, mut changes) = (Vec::new(), HashSet::new(), Changes::default());
+        self.for_each(rows, |executor| {
+            for target in targets {
+                if let Some(old) =
+                    executor.current(&target.source).filter(|it| seen.insert(it.key.clone()))
+                {
+                    changes.rows += 1;
+                    let new = executor.assigned(target, &old, changes.rows)?;
+                    executor.memory.add_row(&old.values)?;
+                    executor.memory.add_row(&new.values)?;
+                    updates.push((target, old, new));
+                }
+            }
+            Ok(())
+        })?;
+        for updates in updates.chunks(BATCH_ROWS) {
+            let claims = updates
+                .iter()
+                .flat_map(|(target, old, new)| new.claims(&target.source.table, Some(old)));
+            self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
+            for (target, old, new) in updates {
+                changes.affected += u64::from(self.replace(target, old, new)?);
+            }
+        }
+        Ok(Changes { unchanged: changes.rows - changes.affected, ..changes })
+    }
+
+    pub(crate) fn delete(&mut self, rows: &Plan, targets: &[TableRef]) -> Result<Changes> {
+        targets.iter().try_for_each(|it| self.will_write(&it.table, true))?;
+        let (mut found, mut seen) = (Vec::new(), HashSet::new());
+        self.for_each(rows, |executor| {
+            for target in targets {
+                if let Some(row) = executor.current(target).filter(|it| seen.insert(it.key.clone()))
+                {
+                    executor.memory.add_row(&row.values)?;
+                    found.push((&target.table, row));
+                }
+            }
+            Ok(())
+        })?;
+        found.iter().try_for_each(|(table, row)| self.txn()?.write_row(table, Some(row), None))?;
+        Ok(Changes { affected: found.len() as u64, ..Changes::default() })
+    }
+
+    fn will_write(&mut self, table: &Arc<Table>, is_lenient: bool) -> Result<()> {
+        self.is_strict = !is_lenient;
+        self.txn()?.will_read(table)?;
+        if table.is_frozen {
+            bail!(TableFrozen, "Table '{}' is read only while it is altered", table.name);
+        }
+        if self.txn()?.read_ts < table.readable_since {
+            bail!(SchemaChanged, "Table '{}' was rebuilt; try restarting transaction", table.name);
+        }
+        self.txn()?.depend_on(table)
+    }
+
+    /// Returns the row of a table that is in the slots; `None` for the nulls of an outer join.
+    fn current(&self, source: &TableRef) -> Option<Row> {
+        let Value::Bytes(key) = &self.slots[source.key_slot()] else { return None };
+        Some(Row { key: key.clone(), values: self.slots[source.columns()].to_vec() })
+    }
+
+    /// Fills in the `AUTO_INCREMENT` column where it is null or 0. Returns for each row whether it did.
+    fn generate_ids(&mut self, table: &Table, rows: &mut [Vec<Value>]) -> Result<Vec<bool>> {
+        let Some(at) = table.auto_increment() else { return Ok(vec![false; rows.len()]) };
+        let keeps_zero = self.resources.keeps_zero_ids;
+        let is_missing =
+            |row: &Vec<Value>| row[at].is_null() || (row[at] == Value::Int(0) && !keeps_zero);
+        let (generated, column) = (rows.iter().map(is_missing).collect(), &table.columns[at]);
+        for run in rows.chunk_by_mut(|a, b| is_missing(a) == is_missing(b)) {
+            let floor = run.iter().map(|row| row[at].to_int()).max().unwrap_or(0);
+            let count = if is_missing(&run[0]) { run.len() } else { 0 };
+            let first = self.txn()?.allocate(table.counter_id, &column.ty, floor.max(0), count)?;
+            for (row, id) in run[..count].iter_mut().zip(first..) {
+                row[at] = self.convert(&Value::Int(id), column, 1)?;
+            }
+        }
+        Ok(generated)
+    }
+
+    /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
+    fn make_room(&mut self, insert: &Insert, row: &Row, changes: &mut Changes) -> Result<bool> {
+        let (target, table) = (&insert.target, &insert.new.table);
+        while let Some(Duplicate { key, error }) = self.txn()?.find_duplicate(table, None, row)? {
+            changes.duplicates += 1;
+            self.txn()?.lock(key.clone())?;
+            if !insert.replace && target.assignments.is_empty() {
+                return self.warn(error).map(|()| false);
+            }
+            let stored = self.txn()?.get(&key)?;
+            let stored = stored.ok_or_else(|| {
+                error!(Internal, "An index of '{}' has an entry without a row", table.name)
+            })?;
+            let old = Row::decode(table, (key, stored))?;
+            if !insert.replace {
+                self.slots[insert.new.columns()].clone_from_slice(&row.values);
+                let new = self.assigned(target, &old, changes.rows)?;
+                if self.replace(target, &old, &new)? {
+                    changes.affected += 2;
+                    changes.last_id = id_of(table, &new);
+                } else {
+                    changes.unchanged += 1;
+                }
+                return Ok(false);
+            }
+            self.txn()?.write_row(table, Some(&old), None)?;
+            changes.affected += 1;
+        }
+        Ok(true)
+    }
+
+    /// Returns a row after the assignments. The slots are left with the old one.
+    fn assigned(&mut self, target: &Target, old: &Row, number: u64) -> Result<Row> {
+        let (source, mut values) = (&target.source, old.values.clone());
+        let assign = |executor: &mut Self, (at, expr): &(usize, Expr)| -> Result<()> {
+            let value = executor.eval(expr)?;
+            executor.slots[source.first + at] =
+                executor.convert(&value, &source.table.columns[*at], number)?;
+            Ok(())
+        };
+        self.slots[source.columns()].clone_from_slice(&old.values);
+        target.assignments.iter().try_for_each(|it| assign(self, it))?;
+        if self.slots[source.columns()] != old.values {
+            target.on_update.iter().try_for_each(|it| assign(self, it))?;
+        }
+        self.slots[source.columns()].swap_with_slice(&mut values);
+        Ok(Row { key: source.table.row_key(&values).unwrap_or_else(|| old.key.clone()), values })
+    }
+
+    /// Locks a row and replaces it. Returns whether it was changed.
+    fn replace(&mut self, target: &Target, old: &Row, new: &Row) -> Result<bool> {
+        let table = &target.source.table;
+        self.txn()?.lock(old.key.clone())?;
+        if old.values == new.values || !self.passes_checks(target, new)? {
+            return Ok(false);
+        }
+        if let Some(duplicate) = self.txn()?.find_duplicate(table, Some(old), new)? {
+            return self.warn(duplicate.error).map(|()| false);
+        }
+        if let Some(at) = table.auto_increment().filter(|at| old.values[*at] != new.values[*at]) {
+            self.txn()?.allocate(
+                table.counter_id,
+                &table.columns[at].ty,
+                new.values[at].to_int().max(0),
+                0,
+            )?;
+        }
+        self.txn()?.write_row(table, Some(old), Some(new)).map(|()| true)
+    }
+
+    fn passes_checks(&mut self, target: &Target, row: &Row) -> Result<bool> {
+        self.step()?;
+        self.slots[target.source.columns()].clone_from_slice(&row.values);
+        self.each(
+            target.checks.iter().zip(&target.source.table.checks),
+            |executor, (condition, check)| match executor.truth(condition)? {
+                Some(false) => executor
+                    .warn(error!(CheckViolated, "Check constraint '{}' is violated.", check.name))
+                    .map(|()| false),
+                _ => Ok(true),
+            },
+        )
+    }
+
+    /// Converts a value for a column of the row with a number.
+    fn convert(
+        &mut self,
+        value: &Value,
+        Column { name, ty, is_not_null, .. }: &Column,
+        number: u64,
+    ) -> Result<Value> {
+        let (converted, loss) = ty.convert(value.clone());
+        if let Some(kind) = loss {
+            let problem = match kind {
+                Kind::OutOfRange => "Out of range value",
+                Kind::TooLong => "Data too long",
+                Kind::Truncated => "Data truncated",
+                _ => &format!("Incorrect {ty} value: '{:.64}'", value.to_text()),
+            };
+            self.warn(Error {
+                kind,
+                message: format!("{problem} for column '{name}' at row {number}"),
+            })?;
+        }
+        if converted.is_null() && *is_not_null {
+            return self
+                .warn(error!(NotNull, "Column '{name}' cannot be null"))
+                .map(|()| ty.zero());
+        }
+        Ok(converted)
+    }
+}
+
+fn id_of(table: &Table, row: &Row) -> u64 {
+    table.auto_increment().map_or(0, |at| row.values[at].to_int() as u64)
+}

@@ -1,0 +1,124 @@
+//! Scalar functions and operators: tables of names, result types and pure implementations.
+
+pub(crate) mod aggregate;
+pub(crate) mod arithmetic;
+mod date;
+mod json;
+mod logic;
+mod math;
+mod text;
+
+use std::collections::HashMap;
+use std::ops::RangeInclusive;
+use std::sync::LazyLock;
+
+use crate::error::{Kind, Result, bail};
+use crate::value::{Collation, Length, Type, Value};
+
+/// Upper bound of a variadic function's arity.
+const MANY: usize = usize::MAX;
+
+/// An argument as it is known before execution: its type, and its value if it is constant.
+pub(crate) type Argument<'a> = (Type, Option<&'a Value>);
+
+type Returns = fn(&[Argument<'_>]) -> Type;
+
+const INT: Returns = |_| Type::INT;
+const UNSIGNED: Returns = |_| Type::UNSIGNED;
+const DOUBLE: Returns = |_| Type::Double;
+const TEXT: Returns = |_| Type::TEXT;
+
+/// Bytes if an argument is, and otherwise text in the collation of the arguments.
+const STRING: Returns = |arguments| arguments.iter().fold(Type::TEXT, |ty, it| ty.unify(&it.0));
+
+/// Text whose case matters.
+const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Binary);
+
+/// A scalar function.
+#[derive(Debug)]
+pub(crate) struct Function {
+    /// Its name and synonyms, separated by spaces.
+    names: &'static str,
+    pub(crate) arity: RangeInclusive<usize>,
+    pub(crate) returns: Returns,
+    call: fn(&[Value]) -> Result<Value>,
+    class: Class,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Class {
+    /// The result is null if an argument is.
+    Strict,
+    /// Strict, and works on characters; or on bytes, if an argument is binary.
+    Characters,
+    /// It is called with nulls, too.
+    Total,
+    /// Each call may have another result.
+    Volatile,
+}
+
+impl Class {
+    const fn of(
+        self,
+        names: &'static str,
+        arity: RangeInclusive<usize>,
+        returns: Returns,
+        call: fn(&[Value]) -> Result<Value>,
+    ) -> Function {
+        Function { names, arity, returns, call, class: self }
+    }
+}
+
+impl Function {
+    /// Finds a function by its name in lower case.
+    pub(crate) fn named(name: &str) -> Option<&'static Function> {
+        static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
+            let all =
+                [logic::ALL, math::ALL, text::ALL, date::ALL, json::ALL].into_iter().flatten();
+            all.flat_map(|it| it.names.split(' ').map(move |name| (name, it))).collect()
+        });
+        BY_NAME.get(name).copied()
+    }
+
+    pub(crate) fn name(&self) -> &'static str {
+        self.names.split(' ').next().unwrap_or_default()
+    }
+
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.class == Class::Volatile
+    }
+
+    /// Calls the function, and converts the result to the type that [`Function::returns`] has given.
+    pub(crate) fn apply(&self, arguments: &[Value], ty: &Type) -> Result<Value> {
+        if self.class != Class::Total && arguments.iter().any(Value::is_null) {
+            return Ok(Value::Null);
+        }
+        let is_bytewise = self.class == Class::Characters
+            && arguments.iter().any(|it| matches!(it, Value::Bytes(_)));
+        let result =
+            if is_bytewise { self.call_bytewise(arguments) } else { (self.call)(arguments) };
+        match ty.convert(result?) {
+            (_, Some(Kind::OutOfRange)) => {
+                bail!(Overflow, "{ty} value is out of range in '{}'", self.name())
+            }
+            (value, _) => Ok(value),
+        }
+    }
+
+    /// Calls a function of characters with one character for each byte.
+    fn call_bytewise(&self, arguments: &[Value]) -> Result<Value> {
+        let widen = |value: &Value| {
+            let text: String = value.to_bytes().iter().copied().map(char::from).collect();
+            Value::Text(text.into(), Collation::Binary)
+        };
+        Ok(match (self.call)(&arguments.iter().map(widen).collect::<Vec<_>>())? {
+            Value::Text(text, _) => text.chars().map(|it| it as u8).collect::<Vec<u8>>().into(),
+            other => other,
+        })
+    }
+}
+
+/// Returns a result of a function.
+fn ok(value: impl Into<Value>) -> Result<Value> {
+    Ok(value.into())
+}

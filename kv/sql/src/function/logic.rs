@@ -1,0 +1,44 @@
+//! Functions of truth, nulls and order.
+
+use std::cmp::Ordering;
+
+use super::Class::{Strict, Total};
+use super::{Function, INT, MANY, Returns, ok};
+use crate::value::{Type, Value};
+
+const COMMON: Returns = |arguments| arguments.iter().fold(Type::Null, |ty, it| ty.unify(&it.0));
+
+pub(super) static ALL: &[Function] = &[
+    Strict.of("not", 1..=1, INT, |a| ok(!is_true(&a[0]))),
+    Strict.of("xor", 2..=MANY, INT, |a| ok(a.iter().filter(|it| is_true(it)).count() % 2)),
+    Total.of("isnull", 1..=1, INT, |a| ok(a[0].is_null())),
+    Total.of("istrue", 1..=1, INT, |a| ok(is_true(&a[0]))),
+    Total.of("isfalse", 1..=1, INT, |a| ok(a[0].truth() == Some(false))),
+    Total.of("<=>", 2..=2, INT, |a| ok(a[0] == a[1] || is_equal(&a[0], &a[1]))),
+    Total.of("coalesce ifnull any_value", 1..=MANY, COMMON, |a| {
+        ok(a.iter().find(|it| !it.is_null()).cloned())
+    }),
+    Total.of(
+        "nullif",
+        2..=2,
+        |a| a[0].0.clone(),
+        |a| ok((!is_equal(&a[0], &a[1])).then(|| a[0].clone())),
+    ),
+    Strict.of("least", 2..=MANY, COMMON, |a| ok(a.iter().min_by(order).cloned())),
+    Strict.of("greatest", 2..=MANY, COMMON, |a| ok(a.iter().max_by(order).cloned())),
+    Total.of("field", 2..=MANY, INT, |a| {
+        ok((1..a.len()).find(|at| is_equal(&a[0], &a[*at])).unwrap_or(0))
+    }),
+];
+
+fn is_true(value: &Value) -> bool {
+    value.truth() == Some(true)
+}
+
+fn is_equal(a: &Value, b: &Value) -> bool {
+    a.compare(b) == Some(Ordering::Equal)
+}
+
+fn order(a: &&Value, b: &&Value) -> Ordering {
+    a.compare(b).unwrap_or(Ordering::Equal)
+}

@@ -1,0 +1,221 @@
+//! Functions of strings. Positions count characters from 1.
+
+use std::borrow::Cow;
+
+use md5::Md5;
+use regex_lite::{Regex, RegexBuilder};
+use sha1::Sha1;
+use sha2::{Digest, Sha256, Sha512};
+
+use super::Class::{Characters, Strict, Total, Volatile};
+use super::math::bits;
+use super::{Function, INT, MANY, STRING, TEXT, ok};
+use crate::error::{Error, Result, bail, error};
+use crate::value::{Collation, PACKET_BYTES_MAX, Type, Value};
+
+pub(super) static ALL: &[Function] = &[
+    Strict.of("concat", 1..=MANY, STRING, |a| join(b"", a)),
+    Total.of("concat_ws", 2..=MANY, STRING, |a| {
+        if a[0].is_null() { ok(Value::Null) } else { join(&a[0].to_bytes(), &a[1..]) }
+    }),
+    Strict.of("length octet_length", 1..=1, INT, |a| ok(a[0].to_bytes().len())),
+    Characters.of("char_length character_length", 1..=1, INT, |a| ok(length(&a[0]))),
+    Strict.of("upper ucase", 1..=1, STRING, |a| map_text(&a[0], str::to_uppercase)),
+    Strict.of("lower lcase", 1..=1, STRING, |a| map_text(&a[0], str::to_lowercase)),
+    Characters.of("left", 2..=2, STRING, |a| slice(&a[0], 0, count(&a[1]))),
+    Characters.of("right", 2..=2, STRING, |a| {
+        slice(&a[0], length(&a[0]).saturating_sub(count(&a[1])), usize::MAX)
+    }),
+    Characters.of("substring mid", 2..=3, STRING, substring),
+    Characters.of("substring_index", 3..=3, STRING, substring_index),
+    Characters.of("ltrim", 1..=2, STRING, |a| ok(a[0].to_text().trim_start_matches(&*padding(a)))),
+    Characters.of("rtrim", 1..=2, STRING, |a| ok(a[0].to_text().trim_end_matches(&*padding(a)))),
+    Characters.of("trim", 1..=2, STRING, |a| {
+        ok(a[0].to_text().trim_start_matches(&*padding(a)).trim_end_matches(&*padding(a)))
+    }),
+    Characters.of("lpad", 3..=3, STRING, |a| ok(pad(a)?.map(|(text, fill)| fill + &text))),
+    Characters.of("rpad", 3..=3, STRING, |a| ok(pad(a)?.map(|(text, fill)| text + &fill))),
+    Characters.of("replace", 3..=3, STRING, replace),
+    Characters
+        .of("reverse", 1..=1, STRING, |a| ok(a[0].to_text().chars().rev().collect::<String>())),
+    Strict.of("repeat", 2..=2, STRING, |a| repeat(&a[0].to_bytes(), count(&a[1]))),
+    Strict.of("space", 1..=1, TEXT, |a| repeat(b" ", count(&a[0]))),
+    Characters.of("locate", 2..=3, INT, |a| {
+        ok(locate(&a[0], &a[1], a.get(2).map_or(1, count)).unwrap_or(0))
+    }),
+    Characters.of("instr", 2..=2, INT, |a| ok(locate(&a[1], &a[0], 1).unwrap_or(0))),
+    Characters.of("strcmp", 2..=2, INT, |a| {
+        let [one, other] = sort_keys(&a[0], &a[1]);
+        ok(one.cmp(&other) as i32)
+    }),
+    Characters.of("find_in_set", 2..=2, INT, |a| {
+        let [word, set] = sort_keys(&a[0], &a[1]);
+        ok(set.split_terminator(',').position(|it| it == word).map_or(0, |at| at + 1))
+    }),
+    Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
+    Characters.of("like", 2..=3, INT, |a| {
+        let [text, pattern] = sort_keys(&a[0], &a[1]);
+        ok(like(&text, &pattern, a.get(2).map_or(Some('\\'), |it| it.to_text().chars().next())))
+    }),
+    Characters.of("regexp_like", 2..=2, INT, |a| ok(regex(a)?.is_match(&a[0].to_text()))),
+    Characters.of("regexp_substr", 2..=2, STRING, |a| {
+        ok(regex(a)?.find(&a[0].to_text()).map(|it| it.as_str()))
+    }),
+    Strict.of("ascii", 1..=1, INT, |a| ok(a[0].to_bytes().first().copied().unwrap_or(0))),
+    Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", bits(&a[0])))),
+    Strict.of("hex", 1..=1, TEXT, |a| {
+        if Type::of(&a[0]).is_number() {
+            return ok(format!("{:X}", bits(&a[0])));
+        }
+        check_size(2 * a[0].to_bytes().len())?;
+        ok(hex::encode_upper(a[0].to_bytes()))
+    }),
+    Strict.of("unhex", 1..=1, |_| Type::BYTES, |a| ok(hex::decode(a[0].to_bytes()).ok())),
+    Strict.of("md5", 1..=1, TEXT, hash::<Md5>),
+    Strict.of("sha1 sha", 1..=1, TEXT, hash::<Sha1>),
+    Strict.of("sha2", 2..=2, TEXT, |a| match a[1].to_int() {
+        0 | 256 => hash::<Sha256>(a),
+        512 => hash::<Sha512>(a),
+        bits => Err(Error::unsupported(&format!("SHA2 with {bits} bits"))),
+    }),
+    Volatile.of("uuid", 0..=0, TEXT, |_| {
+        let hex = format!("{:032x}", rand::random::<u128>());
+        ok(format!(
+            "{}-{}-4{}-8{}-{}",
+            &hex[..8],
+            &hex[8..12],
+            &hex[13..16],
+            &hex[17..20],
+            &hex[20..]
+        ))
+    }),
+];
+
+/// Fails before a result is allocated that could not be sent.
+pub(super) fn check_size(bytes: usize) -> Result<()> {
+    if bytes > PACKET_BYTES_MAX {
+        bail!(
+            OutOfMemory,
+            "A string would be larger than max_allowed_packet ({PACKET_BYTES_MAX} bytes)"
+        );
+    }
+    Ok(())
+}
+
+fn count(value: &Value) -> usize {
+    usize::try_from(value.to_i64()).unwrap_or(0)
+}
+
+fn length(value: &Value) -> usize {
+    value.to_text().chars().count()
+}
+
+fn padding(arguments: &[Value]) -> Cow<'_, str> {
+    arguments.get(1).map_or(" ".into(), Value::to_text)
+}
+
+fn sort_keys(a: &Value, b: &Value) -> [String; 2] {
+    [a, b].map(|it| a.collation().max(b.collation()).sort_key(&it.to_text()).into_owned())
+}
+
+fn map_text(value: &Value, map: fn(&str) -> String) -> Result<Value> {
+    if let Value::Text(text, _) = value { ok(map(text)) } else { ok(value.clone()) }
+}
+
+fn hash<D: Digest>(arguments: &[Value]) -> Result<Value> {
+    ok(hex::encode(D::digest(arguments[0].to_bytes())))
+}
+
+/// Joins the values that are not null.
+pub(super) fn join(separator: &[u8], values: &[Value]) -> Result<Value> {
+    let parts: Vec<_> = values.iter().filter(|it| !it.is_null()).map(Value::to_bytes).collect();
+    check_size(parts.iter().map(|it| it.len() + separator.len()).sum())?;
+    ok(parts.join(separator))
+}
+
+fn repeat(bytes: &[u8], times: usize) -> Result<Value> {
+    check_size(bytes.len().saturating_mul(times))?;
+    ok(bytes.repeat(times))
+}
+
+fn slice(value: &Value, skip: usize, take: usize) -> Result<Value> {
+    ok(value.to_text().chars().skip(skip).take(take).collect::<String>())
+}
+
+fn substring(a: &[Value]) -> Result<Value> {
+    let skip = match a[1].to_i64() {
+        start @ 1.. => start - 1,
+        from_end => length(&a[0]) as i64 + from_end,
+    };
+    slice(&a[0], skip.try_into().unwrap_or(usize::MAX), a.get(2).map_or(usize::MAX, count))
+}
+
+fn substring_index(a: &[Value]) -> Result<Value> {
+    let (text, delimiter, number) = (a[0].to_text(), a[1].to_text(), a[2].to_i64());
+    let Some(nth) =
+        (number.unsigned_abs() as usize).checked_sub(1).filter(|_| !delimiter.is_empty())
+    else {
+        return ok("");
+    };
+    let part = if number > 0 {
+        text.match_indices(&*delimiter).nth(nth).map(|(at, _)| &text[..at])
+    } else {
+        text.rmatch_indices(&*delimiter).nth(nth).map(|(at, _)| &text[at + delimiter.len()..])
+    };
+    ok(part.unwrap_or(&text))
+}
+
+/// Returns the text, cut to the width, and the fill that it lacks.
+fn pad(a: &[Value]) -> Result<Option<(String, String)>> {
+    let Ok(width) = usize::try_from(a[1].to_i64()) else { return Ok(None) };
+    check_size(width)?;
+    let fill = a[2].to_text().chars().cycle().take(width.saturating_sub(length(&a[0]))).collect();
+    Ok(Some((a[0].to_text().chars().take(width).collect(), fill)))
+}
+
+fn replace(a: &[Value]) -> Result<Value> {
+    let (text, from, to) = (a[0].to_text(), a[1].to_text(), a[2].to_text());
+    if from.is_empty() {
+        return ok(&*text);
+    }
+    check_size(text.len() + text.matches(&*from).count() * to.len().saturating_sub(from.len()))?;
+    ok(text.replace(&*from, &to))
+}
+
+fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
+    let [needle, haystack] = sort_keys(needle, haystack);
+    let mut offsets = haystack.char_indices().map(|(at, _)| at).chain([haystack.len()]);
+    let rest = &haystack[offsets.nth(start.checked_sub(1)?)?..];
+    Some(start + rest[..rest.find(&needle)?].chars().count())
+}
+
+fn regex(a: &[Value]) -> Result<Regex> {
+    let ignores_case = a.iter().all(|it| it.collation() == Collation::Insensitive);
+    let built = RegexBuilder::new(&a[1].to_text()).case_insensitive(ignores_case).build();
+    built.map_err(|reason| error!(WrongArguments, "Invalid regular expression: {reason}"))
+}
+
+/// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
+fn like(text: &str, pattern: &str, escape: Option<char>) -> bool {
+    let (mut text, mut pattern, mut resume) = (text.chars(), pattern.chars(), None);
+    loop {
+        let is_match = match pattern.next() {
+            None if text.as_str().is_empty() => return true,
+            None => false,
+            wanted if wanted == escape => text.next() == pattern.next().or(wanted),
+            Some('%') => {
+                resume = Some((text.clone(), pattern.clone()));
+                true
+            }
+            Some('_') => text.next().is_some(),
+            wanted => text.next() == wanted,
+        };
+        if !is_match {
+            let Some(resume) = resume.as_mut().filter(|it| !it.0.as_str().is_empty()) else {
+                return false;
+            };
+            resume.0.next();
+            (text, pattern) = resume.clone();
+        }
+    }
+}

@@ -1,0 +1,107 @@
+//! What the sessions of one server share: [`Instance`].
+
+mod metrics;
+mod process;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use client::Cluster;
+use tokio::runtime::Handle;
+
+use crate::ddl::{Editor, cleanup};
+use crate::error::Result;
+use crate::store::{Interrupt, Isolation, Store, TxnOptions};
+
+pub(crate) use metrics::Metrics;
+pub(crate) use process::{Activity, Process, Processes};
+
+/// Limits of a server.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Maximum number of sessions.
+    pub connections_max: usize,
+    /// Bytes that one statement may use for sorts, groups, joins and the rows that it changes.
+    pub query_bytes_max: usize,
+    /// Bytes that one transaction may use for its writes and locks.
+    pub txn_bytes_max: usize,
+    /// Statements that take at least so long are logged.
+    pub slow_time: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Options {
+        Options {
+            connections_max: 512,
+            query_bytes_max: 256 << 20,
+            txn_bytes_max: 256 << 20,
+            slow_time: Duration::from_secs(1),
+        }
+    }
+}
+
+/// A SQL server without its network. It has no state that must survive it.
+pub struct Instance {
+    pub(crate) store: Arc<Store>,
+    pub(crate) options: Options,
+    pub(crate) processes: Processes,
+    pub(crate) metrics: Metrics,
+    pub(crate) started: Instant,
+    /// Raised when the server begins to stop.
+    pub(crate) stopping: Interrupt,
+}
+
+impl Instance {
+    /// Opens the databases of a cluster. In a new one, it creates the database `test`, and the user `root` with the
+    /// given password. `runtime` must have threads of its own; this one and those of sessions block on it.
+    ///
+    /// # Errors
+    /// The cluster cannot be reached, or its catalog cannot be decoded.
+    pub fn open(
+        cluster: Arc<dyn Cluster>,
+        runtime: Handle,
+        options: Options,
+        root_password: &str,
+    ) -> Result<Arc<Instance>> {
+        let instance = Instance {
+            store: Arc::new(Store::new(cluster, runtime)),
+            options,
+            processes: Processes::new(),
+            metrics: Metrics::new(),
+            started: Instant::now(),
+            stopping: Interrupt::default(),
+        };
+        instance.editor(Duration::from_secs(10), &instance.stopping).bootstrap(root_password)?;
+        Ok(Arc::new(instance))
+    }
+
+    /// Deletes the keys of dropped tables and indexes, and clears the schema changes of dead servers.
+    ///
+    /// # Errors
+    /// The cluster cannot be reached. It can be repeated at any time.
+    pub fn clean_up(&self) -> Result<()> {
+        cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))
+    }
+
+    /// Returns the figures of `SHOW STATUS`.
+    pub(crate) fn status(&self) -> [(&'static str, u64); 4] {
+        [
+            ("Uptime", self.started.elapsed().as_secs()),
+            ("Threads_connected", self.metrics.connections.get().unsigned_abs()),
+            ("Questions", self.metrics.statements.get()),
+            ("Slow_queries", self.metrics.slow_statements.get()),
+        ]
+    }
+
+    pub(crate) fn editor(&self, lock_wait: Duration, interrupt: &Interrupt) -> Editor<'_> {
+        let (isolation, bytes_max) = (Isolation::default(), self.options.txn_bytes_max);
+        let options = TxnOptions {
+            isolation,
+            is_optimistic: true,
+            lock_wait,
+            bytes_max,
+            interrupt: interrupt.clone(),
+        };
+        Editor { store: &self.store, options }
+    }
+}

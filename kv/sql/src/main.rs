@@ -1,0 +1,163 @@
+//! The program `tinysql-server`: flags, log, signals.
+
+use std::io::Write;
+use std::net::IpAddr;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::Parser;
+use sql::{Discovery, Instance, Options, Server};
+use tokio::net::TcpListener;
+use tokio::runtime::{Handle, Runtime};
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Pause between attempts to reach the cluster.
+const CONNECT_PAUSE: Duration = Duration::from_millis(500);
+
+/// A MySQL server that keeps its tables in a tinykv cluster. Any number of them can serve the same cluster.
+#[derive(Parser)]
+#[command(name = "tinysql-server", version)]
+struct Flags {
+    /// Addresses of the schedulers, separated by commas
+    #[arg(long, value_name = "ADDRS", default_value = "127.0.0.1:2379")]
+    path: String,
+    /// Kind of storage; both names mean a tinykv cluster
+    #[arg(long = "store", value_name = "KIND", default_value = "tikv", value_parser = ["tikv", "tinykv"])]
+    _store: String,
+    /// Address to listen on
+    #[arg(long, value_name = "IP", default_value = "127.0.0.1")]
+    host: IpAddr,
+    /// Port for MySQL's clients; 0 takes a free one
+    #[arg(long, short = 'P', default_value_t = 4000)]
+    port: u16,
+    /// Port for /status, /ready and /metrics; 0 takes a free one [default: 10080, if it is free]
+    #[arg(long, value_name = "PORT")]
+    status: Option<u16>,
+    /// Password that root gets if this is the first SQL server that the cluster has ever had
+    #[arg(long, value_name = "PASSWORD", env = "TINYSQL_ROOT_PASSWORD", hide_env_values = true)]
+    root_password: Option<String>,
+    /// Maximum number of connections
+    #[arg(long, value_name = "N", default_value_t = Options::default().connections_max)]
+    max_connections: usize,
+    /// Memory of one statement for sorts, groups, joins and the rows that it changes
+    #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size)]
+    query_memory: usize,
+    /// Memory of one transaction for its writes and locks
+    #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size)]
+    txn_memory: usize,
+    /// Statements that take at least this long are logged
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = humantime::parse_duration)]
+    slow_time: Duration,
+    /// Time that open transactions get to end after SIGTERM or ctrl-c
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
+    grace: Duration,
+    /// What is logged: error, warn, info or debug
+    #[arg(long, value_name = "FILTER", default_value = "info")]
+    log_level: String,
+    /// File for the log, which is rotated [default: standard error]
+    #[arg(long, value_name = "FILE")]
+    log_file: Option<String>,
+}
+
+fn size(text: &str) -> Result<usize> {
+    Ok(parse_size::parse_size(text)?.try_into()?)
+}
+
+fn main() -> ExitCode {
+    let Err(error) = start(&Flags::parse()) else { return ExitCode::SUCCESS };
+    let _ = writeln!(std::io::stderr(), "tinysql-server: {error:#}");
+    ExitCode::FAILURE
+}
+
+fn start(flags: &Flags) -> Result<()> {
+    let filter = flags.log_level.parse().context("--log-level")?;
+    let destination = flags
+        .log_file
+        .as_ref()
+        .map_or(log::Destination::Stderr, |it| log::Destination::File(log::FileOptions::new(it)));
+    let _log = log::init(log::Options { filter, destination, ..log::Options::default() })
+        .context("cannot start the log")?;
+    // It is never shut down: a killed session may still block on it.
+    Box::leak(Box::new(Runtime::new()?)).block_on(run(flags))
+}
+
+async fn run(flags: &Flags) -> Result<()> {
+    let (mut term, mut interrupt) =
+        (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
+    let mut stop = std::pin::pin!(async {
+        tokio::select! { _ = term.recv() => {}, _ = interrupt.recv() => {} }
+        log::info!("stopping");
+    });
+    let bind = async |port: u16| {
+        TcpListener::bind((flags.host, port))
+            .await
+            .with_context(|| format!("cannot listen on {}:{port}", flags.host))
+    };
+    let listener = bind(flags.port).await?;
+    let status = match flags.status {
+        Some(port) => Some(bind(port).await?),
+        None => bind(10080)
+            .await
+            .inspect_err(|error| log::warn!("no status pages: {error:#}; set --status"))
+            .ok(),
+    };
+    let instance = tokio::select! {
+        instance = wait_for_cluster(flags) => instance?,
+        () = &mut stop => return Ok(()),
+    };
+    let status_address = status.as_ref().map(TcpListener::local_addr).transpose()?;
+    let ready = format!(
+        "ready mysql={} status={}",
+        listener.local_addr()?,
+        status_address.map_or("off".to_owned(), |it| it.to_string())
+    );
+    log::info!(
+        "connect with: mysql -u root -h {} -P {}",
+        flags.host,
+        listener.local_addr()?.port()
+    );
+    // A closed stdout is not a reason to stop.
+    let _ = writeln!(std::io::stdout(), "{ready}");
+    Server { instance, listener, status, grace: flags.grace }.run(stop).await?;
+    log::info!("stopped");
+    Ok(())
+}
+
+/// Opens the cluster as soon as it is up, so that the programs can be started in any order.
+async fn wait_for_cluster(flags: &Flags) -> Result<Arc<Instance>> {
+    let mut logged = String::new();
+    loop {
+        let error = match open(flags).await {
+            Ok(instance) => return Ok(instance),
+            Err(error) => error,
+        };
+        if let Some(client::Error::Invalid(_) | client::Error::Rejected(_)) = error.downcast_ref() {
+            return Err(error.context("--path must name the schedulers of a cluster"));
+        }
+        if logged != error.to_string() {
+            logged = error.to_string();
+            log::warn!("waiting for the cluster: {error:#}");
+        }
+        tokio::time::sleep(CONNECT_PAUSE).await;
+    }
+}
+
+async fn open(flags: &Flags) -> Result<Arc<Instance>> {
+    // A request is retried until its deadline, which outlasts an election.
+    let patient = client::Options { retries: u32::MAX, ..client::Options::default() };
+    let cluster = Discovery::connect(&flags.path, patient).await?;
+    let cluster = cluster.context("no tinykv-server has registered with the scheduler yet")?;
+    let password = flags.root_password.clone().unwrap_or_default();
+    let options = Options {
+        connections_max: flags.max_connections,
+        query_bytes_max: flags.query_memory,
+        txn_bytes_max: flags.txn_memory,
+        slow_time: flags.slow_time,
+    };
+    Ok(tokio::task::spawn_blocking(move || {
+        Instance::open(cluster, Handle::current(), options, &password)
+    })
+    .await??)
+}

@@ -1,0 +1,295 @@
+//! The commands of one connection: [`serve`].
+
+use std::collections::{BTreeMap, HashMap};
+use std::mem::take;
+use std::rc::Rc;
+
+use super::login;
+use super::packet::{Packets, Transport};
+use super::request::{self, Command};
+use super::response::{self, Status};
+use super::wire::{capability, put_length};
+use crate::catalog::quote_name;
+use crate::error::{Error, Kind, Result, bail, error};
+use crate::result::{Done, ResultColumn, Sink};
+use crate::session::Session;
+use crate::syntax::{Parsed, Script};
+use crate::value::{PACKET_BYTES_MAX, Type, Value};
+
+/// Limits of the prepared statements of a connection: their number, and the bytes of their texts.
+const STATEMENTS_MAX: usize = 16_382;
+const STATEMENT_BYTES_MAX: usize = 8 << 20;
+
+type RowEncoder = fn(&[ResultColumn], &[Value]) -> Vec<u8>;
+
+struct Connection<'a> {
+    packets: Packets<'a>,
+    session: Session,
+    capabilities: u32,
+    statements: HashMap<u64, Prepared>,
+    last_statement: u32,
+    /// Parameters that were sent in advance, by statement and position.
+    long_data: HashMap<u64, BTreeMap<usize, Vec<u8>>>,
+}
+
+struct Prepared {
+    parsed: Rc<Parsed>,
+    text_bytes: usize,
+    types: Vec<[u8; 2]>,
+}
+
+/// Sends rows as they are found.
+struct ResultWriter<'c, 'a> {
+    packets: &'c mut Packets<'a>,
+    status: Status,
+    encode: RowEncoder,
+    columns: Vec<ResultColumn>,
+}
+
+/// Speaks to a client until it leaves, breaks the protocol, or the server stops.
+pub fn serve(transport: &mut dyn Transport, session: Session) {
+    let (packets, statements, long_data) =
+        (Packets::new(transport), HashMap::new(), HashMap::new());
+    let mut connection =
+        Connection { packets, session, capabilities: 0, statements, last_statement: 0, long_data };
+    if let Err(error) = connection.run()
+        && error.kind != Kind::Disconnected
+    {
+        log::info!("closing a connection"; "connection" => connection.session.process.id, "reason" => &error.message);
+        // The client may be gone.
+        let _ = connection.fail(&error).and_then(|()| connection.packets.flush());
+    }
+}
+
+/// Tells a client why it is not served.
+pub(crate) fn refuse(transport: &mut dyn Transport, error: &Error) -> Result<()> {
+    // Before the greeting, an error has no SQLSTATE.
+    let (mut packets, mut payload) = (Packets::new(transport), response::error(error));
+    payload.drain(3..9);
+    packets.send(&payload)?;
+    packets.flush()
+}
+
+impl Connection<'_> {
+    fn run(&mut self) -> Result<()> {
+        self.capabilities = login::greet(&mut self.packets, &mut self.session)?;
+        self.ok()?;
+        while self.session.is_in_transaction() || self.session.instance.stopping.check().is_ok() {
+            let variables = &self.session.variables;
+            self.packets.transport.set_timeouts(
+                variables.seconds("wait_timeout"),
+                variables.seconds("net_write_timeout"),
+            );
+            let payload = self.packets.receive(PACKET_BYTES_MAX)?;
+            match request::command(&payload).and_then(|it| self.command(it)) {
+                Err(error)
+                    if !matches!(
+                        error.kind,
+                        Kind::Disconnected | Kind::AccessDenied | Kind::PacketTooLarge
+                    ) =>
+                {
+                    self.fail(&error)?
+                }
+                result => result?,
+            }
+        }
+        self.packets.flush()
+    }
+
+    fn command(&mut self, command: Command<'_>) -> Result<()> {
+        match command {
+            Command::Quit => bail!(Disconnected, "The client has left"),
+            Command::Query(text) => self.query(text),
+            Command::Prepare(text) => self.prepare(text),
+            Command::Execute { statement, parameters } => {
+                let long_data = self.long_data.remove(&statement).unwrap_or_default();
+                let Prepared { parsed, types, .. } = self.statement(statement)?;
+                let (parsed, parameters) = (
+                    parsed.clone(),
+                    request::parameters(parameters, parsed.parameters, types, &long_data)?,
+                );
+                self.execute(&parsed, &parameters, response::binary_row, false)
+            }
+            Command::LongData { statement, parameter, data } => {
+                self.append(statement, parameter, data)
+            }
+            Command::Close(statement) => {
+                self.statements.remove(&statement);
+                self.long_data.remove(&statement);
+                Ok(())
+            }
+            Command::ResetStatement(statement) => {
+                self.statement(statement)?;
+                self.long_data.remove(&statement);
+                self.ok()
+            }
+            Command::Ping => self.ok(),
+            Command::UseDatabase(name) => self.session.use_database(&name).and_then(|()| self.ok()),
+            Command::Kill(id) => self.session.kill(id.into(), false).and_then(|()| self.ok()),
+            Command::ResetConnection => {
+                self.reset();
+                self.ok()
+            }
+            Command::ChangeUser(credentials) => {
+                self.reset();
+                login::authenticate(&mut self.packets, &mut self.session, credentials, None)?;
+                self.ok()
+            }
+            Command::AllowMultiStatements(is_allowed) => {
+                self.capabilities &= !capability::MULTI_STATEMENTS;
+                self.capabilities |= if is_allowed { capability::MULTI_STATEMENTS } else { 0 };
+                self.packets.send(&response::eof(self.status()))
+            }
+            Command::ListFields(table) => {
+                let query =
+                    Script::new(format!("SELECT * FROM {}", quote_name(&table)).as_bytes())?
+                        .only_statement()?;
+                for column in self.session.prepare(&query)? {
+                    self.packets
+                        .send(&[response::column(&column), vec![response::NULL]].concat())?;
+                }
+                self.packets.send(&response::eof(self.status()))
+            }
+            Command::Statistics => {
+                let figures =
+                    self.session.instance.status().map(|(name, value)| format!("{name}: {value}"));
+                self.packets.send(figures.join("  ").as_bytes())
+            }
+        }
+    }
+
+    fn query(&mut self, text: &[u8]) -> Result<()> {
+        let mut script = Script::new(text)?;
+        if self.capabilities & capability::MULTI_STATEMENTS == 0 {
+            return self.execute(&script.only_statement()?, &[], response::text_row, false);
+        }
+        loop {
+            self.execute(
+                &script.next_statement()?,
+                &[],
+                response::text_row,
+                !script.is_finished(),
+            )?;
+            if script.is_finished() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn execute(
+        &mut self,
+        parsed: &Parsed,
+        parameters: &[Value],
+        encode: RowEncoder,
+        has_more_results: bool,
+    ) -> Result<()> {
+        let status = Status { has_more_results, warnings: 0, ..self.status() };
+        let mut writer =
+            ResultWriter { packets: &mut self.packets, status, encode, columns: Vec::new() };
+        let mut done = self.session.execute(parsed, parameters, &mut writer)?;
+        if self.capabilities & capability::FOUND_ROWS != 0 {
+            done.affected_rows += take(&mut done.unchanged_rows);
+        }
+        let (has_rows, status) =
+            (!writer.columns.is_empty(), Status { has_more_results, ..self.status() });
+        self.packets.send(&if has_rows {
+            response::eof(status)
+        } else {
+            response::ok(&done, status)
+        })
+    }
+
+    fn prepare(&mut self, text: &[u8]) -> Result<()> {
+        let bytes = text.len() + self.statements.values().map(|it| it.text_bytes).sum::<usize>();
+        if self.statements.len() == STATEMENTS_MAX || bytes > STATEMENT_BYTES_MAX {
+            bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
+        }
+        let parsed = Rc::new(Script::new(text)?.only_statement()?);
+        let columns = self.session.prepare(&parsed)?;
+        let count = |count: usize| {
+            u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))
+        };
+        self.last_statement = self.last_statement.wrapping_add(1);
+        self.packets.send(&response::prepared(
+            self.last_statement,
+            count(columns.len())?,
+            count(parsed.parameters)?,
+        ))?;
+        let (parameter, status) = (
+            ResultColumn { name: "?".to_owned(), ty: Type::TEXT, ..ResultColumn::default() },
+            self.status(),
+        );
+        send_columns(&mut self.packets, &vec![parameter; parsed.parameters], status)?;
+        self.statements.insert(
+            self.last_statement.into(),
+            Prepared { parsed, text_bytes: text.len(), types: Vec::new() },
+        );
+        send_columns(&mut self.packets, &columns, status)
+    }
+
+    /// Takes a part of a parameter. The command has no response.
+    fn append(&mut self, statement: u64, parameter: usize, data: &[u8]) -> Result<()> {
+        let held: usize = self.long_data.values().flat_map(BTreeMap::values).map(Vec::len).sum();
+        if held + data.len() > PACKET_BYTES_MAX {
+            bail!(PacketTooLarge, "Parameters are bigger than 'max_allowed_packet' bytes");
+        }
+        if self.statement(statement).is_ok_and(|it| parameter < it.parsed.parameters) {
+            self.long_data
+                .entry(statement)
+                .or_default()
+                .entry(parameter)
+                .or_default()
+                .extend_from_slice(data);
+        }
+        Ok(())
+    }
+
+    fn statement(&mut self, id: u64) -> Result<&mut Prepared> {
+        self.statements
+            .get_mut(&id)
+            .ok_or_else(|| error!(UnknownStatement, "Unknown prepared statement handler ({id})"))
+    }
+
+    fn reset(&mut self) {
+        self.session.reset();
+        self.statements.clear();
+        self.long_data.clear();
+    }
+
+    fn status(&self) -> Status {
+        Status {
+            is_in_transaction: self.session.is_in_transaction(),
+            is_autocommit: self.session.variables.is_on("autocommit"),
+            has_more_results: false,
+            warnings: self.session.warnings.len().try_into().unwrap_or(u16::MAX),
+        }
+    }
+
+    fn ok(&mut self) -> Result<()> {
+        self.packets.send(&response::ok(&Done::default(), Status { warnings: 0, ..self.status() }))
+    }
+
+    fn fail(&mut self, error: &Error) -> Result<()> {
+        self.session.instance.metrics.count_error(error);
+        self.packets.send(&response::error(error))
+    }
+}
+
+impl Sink for ResultWriter<'_, '_> {
+    fn columns(&mut self, columns: Vec<ResultColumn>) -> Result<()> {
+        let mut count = Vec::new();
+        put_length(&mut count, columns.len() as u64);
+        self.packets.send(&count)?;
+        self.columns = columns;
+        send_columns(self.packets, &self.columns, self.status)
+    }
+
+    fn row(&mut self, row: &[Value]) -> Result<()> {
+        self.packets.send(&(self.encode)(&self.columns, row))
+    }
+}
+
+fn send_columns(packets: &mut Packets<'_>, columns: &[ResultColumn], status: Status) -> Result<()> {
+    columns.iter().try_for_each(|it| packets.send(&response::column(it)))?;
+    if columns.is_empty() { Ok(()) } else { packets.send(&response::eof(status)) }
+}

@@ -1,0 +1,215 @@
+//! Encodes what the server sends.
+
+use bytes::BufMut;
+use chrono::Datelike;
+
+use super::wire::{NATIVE_PASSWORD, field, put_length, put_string};
+use crate::error::Error;
+use crate::result::{Done, ResultColumn};
+use crate::session::VERSION;
+use crate::value::time::{self, DAY, HOUR, MINUTE, SECOND};
+use crate::value::{Length, Type, Value};
+
+/// Numbers of collations. `utf8mb4_general_ci` is the one that all clients know as UTF-8.
+const UTF8: u8 = 45;
+const BINARY: u8 = 63;
+
+/// A null in a row of the text protocol.
+pub(super) const NULL: u8 = 0xfb;
+
+/// Tells a client of `caching_sha2_password` that its hash was enough.
+pub(super) const FAST_AUTH_SUCCESS: &[u8] = &[1, 3];
+
+/// Maximum length of an error message in bytes.
+const MESSAGE_BYTES_MAX: usize = 511;
+
+/// State of the session, which ends each response.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Status {
+    pub(super) is_in_transaction: bool,
+    pub(super) is_autocommit: bool,
+    pub(super) has_more_results: bool,
+    pub(super) warnings: u16,
+}
+
+impl Status {
+    fn flags(self) -> u16 {
+        u16::from(self.is_in_transaction)
+            | u16::from(self.is_autocommit) << 1
+            | u16::from(self.has_more_results) << 3
+    }
+}
+
+pub(super) fn greeting(connection: u32, nonce: &[u8; 20], capabilities: u32) -> Vec<u8> {
+    let mut out =
+        [&[10], VERSION.as_bytes(), &[0], &connection.to_le_bytes(), &nonce[..8], &[0]].concat();
+    out.put_u16_le(capabilities as u16);
+    out.push(UTF8);
+    out.put_u16_le(Status { is_autocommit: true, ..Status::default() }.flags());
+    out.put_u16_le((capabilities >> 16) as u16);
+    out.push(nonce.len() as u8 + 1);
+    [&out[..], &[0; 10], &nonce[8..], &[0], NATIVE_PASSWORD.as_bytes(), &[0]].concat()
+}
+
+pub(super) fn auth_switch(plugin: &str, nonce: &[u8]) -> Vec<u8> {
+    [&[0xfe], plugin.as_bytes(), &[0], nonce, &[0]].concat()
+}
+
+pub(super) fn ok(done: &Done, status: Status) -> Vec<u8> {
+    let mut out = vec![0];
+    put_length(&mut out, done.affected_rows);
+    put_length(&mut out, done.last_insert_id);
+    out.put_u16_le(status.flags());
+    out.put_u16_le(status.warnings);
+    if !done.info.is_empty() {
+        put_string(&mut out, done.info.as_bytes());
+    }
+    out
+}
+
+pub(super) fn eof(status: Status) -> Vec<u8> {
+    [&[0xfe][..], &status.warnings.to_le_bytes(), &status.flags().to_le_bytes()].concat()
+}
+
+pub(super) fn error(Error { kind, message }: &Error) -> Vec<u8> {
+    let ((number, state), end) = (kind.code(), message.floor_char_boundary(MESSAGE_BYTES_MAX));
+    [&[0xff][..], &number.to_le_bytes(), b"#", state.as_bytes(), &message.as_bytes()[..end]]
+        .concat()
+}
+
+pub(super) fn prepared(statement: u32, columns: u16, parameters: u16) -> Vec<u8> {
+    [&[0][..], &statement.to_le_bytes(), &columns.to_le_bytes(), &parameters.to_le_bytes(), &[0; 3]]
+        .concat()
+}
+
+pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
+    let (ty, [database, table, name], mut out) = (&column.ty, &column.origin, Vec::new());
+    for text in ["def", database, &column.table, table, &column.name, name] {
+        put_string(&mut out, text.as_bytes());
+    }
+    let ((code, width), is_text) = (wire_type(ty), matches!(ty.widened(), Type::Text(..)));
+    let flags = [
+        (0x1, column.is_not_null),
+        (0x2, column.is_primary_key),
+        (0x10, code == field::BLOB),
+        (0x20, matches!(ty, Type::Unsigned(_) | Type::Bit(_) | Type::Year)),
+        (0x80, !is_text && !ty.is_number()),
+        (0x100, matches!(ty, Type::Enum(_))),
+        (0x200, column.is_auto_increment),
+        (0x800, matches!(ty, Type::Set(_))),
+    ];
+    // The length of the remaining fields.
+    out.push(12);
+    out.put_u16_le(if is_text { UTF8 } else { BINARY }.into());
+    out.put_u32_le(width);
+    out.push(code);
+    out.put_u16_le(flags.iter().filter(|it| it.1).map(|it| it.0).sum());
+    out.extend([if ty.widened() == Type::Double { 31 } else { ty.scale() }, 0, 0]);
+    out
+}
+
+pub(super) fn text_row(columns: &[ResultColumn], row: &[Value]) -> Vec<u8> {
+    let mut out = Vec::new();
+    columns.iter().zip(row).for_each(|(column, value)| put_text(&mut out, &column.ty, value));
+    out
+}
+
+pub(super) fn binary_row(columns: &[ResultColumn], row: &[Value]) -> Vec<u8> {
+    // A zero, and a bitmap of nulls whose first two bits are unused.
+    let mut out = vec![0; 1 + (row.len() + 2).div_ceil(8)];
+    for ((column, value), bit) in columns.iter().zip(row).zip(2..) {
+        let (code, _) = wire_type(&column.ty);
+        match (code, field::integer_bytes(code)) {
+            _ if value.is_null() => out[1 + bit / 8] |= 1 << (bit % 8),
+            (_, Some(bytes)) => out.put_uint_le(value.to_int() as u64, bytes),
+            (field::FLOAT, _) => out.put_f32_le(value.to_double() as f32),
+            (field::DOUBLE, _) => out.put_f64_le(value.to_double()),
+            (field::DATE | field::DATETIME | field::TIMESTAMP, _) => {
+                let moment = value.to_datetime().unwrap_or_default();
+                let clock =
+                    if code == field::DATE { Vec::new() } else { clock(time::of_day(moment)) };
+                put_string(
+                    &mut out,
+                    &[
+                        &(moment.year() as u16).to_le_bytes()[..],
+                        &[moment.month() as u8, moment.day() as u8],
+                        &clock,
+                    ]
+                    .concat(),
+                );
+            }
+            (field::TIME, _) => {
+                let micros = value.to_time().unwrap_or_default();
+                let days = (micros / DAY).unsigned_abs() as u32;
+                put_string(
+                    &mut out,
+                    &[
+                        &[u8::from(micros < 0)][..],
+                        &days.to_le_bytes(),
+                        &clock((micros % DAY).abs()),
+                    ]
+                    .concat(),
+                );
+            }
+            _ => put_text(&mut out, &column.ty, value),
+        }
+    }
+    out
+}
+
+fn put_text(out: &mut Vec<u8>, ty: &Type, value: &Value) {
+    match (ty, value) {
+        (_, Value::Null) => out.push(NULL),
+        (Type::Bit(bits), Value::Int(int)) => {
+            put_string(out, &int.to_be_bytes()[16 - usize::from(bits.div_ceil(8))..])
+        }
+        _ => put_string(out, &value.to_bytes()),
+    }
+}
+
+/// Encodes a time of day.
+fn clock(micros: i64) -> Vec<u8> {
+    let mut out =
+        [micros / HOUR, micros / MINUTE % 60, micros / SECOND % 60].map(|it| it as u8).to_vec();
+    if micros % SECOND != 0 {
+        out.put_u32_le((micros % SECOND) as u32);
+    }
+    out
+}
+
+/// Returns the number of a type, and the greatest length of its values as text.
+fn wire_type(ty: &Type) -> (u8, u32) {
+    let fraction = u32::from(ty.scale() + u8::from(ty.scale() > 0));
+    match ty {
+        Type::Null => (field::NULL, 0),
+        Type::Bool => (field::TINY, 1),
+        Type::Int(8) | Type::Unsigned(8) => (field::TINY, 4),
+        Type::Int(16) | Type::Unsigned(16) => (field::SHORT, 6),
+        Type::Int(24) | Type::Unsigned(24) => (field::INT24, 9),
+        Type::Int(32) | Type::Unsigned(32) => (field::LONG, 11),
+        Type::Int(_) | Type::Unsigned(_) => (field::LONGLONG, 20),
+        Type::Bit(bits) => (field::BIT, (*bits).into()),
+        Type::Year => (field::YEAR, 4),
+        Type::Decimal(precision, scale) => {
+            (field::DECIMAL, 1 + u32::from(precision - scale) + fraction)
+        }
+        Type::Float => (field::FLOAT, 12),
+        Type::Double => (field::DOUBLE, 22),
+        // Some clients allocate a buffer of this length.
+        Type::Text(Length::ANY, _) | Type::Bytes(Length::ANY) => (field::VAR_STRING, 0xfffc),
+        Type::Text(length, _) | Type::Bytes(length) => {
+            let code = match length {
+                Length::Fixed(_) => field::STRING,
+                Length::Varying(_) => field::VAR_STRING,
+                Length::Large(_) => field::BLOB,
+            };
+            (code, ty.bytes_max().unwrap_or(0))
+        }
+        Type::Enum(_) | Type::Set(_) => (field::STRING, 1020),
+        Type::Json => (field::JSON, u32::MAX),
+        Type::Date => (field::DATE, 10),
+        Type::DateTime(_) => (field::DATETIME, 19 + fraction),
+        Type::Timestamp(_) => (field::TIMESTAMP, 19 + fraction),
+        Type::Time(_) => (field::TIME, 10 + fraction),
+    }
+}

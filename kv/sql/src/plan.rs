@@ -1,0 +1,260 @@
+//! What the planner hands to the executor: [`Plan`].
+//!
+//! A statement has one array of values, and each column of each table or intermediate result has its own [`Slot`] in
+//! it. An operator produces a row by filling its slots. So joins copy nothing and can be reordered freely, and a
+//! correlated subquery simply reads the slots of the outer row.
+
+mod expr;
+mod write;
+
+use std::ops::Range;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::catalog::Table;
+use crate::function::aggregate::Aggregate;
+use crate::syntax::ast::{Comparison, Frame, SetOperator};
+use crate::value::Type;
+
+pub(crate) use expr::{Expr, Field, Subquery, Test};
+pub(crate) use write::{Insert, Statement, Target};
+
+/// Position in the values of a statement.
+pub(crate) type Slot = usize;
+
+/// A plan with the columns of its rows.
+#[derive(Debug)]
+pub(crate) struct Query {
+    pub(crate) plan: Plan,
+    pub(crate) fields: Vec<Rc<Field>>,
+}
+
+/// A tree of operators.
+#[derive(Debug)]
+pub(crate) enum Plan {
+    Values {
+        rows: Vec<Vec<Expr>>,
+        slots: Vec<Slot>,
+    },
+    Scan(Scan),
+    /// Runs `right` for each row of `left`.
+    Join {
+        left: Box<Plan>,
+        right: Box<Plan>,
+    },
+    /// The rows of one plan, and then those of the other. Both fill `slots`.
+    Set {
+        operator: SetOperator,
+        left: Box<Plan>,
+        right: Box<Plan>,
+        slots: Vec<Slot>,
+    },
+    /// The rows of `anchor`; and for each row so far, those that `step` derives from it.
+    Recursive {
+        anchor: Box<Plan>,
+        step: Box<Plan>,
+        derived: Vec<Expr>,
+        slots: Vec<Slot>,
+        is_distinct: bool,
+    },
+    Unary(Box<Plan>, Operator),
+}
+
+/// An operator with one input. Those that buffer rows keep only the slots in `kept`.
+#[derive(Debug)]
+pub(crate) enum Operator {
+    Filter(Vec<Expr>),
+    Project(Vec<(Slot, Expr)>),
+    /// Produces a row of nulls if the input has none: the inner side of an outer join.
+    OrNulls(Vec<Slot>),
+    Hash(Hash),
+    Group {
+        keys: Vec<Expr>,
+        aggregates: Vec<AggregateCall>,
+        kept: Vec<Slot>,
+    },
+    Window {
+        call: Box<WindowCall>,
+        kept: Vec<Slot>,
+    },
+    Distinct(Vec<Slot>),
+    Sort {
+        keys: Vec<SortKey>,
+        limit: Option<usize>,
+        kept: Vec<Slot>,
+    },
+    Limit {
+        offset: usize,
+        count: usize,
+    },
+    /// Locks the rows whose keys are in the slots.
+    Lock(Vec<Slot>),
+}
+
+/// Reads its input once into a hash table, and produces the rows whose `build` keys equal `probe`.
+#[derive(Debug)]
+pub(crate) struct Hash {
+    pub(crate) build: Vec<Expr>,
+    pub(crate) probe: Vec<Expr>,
+    pub(crate) kept: Vec<Slot>,
+    /// Slots of outer queries that the input reads. The table is rebuilt when they change.
+    pub(crate) outer: Vec<Slot>,
+    /// An index lookup that is used instead, until it has cost as much as reading the input.
+    pub(crate) lookup: Option<Box<Scan>>,
+}
+
+/// A table in a statement. Its columns have consecutive slots, and the key of the row has the next one.
+#[derive(Clone, Debug)]
+pub(crate) struct TableRef {
+    pub(crate) table: Arc<Table>,
+    /// Empty within a view or a derived table, where it cannot be written.
+    pub(crate) alias: String,
+    pub(crate) first: Slot,
+    /// Whether the statement locks its rows.
+    pub(crate) is_locking: bool,
+}
+
+/// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
+#[derive(Debug)]
+pub(crate) struct Scan {
+    pub(crate) source: TableRef,
+    /// Position of the index; `None` means the primary key.
+    pub(crate) index: Option<usize>,
+    /// Conditions on the first columns of the key. All but the last select single values.
+    pub(crate) bounds: Vec<Bounds>,
+    pub(crate) is_reverse: bool,
+    /// The number of rows after which the consumer probably stops.
+    pub(crate) expected: Option<usize>,
+}
+
+/// A condition on one column of a key.
+#[derive(Debug)]
+pub(crate) enum Bounds {
+    Null,
+    Compare(Comparison, Expr),
+    Prefix(String),
+    All(Vec<Bounds>),
+    Any(Vec<Bounds>),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct SortKey {
+    pub(crate) expr: Expr,
+    pub(crate) is_descending: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct AggregateCall {
+    pub(crate) function: Aggregate,
+    pub(crate) arguments: Vec<Expr>,
+    pub(crate) is_distinct: bool,
+    pub(crate) order: Vec<SortKey>,
+    pub(crate) result: Rc<Field>,
+}
+
+#[derive(Debug)]
+pub(crate) struct WindowCall {
+    pub(crate) function: WindowFunction,
+    pub(crate) arguments: Vec<Expr>,
+    pub(crate) partition: Vec<Expr>,
+    pub(crate) order: Vec<SortKey>,
+    pub(crate) frame: Frame,
+    pub(crate) result: Rc<Field>,
+}
+
+#[derive(Debug)]
+pub(crate) enum WindowFunction {
+    RowNumber,
+    Rank,
+    DenseRank,
+    PercentRank,
+    CumeDist,
+    Ntile,
+    /// `LAG` is -1, `LEAD` is 1.
+    Shift(i64),
+    NthValue,
+    LastValue,
+    Aggregate(Aggregate),
+}
+
+impl Plan {
+    /// Returns the plan of one row without columns.
+    pub(crate) fn unit() -> Plan {
+        Plan::Values { rows: vec![Vec::new()], slots: Vec::new() }
+    }
+
+    pub(crate) fn then(self, operator: Operator) -> Plan {
+        Plan::Unary(Box::new(self), operator)
+    }
+
+    pub(crate) fn filter(self, conditions: Vec<Expr>) -> Plan {
+        if conditions.is_empty() { self } else { self.then(Operator::Filter(conditions)) }
+    }
+}
+
+impl TableRef {
+    pub(crate) fn columns(&self) -> Range<Slot> {
+        self.first..self.key_slot()
+    }
+
+    pub(crate) fn key_slot(&self) -> Slot {
+        self.first + self.table.columns.len()
+    }
+}
+
+impl Scan {
+    /// Returns a scan of all rows.
+    pub(crate) fn full(source: &TableRef, index: Option<usize>) -> Scan {
+        Scan {
+            source: source.clone(),
+            index,
+            bounds: Vec::new(),
+            is_reverse: false,
+            expected: None,
+        }
+    }
+
+    /// Returns the positions of the columns of its key.
+    pub(crate) fn key_columns(&self) -> &[usize] {
+        let table = &self.source.table;
+        self.index.map_or(&table.primary_key, |at| &table.indexes[at].columns)
+    }
+
+    /// Returns the type of a column of its key.
+    pub(crate) fn key_type(&self, at: usize) -> &Type {
+        &self.source.table.columns[self.key_columns()[at]].ty
+    }
+
+    /// Whether the bounds name whole keys, which are fetched instead of scanned.
+    pub(crate) fn is_point_get(&self) -> bool {
+        self.index.is_none_or(|at| self.source.table.indexes[at].is_unique)
+            && self.bounds.len() == self.key_columns().len().max(1)
+            && self.bounds.iter().all(|it| it.points().is_some())
+    }
+}
+
+impl Bounds {
+    /// Returns how many values at most satisfy the condition; `None` if a range or null does.
+    pub(crate) fn points(&self) -> Option<usize> {
+        match self {
+            Bounds::Compare(Comparison::Eq, _) => Some(1),
+            Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
+            Bounds::Any(parts) => parts.iter().map(Bounds::points).sum(),
+            _ => None,
+        }
+    }
+
+    /// Whether it reads no slot.
+    pub(crate) fn is_constant(&self) -> bool {
+        match self {
+            Bounds::Null | Bounds::Prefix(_) => true,
+            Bounds::Compare(_, value) => value.slots().is_empty(),
+            Bounds::All(parts) | Bounds::Any(parts) => parts.iter().all(Bounds::is_constant),
+        }
+    }
+}
+
+/// Returns the slots of fields.
+pub(crate) fn slots_of(fields: &[Rc<Field>]) -> Vec<Slot> {
+    fields.iter().map(|it| it.slot).collect()
+}

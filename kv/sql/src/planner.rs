@@ -1,0 +1,143 @@
+//! From the tree of a statement to its plan: [`Planner`] resolves names, derives types and checks privileges;
+//! [`join`] and [`access`] choose the order of tables and their indexes, by rules.
+//!
+//! A prepared statement is planned at each execution, with its parameters as constants.
+
+mod access;
+mod join;
+mod scope;
+
+mod call;
+mod expression;
+mod query;
+mod select;
+mod source;
+mod write;
+
+use std::rc::Rc;
+
+use chrono::NaiveDateTime;
+use client::Timestamp;
+
+use crate::catalog::{Catalog, User};
+use crate::error::{Result, bail};
+use crate::plan::{Expr, Field, Slot, TableRef};
+use crate::value::{Type, Value};
+use scope::{CteEntry, Scope};
+
+pub(crate) use scope::renamed;
+
+/// Limits of a plan, in which views and common table expressions are expanded.
+const DEPTH_MAX: usize = 1200;
+const NODES_MAX: usize = 2 << 20;
+const QUERIES_MAX: usize = 2048;
+
+/// The columns and rows of a table of `information_schema`.
+pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
+
+/// What a statement can refer to.
+#[derive(Clone, Copy)]
+pub(crate) struct Environment<'a> {
+    pub(crate) catalog: &'a Catalog,
+    /// The user whose privileges are checked: within a view, its definer.
+    pub(crate) user: &'a User,
+    pub(crate) database: Option<&'a str>,
+    /// Missing ones are null.
+    pub(crate) parameters: &'a [Value],
+    /// Looks up a variable, or a function of the session such as `user()`.
+    pub(crate) variable: &'a dyn Fn(&str) -> Option<Value>,
+    pub(crate) system_table: &'a dyn Fn(&str) -> Result<Option<SystemTable>>,
+    pub(crate) now: NaiveDateTime,
+    /// The snapshot that will be read. Younger indexes are not used.
+    pub(crate) read_ts: Timestamp,
+    /// Whether the transaction can scan in descending order.
+    pub(crate) can_reverse: bool,
+}
+
+/// Plans one statement.
+pub(crate) struct Planner<'a> {
+    environment: Environment<'a>,
+    /// The number of slots so far.
+    pub(crate) slots: usize,
+    /// The queries that are being planned, outermost first.
+    scopes: Vec<Scope>,
+    ctes: Vec<CteEntry>,
+    /// The slots of all names that were resolved so far.
+    references: Vec<Slot>,
+    /// The row that `VALUES(column)` reads.
+    inserted: Option<TableRef>,
+    depth: usize,
+    nodes: usize,
+    queries: usize,
+}
+
+impl<'a> Planner<'a> {
+    pub(crate) fn new(environment: Environment<'a>) -> Planner<'a> {
+        let (scopes, ctes, references) = (Vec::new(), Vec::new(), Vec::new());
+        Planner {
+            environment,
+            slots: 0,
+            scopes,
+            ctes,
+            references,
+            inserted: None,
+            depth: 0,
+            nodes: 0,
+            queries: 0,
+        }
+    }
+
+    /// Allocates a slot.
+    fn field(&mut self, name: &str, ty: Type) -> Rc<Field> {
+        self.slots += 1;
+        Rc::new(Field { slot: self.slots - 1, ty, name: name.to_owned(), ..Field::default() })
+    }
+
+    /// Plans a node below the current one.
+    fn descend<T>(&mut self, plan: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        self.nodes += 1;
+        if self.depth == DEPTH_MAX
+            || self.nodes + self.slots > NODES_MAX
+            || self.queries > QUERIES_MAX
+        {
+            bail!(TooComplex, "The statement is too complex, or a view refers to itself");
+        }
+        self.depth += 1;
+        let planned = plan(self);
+        self.depth -= 1;
+        planned
+    }
+
+    /// Copies an expression, which counts towards the size of the plan.
+    fn copy(&mut self, expr: &Expr) -> Result<Expr> {
+        expr.walk(&mut |_| self.nodes += 1);
+        self.references.extend(expr.slots());
+        self.descend(|_| Ok(expr.clone()))
+    }
+
+    /// Plans with the names of a scope, and returns the scope, too.
+    fn within<T>(
+        &mut self,
+        scope: Scope,
+        plan: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, Scope)> {
+        self.scopes.push(scope);
+        let planned = plan(self)?;
+        Ok((planned, self.scopes.pop().unwrap_or_default()))
+    }
+
+    /// Plans a part of a statement, and returns the slots outside of it that it reads, too.
+    fn correlated<T>(
+        &mut self,
+        plan: impl FnOnce(&mut Self) -> Result<T>,
+    ) -> Result<(T, Vec<Slot>)> {
+        let (first, start) = (self.slots, self.references.len());
+        let planned = plan(self)?;
+        let mut outer: Vec<Slot> =
+            self.references.drain(start..).filter(|slot| *slot < first).collect();
+        outer.sort_unstable();
+        outer.dedup();
+        self.references.extend(&outer);
+        Ok((planned, outer))
+    }
+}

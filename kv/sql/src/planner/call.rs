@@ -1,0 +1,199 @@
+//! Calls: of aggregates, of window functions, and of functions that depend on the session.
+
+use std::mem::replace;
+
+use super::Planner;
+use super::expression::{self, argument_count, as_number};
+use super::scope::{Clause, Scope};
+use super::source::table_fields;
+use crate::error::{Error, Result, bail, error};
+use crate::function::aggregate::Aggregate;
+use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
+use crate::syntax::ast::{self, Arithmetic, Frame};
+use crate::value::{Type, Value, time};
+
+impl Planner<'_> {
+    pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
+        let (name, aggregate) =
+            (call.name.as_str(), Aggregate::named(&call.name, call.separator.as_deref()));
+        if (aggregate.is_none() || call.over.is_some())
+            && (call.is_distinct || !call.order.is_empty())
+        {
+            return Err(Error::unsupported(&format!(
+                "DISTINCT or ORDER BY in this call of {name}"
+            )));
+        }
+        match (&call.over, aggregate) {
+            (Some(window), aggregate) => return self.window(call, window, aggregate),
+            (None, Some(function)) => return self.aggregate(call, function),
+            (None, None) => {}
+        }
+        if let ("values", [ast::Expr::Column(path)], Some(row)) =
+            (name, &call.arguments[..], &self.inserted)
+        {
+            let field = table_fields(row).swap_remove(row.table.column(&path[path.len() - 1])?);
+            return self.copy(&Expr::Field(field));
+        }
+        let mut arguments = match name {
+            "-" | "~" | "&" | "|" | "^" | "<<" | ">>" | "round" | "truncate" | "floor" | "ceil"
+            | "ceiling" => call
+                .arguments
+                .iter()
+                .map(|it| self.operand(it).map(as_number))
+                .collect::<Result<_>>()?,
+            _ => self.exprs(&call.arguments)?,
+        };
+        if let Some(value) = self.session_function(name, &arguments) {
+            return Ok(Expr::Constant(value));
+        }
+        match (name, &arguments[..]) {
+            ("sleep", [_]) => Ok(Expr::Sleep(Box::new(arguments.remove(0)))),
+            // As a subtraction, it keeps the extra digits of a quotient.
+            ("-", [operand])
+                if matches!(operand.ty(), Type::Decimal(..)) && operand.as_constant().is_none() =>
+            {
+                let ty = operand.ty().widened();
+                Ok(Expr::Arithmetic(
+                    Arithmetic::Subtract,
+                    Box::new([Expr::Constant(0.into()), arguments.remove(0)]),
+                    ty,
+                ))
+            }
+            _ => expression::call(name, arguments),
+        }
+    }
+
+    /// Returns the value of a function that is constant during a statement.
+    fn session_function(&self, name: &str, arguments: &[Expr]) -> Option<Value> {
+        let digits = match arguments {
+            [] => 0,
+            [Expr::Constant(Value::Int(digits @ 0..=6))] => *digits as u8,
+            _ => return None,
+        };
+        let micros = time::to_micros(self.environment.now);
+        let now = time::from_micros(micros - micros % time::resolution(digits))?;
+        match name {
+            "now" | "current_timestamp" | "localtime" | "localtimestamp" | "sysdate"
+            | "utc_timestamp" => Some(Value::DateTime(now, digits)),
+            "curtime" | "current_time" | "utc_time" => Some(Value::Time(time::of_day(now), digits)),
+            _ if !arguments.is_empty() => None,
+            "curdate" | "current_date" | "utc_date" => Some(Value::Date(now.date())),
+            "unix_timestamp" => Some((micros / time::SECOND).into()),
+            _ => (self.environment.variable)(&format!("{name}()")),
+        }
+    }
+
+    /// Returns the scope that computes an aggregate or a window, if it is in one of the clauses.
+    fn host(&mut self, name: &str, clauses: &[Clause]) -> Result<&mut Scope> {
+        let scope = self.scopes.last_mut().filter(|it| clauses.contains(&it.clause));
+        scope.ok_or_else(|| {
+            error!(MisplacedAggregate, "Invalid use of group or window function {name}")
+        })
+    }
+
+    fn aggregate(&mut self, call: &ast::Call, function: Aggregate) -> Result<Expr> {
+        let clause = replace(
+            &mut self.host(&call.name, &[Clause::Having, Clause::Output])?.clause,
+            Clause::Row,
+        );
+        let arguments = match (&function, &call.arguments[..]) {
+            (Aggregate::Sum | Aggregate::Average, [argument]) => vec![self.operand(argument)?],
+            (Aggregate::Concat(_), [_, _, ..]) => {
+                vec![expression::call("concat", self.exprs(&call.arguments)?)?]
+            }
+            (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
+            (_, [argument]) => vec![self.expr(argument)?],
+            _ => return Err(argument_count(&call.name)),
+        };
+        let (order, read) = (self.sort_keys(&call.order)?, arguments[0].slots());
+        let result = self.field(&call.name, function.result_type(&arguments[0].ty()));
+        let scope = self.host(&call.name, &[Clause::Row])?;
+        if !read.is_empty() && !scope.fields.iter().any(|it| read.contains(&it.slot)) {
+            return Err(Error::unsupported("aggregates of an outer query within a subquery"));
+        }
+        scope.clause = clause;
+        scope.aggregates.push(AggregateCall {
+            function,
+            arguments,
+            is_distinct: call.is_distinct,
+            order,
+            result: result.clone(),
+        });
+        Ok(Expr::Field(result))
+    }
+
+    fn window(
+        &mut self,
+        call: &ast::Call,
+        window: &ast::Window,
+        aggregate: Option<Aggregate>,
+    ) -> Result<Expr> {
+        let window = complete(window, &self.host(&call.name, &[Clause::Output])?.named_windows)?;
+        let arguments = self.exprs(&call.arguments)?;
+        let argument = |at: usize| arguments.get(at).map_or(Type::Null, Expr::ty);
+        let (ty, function) = match (call.name.as_str(), arguments.len(), aggregate) {
+            (_, 1, Some(function)) => {
+                (function.result_type(&argument(0)), WindowFunction::Aggregate(function))
+            }
+            ("row_number", 0, _) => (Type::INT, WindowFunction::RowNumber),
+            ("rank", 0, _) => (Type::INT, WindowFunction::Rank),
+            ("dense_rank", 0, _) => (Type::INT, WindowFunction::DenseRank),
+            ("percent_rank", 0, _) => (Type::Double, WindowFunction::PercentRank),
+            ("cume_dist", 0, _) => (Type::Double, WindowFunction::CumeDist),
+            ("ntile", 1, _) => (Type::INT, WindowFunction::Ntile),
+            ("lag", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(-1)),
+            ("lead", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(1)),
+            ("first_value", 1, _) | ("nth_value", 2, _) => (argument(0), WindowFunction::NthValue),
+            ("last_value", 1, _) => (argument(0), WindowFunction::LastValue),
+            (name, count, _) => {
+                bail!(DoesNotExist, "Window function {name} with {count} arguments does not exist")
+            }
+        };
+        let (partition, order) = (self.exprs(&window.partition)?, self.sort_keys(&window.order)?);
+        let frame = window.frame.unwrap_or(Frame { is_rows: false, start: None, end: Some(0) });
+        let has_distance =
+            !frame.is_rows && frame.start.into_iter().chain(frame.end).any(|it| it != 0);
+        if has_distance && !matches!(&order[..], [key] if key.expr.ty().is_number()) {
+            bail!(
+                WrongArguments,
+                "A RANGE frame with a distance needs exactly one numeric ORDER BY expression"
+            );
+        }
+        self.queries += 1;
+        let result = self.field(&call.name, ty);
+        let planned =
+            WindowCall { function, arguments, partition, order, frame, result: result.clone() };
+        self.host(&call.name, &[Clause::Output])?.windows.push(planned);
+        Ok(Expr::Field(result))
+    }
+
+    pub(super) fn sort_keys(&mut self, order: &[ast::Order]) -> Result<Vec<SortKey>> {
+        order.iter().map(|it| sort_key(self.expr(&it.expr)?, it.is_descending)).collect()
+    }
+}
+
+/// Returns the key that sorts by an expression. An enum is sorted in the order of its definition.
+pub(super) fn sort_key(mut expr: Expr, is_descending: bool) -> Result<SortKey> {
+    if let Type::Enum(words) = expr.ty() {
+        let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
+        expr = expression::call("field", [expr].into_iter().chain(words).collect())?;
+    }
+    Ok(SortKey { expr, is_descending })
+}
+
+/// Adds to a window the clauses of those that it extends.
+fn complete(window: &ast::Window, named: &[(String, ast::Window)]) -> Result<ast::Window> {
+    let mut window = window.clone();
+    for (name, base) in named.iter().rev() {
+        if window.base.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(name)) {
+            window.base.clone_from(&base.base);
+            window.partition.extend_from_slice(&base.partition);
+            window.order.extend_from_slice(&base.order);
+            window.frame = window.frame.or(base.frame);
+        }
+    }
+    match &window.base {
+        Some(name) => bail!(DoesNotExist, "Window name '{name}' is not defined"),
+        None => Ok(window),
+    }
+}

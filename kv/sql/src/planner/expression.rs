@@ -1,0 +1,243 @@
+//! Names and types of expressions. `BETWEEN`, `IN` and comparisons of rows become `AND` and `OR`.
+
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use super::Planner;
+use crate::error::{Error, Result, bail, error};
+use crate::function::{Function, arithmetic};
+use crate::plan::{Expr, Subquery, Test};
+use crate::syntax::ast::{self, Comparison};
+use crate::value::{Type, Value};
+
+/// Maximum number of columns of rows that are compared by order.
+const ORDERED_COLUMNS_MAX: usize = 64;
+
+impl Planner<'_> {
+    /// Plans an expression whose values are exactly of its type.
+    pub(crate) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let may_divide = match expr {
+            ast::Expr::Call(call) => call.name == "avg" || call.name == "-",
+            other => matches!(other, ast::Expr::Arithmetic(..)),
+        };
+        let planned = self.operand(expr)?;
+        Ok(match planned.ty() {
+            ty @ Type::Decimal(..) if may_divide && planned.as_constant().is_none() => {
+                Expr::Cast(Box::new(planned), ty)
+            }
+            _ => planned,
+        })
+    }
+
+    pub(super) fn exprs(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|it| self.expr(it)).collect()
+    }
+
+    /// Plans an operand of arithmetic, which keeps the extra digits of a quotient.
+    pub(super) fn operand(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        self.descend(|planner| planner.node(expr))
+    }
+
+    fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        match expr {
+            ast::Expr::Literal(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Parameter(at) => {
+                Ok(Expr::Constant(self.environment.parameters.get(*at).cloned().into()))
+            }
+            ast::Expr::Variable(name) => match (self.environment.variable)(name) {
+                Some(value) => Ok(Expr::Constant(value)),
+                None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
+            },
+            ast::Expr::Column(path) => self.column(path),
+            ast::Expr::Default => {
+                bail!(Parse, "DEFAULT is allowed only as the whole value of a column")
+            }
+            ast::Expr::Row(_) => Err(operand_columns(1)),
+            ast::Expr::And(parts) => self.exprs(parts).map(Expr::And),
+            ast::Expr::Or(parts) => self.exprs(parts).map(Expr::Or),
+            ast::Expr::Compare(comparison, pair) => {
+                let left = self.row(&pair[0])?;
+                self.compare_row(*comparison, &left, &pair[1])
+            }
+            ast::Expr::Arithmetic(operator, pair) => {
+                let pair = [as_number(self.operand(&pair[0])?), as_number(self.operand(&pair[1])?)];
+                let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
+                Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
+            }
+            ast::Expr::Between(parts) => {
+                let operand = self.repeated(&parts[0])?;
+                let low = self.compare_row(Comparison::Ge, &operand, &parts[1])?;
+                Ok(Expr::And(vec![low, self.compare_row(Comparison::Le, &operand, &parts[2])?]))
+            }
+            ast::Expr::In(operand, list) => self.membership(operand, list),
+            ast::Expr::Case { operand, branches, otherwise } => {
+                self.case(operand.as_deref(), branches, otherwise)
+            }
+            ast::Expr::Cast(operand, Type::INT) => {
+                call("signed", vec![as_number(self.operand(operand)?)])
+            }
+            ast::Expr::Cast(operand, Type::UNSIGNED) => {
+                call("unsigned", vec![as_number(self.operand(operand)?)])
+            }
+            ast::Expr::Cast(operand, ty) if ty.is_number() => {
+                Ok(Expr::Cast(Box::new(self.operand(operand)?), ty.clone()))
+            }
+            ast::Expr::Cast(operand, ty) => Ok(self.expr(operand)?.cast(ty)),
+            ast::Expr::Call(call) => self.call(call),
+            ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
+            ast::Expr::Exists(query) => self.subquery(query, Test::Exists, Vec::new()),
+            ast::Expr::Any(comparison, operand, query) => {
+                let row = self.row(operand)?;
+                self.subquery(query, Test::Any(*comparison), row)
+            }
+        }
+    }
+
+    fn column(&mut self, path: &[String]) -> Result<Expr> {
+        match self.scopes.iter().rev().find_map(|scope| scope.resolve(path).transpose()) {
+            Some(found) => self.copy(&found?),
+            None => bail!(UnknownColumn, "Unknown column '{}'", path.join(".")),
+        }
+    }
+
+    /// Plans a row; a scalar is a row of one column.
+    fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+        self.exprs(if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) })
+    }
+
+    /// Plans a row that is evaluated for several comparisons.
+    fn repeated(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+        let row = self.row(expr)?;
+        if row.iter().any(Expr::is_volatile) {
+            return Err(Error::unsupported(
+                "RAND() and the like as the operand of BETWEEN, IN or CASE; select it in a derived table",
+            ));
+        }
+        Ok(row)
+    }
+
+    fn compare_row(
+        &mut self,
+        comparison: Comparison,
+        left: &[Expr],
+        right: &ast::Expr,
+    ) -> Result<Expr> {
+        let right = self.row(right)?;
+        if left.len() != right.len() || left.len() > ORDERED_COLUMNS_MAX {
+            return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
+        }
+        let mut pair = |comparison, at: usize| {
+            compare(comparison, self.copy(&left[at])?, self.copy(&right[at])?)
+        };
+        let mut rest = pair(comparison, left.len() - 1)?;
+        for at in (0..left.len() - 1).rev() {
+            let strict =
+                if comparison.holds(Ordering::Less) { Comparison::Lt } else { Comparison::Gt };
+            rest = match comparison {
+                Comparison::Eq => Expr::And(vec![pair(comparison, at)?, rest]),
+                Comparison::Ne => Expr::Or(vec![pair(comparison, at)?, rest]),
+                _ => Expr::Or(vec![
+                    pair(strict, at)?,
+                    Expr::And(vec![pair(Comparison::Eq, at)?, rest]),
+                ]),
+            };
+        }
+        Ok(rest)
+    }
+
+    fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
+        let mut operand = self.repeated(operand)?;
+        let tests: Vec<Expr> = list
+            .iter()
+            .map(|it| self.compare_row(Comparison::Eq, &operand, it))
+            .collect::<Result<_>>()?;
+        let ty = operand[0].ty();
+        let constant = |test: &Expr| match test {
+            Expr::Compare(_, pair) if ty != Type::Json && pair[1].ty().has_keys_of(&ty) => {
+                pair[1].as_constant().cloned()
+            }
+            _ => None,
+        };
+        let Some(mut values) = tests.iter().map(constant).collect::<Option<Vec<Value>>>() else {
+            return Ok(Expr::Or(tests));
+        };
+        values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
+        Ok(Expr::In(Box::new(operand.remove(0)), values.into()))
+    }
+
+    fn case(
+        &mut self,
+        operand: Option<&ast::Expr>,
+        branches: &[(ast::Expr, ast::Expr)],
+        otherwise: &ast::Expr,
+    ) -> Result<Expr> {
+        let (operand, otherwise) =
+            (operand.map(|it| self.repeated(it)).transpose()?, self.expr(otherwise)?);
+        let (mut parts, mut ty) = (Vec::new(), otherwise.ty());
+        for (condition, result) in branches {
+            let condition = match &operand {
+                Some(operand) => self.compare_row(Comparison::Eq, operand, condition)?,
+                None => self.expr(condition)?,
+            };
+            let result = self.expr(result)?;
+            ty = ty.unify(&result.ty());
+            parts.extend([condition, result]);
+        }
+        parts.push(otherwise);
+        Ok(Expr::Case(parts, ty))
+    }
+
+    fn subquery(&mut self, query: &ast::Query, test: Test, row: Vec<Expr>) -> Result<Expr> {
+        let (query, outer) = self.correlated(|planner| planner.query(query))?;
+        let columns = if test == Test::Any(Comparison::Eq) { row.len() } else { 1 };
+        if test != Test::Exists && (query.fields.len() != columns || row.len() > columns) {
+            return Err(operand_columns(columns));
+        }
+        Ok(Expr::Subquery(Rc::new(Subquery { query, test, outer }), row))
+    }
+}
+
+/// Plans a call of a scalar function, or its result if that is known already.
+pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    let function = Function::named(name)
+        .ok_or_else(|| error!(DoesNotExist, "FUNCTION {name} does not exist"))?;
+    if !function.arity.contains(&arguments.len()) {
+        return Err(argument_count(name));
+    }
+    let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
+    let ty = (function.returns)(&known);
+    // Strings are left to the executor, since they may be large.
+    if !function.is_volatile()
+        && !ty.is_string()
+        && let Some(constants) = known.iter().map(|it| it.1.cloned()).collect::<Option<Vec<_>>>()
+        && let Ok(value) = function.apply(&constants, &ty)
+    {
+        return Ok(Expr::Constant(value).cast(&ty));
+    }
+    Ok(Expr::Call(function, arguments, ty))
+}
+
+fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+    let adapt = |expr: Expr, other: Type| match expr.ty() {
+        Type::Json if other != Type::Json => call("json_unquote", vec![expr]),
+        _ => Ok(if other.is_number() { as_number(expr) } else { expr }),
+    };
+    let types = (left.ty(), right.ty());
+    Ok(Expr::Compare(comparison, Box::new([adapt(left, types.1)?, adapt(right, types.0)?])))
+}
+
+/// Returns a hexadecimal literal as the number that it is in a numeric context, and anything else unchanged.
+pub(super) fn as_number(expr: Expr) -> Expr {
+    match expr {
+        Expr::Constant(bytes @ Value::Bytes(_)) => Expr::Constant(Type::Bit(64).cast(bytes)),
+        other => other,
+    }
+}
+
+pub(super) fn argument_count(function: &str) -> Error {
+    error!(ArgumentCount, "Incorrect parameter count in the call to native function '{function}'")
+}
+
+fn operand_columns(count: usize) -> Error {
+    error!(OperandColumns, "Operand should contain {count} column(s)")
+}

@@ -1,0 +1,238 @@
+//! The order of joins. There are no statistics: the next table is the one that the conditions narrow most, given the
+//! tables before it. Each condition is checked as soon as its tables are there.
+
+use std::cmp::Reverse;
+
+use super::Environment;
+use super::access::{self, Wanted};
+use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
+use crate::syntax::ast::Comparison;
+
+/// A set of relations of a join, by their positions.
+type Set = u128;
+
+pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
+
+/// An inner join: the rows of the product of the relations that satisfy all conditions.
+#[derive(Default)]
+pub(super) struct Join {
+    pub(super) relations: Vec<Relation>,
+    pub(super) conditions: Vec<Expr>,
+}
+
+pub(super) enum Relation {
+    Table(TableRef),
+    /// A plan that fills `slots`, and reads `outer`.
+    Derived {
+        plan: Plan,
+        slots: Vec<Slot>,
+        outer: Vec<Slot>,
+    },
+    /// The inner side of an outer join. It comes after the relations that its conditions read.
+    Optional(Join),
+}
+
+impl From<Relation> for Join {
+    fn from(relation: Relation) -> Join {
+        Join { relations: vec![relation], conditions: Vec::new() }
+    }
+}
+
+impl Join {
+    /// Returns the slots that it fills.
+    pub(super) fn slots(&self) -> Vec<Slot> {
+        self.relations.iter().flat_map(Relation::slots).collect()
+    }
+
+    pub(super) fn tables(&mut self) -> Vec<&mut TableRef> {
+        let tables = self.relations.iter_mut().flat_map(|relation| match relation {
+            Relation::Table(table) => vec![table],
+            Relation::Derived { .. } => Vec::new(),
+            Relation::Optional(join) => join.tables(),
+        });
+        tables.collect()
+    }
+
+    /// Marks its tables as read by a locking statement, and returns them.
+    pub(super) fn lock(&mut self) -> Vec<TableRef> {
+        self.tables().into_iter().for_each(|it| it.is_locking = true);
+        self.tables().into_iter().map(|it| it.clone()).collect()
+    }
+
+    /// Returns the plan, and whether its rows have the wanted order.
+    pub(super) fn plan(
+        self,
+        environment: &Environment<'_>,
+        wanted: Wanted<'_>,
+        is_repeated: bool,
+    ) -> (Plan, bool) {
+        let slots: Vec<Vec<Slot>> = self.relations.iter().map(Relation::slots).collect();
+        let read_by = |expr: &Expr| -> Set {
+            let owners = expr
+                .slots()
+                .into_iter()
+                .filter_map(|slot| slots.iter().position(|it| it.contains(&slot)));
+            owners.fold(0, |set, at| set | 1 << at)
+        };
+        let all = (0..slots.len()).fold(0, |set: Set, at| set | 1 << at);
+        let mut conditions: Vec<(Set, Expr)> = self
+            .conditions
+            .into_iter()
+            .map(|it| (if it.is_volatile() { all } else { read_by(&it) }, it))
+            .collect();
+        let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
+        for (at, relation) in self.relations.into_iter().enumerate() {
+            let needs = match &relation {
+                Relation::Optional(join) => {
+                    join.conditions.iter().fold(0, |set, it| set | read_by(it))
+                }
+                _ => 0,
+            };
+            pending.push((1 << at, needs, relation));
+        }
+        let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
+        while !pending.is_empty() {
+            let merit = |at: &usize| {
+                let (own, needs, relation) = &pending[*at];
+                let usable = conditions
+                    .iter()
+                    .filter(|(set, _)| set & own != 0 && set & !(joined | own) == 0);
+                let is_ready = pending.len() > 1 && needs & !(joined | own) == 0;
+                (is_ready.then(|| relation.merit(environment, usable, joined)), Reverse(*at))
+            };
+            let (own, _, relation) =
+                pending.remove((0..pending.len()).max_by_key(merit).unwrap_or(0));
+            joined |= own;
+            let usable = conditions
+                .extract_if(.., |(set, _)| *set & !joined == 0)
+                .map(|(_, it)| it)
+                .collect();
+            plan = Some(match plan {
+                None => {
+                    let first;
+                    (first, is_ordered) = relation.plan(environment, usable, wanted, is_repeated);
+                    first
+                }
+                Some(left) => {
+                    let (right, _) = relation.plan(environment, usable, Wanted::default(), true);
+                    Plan::Join { left: Box::new(left), right: Box::new(right) }
+                }
+            });
+        }
+        let plan = plan
+            .unwrap_or_else(Plan::unit)
+            .filter(conditions.into_iter().map(|(_, it)| it).collect());
+        (plan, is_ordered || wanted.order.is_empty())
+    }
+}
+
+impl Relation {
+    fn slots(&self) -> Vec<Slot> {
+        match self {
+            Relation::Table(table) => (table.first..=table.key_slot()).collect(),
+            Relation::Derived { slots, .. } => slots.clone(),
+            Relation::Optional(join) => join.slots(),
+        }
+    }
+
+    /// Ranks the relation as the next one after `joined`; greater is better.
+    fn merit<'a>(
+        &self,
+        environment: &Environment<'_>,
+        usable: impl Iterator<Item = &'a (Set, Expr)>,
+        joined: Set,
+    ) -> [bool; 6] {
+        let (sets, conditions): (Vec<Set>, Vec<&Expr>) = usable.map(|(set, it)| (*set, it)).unzip();
+        let scan = match self {
+            Relation::Optional(_) => return [false; 6],
+            Relation::Table(table) if !conditions.is_empty() => {
+                Some(access::choose(environment, table, &conditions, Wanted::default()).0)
+            }
+            _ => None,
+        };
+        let is_one_row = scan.as_ref().is_some_and(|it| {
+            it.is_point_get() && it.bounds.iter().all(|it| it.points() == Some(1))
+        });
+        let is_connected = sets.iter().any(|set| set & joined != 0);
+        let has_equality = conditions
+            .iter()
+            .any(|it| matches!(it, Expr::Compare(Comparison::Eq, _) | Expr::In(..)));
+        [
+            is_one_row,
+            is_connected,
+            scan.is_some_and(|it| !it.bounds.is_empty()),
+            has_equality,
+            !conditions.is_empty(),
+            true,
+        ]
+    }
+
+    fn plan(
+        self,
+        environment: &Environment<'_>,
+        conditions: Vec<Expr>,
+        wanted: Wanted<'_>,
+        is_repeated: bool,
+    ) -> (Plan, bool) {
+        let kept = self.slots();
+        let is_local = |expr: &Expr| expr.slots().iter().all(|it| kept.contains(it));
+        let is_repeated = is_repeated || !conditions.iter().all(is_local);
+        let (build, probe): (Vec<_>, _) =
+            conditions.iter().filter_map(|it| hash_key(it, &kept)).unzip();
+        let (input, outer, is_ordered) = match self {
+            Relation::Optional(join) => {
+                let (plan, _) = join.plan(environment, Wanted::default(), true);
+                return (plan.then(Operator::OrNulls(kept)).filter(conditions), false);
+            }
+            Relation::Derived { plan, outer, .. } => (plan, outer, false),
+            Relation::Table(table) => {
+                let (scan, is_ordered) = access::choose(
+                    environment,
+                    &table,
+                    &conditions.iter().collect::<Vec<_>>(),
+                    wanted,
+                );
+                if scan.bounds.iter().all(Bounds::is_constant) {
+                    (Plan::Scan(scan), Vec::new(), is_ordered)
+                } else if build.is_empty() || !wanted.order.is_empty() {
+                    return (Plan::Scan(scan).filter(conditions), is_ordered);
+                } else {
+                    let hash = Hash {
+                        build,
+                        probe,
+                        kept,
+                        outer: Vec::new(),
+                        lookup: Some(Box::new(scan)),
+                    };
+                    return (
+                        Plan::Scan(Scan::full(&table, None))
+                            .then(Operator::Hash(hash))
+                            .filter(conditions),
+                        false,
+                    );
+                }
+            }
+        };
+        if !is_repeated {
+            return (input.filter(conditions), is_ordered);
+        }
+        let (local, others) =
+            conditions.into_iter().partition(|it| is_local(it) && !it.is_volatile());
+        let hash = Hash { build, probe, kept, outer, lookup: None };
+        (input.filter(local).then(Operator::Hash(hash)).filter(others), is_ordered)
+    }
+}
+
+/// Splits an equality into a side that reads only `own` slots, and a side that reads only others.
+fn hash_key(condition: &Expr, own: &[Slot]) -> Option<(Expr, Expr)> {
+    let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
+    let reads = |expr: &Expr, is_own: bool| {
+        let slots = expr.slots();
+        !slots.is_empty() && slots.iter().all(|it| own.contains(it) == is_own)
+    };
+    let [a, b] = &**pair;
+    let (build, probe) =
+        [(a, b), (b, a)].into_iter().find(|it| reads(it.0, true) && reads(it.1, false))?;
+    (a.ty().has_keys_of(&b.ty()) && !condition.is_volatile())
+        .then(|| (build.clone(), probe.clone()))
+}

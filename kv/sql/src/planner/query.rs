@@ -1,0 +1,252 @@
+//! Whole queries: common table expressions, set operations, `ORDER BY` and `LIMIT`.
+
+use std::rc::Rc;
+
+use super::Planner;
+use super::call::sort_key;
+use super::scope::{CteEntry, Scope, renamed};
+use crate::error::{Error, Result, bail};
+use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, SortKey, slots_of};
+use crate::syntax::ast::{self, Body, SetOperator};
+use crate::value::{Type, Value};
+
+/// `OFFSET` and `LIMIT`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Slice {
+    offset: usize,
+    count: Option<usize>,
+}
+
+impl Slice {
+    /// Returns the number of rows that are needed.
+    pub(super) fn end(self) -> Option<usize> {
+        self.count.map(|count| count.saturating_add(self.offset))
+    }
+
+    /// Sorts rows, and takes the slice of them.
+    pub(super) fn of(self, mut plan: Plan, keys: Vec<SortKey>, kept: Vec<Slot>) -> Plan {
+        if !keys.is_empty() {
+            plan = plan.then(Operator::Sort { keys, limit: self.end(), kept });
+        }
+        match self.count {
+            Some(count) => plan.then(Operator::Limit { offset: self.offset, count }),
+            None => plan,
+        }
+    }
+}
+
+impl Planner<'_> {
+    pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        let (visible, scopes) = (self.ctes.len(), self.scopes.len());
+        self.ctes.extend(query.with.iter().map(|it| CteEntry {
+            cte: it.clone(),
+            scopes,
+            current_row: None,
+        }));
+        let slice = self.slice(query.limit.as_ref())?;
+        let planned = match &query.body {
+            Body::Select(select) => {
+                self.descend(|it| it.select(select, &query.order, slice, query.is_locking))?
+            }
+            _ if query.is_locking => {
+                return Err(Error::unsupported(
+                    "FOR UPDATE here; put it into the parentheses of a SELECT",
+                ));
+            }
+            body => {
+                let rows = self.body(body)?;
+                self.ordered(rows, &query.order, slice)?
+            }
+        };
+        self.ctes.truncate(visible);
+        Ok(planned)
+    }
+
+    fn ordered(
+        &mut self,
+        Query { plan, fields }: Query,
+        order: &[ast::Order],
+        slice: Slice,
+    ) -> Result<Query> {
+        let (keys, _) =
+            self.within(Scope::of(fields.clone()), |planner| planner.output_order(order, &fields))?;
+        Ok(Query { plan: slice.of(plan, keys, slots_of(&fields)), fields })
+    }
+
+    /// Plans `ORDER BY`, in which a number or an alias means a column of the result.
+    pub(super) fn output_order(
+        &mut self,
+        order: &[ast::Order],
+        outputs: &[Rc<Field>],
+    ) -> Result<Vec<SortKey>> {
+        let key = |order: &ast::Order| {
+            let output = match (&order.expr, self.scopes.last()) {
+                (ast::Expr::Column(path), Some(scope)) => scope.item(path),
+                (expr, _) => ordinal(expr, outputs.len())?,
+            };
+            let expr = output.map_or_else(
+                || self.expr(&order.expr),
+                |at| Ok(Expr::Field(outputs[at].clone())),
+            )?;
+            sort_key(expr, order.is_descending)
+        };
+        order.iter().map(key).collect()
+    }
+
+    pub(super) fn slice(&mut self, limit: Option<&ast::Limit>) -> Result<Slice> {
+        let Some(limit) = limit else { return Ok(Slice::default()) };
+        let mut number = |expr| match self
+            .expr(expr)?
+            .as_constant()
+            .map(|it| Type::UNSIGNED.convert(it.clone()))
+        {
+            Some((number, None)) => Ok(usize::try_from(number.to_int()).unwrap_or(usize::MAX)),
+            _ => bail!(WrongArguments, "Incorrect arguments to LIMIT"),
+        };
+        Ok(Slice {
+            count: Some(number(&limit.count)?),
+            offset: limit.offset.as_ref().map_or(Ok(0), number)?,
+        })
+    }
+
+    fn body(&mut self, body: &Body) -> Result<Query> {
+        self.descend(|planner| match body {
+            Body::Select(select) => planner.select(select, &[], Slice::default(), false),
+            Body::Nested(query) => planner.query(query),
+            Body::Values(rows) => {
+                let names: Vec<String> =
+                    (0..rows[0].len().max(1)).map(|at| format!("column_{at}")).collect();
+                let rows = rows.iter().map(|row| planner.exprs(row)).collect::<Result<_>>()?;
+                planner.values(&names, rows)
+            }
+            Body::Set { operator, is_all, left, right } => {
+                let (left, right) = (planner.body(left)?, planner.body(right)?);
+                planner.set_operation(*operator, *is_all, left, right)
+            }
+        })
+    }
+
+    pub(super) fn values(
+        &mut self,
+        names: &[impl AsRef<str>],
+        rows: Vec<Vec<Expr>>,
+    ) -> Result<Query> {
+        rows.iter().try_for_each(|row| same_width(row.len(), names.len()))?;
+        let ty = |at: usize| rows.iter().fold(Type::Null, |ty, row| ty.unify(&row[at].ty()));
+        let fields: Vec<_> =
+            names.iter().enumerate().map(|(at, name)| self.field(name.as_ref(), ty(at))).collect();
+        let cast = |row: Vec<Expr>| {
+            row.into_iter().zip(&fields).map(|(it, field)| it.cast(&field.ty)).collect()
+        };
+        Ok(Query {
+            plan: Plan::Values {
+                rows: rows.into_iter().map(cast).collect(),
+                slots: slots_of(&fields),
+            },
+            fields,
+        })
+    }
+
+    fn set_operation(
+        &mut self,
+        operator: SetOperator,
+        is_all: bool,
+        left: Query,
+        right: Query,
+    ) -> Result<Query> {
+        same_width(left.fields.len(), right.fields.len())?;
+        let pairs = left.fields.iter().zip(&right.fields);
+        let fields: Vec<_> = pairs.map(|(a, b)| self.field(&a.name, a.ty.unify(&b.ty))).collect();
+        let (left, right) = (project(left, &fields), Box::new(project(right, &fields)));
+        let distinct = |plan: Plan| {
+            if is_all { plan } else { plan.then(Operator::Distinct(slots_of(&fields))) }
+        };
+        let set =
+            |left| Plan::Set { operator, left: Box::new(left), right, slots: slots_of(&fields) };
+        let plan =
+            if operator == SetOperator::Union { distinct(set(left)) } else { set(distinct(left)) };
+        Ok(Query { plan, fields })
+    }
+
+    /// Plans a reference to the common table expression at a position.
+    pub(super) fn cte(&mut self, at: usize) -> Result<Query> {
+        let entry = self.ctes[at].clone();
+        if let Some(row) = &entry.current_row {
+            self.references.extend(slots_of(row));
+            let names: Vec<&str> = row.iter().map(|it| it.name.as_str()).collect();
+            return self.values(&names, vec![row.iter().cloned().map(Expr::Field).collect()]);
+        }
+        // It sees only the names that were visible at its definition.
+        let (ctes, scopes) = (self.ctes.split_off(at), self.scopes.split_off(entry.scopes));
+        let ast::Cte { name, columns, query, is_recursive } = &*entry.cte;
+        let Query { plan, fields } = match &query.body {
+            Body::Set { operator: SetOperator::Union, is_all, left, right } if *is_recursive => {
+                let (rows, slice) = (
+                    self.recursive(&entry, *is_all, left, right)?,
+                    self.slice(query.limit.as_ref())?,
+                );
+                self.ordered(rows, &query.order, slice)?
+            }
+            _ => self.query(query)?,
+        };
+        self.ctes.extend(ctes);
+        self.scopes.extend(scopes);
+        Ok(Query { plan, fields: renamed(&fields, name, columns)? })
+    }
+
+    fn recursive(
+        &mut self,
+        entry: &CteEntry,
+        is_all: bool,
+        anchor: &Body,
+        step: &Body,
+    ) -> Result<Query> {
+        let anchor = self.body(anchor)?;
+        let widened = |ty: &Type| if *ty == Type::Null { Type::TEXT } else { ty.widened() };
+        let fields: Vec<_> =
+            anchor.fields.iter().map(|it| self.field(&it.name, widened(&it.ty))).collect();
+        let fields = renamed(&fields, "", &entry.cte.columns)?;
+        self.ctes.push(CteEntry { current_row: Some(fields.clone()), ..entry.clone() });
+        let (step, outer) = self.correlated(|planner| planner.body(step))?;
+        self.ctes.pop();
+        if !outer.contains(&fields[0].slot) {
+            return self.set_operation(SetOperator::Union, is_all, anchor, step);
+        }
+        same_width(fields.len(), step.fields.len())?;
+        let plan = Plan::Recursive {
+            anchor: Box::new(project(anchor, &fields)),
+            derived: converted(&step.fields, &fields),
+            step: Box::new(step.plan),
+            slots: slots_of(&fields),
+            is_distinct: !is_all,
+        };
+        Ok(Query { plan, fields })
+    }
+}
+
+/// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
+pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
+    let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
+    match usize::try_from(number - 1) {
+        Ok(at) if at < columns => Ok(Some(at)),
+        _ => bail!(UnknownColumn, "Unknown column '{number}'"),
+    }
+}
+
+fn converted(from: &[Rc<Field>], to: &[Rc<Field>]) -> Vec<Expr> {
+    from.iter().zip(to).map(|(from, to)| Expr::Field(from.clone()).cast(&to.ty)).collect()
+}
+
+/// Returns a plan that puts the rows of a query into other fields.
+fn project(query: Query, fields: &[Rc<Field>]) -> Plan {
+    query.plan.then(Operator::Project(
+        slots_of(fields).into_iter().zip(converted(&query.fields, fields)).collect(),
+    ))
+}
+
+fn same_width(one: usize, other: usize) -> Result<()> {
+    if one != other {
+        bail!(ColumnCount, "The used SELECT statements have a different number of columns");
+    }
+    Ok(())
+}

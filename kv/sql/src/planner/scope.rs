@@ -1,0 +1,116 @@
+//! The names that an expression can see: [`Scope`].
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::error::{Result, bail};
+use crate::plan::{AggregateCall, Expr, Field, Slot, WindowCall};
+use crate::syntax::ast;
+
+/// The names of one query, and the aggregates and windows that its expressions have asked for.
+#[derive(Default)]
+pub(super) struct Scope {
+    pub(super) fields: Vec<Rc<Field>>,
+    /// The select list, once it is planned.
+    pub(super) items: Vec<(String, Expr)>,
+    /// The slots of the columns of `GROUP BY`.
+    pub(super) grouped: Vec<Slot>,
+    pub(super) named_windows: Vec<(String, ast::Window)>,
+    pub(super) clause: Clause,
+    pub(super) aggregates: Vec<AggregateCall>,
+    pub(super) windows: Vec<WindowCall>,
+}
+
+/// The part of a query that is being planned.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Clause {
+    /// One that is evaluated for each row, before grouping.
+    #[default]
+    Row,
+    Having,
+    /// The select list, or `ORDER BY`.
+    Output,
+}
+
+/// A common table expression. It is planned anew for each reference.
+#[derive(Clone)]
+pub(super) struct CteEntry {
+    pub(super) cte: Arc<ast::Cte>,
+    /// The number of scopes at its definition.
+    pub(super) scopes: usize,
+    /// Within its own recursive step: the row from which others are derived.
+    pub(super) current_row: Option<Vec<Rc<Field>>>,
+}
+
+impl Scope {
+    pub(super) fn of(fields: Vec<Rc<Field>>) -> Scope {
+        Scope { fields, ..Scope::default() }
+    }
+
+    /// Resolves a name. Columns come before aliases, except for those in `HAVING` that are not grouped.
+    pub(super) fn resolve(&self, path: &[String]) -> Result<Option<Expr>> {
+        let is_having = self.clause == Clause::Having;
+        let item = || self.item(path).map(|at| self.items[at].1.clone());
+        let is_grouped = |it: &&Rc<Field>| self.grouped.contains(&it.slot) && is_named(it, path);
+        if is_having
+            && let Some(found) =
+                self.fields.iter().find(is_grouped).cloned().map(Expr::Field).or_else(item)
+        {
+            return Ok(Some(found));
+        }
+        match find(&self.fields, path) {
+            Ok(field) => Ok(field.cloned().map(Expr::Field).or_else(item)),
+            Err(ambiguous) => item().map(Some).ok_or(ambiguous),
+        }
+    }
+
+    /// Returns the position of an alias in the select list.
+    pub(super) fn item(&self, path: &[String]) -> Option<usize> {
+        let [name] = path else { return None };
+        self.items.iter().position(|(alias, _)| alias.eq_ignore_ascii_case(name))
+    }
+}
+
+/// Finds the only field with a name.
+pub(super) fn find<'a>(fields: &'a [Rc<Field>], path: &[String]) -> Result<Option<&'a Rc<Field>>> {
+    let mut found = fields.iter().filter(|it| is_named(it, path));
+    match (found.next(), found.next()) {
+        (field, None) => Ok(field),
+        _ => bail!(Ambiguous, "Column '{}' is ambiguous", path.join(".")),
+    }
+}
+
+fn is_named(field: &Field, path: &[String]) -> bool {
+    let Some((name, qualifiers)) = path.split_last() else { return false };
+    field.name.eq_ignore_ascii_case(name)
+        && match (qualifiers, &field.origin) {
+            ([], _) => !field.is_hidden,
+            ([database, _], Some((table, _))) if *database != table.name.database => false,
+            ([.., table], _) => *table == field.qualifier,
+        }
+}
+
+/// Returns fields as the columns of a table `alias`, with other names if there are any.
+pub(crate) fn renamed(
+    fields: &[Rc<Field>],
+    alias: &str,
+    names: &[String],
+) -> Result<Vec<Rc<Field>>> {
+    if !names.is_empty() && names.len() != fields.len() {
+        bail!(ColumnCount, "The column list of '{alias}' and its query have different lengths");
+    }
+    let mut renamed: Vec<Rc<Field>> = Vec::new();
+    for (at, field) in fields.iter().enumerate() {
+        let name = names.get(at).unwrap_or(&field.name).clone();
+        if renamed.iter().any(|it| it.name.eq_ignore_ascii_case(&name)) {
+            bail!(DuplicateColumn, "Duplicate column name '{name}'");
+        }
+        renamed.push(Rc::new(Field {
+            name,
+            qualifier: alias.to_owned(),
+            is_hidden: false,
+            ..Field::clone(field)
+        }));
+    }
+    Ok(renamed)
+}

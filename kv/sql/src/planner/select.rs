@@ -1,0 +1,190 @@
+//! One `SELECT`. Its rows pass through these operators, as far as it has the clauses:
+//!
+//! ```text
+//!  join and filter -> group -> having -> windows -> project -> distinct -> sort -> limit -> lock
+//! ```
+
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use super::Planner;
+use super::access::Wanted;
+use super::expression::call;
+use super::join::Join;
+use super::query::{Slice, ordinal};
+use super::scope::{Clause, Scope};
+use crate::error::{Result, bail};
+use crate::function::aggregate::Aggregate;
+use crate::plan::{
+    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, TableRef, slots_of,
+};
+use crate::syntax::ast;
+
+/// Maximum number of columns of a result.
+const COLUMNS_MAX: usize = 4096;
+
+/// The clauses after `WHERE`, with resolved names.
+#[derive(Default)]
+struct Clauses {
+    outputs: Vec<Rc<Field>>,
+    computed: Vec<(Slot, Expr)>,
+    group: Vec<Expr>,
+    having: Vec<Expr>,
+    order: Vec<SortKey>,
+}
+
+impl Planner<'_> {
+    pub(super) fn select(
+        &mut self,
+        select: &ast::Select,
+        order: &[ast::Order],
+        slice: Slice,
+        is_locking: bool,
+    ) -> Result<Query> {
+        let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
+        let scope = Scope { named_windows: select.windows.clone(), ..Scope::of(fields) };
+        let (clauses, Scope { aggregates, windows, .. }) =
+            self.within(scope, |planner| planner.clauses(select, order))?;
+        let Clauses { outputs, computed, group, having, mut order } = clauses;
+        let is_grouped = !group.is_empty() || !aggregates.is_empty();
+        let mut kept = join.slots();
+        let mut locked: Vec<Slot> = if is_locking {
+            join.lock().iter().map(TableRef::key_slot).collect()
+        } else {
+            Vec::new()
+        };
+        let mut plan = if is_grouped || !windows.is_empty() {
+            self.group_input(join, if group.is_empty() { &aggregates } else { &[] })?
+        } else {
+            self.sorted_input(join, &mut order, slice)
+        };
+        // A row of the result may depend on many stored rows.
+        if is_locking && (is_grouped || !windows.is_empty() || select.is_distinct) {
+            plan = plan.then(Operator::Lock(std::mem::take(&mut locked)));
+        }
+        if is_grouped {
+            let results: Vec<Slot> = aggregates.iter().map(|it| it.result.slot).collect();
+            plan = plan.then(Operator::Group { keys: group, aggregates, kept: kept.clone() });
+            kept.extend(results);
+        }
+        plan = plan.filter(having);
+        for call in windows {
+            let result = call.result.slot;
+            plan = plan.then(Operator::Window { call: Box::new(call), kept: kept.clone() });
+            kept.push(result);
+        }
+        if !computed.is_empty() {
+            plan = plan.then(Operator::Project(computed));
+        }
+        if select.is_distinct {
+            plan = plan.then(Operator::Distinct(slots_of(&outputs)));
+        }
+        plan = slice.of(plan, order, [slots_of(&outputs), locked.clone()].concat());
+        Ok(Query {
+            plan: if locked.is_empty() { plan } else { plan.then(Operator::Lock(locked)) },
+            fields: outputs,
+        })
+    }
+
+    /// Plans a join, and clears `order` if its rows are sorted already.
+    pub(super) fn sorted_input(&self, join: Join, order: &mut Vec<SortKey>, slice: Slice) -> Plan {
+        let (plan, is_ordered) =
+            join.plan(&self.environment, Wanted { order, limit: slice.end() }, false);
+        if is_ordered {
+            order.clear();
+        }
+        plan
+    }
+
+    /// Plans the input of aggregates. A lone `MIN` or `MAX` of a key needs only one row.
+    fn group_input(&self, mut join: Join, aggregates: &[AggregateCall]) -> Result<Plan> {
+        if let [AggregateCall { function: Aggregate::Extreme(wanted), arguments, .. }] = aggregates
+            && let [column @ Expr::Field(_)] = &arguments[..]
+        {
+            join.conditions.push(call("not", vec![call("isnull", arguments.clone())?])?);
+            let order =
+                [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
+            let (plan, is_ordered) =
+                join.plan(&self.environment, Wanted { order: &order, limit: Some(1) }, false);
+            return Ok(if is_ordered {
+                plan.then(Operator::Limit { offset: 0, count: 1 })
+            } else {
+                plan
+            });
+        }
+        Ok(join.plan(&self.environment, Wanted::default(), false).0)
+    }
+
+    fn enter(&mut self, clause: Clause) -> &mut Scope {
+        let scope = self.scopes.last_mut().expect("a SELECT has a scope");
+        scope.clause = clause;
+        scope
+    }
+
+    fn clauses(&mut self, select: &ast::Select, order: &[ast::Order]) -> Result<Clauses> {
+        let (items, mut clauses) = (self.items(&select.items)?, Clauses::default());
+        for (name, expr) in &items {
+            let is_own = |slot, scope: &Scope| scope.fields.iter().any(|it| it.slot == slot);
+            clauses.outputs.push(match expr {
+                Expr::Field(field) if is_own(field.slot, self.enter(Clause::Output)) => {
+                    Rc::new(Field { name: name.clone(), ..Field::clone(field) })
+                }
+                _ => {
+                    let field = self.field(name, expr.ty());
+                    clauses.computed.push((field.slot, expr.clone()));
+                    field
+                }
+            });
+        }
+        self.enter(Clause::Row).items.clone_from(&items);
+        for key in &select.group {
+            clauses.group.push(match ordinal(key, items.len())? {
+                Some(at) => self.copy(&items[at].1)?,
+                None => self.expr(key)?,
+            });
+        }
+        self.enter(Clause::Having).grouped =
+            clauses.group.iter().filter_map(Expr::as_slot).collect();
+        clauses.having = self.exprs(select.having.as_slice())?;
+        // An alias may stand for what is computed only later.
+        let scope = self.enter(Clause::Output);
+        let reads =
+            |exprs: &[Expr], field: &Field| exprs.iter().any(|it| it.slots().contains(&field.slot));
+        if scope.aggregates.iter().any(|it| reads(&clauses.group, &it.result))
+            || scope
+                .windows
+                .iter()
+                .any(|it| reads(&clauses.group, &it.result) || reads(&clauses.having, &it.result))
+        {
+            bail!(MisplacedAggregate, "Invalid use of group or window function");
+        }
+        clauses.order = self.output_order(order, &clauses.outputs)?;
+        Ok(clauses)
+    }
+
+    /// Plans the select list.
+    pub(super) fn items(&mut self, items: &[ast::Item]) -> Result<Vec<(String, Expr)>> {
+        let mut planned = Vec::new();
+        for item in items {
+            let (scope, before) = (self.enter(Clause::Output), planned.len());
+            match item {
+                ast::Item::Named(expr, name) => planned.push((name.clone(), self.expr(expr)?)),
+                ast::Item::All(table) => {
+                    let fields = scope.fields.iter().filter(|it| {
+                        table.as_ref().map_or(!it.is_hidden, |table| *table == it.qualifier)
+                    });
+                    planned.extend(fields.map(|it| (it.name.clone(), Expr::Field(it.clone()))));
+                    match table {
+                        _ if planned.len() > before => {}
+                        Some(table) => bail!(BadTable, "Unknown table '{table}'"),
+                        None => bail!(NoTables, "No tables used"),
+                    }
+                }
+            }
+            if planned.len() > COLUMNS_MAX {
+                bail!(TooComplex, "A query can have at most {COLUMNS_MAX} columns");
+            }
+        }
+        Ok(planned)
+    }
+}

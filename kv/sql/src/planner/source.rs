@@ -1,0 +1,250 @@
+//! `FROM` and `WHERE`: tables, views, derived tables and joins.
+
+use std::mem::take;
+use std::rc::Rc;
+use std::slice;
+use std::sync::Arc;
+
+use super::join::{Join, RELATIONS_MAX, Relation};
+use super::scope::{Scope, find, renamed};
+use super::{Environment, Planner};
+use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table, View};
+use crate::error::{Result, bail, error};
+use crate::plan::{Expr, Field, Query, TableRef, slots_of};
+use crate::syntax::{self, ast};
+
+/// A join, and the columns that it makes visible.
+type Rows = (Join, Vec<Rc<Field>>);
+
+impl<'a> Planner<'a> {
+    pub(super) fn filtered(
+        &mut self,
+        from: Option<&ast::Source>,
+        filter: Option<&ast::Expr>,
+    ) -> Result<Rows> {
+        self.queries += 1;
+        let (mut join, fields) = from.map_or(Ok(Rows::default()), |it| self.source(it))?;
+        if let Some(filter) = filter {
+            join.conditions.extend(self.conditions(filter, &fields)?);
+        }
+        Ok((join, fields))
+    }
+
+    fn conditions(&mut self, condition: &ast::Expr, fields: &[Rc<Field>]) -> Result<Vec<Expr>> {
+        Ok(self
+            .within(Scope::of(fields.to_vec()), |planner| planner.expr(condition))?
+            .0
+            .into_conjuncts())
+    }
+
+    fn source(&mut self, source: &ast::Source) -> Result<Rows> {
+        self.descend(|planner| match source {
+            ast::Source::Table { name, alias } => {
+                planner.named(name, alias.as_ref().unwrap_or(&name.table))
+            }
+            ast::Source::Derived { query, alias, columns } => {
+                planner.derived(query, alias, columns)
+            }
+            ast::Source::Join { kind, left, right, condition } => {
+                planner.queries += 1;
+                let (left, right) = (planner.source(left)?, planner.source(right)?);
+                planner.join(*kind, left, right, condition)
+            }
+        })
+    }
+
+    fn named(&mut self, name: &ast::TableName, alias: &str) -> Result<Rows> {
+        if let Some(at) =
+            self.ctes.iter().rposition(|it| name.database.is_none() && it.cte.name == name.table)
+        {
+            return self.opaque(alias, &[], |planner| planner.cte(at));
+        }
+        let Environment { catalog, user, database, system_table, read_ts, .. } = self.environment;
+        let name = name.resolve(database)?;
+        if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
+            && let Some((columns, rows)) = system_table(&name.table)?
+        {
+            let rows =
+                rows.into_iter().map(|row| row.into_iter().map(Expr::Constant).collect()).collect();
+            return self.opaque(alias, &[], |planner| planner.values(&columns, rows));
+        }
+        user.require_on(Privilege::Select, &name)?;
+        if let Some(view) = catalog.views.get(&name) {
+            return self.view(view, alias);
+        }
+        let table = catalog.table(&name)?;
+        if read_ts < table.readable_since {
+            bail!(TableRebuilt, "Table definition has changed, please retry transaction");
+        }
+        let source = self.table_ref(table, alias);
+        let fields = table_fields(&source);
+        Ok((Relation::Table(source).into(), fields))
+    }
+
+    /// Allocates the slots of a table.
+    pub(crate) fn table_ref(&mut self, table: &Arc<Table>, alias: &str) -> TableRef {
+        let source = TableRef {
+            table: table.clone(),
+            alias: alias.to_owned(),
+            first: self.slots,
+            is_locking: false,
+        };
+        self.slots = source.key_slot() + 1;
+        source
+    }
+
+    fn view(&mut self, view: &'a View, alias: &str) -> Result<Rows> {
+        let saved = (self.environment, take(&mut self.scopes), take(&mut self.ctes));
+        self.environment = Environment {
+            user: self.environment.catalog.user(&view.definer)?,
+            database: view.default_database.as_deref(),
+            ..self.environment
+        };
+        let columns: Vec<String> = view.columns.iter().map(|it| it.name.clone()).collect();
+        let rows = self.derived(&syntax::query(&view.query)?, alias, &columns);
+        (self.environment, self.scopes, self.ctes) = saved;
+        rows
+    }
+
+    /// Plans a derived table. One that only picks rows and columns is merged into the join around it, whose
+    /// conditions then reach its indexes.
+    fn derived(&mut self, query: &ast::Query, alias: &str, columns: &[String]) -> Result<Rows> {
+        let is_column = |item: &ast::Item| {
+            matches!(item, ast::Item::All(_) | ast::Item::Named(ast::Expr::Column(_), _))
+        };
+        if let ast::Query {
+            with,
+            body: ast::Body::Select(select),
+            order,
+            limit: None,
+            is_locking: false,
+        } = query
+            && let ast::Select {
+                is_distinct: false, items, from, filter, group, having: None, ..
+            } = &**select
+            && with.is_empty()
+            && order.is_empty()
+            && group.is_empty()
+            && self.scopes.is_empty()
+            && items.iter().all(is_column)
+        {
+            let (mut join, fields) = self.filtered(from.as_ref(), filter.as_ref())?;
+            let (items, _) = self.within(Scope::of(fields), |planner| planner.items(items))?;
+            let field = |(name, expr)| match expr {
+                Expr::Field(field) => Some(Rc::new(Field { name, ..Field::clone(&field) })),
+                _ => None,
+            };
+            join.tables().into_iter().for_each(|it| it.alias.clear());
+            return Ok((
+                join,
+                renamed(&items.into_iter().filter_map(field).collect::<Vec<_>>(), alias, columns)?,
+            ));
+        }
+        self.opaque(alias, columns, |planner| planner.query(query))
+    }
+
+    /// Plans a query as one relation.
+    fn opaque(
+        &mut self,
+        alias: &str,
+        columns: &[String],
+        plan: impl FnOnce(&mut Self) -> Result<Query>,
+    ) -> Result<Rows> {
+        let (Query { plan, fields }, outer) = self.correlated(plan)?;
+        Ok((
+            Relation::Derived { plan, slots: slots_of(&fields), outer }.into(),
+            renamed(&fields, alias, columns)?,
+        ))
+    }
+
+    fn join(
+        &mut self,
+        kind: ast::Join,
+        left: Rows,
+        right: Rows,
+        condition: &ast::JoinCondition,
+    ) -> Result<Rows> {
+        let database =
+            |field: &Field| field.origin.as_ref().map(|(table, _)| table.name.database.clone());
+        let is_taken = |new: &&Rc<Field>| {
+            left.1.iter().any(|it| it.qualifier == new.qualifier && database(it) == database(new))
+        };
+        if let Some(field) = right.1.last().filter(is_taken) {
+            bail!(DuplicateAlias, "Not unique table/alias: '{}'", field.qualifier);
+        }
+        let ((mut join, outer), (mut other, mut inner)) =
+            if kind == ast::Join::Right { (right, left) } else { (left, right) };
+        if kind != ast::Join::Inner {
+            inner.iter_mut().for_each(|it| Rc::make_mut(it).is_not_null = false);
+        }
+        let (conditions, fields) = match condition {
+            ast::JoinCondition::On(condition) => {
+                let fields =
+                    if kind == ast::Join::Right { [inner, outer] } else { [outer, inner] }.concat();
+                (self.conditions(condition, &fields)?, fields)
+            }
+            ast::JoinCondition::Using(names) => using(names, outer, inner)?,
+            ast::JoinCondition::Natural => {
+                let names = outer.iter().filter(|it| !it.is_hidden).map(|it| it.name.clone());
+                let names: Vec<String> = names
+                    .filter(|it| !matches!(find(&inner, slice::from_ref(it)), Ok(None)))
+                    .collect();
+                using(&names, outer, inner)?
+            }
+        };
+        other.conditions.extend(conditions);
+        if kind != ast::Join::Inner {
+            other = Relation::Optional(other).into();
+        }
+        join.relations.extend(other.relations);
+        join.conditions.extend(other.conditions);
+        if join.relations.len() > RELATIONS_MAX {
+            bail!(TooComplex, "A join can have at most {RELATIONS_MAX} tables");
+        }
+        Ok((join, fields))
+    }
+}
+
+/// Returns the conditions and the fields of a join on columns with the same names. These come first, and once.
+fn using(
+    names: &[String],
+    mut outer: Vec<Rc<Field>>,
+    mut inner: Vec<Rc<Field>>,
+) -> Result<(Vec<Expr>, Vec<Rc<Field>>)> {
+    let mut conditions = Vec::new();
+    for name in names {
+        let column = |fields| {
+            find(fields, slice::from_ref(name))?
+                .cloned()
+                .map(Expr::Field)
+                .ok_or_else(|| error!(UnknownColumn, "Unknown column '{name}' in 'from clause'"))
+        };
+        conditions
+            .push(Expr::Compare(ast::Comparison::Eq, Box::new([column(&outer)?, column(&inner)?])));
+    }
+    let is_shared = |field: &Field| {
+        !field.is_hidden && names.iter().any(|it| it.eq_ignore_ascii_case(&field.name))
+    };
+    let shared = outer.iter().filter(|it| is_shared(it));
+    let shared =
+        shared.map(|it| Rc::new(Field { qualifier: String::new(), ..Field::clone(it) })).collect();
+    outer
+        .iter_mut()
+        .chain(&mut inner)
+        .filter(|it| is_shared(it))
+        .for_each(|it| Rc::make_mut(it).is_hidden = true);
+    Ok((conditions, [shared, outer, inner].concat()))
+}
+
+pub(super) fn table_fields(source: &TableRef) -> Vec<Rc<Field>> {
+    let fields = source.table.columns.iter().enumerate().map(|(at, column)| Field {
+        slot: source.first + at,
+        ty: column.ty.clone(),
+        name: column.name.clone(),
+        qualifier: source.alias.clone(),
+        is_hidden: false,
+        is_not_null: column.is_not_null,
+        origin: Some((source.table.clone(), at)),
+    });
+    fields.map(Rc::new).collect()
+}

@@ -1,0 +1,225 @@
+//! `INSERT`, `UPDATE` and `DELETE`.
+
+use std::mem::take;
+use std::rc::Rc;
+
+use super::Planner;
+use super::expression::as_number;
+use super::scope::{Scope, find};
+use super::source::table_fields;
+use crate::catalog::{Column, Name, Privilege};
+use crate::error::{Error, Result, bail, error};
+use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
+use crate::syntax::{self, ast};
+use crate::value::{Type, Value};
+
+impl Planner<'_> {
+    pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {
+        match data {
+            ast::Data::Query(query) => self.query(query).map(Statement::Query),
+            ast::Data::Insert(insert) => {
+                self.insert(insert).map(|it| Statement::Insert(Box::new(it)))
+            }
+            ast::Data::Update { rows, assignments, ignore } => {
+                let (rows, tables, fields) = self.selection(rows)?;
+                Ok(Statement::Update {
+                    rows,
+                    targets: self.assignments(assignments, &tables, fields, *ignore)?,
+                })
+            }
+            ast::Data::Delete { rows, targets: names } => {
+                let (rows, mut targets, _) = self.selection(rows)?;
+                targets.retain(|it| {
+                    names.is_empty() || names.iter().any(|name| name.table == it.alias)
+                });
+                if targets.len() != names.len().max(1) {
+                    return Err(not_updatable());
+                }
+                targets
+                    .iter()
+                    .try_for_each(|it| self.require(Privilege::Delete, &it.table.name))?;
+                Ok(Statement::Delete { rows, targets })
+            }
+        }
+    }
+
+    fn require(&self, privilege: Privilege, table: &Name) -> Result<()> {
+        self.environment.user.require_on(privilege, table)
+    }
+
+    /// Returns the plan of the rows to be changed, the tables that can be written, and the visible columns.
+    fn selection(
+        &mut self,
+        selection: &ast::Selection,
+    ) -> Result<(Plan, Vec<TableRef>, Vec<Rc<Field>>)> {
+        let (mut join, fields) = self.filtered(Some(&selection.from), selection.filter.as_ref())?;
+        let (mut order, scope) =
+            self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
+        let (slice, mut tables, kept) =
+            (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
+        tables.retain(|it| !it.alias.is_empty());
+        Ok((
+            slice.of(self.sorted_input(join, &mut order, slice), order, kept),
+            tables,
+            scope.fields,
+        ))
+    }
+
+    /// Plans assignments, and returns the tables that they change.
+    fn assignments(
+        &mut self,
+        assignments: &[ast::Assignment],
+        tables: &[TableRef],
+        fields: Vec<Rc<Field>>,
+        ignore: bool,
+    ) -> Result<Vec<Target>> {
+        let mut targets: Vec<Target> =
+            tables.iter().map(|it| self.target(it.clone(), ignore)).collect::<Result<_>>()?;
+        for (path, value) in assignments {
+            let field = find(&fields, path)?.ok_or_else(|| {
+                error!(UnknownColumn, "Unknown column '{}' in 'field list'", path.join("."))
+            })?;
+            let target = targets
+                .iter_mut()
+                .find(|it| it.source.columns().contains(&field.slot))
+                .ok_or_else(not_updatable)?;
+            let (table, at) = (&target.source.table, field.slot - target.source.first);
+            self.require(Privilege::Update, &table.name)?;
+            let (value, _) = self.within(Scope::of(fields.clone()), |planner| {
+                planner.column_value(value, &table.columns[at], ignore)
+            })?;
+            target.assignments.push((at, value));
+            target.on_update.retain(|(column, _)| *column != at);
+        }
+        targets.retain(|it| !it.assignments.is_empty());
+        if (1..targets.len()).any(|at| {
+            targets[..at].iter().any(|it| it.source.table.id == targets[at].source.table.id)
+        }) {
+            return Err(Error::unsupported("updating a table under two aliases"));
+        }
+        Ok(targets)
+    }
+
+    /// Plans the rules that the definition of a table has for writes.
+    pub(crate) fn target(&mut self, source: TableRef, ignore: bool) -> Result<Target> {
+        let (mut on_update, mut checks) = (Vec::new(), Vec::new());
+        for (at, column) in source.table.columns.iter().enumerate() {
+            if let Some(text) = &column.on_update {
+                on_update.push((at, self.stored(text, Vec::new())?));
+            }
+        }
+        for check in &source.table.checks {
+            let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
+            checks.push(self.stored(&check.condition, table_fields(&own))?);
+        }
+        Ok(Target { source, assignments: Vec::new(), on_update, checks, ignore })
+    }
+
+    /// Plans an expression of the catalog, which sees nothing but `fields`.
+    pub(crate) fn stored(&mut self, text: &str, fields: Vec<Rc<Field>>) -> Result<Expr> {
+        let (scopes, queries) = (take(&mut self.scopes), self.queries);
+        let (expr, _) =
+            self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?))?;
+        self.scopes = scopes;
+        if self.queries > queries {
+            Err(Error::unsupported("subqueries in the definition of a table"))
+        } else {
+            Ok(expr)
+        }
+    }
+
+    fn column_value(&mut self, value: &ast::Expr, column: &Column, ignore: bool) -> Result<Expr> {
+        match (value, &column.default) {
+            (ast::Expr::Default, Some(text)) => self.stored(text, Vec::new()),
+            (ast::Expr::Default, None)
+                if !column.is_not_null || column.is_auto_increment || ignore =>
+            {
+                Ok(Expr::Constant(Value::Null))
+            }
+            (ast::Expr::Default, None) if matches!(column.ty, Type::Enum(_)) => {
+                Ok(Expr::Constant(column.ty.zero()))
+            }
+            (ast::Expr::Default, None) => {
+                bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
+            }
+            _ if column.ty.is_number() => self.operand(value).map(as_number),
+            _ => self.expr(value),
+        }
+    }
+
+    fn insert(&mut self, insert: &ast::Insert) -> Result<Insert> {
+        let name = insert.table.resolve(self.environment.database)?;
+        self.require(Privilege::Insert, &name)?;
+        if insert.replace {
+            self.require(Privilege::Delete, &name)?;
+        }
+        let table = self.environment.catalog.table(&name)?;
+        let (source, new) = (
+            self.table_ref(table, &name.table),
+            self.table_ref(table, insert.alias.as_deref().unwrap_or("")),
+        );
+        let rows = self.new_rows(insert, &new)?;
+        let target = if insert.on_duplicate.is_empty() {
+            self.target(source, insert.ignore)?
+        } else {
+            let hidden = table_fields(&new)
+                .into_iter()
+                .map(|it| Rc::new(Field { is_hidden: true, ..Field::clone(&it) }));
+            let fields = table_fields(&source).into_iter().chain(hidden).collect();
+            self.inserted = Some(new.clone());
+            self.assignments(&insert.on_duplicate, &[source], fields, insert.ignore)?.remove(0)
+        };
+        Ok(Insert { target, rows, new, replace: insert.replace })
+    }
+
+    /// Returns a plan that fills all columns of `new`.
+    fn new_rows(&mut self, insert: &ast::Insert, new: &TableRef) -> Result<Plan> {
+        let (columns, mut given) = (&new.table.columns, Vec::new());
+        for name in &insert.columns {
+            match new.table.column(name)? {
+                at if given.contains(&at) => bail!(ColumnTwice, "Column '{name}' specified twice"),
+                at => given.push(at),
+            }
+        }
+        if given.is_empty()
+            && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
+        {
+            given.extend(0..columns.len());
+        }
+        let check_width = |width: usize, number: usize| match width == given.len() {
+            true => Ok(()),
+            false => bail!(ValueCount, "Column count doesn't match value count at row {number}"),
+        };
+        let (slots, mut computed): (Vec<Slot>, _) =
+            (given.iter().map(|at| new.first + at).collect(), Vec::new());
+        let plan =
+            if let ast::Query { body: ast::Body::Values(values), limit: None, .. } = &insert.rows {
+                let mut rows = Vec::new();
+                for row in values {
+                    check_width(row.len(), rows.len() + 1)?;
+                    let cells = row
+                        .iter()
+                        .zip(&given)
+                        .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
+                    rows.push(cells.collect::<Result<_>>()?);
+                }
+                Plan::Values { rows, slots }
+            } else {
+                let query = self.query(&insert.rows)?;
+                check_width(query.fields.len(), 1)?;
+                computed.extend(slots.into_iter().zip(query.fields.into_iter().map(Expr::Field)));
+                query.plan
+            };
+        for at in (0..columns.len()).filter(|at| !given.contains(at)) {
+            computed.push((
+                new.first + at,
+                self.column_value(&ast::Expr::Default, &columns[at], insert.ignore)?,
+            ));
+        }
+        Ok(plan.then(Operator::Project(computed)))
+    }
+}
+
+fn not_updatable() -> Error {
+    error!(NotUpdatable, "The target of the statement is not updatable: name a base table")
+}

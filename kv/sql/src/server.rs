@@ -1,0 +1,103 @@
+//! An [`Instance`] on the network: [`Server`]. Each connection has a thread.
+
+mod discovery;
+mod socket;
+mod status;
+
+use std::io;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::error::Result;
+use crate::instance::Instance;
+use crate::mysql;
+use crate::session::Session;
+use socket::Socket;
+
+pub use discovery::Discovery;
+
+/// Interval between runs of [`Instance::clean_up`].
+const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Pause after a failed accept, such as for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// A server that is ready to run.
+pub struct Server {
+    /// The databases.
+    pub instance: Arc<Instance>,
+    /// For MySQL's clients.
+    pub listener: TcpListener,
+    /// For `/status`, `/ready` and `/metrics`.
+    pub status: Option<TcpListener>,
+    /// Time that open transactions get to end when the server stops.
+    pub grace: Duration,
+}
+
+impl Server {
+    /// Serves until `stop` is ready. Then it closes each connection as soon as that is outside of a transaction.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub async fn run(mut self, stop: impl Future<Output = ()>) -> io::Result<()> {
+        let instance = self.instance.clone();
+        let cleanup =
+            thread::Builder::new().name("cleanup".to_owned()).spawn(move || clean_up(&instance))?;
+        let status =
+            self.status.take().map(|it| tokio::spawn(status::serve(it, self.instance.clone())));
+        tokio::select! {
+            () = stop => {}
+            () = self.accept() => {}
+        }
+        let Server { instance, listener, grace, .. } = self;
+        instance.stopping.raise(true);
+        drop(listener);
+        let drained = tokio::task::spawn_blocking(move || {
+            instance.processes.drain(grace);
+            drop(cleanup.join());
+        });
+        drained.await?;
+        status.inspect(|it| it.abort());
+        Ok(())
+    }
+
+    async fn accept(&self) {
+        loop {
+            match self.listener.accept().await {
+                Ok((stream, peer)) => {
+                    if let Err(error) = self.admit(stream) {
+                        self.instance.metrics.count_error(&error);
+                        log::debug!("a client is not served"; "peer" => peer.to_string(), "reason" => error.message);
+                    }
+                }
+                Err(error) => {
+                    log::warn!("cannot accept a connection"; "error" => error.to_string());
+                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    fn admit(&self, stream: TcpStream) -> Result<()> {
+        let stream = Arc::new(stream.into_std()?);
+        let mut socket = Socket::new(stream.clone())?;
+        // A refusal fits into the empty buffer of a new socket, so it does not block.
+        let session = Session::open(&self.instance, Some(stream))
+            .inspect_err(|it| drop(mysql::refuse(&mut socket, it)))?;
+        let thread =
+            thread::Builder::new().name("session".to_owned()).stack_size(Session::STACK_BYTES);
+        thread.spawn(move || mysql::serve(&mut socket, session))?;
+        Ok(())
+    }
+}
+
+fn clean_up(instance: &Instance) {
+    while instance.store.sleep(CLEANUP_INTERVAL, &instance.stopping).is_ok() {
+        if let Err(error) = instance.clean_up() {
+            log::info!("the cleanup will be repeated"; "reason" => error.message);
+        }
+    }
+}

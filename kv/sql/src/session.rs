@@ -1,0 +1,340 @@
+//! The state of one client, and the way of its statements: [`Session`].
+
+mod describe;
+mod variables;
+
+mod data;
+mod information_schema;
+mod show;
+mod transaction;
+
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Instant;
+
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
+use crate::ddl::Ddl;
+use crate::error::{Error, Result, bail, error};
+use crate::instance::{Activity, Instance, Process};
+use crate::result::{Done, Sink};
+use crate::store::Txn;
+use crate::syntax::Parsed;
+use crate::syntax::ast::{self, Data, Definition, Show, Statement};
+use crate::value::Value;
+use data::Request;
+use variables::Variables;
+
+pub(crate) use variables::VERSION;
+
+/// Session of a client. It executes one statement at a time, and blocks its thread meanwhile; that thread needs
+/// [`STACK_BYTES`](Session::STACK_BYTES). What it has not committed is rolled back when it is dropped.
+pub struct Session {
+    pub(crate) instance: Arc<Instance>,
+    pub(crate) process: Arc<Process>,
+    /// Empty before the login.
+    user: String,
+    database: Option<String>,
+    pub(crate) variables: Variables,
+    txn: Option<Txn>,
+    /// Whether the open transaction may not write.
+    is_read_only: bool,
+    /// Names, and marks of the open transaction.
+    savepoints: Vec<(String, usize)>,
+    /// Settings of `SET TRANSACTION` for the next one.
+    next_transaction: Option<Variables>,
+    last_insert_id: u64,
+    /// Of the last statement.
+    affected_rows: u64,
+    pub(crate) warnings: Vec<Error>,
+}
+
+impl Session {
+    /// A stack of this size holds the deepest statement that is accepted, also in a debug build. Only the part that
+    /// is used takes memory.
+    pub const STACK_BYTES: usize = 64 << 20;
+
+    /// Opens a session that has to log in. `socket` is closed if the session is killed.
+    ///
+    /// # Errors
+    /// There are too many sessions.
+    pub fn open(instance: &Arc<Instance>, socket: Option<Arc<TcpStream>>) -> Result<Session> {
+        let process = instance.processes.add(socket, instance.options.connections_max)?;
+        instance.metrics.connections.inc();
+        Ok(Session {
+            instance: instance.clone(),
+            process,
+            user: String::new(),
+            database: None,
+            variables: Variables::default(),
+            txn: None,
+            is_read_only: false,
+            savepoints: Vec::new(),
+            next_transaction: None,
+            last_insert_id: 0,
+            affected_rows: 0,
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Starts over as a user, who has answered `nonce` with `response`. That is empty for an empty password.
+    ///
+    /// # Errors
+    /// Access is denied, or the cluster cannot be reached.
+    pub fn log_in(&mut self, name: &str, nonce: &[u8], response: &[u8]) -> Result<()> {
+        let catalog = self.instance.store.current_catalog()?;
+        let is_local = self.process.peer.is_none_or(|it| it.ip().to_canonical().is_loopback());
+        if !catalog
+            .users
+            .get(name)
+            .is_some_and(|it| it.accepts(nonce, response) && (is_local || !it.is_local))
+        {
+            let used = if response.is_empty() { "NO" } else { "YES" };
+            bail!(
+                AccessDenied,
+                "Access denied for user '{name:.64}'@'{}' (using password: {used})",
+                self.host()
+            );
+        }
+        (self.user, self.database) = (name.to_owned(), None);
+        self.reset();
+        Ok(())
+    }
+
+    /// Executes a statement with values for its `?`, and passes its rows on as they are found.
+    ///
+    /// # Errors
+    /// The statement has had no effect, except after [`Kind::Undetermined`](crate::Kind::Undetermined). The
+    /// transaction goes on, except after error 1213 and after a failed commit.
+    pub fn execute(
+        &mut self,
+        parsed: &Parsed,
+        parameters: &[Value],
+        sink: &mut dyn Sink,
+    ) -> Result<Done> {
+        if parameters.len() != parsed.parameters {
+            bail!(
+                Parse,
+                "The statement has {} parameters, but {} were given",
+                parsed.parameters,
+                parameters.len()
+            );
+        }
+        if !matches!(parsed.statement, Statement::Show(Show::Warnings)) {
+            self.warnings.clear();
+        }
+        let (kind, start) = (kind_of(&parsed.statement), Instant::now());
+        self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
+        self.publish(Some(&parsed.summary));
+        let request =
+            Request { parameters, has_tables: parsed.has_tables, locking: parsed.locking };
+        let result = self
+            .process
+            .interrupt
+            .check()
+            .and_then(|()| self.dispatch(&parsed.statement, request, sink));
+        self.affected_rows = result.as_ref().map_or(0, |it| it.affected_rows);
+        self.publish(None);
+        let (time, metrics) = (start.elapsed(), &self.instance.metrics);
+        metrics.statements.inc();
+        metrics.seconds.get_or_create(&[("kind", kind)]).observe(time.as_secs_f64());
+        if time >= self.instance.options.slow_time {
+            metrics.slow_statements.inc();
+            log::warn!("slow statement"; "ms" => time.as_millis() as u64, "connection" => self.process.id,
+                "user" => &self.user, "database" => &self.database, "sql" => &parsed.summary);
+        }
+        result
+    }
+
+    /// Rolls back, and forgets everything but the user and the database.
+    pub(crate) fn reset(&mut self) {
+        self.take_transaction();
+        (self.variables, self.next_transaction, self.last_insert_id) = Default::default();
+        self.warnings.clear();
+        self.publish(None);
+    }
+
+    pub(crate) fn use_database(&mut self, name: &str) -> Result<()> {
+        self.check_database(name)?;
+        self.database = Some(name.to_owned());
+        self.publish(None);
+        Ok(())
+    }
+
+    pub(crate) fn is_in_transaction(&self) -> bool {
+        self.txn.is_some()
+    }
+
+    pub(crate) fn kill(&self, id: i128, is_query_only: bool) -> Result<()> {
+        let process = self.instance.processes.all().into_iter().find(|it| i128::from(it.id) == id);
+        let process = process.ok_or_else(|| error!(UnknownThread, "Unknown thread id: {id}"))?;
+        if process.activity.lock().user != self.user {
+            self.account(&*self.instance.store.current_catalog()?)?
+                .require(Privilege::Super, &Level::Global)?;
+        }
+        if is_query_only {
+            process.interrupt.raise(false)
+        } else {
+            process.kill()
+        }
+        Ok(())
+    }
+
+    fn dispatch(
+        &mut self,
+        statement: &Statement,
+        request: Request<'_>,
+        sink: &mut dyn Sink,
+    ) -> Result<Done> {
+        match statement {
+            Statement::Data(data) => return self.data(data, request, sink),
+            Statement::Explain(data) => self.explain(data, request)?.send(sink)?,
+            Statement::Define(definition) => {
+                self.ddl(|ddl| ddl.define(definition))?;
+                if let Definition::DropDatabase { name, .. } = &**definition {
+                    self.database.take_if(|it| it == name);
+                }
+            }
+            Statement::Account(account) => self.ddl(|ddl| ddl.manage(account))?,
+            Statement::Control(control) => self.control(control)?,
+            Statement::Set(settings) => self.set(settings, request)?,
+            Statement::Show(show) => self.show(show)?.send(sink)?,
+            Statement::Use(name) => self.use_database(name)?,
+            Statement::Kill { id, is_query_only } => {
+                let id = self.evaluate(id, request)?.to_int();
+                self.kill(id, *is_query_only)?;
+            }
+            Statement::CheckTables(names) => self.check_tables(names)?.send(sink)?,
+            // Dumps switch the checks off, and lock tables only to be loaded faster.
+            Statement::LockTables if !self.variables.is_on("foreign_key_checks") => {
+                self.warnings.push(Error::unsupported("LOCK TABLES; it was skipped"));
+            }
+            Statement::LockTables => {
+                return Err(Error::unsupported(
+                    "LOCK TABLES; use a transaction, or mysqldump --single-transaction",
+                ));
+            }
+            Statement::Nothing => {}
+        }
+        Ok(Done::default())
+    }
+
+    /// Changes the catalog. As in MySQL, an open transaction is committed first.
+    fn ddl(&mut self, change: impl FnOnce(&mut Ddl<'_>) -> Result<()>) -> Result<()> {
+        self.check_writable()?;
+        self.commit()?;
+        let catalog = self.instance.store.current_catalog()?;
+        self.warnings = self.with_environment(&catalog, &[], None, |environment| {
+            let mut ddl = Ddl {
+                editor: self
+                    .instance
+                    .editor(self.variables.seconds("lock_wait_timeout"), &self.process.interrupt),
+                environment,
+                resources: self.resources(),
+                skips_foreign_keys: !self.variables.is_on("foreign_key_checks"),
+                warnings: Vec::new(),
+            };
+            change(&mut ddl).map(|()| ddl.warnings)
+        })?;
+        Ok(())
+    }
+
+    fn set(&mut self, settings: &[ast::Setting], request: Request<'_>) -> Result<()> {
+        for ast::Setting { name, value, is_once } in settings {
+            let value = (*value != ast::Expr::Default)
+                .then(|| self.evaluate(value, request))
+                .transpose()?;
+            let was_autocommit = self.variables.is_on("autocommit");
+            match is_once {
+                true if self.txn.is_some() => bail!(
+                    TransactionInProgress,
+                    "Transaction characteristics can't be changed while a transaction is in progress"
+                ),
+                true => self
+                    .next_transaction
+                    .get_or_insert_with(|| self.variables.clone())
+                    .set(name, value)?,
+                false => self.variables.set(name, value)?,
+            }
+            if !was_autocommit && self.variables.is_on("autocommit") {
+                self.commit()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a variable, or the result of a function such as `user()`.
+    fn variable(&self, name: &str) -> Option<Value> {
+        Some(match name {
+            "database()" | "schema()" => self.database.as_deref().into(),
+            "user()" | "session_user()" | "system_user()" => {
+                format!("{}@{}", self.user, self.host()).into()
+            }
+            "current_user()" => format!(
+                "{}@{}",
+                self.user,
+                self.instance.store.cached_catalog().users.get(&self.user)?.host()
+            )
+            .into(),
+            "version()" => VERSION.into(),
+            "connection_id()" => self.process.id.into(),
+            "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),
+            "row_count()" => self.affected_rows.into(),
+            "max_connections" => self.instance.options.connections_max.into(),
+            _ => self.variables.get(name)?,
+        })
+    }
+
+    fn account<'a>(&self, catalog: &'a Catalog) -> Result<&'a User> {
+        catalog.users.get(&self.user).ok_or_else(|| {
+            error!(AccessDenied, "Access denied: the user '{}' does not exist", self.user)
+        })
+    }
+
+    /// Fails unless a database exists, and the user may know that.
+    fn check_database(&self, name: &str) -> Result<()> {
+        if name.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
+            return Ok(());
+        }
+        let catalog = self.instance.store.current_catalog()?;
+        self.account(&catalog)?.require_any(&Level::Database(name.to_owned()))?;
+        catalog.database(name).map(drop)
+    }
+
+    fn host(&self) -> String {
+        self.process.peer.map_or_else(|| "localhost".to_owned(), |it| it.ip().to_string())
+    }
+
+    /// Updates the entry in the process list.
+    fn publish(&self, statement: Option<&str>) {
+        *self.process.activity.lock() = Activity {
+            user: self.user.clone(),
+            database: self.database.clone(),
+            statement: statement.map(str::to_owned),
+            since: Some(Instant::now()),
+            is_in_transaction: self.is_in_transaction(),
+        };
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        self.take_transaction();
+        self.instance.metrics.connections.dec();
+        self.instance.processes.remove(self.process.id);
+    }
+}
+
+/// Returns the label of a statement in metrics.
+fn kind_of(statement: &Statement) -> &'static str {
+    match statement {
+        Statement::Data(data) => match **data {
+            Data::Query(_) => "select",
+            Data::Insert(_) => "insert",
+            Data::Update { .. } => "update",
+            Data::Delete { .. } => "delete",
+        },
+        Statement::Control(ast::Control::Commit) => "commit",
+        Statement::Define(_) | Statement::Account(_) => "ddl",
+        _ => "other",
+    }
+}

@@ -1,0 +1,161 @@
+//! `SHOW`. Most of its forms are queries on `information_schema`.
+
+use super::data::Request;
+use super::{Session, describe};
+use crate::catalog::{Catalog, Level, Name, Privilege, quote_name};
+use crate::error::{Result, error};
+use crate::result::Rows;
+use crate::syntax::{
+    self,
+    ast::{Show, Subject, TableName},
+};
+use crate::value::{Collation, Value, quote};
+
+impl Session {
+    pub(super) fn show(&mut self, show: &Show) -> Result<Rows> {
+        let one_row = |names: &[&str], row: &[&str]| {
+            Rows::new(names, vec![row.iter().copied().map(Value::from).collect()])
+        };
+        let catalog = || self.instance.store.current_catalog();
+        Ok(match show {
+            Show::List { subject, is_full, like, filter } => {
+                let (columns, source) = self.listing(subject, *is_full)?;
+                // The pattern applies to the first column.
+                let like = like
+                    .as_ref()
+                    .zip(columns.split([' ', ',']).next())
+                    .map(|(like, it)| format!("{it} LIKE {}", quote(like)));
+                let [like, filter] = [&like, filter].map(|it| it.as_deref().unwrap_or("TRUE"));
+                let order = if matches!(subject, Subject::Columns(_) | Subject::Indexes(_)) {
+                    ""
+                } else {
+                    "ORDER BY 1"
+                };
+                let query = format!(
+                    "SELECT {columns} FROM information_schema.{source} HAVING {like} AND ({filter}) {order}"
+                );
+                self.query(syntax::query(&query)?, Request::default())?
+            }
+            Show::CreateTable(name) => {
+                let catalog = catalog()?;
+                let name = self.visible(&catalog, name)?;
+                match catalog.views.get(&name) {
+                    Some(view) => one_row(
+                        &["View", "Create View", "character_set_client", "collation_connection"],
+                        &[
+                            &name.table,
+                            &describe::create_view(view),
+                            "utf8mb4",
+                            Collation::default().name(),
+                        ],
+                    ),
+                    None => one_row(
+                        &["Table", "Create Table"],
+                        &[&name.table, &describe::create_table(catalog.table(&name)?)],
+                    ),
+                }
+            }
+            Show::CreateDatabase(name) => {
+                self.check_database(name)?;
+                let text = format!(
+                    "CREATE DATABASE IF NOT EXISTS {} COLLATE {}",
+                    quote_name(name),
+                    catalog()?.database(name)?.name()
+                );
+                one_row(&["Database", "Create Database"], &[name, &text])
+            }
+            Show::Grants(name) => {
+                let (catalog, name) = (catalog()?, name.as_ref().unwrap_or(&self.user));
+                if *name != self.user {
+                    self.account(&catalog)?.require(Privilege::Super, &Level::Global)?;
+                }
+                let user = catalog.user(name)?;
+                let rows = describe::grants(user).into_iter().map(|it| vec![it.into()]).collect();
+                Rows::new(&[&format!("Grants for {name}@{}", user.host())], rows)
+            }
+            Show::Warnings => {
+                let rows = self.warnings.iter().map(|it| {
+                    vec!["Warning".into(), it.kind.code().0.into(), it.to_string().into()]
+                });
+                Rows::new(&["Level", "Code", "Message"], rows.collect())
+            }
+        })
+    }
+
+    /// Returns the select list of a subject, and its table with a condition.
+    fn listing(&self, subject: &Subject, is_full: bool) -> Result<(String, String)> {
+        let database = |name: &Option<String>| {
+            let name = name
+                .clone()
+                .or(self.database.clone())
+                .ok_or_else(|| error!(NoDatabase, "No database selected"))?;
+            self.check_database(&name).map(|()| name)
+        };
+        let tables = |name: &str| format!("TABLES WHERE TABLE_SCHEMA = {}", quote(name));
+        let of_table = |source: &str, name| -> Result<String> {
+            let Name { database, table } =
+                self.visible(&*self.instance.store.current_catalog()?, name)?;
+            Ok(format!(
+                "{source} WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
+                quote(&database),
+                quote(&table)
+            ))
+        };
+        let (columns, source): (&str, &str) = match subject {
+            Subject::Databases => ("SCHEMA_NAME `Database`", "SCHEMATA"),
+            Subject::Tables(name) => {
+                let (name, kind) = (database(name)?, if is_full { ", Table_type" } else { "" });
+                return Ok((
+                    format!("TABLE_NAME {}{kind}", quote_name(&format!("Tables_in_{name}"))),
+                    tables(&name),
+                ));
+            }
+            Subject::TableStatus(name) => (
+                "TABLE_NAME Name, Engine, Version, Row_format, TABLE_ROWS `Rows`, Avg_row_length, Data_length, \
+                 Max_data_length, Index_length, Data_free, Auto_increment, Create_time, Update_time, Check_time, \
+                 TABLE_COLLATION Collation, Checksum, Create_options, TABLE_COMMENT Comment",
+                &tables(&database(name)?),
+            ),
+            Subject::Triggers(name) => database(name)
+                .map(|_| ("TRIGGER_NAME `Trigger`, EVENT_OBJECT_TABLE `Table`", "TRIGGERS"))?,
+            Subject::Columns(name) if is_full => (
+                "COLUMN_NAME Field, COLUMN_TYPE Type, COLLATION_NAME Collation, IS_NULLABLE `Null`, COLUMN_KEY `Key`, \
+                 COLUMN_DEFAULT `Default`, Extra, Privileges, COLUMN_COMMENT Comment",
+                &of_table("COLUMNS", name)?,
+            ),
+            Subject::Columns(name) => (
+                "COLUMN_NAME Field, COLUMN_TYPE Type, IS_NULLABLE `Null`, COLUMN_KEY `Key`, \
+                 COLUMN_DEFAULT `Default`, Extra",
+                &of_table("COLUMNS", name)?,
+            ),
+            Subject::Indexes(name) => (
+                "TABLE_NAME `Table`, Non_unique, INDEX_NAME Key_name, Seq_in_index, Column_name, Collation, \
+                 Cardinality, Sub_part, Packed, NULLABLE `Null`, Index_type, Comment, Index_comment, \
+                 IS_VISIBLE Visible, Expression",
+                &of_table("STATISTICS", name)?,
+            ),
+            Subject::Variables => ("Variable_name, VARIABLE_VALUE Value", "SESSION_VARIABLES"),
+            Subject::Status => ("Variable_name, VARIABLE_VALUE Value", "SESSION_STATUS"),
+            Subject::Processes => ("Id, User, Host, db, Command, Time, State, Info", "PROCESSLIST"),
+            Subject::Engines => {
+                ("Engine, Support, Comment, Transactions, XA, Savepoints", "ENGINES")
+            }
+            Subject::Collations => (
+                "COLLATION_NAME Collation, CHARACTER_SET_NAME Charset, Id, IS_DEFAULT `Default`",
+                "COLLATIONS",
+            ),
+            Subject::CharacterSets => (
+                "CHARACTER_SET_NAME Charset, Description, DEFAULT_COLLATE_NAME `Default collation`, Maxlen",
+                "CHARACTER_SETS",
+            ),
+        };
+        Ok((columns.to_owned(), source.to_owned()))
+    }
+
+    /// Resolves the name of an existing table or view on which the user has a privilege.
+    fn visible(&self, catalog: &Catalog, name: &TableName) -> Result<Name> {
+        let name = name.resolve(self.database.as_deref())?;
+        self.account(catalog)?.require_any(&Level::Table(name.clone()))?;
+        if catalog.contains(&name) { Ok(name) } else { catalog.table(&name).map(|_| name) }
+    }
+}

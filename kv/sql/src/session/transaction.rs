@@ -1,0 +1,171 @@
+//! Which transaction a statement runs in, and the statements that begin and end one.
+
+use std::time::{Duration, Instant};
+
+use super::Session;
+use crate::error::{Kind, Result, bail, error};
+use crate::store::{Txn, TxnOptions};
+use crate::syntax::ast::{Control, Locking};
+
+/// Pause between attempts to write a table that is being altered.
+const FROZEN_PAUSE: Duration = Duration::from_millis(20);
+
+/// Maximum number of savepoints of a transaction.
+const SAVEPOINTS_MAX: usize = 65_536;
+
+/// What a statement does to rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Access {
+    Read,
+    Lock(Locking),
+    Write,
+}
+
+impl Session {
+    pub(super) fn control(&mut self, control: &Control) -> Result<()> {
+        match control {
+            Control::Begin { is_optimistic, is_read_only } => {
+                self.commit()?;
+                self.begin(*is_optimistic, *is_read_only)?;
+            }
+            Control::Commit => self.commit()?,
+            Control::Rollback => drop(self.take_transaction()),
+            Control::Savepoint(name) => {
+                self.begin_implicitly()?;
+                self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
+                if self.savepoints.len() == SAVEPOINTS_MAX || name.len() > 256 {
+                    bail!(TransactionTooLarge, "Too many savepoints, or too long a name");
+                }
+                self.savepoints.extend(self.txn.as_ref().map(|txn| (name.clone(), txn.mark())));
+            }
+            Control::Release(name) => self.savepoints.truncate(self.savepoint(name)?),
+            Control::RollbackTo(name) => {
+                let at = self.savepoint(name)?;
+                self.savepoints.truncate(at + 1);
+                if let Some(txn) = &mut self.txn {
+                    txn.undo_to(self.savepoints[at].1);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self) -> Result<()> {
+        let Some(mut txn) = self.take_transaction() else { return Ok(()) };
+        txn.options.lock_wait = self.variables.lock_wait();
+        txn.commit()
+    }
+
+    pub(super) fn take_transaction(&mut self) -> Option<Txn> {
+        self.savepoints.clear();
+        self.txn.take()
+    }
+
+    pub(super) fn check_writable(&self) -> Result<()> {
+        if if self.txn.is_some() { self.is_read_only } else { self.next_is_read_only() } {
+            bail!(ReadOnlyTransaction, "Cannot execute statement in a READ ONLY transaction.");
+        }
+        Ok(())
+    }
+
+    /// Runs a statement in the open transaction, or in one of its own. Unless it only reads, `body` may be called
+    /// several times.
+    pub(super) fn in_transaction<T>(
+        &mut self,
+        access: Access,
+        mut body: impl FnMut(&Session, &mut Txn) -> Result<T>,
+    ) -> Result<T> {
+        self.begin_implicitly()?;
+        if access != Access::Read {
+            self.check_writable()?;
+        }
+        let (mut options, start) = (self.take_options(access == Access::Write), Instant::now());
+        if access == Access::Lock(Locking::NoWait) {
+            options.lock_wait = Duration::ZERO;
+        }
+        loop {
+            let error = match self.attempt(access, &options, &mut body) {
+                Ok(value) => return Ok(value),
+                Err(error) => error,
+            };
+            match error.kind {
+                Kind::TableFrozen
+                    if start.elapsed() < self.variables.seconds("lock_wait_timeout") =>
+                {
+                    self.instance.store.sleep(FROZEN_PAUSE, &options.interrupt)?;
+                    self.instance.store.current_catalog()?;
+                }
+                // The table was replaced just after the snapshot was taken.
+                Kind::TableRebuilt if self.txn.is_none() => {}
+                Kind::LockTimeout if access == Access::Lock(Locking::NoWait) => {
+                    bail!(
+                        LockNowait,
+                        "Statement aborted because lock(s) could not be acquired immediately and NOWAIT is set."
+                    )
+                }
+                _ => return Err(error),
+            }
+        }
+    }
+
+    fn attempt<T>(
+        &mut self,
+        access: Access,
+        options: &TxnOptions,
+        body: &mut impl FnMut(&Session, &mut Txn) -> Result<T>,
+    ) -> Result<T> {
+        let (open, store) = (self.txn.take(), &self.instance.store);
+        let body = |txn: &mut Txn| body(self, txn);
+        let Some(mut txn) = open else {
+            return if access == Access::Read {
+                Txn::begin(store, options.clone())?.read(body)
+            } else {
+                store.transact(options, body)
+            };
+        };
+        txn.options.lock_wait = options.lock_wait;
+        let result = if access == Access::Read { txn.read(body) } else { txn.write(body) };
+        self.txn = Some(txn);
+        if result.as_ref().is_err_and(|it| it.is_conflict()) {
+            self.take_transaction();
+        }
+        result
+    }
+
+    fn begin_implicitly(&mut self) -> Result<()> {
+        if self.txn.is_some() || self.variables.is_on("autocommit") {
+            Ok(())
+        } else {
+            self.begin(None, None)
+        }
+    }
+
+    fn begin(&mut self, is_optimistic: Option<bool>, is_read_only: Option<bool>) -> Result<()> {
+        self.is_read_only = is_read_only.unwrap_or_else(|| self.next_is_read_only());
+        let options = self.take_options(
+            is_optimistic.unwrap_or_else(|| self.variables.contains("tidb_txn_mode", "optimistic")),
+        );
+        self.txn.insert(Txn::begin(&self.instance.store, options)?).is_fresh = false;
+        Ok(())
+    }
+
+    fn next_is_read_only(&self) -> bool {
+        self.next_transaction.as_ref().unwrap_or(&self.variables).is_on("transaction_read_only")
+    }
+
+    /// Returns the options of a new transaction, and forgets those that were set for it alone.
+    fn take_options(&mut self, is_optimistic: bool) -> TxnOptions {
+        TxnOptions {
+            isolation: self.next_transaction.take().as_ref().unwrap_or(&self.variables).isolation(),
+            is_optimistic,
+            lock_wait: self.variables.lock_wait(),
+            bytes_max: self.instance.options.txn_bytes_max,
+            interrupt: self.process.interrupt.clone(),
+        }
+    }
+
+    fn savepoint(&self, name: &str) -> Result<usize> {
+        let found = self.savepoints.iter().position(|(other, _)| other.eq_ignore_ascii_case(name));
+        found.ok_or_else(|| error!(DoesNotExist, "SAVEPOINT {name} does not exist"))
+    }
+}

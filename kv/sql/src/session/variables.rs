@@ -1,0 +1,219 @@
+//! System variables and user variables of a session: [`Variables`].
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::error::{Error, Result, bail, error};
+use crate::store::Isolation;
+use crate::value::{PACKET_BYTES_MAX, Value};
+
+/// The version that clients are told. They choose their dialect by its first part.
+pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));
+
+/// Modes that would change how statements are parsed.
+const UNSUPPORTED_MODES: [&str; 4] =
+    ["ANSI", "NO_BACKSLASH_ESCAPES", "PIPES_AS_CONCAT", "HIGH_NOT_PRECEDENCE"];
+
+const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "NULL"];
+const COLLATION: &str = "utf8mb4_0900_ai_ci";
+
+/// The default of a variable, and the values that it takes.
+#[derive(Clone, Copy)]
+enum Domain {
+    Switch(bool),
+    Number(u32),
+    Text(&'static str),
+    /// The first one is the default.
+    OneOf(&'static [&'static str]),
+    FixedNumber(u64),
+    FixedText(&'static str),
+}
+
+use Domain::{FixedNumber, FixedText, Number, OneOf, Switch, Text};
+
+const SYSTEM: &[(&str, Domain)] = &[
+    ("autocommit", Switch(true)),
+    (
+        "transaction_isolation",
+        OneOf(&["REPEATABLE-READ", "READ-COMMITTED", "READ-UNCOMMITTED", "SERIALIZABLE"]),
+    ),
+    ("transaction_read_only", Switch(false)),
+    ("tidb_txn_mode", OneOf(&["pessimistic", "optimistic"])),
+    ("innodb_lock_wait_timeout", Number(50)),
+    ("lock_wait_timeout", Number(86_400)),
+    ("max_execution_time", Number(0)),
+    ("cte_max_recursion_depth", Number(1000)),
+    ("foreign_key_checks", Switch(true)),
+    ("wait_timeout", Number(28_800)),
+    ("net_write_timeout", Number(60)),
+    (
+        "sql_mode",
+        Text("STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO"),
+    ),
+    // Clients read or set the others, which change nothing.
+    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
+    ("character_set_client", OneOf(CHARSETS)),
+    ("character_set_connection", OneOf(CHARSETS)),
+    ("character_set_results", OneOf(CHARSETS)),
+    ("collation_connection", Text(COLLATION)),
+    ("default_storage_engine", Text("InnoDB")),
+    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
+    ("interactive_timeout", Number(28_800)),
+    ("net_read_timeout", Number(30)),
+    ("sql_notes", Switch(true)),
+    ("sql_quote_show_create", Switch(true)),
+    ("unique_checks", Switch(true)),
+    ("auto_increment_increment", FixedNumber(1)),
+    ("auto_increment_offset", FixedNumber(1)),
+    ("character_set_database", FixedText("utf8mb4")),
+    ("character_set_server", FixedText("utf8mb4")),
+    ("collation_database", FixedText(COLLATION)),
+    ("collation_server", FixedText(COLLATION)),
+    ("init_connect", FixedText("")),
+    ("license", FixedText("Apache-2.0")),
+    ("lower_case_table_names", FixedNumber(0)),
+    ("max_allowed_packet", FixedNumber(PACKET_BYTES_MAX as u64)),
+    ("max_connections", FixedNumber(0)),
+    ("net_buffer_length", FixedNumber(16_384)),
+    ("performance_schema", FixedNumber(0)),
+    ("read_only", FixedNumber(0)),
+    ("socket", FixedText("")),
+    ("sql_auto_is_null", FixedNumber(0)),
+    ("sql_safe_updates", FixedNumber(0)),
+    ("sql_select_limit", FixedNumber(u64::MAX)),
+    ("system_time_zone", FixedText("UTC")),
+    ("version", FixedText(VERSION)),
+    ("version_comment", FixedText("tinysql on tinykv")),
+];
+
+/// The variables that were set. Names are in lower case; those of user variables begin with `@`.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Variables(BTreeMap<String, Value>);
+
+impl Variables {
+    /// Returns the names of the system variables, and whether each is a switch.
+    pub(super) fn system() -> impl Iterator<Item = (&'static str, bool)> {
+        SYSTEM.iter().map(|(name, domain)| (*name, matches!(domain, Switch(_))))
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<Value> {
+        if name.starts_with('@') {
+            return Some(self.0.get(name).cloned().into());
+        }
+        let (name, domain) = find(name)?;
+        Some(self.0.get(name).cloned().unwrap_or_else(|| domain.default()))
+    }
+
+    /// Sets a variable; `None` means its default.
+    pub(super) fn set(&mut self, name: &str, value: Option<Value>) -> Result<()> {
+        let (name, value) = match (find(name), value) {
+            (Some((name, domain)), Some(value)) => (name, domain.accept(name, &value)?),
+            (Some((name, domain)), None) => (name, domain.default()),
+            (None, value) if name.starts_with('@') => (name, value.into()),
+            (None, _) => bail!(UnknownVariable, "Unknown system variable '{name}'"),
+        };
+        let others = self
+            .0
+            .iter()
+            .filter(|(other, _)| *other != name)
+            .map(|(name, it)| name.len() + it.memory_bytes());
+        if others.sum::<usize>() + name.len() + value.memory_bytes() > PACKET_BYTES_MAX {
+            bail!(
+                OutOfMemory,
+                "The variables of a session can hold at most {PACKET_BYTES_MAX} bytes"
+            );
+        }
+        self.0.insert(name.to_owned(), value);
+        Ok(())
+    }
+
+    pub(super) fn number(&self, name: &str) -> u64 {
+        self.get(name).map_or(0, |it| it.to_int() as u64)
+    }
+
+    pub(crate) fn is_on(&self, name: &str) -> bool {
+        self.number(name) != 0
+    }
+
+    /// Returns a timeout, which is at least a second.
+    pub(crate) fn seconds(&self, name: &str) -> Duration {
+        Duration::from_secs(self.number(name).max(1))
+    }
+
+    /// Whether a variable was set to text that contains a word.
+    pub(super) fn contains(&self, name: &str, word: &str) -> bool {
+        self.0.get(name).is_some_and(|it| it.to_text().contains(word))
+    }
+
+    pub(super) fn lock_wait(&self) -> Duration {
+        self.seconds("innodb_lock_wait_timeout")
+    }
+
+    pub(super) fn time_limit(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.number("max_execution_time"))).filter(|it| !it.is_zero())
+    }
+
+    pub(super) fn isolation(&self) -> Isolation {
+        let levels =
+            [("COMMITTED", Isolation::ReadCommitted), ("SERIALIZABLE", Isolation::Serializable)];
+        levels
+            .into_iter()
+            .find(|(word, _)| self.contains("transaction_isolation", word))
+            .unwrap_or_default()
+            .1
+    }
+}
+
+fn find(name: &str) -> Option<(&'static str, Domain)> {
+    let name = match name {
+        "tx_isolation" => "transaction_isolation",
+        "tx_read_only" => "transaction_read_only",
+        name => name,
+    };
+    SYSTEM.iter().find(|it| it.0 == name).copied()
+}
+
+impl Domain {
+    fn default(self) -> Value {
+        match self {
+            Switch(is_on) => is_on.into(),
+            Number(number) => number.into(),
+            FixedNumber(number) => number.into(),
+            Text(text) | FixedText(text) => text.into(),
+            OneOf(words) => words[0].into(),
+        }
+    }
+
+    /// Returns a new value in its normal form.
+    fn accept(self, name: &str, value: &Value) -> Result<Value> {
+        let text = value.to_text().to_ascii_uppercase();
+        let invalid = |allowed: &str| {
+            error!(
+                InvalidSetting,
+                "Variable '{name}' can't be set to the value of '{value}'; it takes {allowed}"
+            )
+        };
+        match self {
+            Switch(_) => ["0", "1", "OFF", "ON"]
+                .iter()
+                .position(|it| *it == text)
+                .map(|at| (at % 2).into())
+                .ok_or_else(|| invalid("ON or OFF")),
+            Number(_) => text.parse::<u32>().map(Value::from).map_err(|_| invalid("a number")),
+            OneOf(words) => words
+                .iter()
+                .find(|it| it.eq_ignore_ascii_case(&text))
+                .map(|it| (*it).into())
+                .ok_or_else(|| invalid(&words.join(", "))),
+            Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
+            Text(_) if UNSUPPORTED_MODES.iter().any(|it| text.contains(it)) => {
+                Err(Error::unsupported(&format!("the sql_mode '{text}'")))
+            }
+            Text(_) => Ok(text.into()),
+            FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),
+            FixedNumber(_) | FixedText(_) => {
+                bail!(ReadOnlyVariable, "Variable '{name}' is a read only variable")
+            }
+        }
+    }
+}

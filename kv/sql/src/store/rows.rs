@@ -1,0 +1,160 @@
+//! Writes rows together with their index entries.
+
+use bytes::Bytes;
+
+use super::buffer::Entry;
+use super::txn::Txn;
+use crate::catalog::{Index, IndexState, Table};
+use crate::codec::key;
+use crate::error::{Error, Result, bail, error};
+use crate::value::{Type, Value};
+
+/// Maximum sizes of an encoded row and of a key, in bytes.
+const ROW_BYTES_MAX: usize = 6 << 20;
+const KEY_BYTES_MAX: usize = 8 << 10;
+
+/// The counter for the handles of all tables without a primary key.
+const HANDLE_COUNTER: u64 = 0;
+
+/// A row of a table.
+#[derive(Clone, Debug)]
+pub(crate) struct Row {
+    pub(crate) key: Bytes,
+    pub(crate) values: Vec<Value>,
+}
+
+/// A stored row that has the same value in a unique key.
+pub(crate) struct Duplicate {
+    pub(crate) key: Bytes,
+    pub(crate) error: Error,
+}
+
+impl Row {
+    pub(crate) fn decode(table: &Table, (key, stored): (Bytes, Bytes)) -> Result<Row> {
+        Ok(Row { key, values: table.decode_row(&stored)? })
+    }
+
+    pub(crate) fn handle(&self) -> Bytes {
+        self.key.slice(key::ROW_PREFIX_BYTES..)
+    }
+
+    pub(crate) fn index_key(&self, table: &Table, index: &Index) -> Bytes {
+        table.index_key(index, &self.values, &self.key)
+    }
+
+    /// Returns the keys that must be free before this row replaces `old`, each with its index.
+    pub(crate) fn claims<'a>(
+        &self,
+        table: &'a Table,
+        old: Option<&Row>,
+    ) -> Vec<(Bytes, Option<&'a Index>)> {
+        let primary = (!table.primary_key.is_empty()).then_some(None);
+        let unique = table
+            .indexes
+            .iter()
+            .filter(|it| it.state != IndexState::DeleteOnly && it.constrains(&self.values));
+        let key = |row: &Row, index: Option<&Index>| {
+            index.map_or_else(|| row.key.clone(), |it| row.index_key(table, it))
+        };
+        let claims =
+            primary.into_iter().chain(unique.map(Some)).map(|index| (key(self, index), index));
+        claims
+            .filter(|(claimed, index)| old.is_none_or(|old| key(old, *index) != claimed))
+            .collect()
+    }
+
+    pub(crate) fn duplicate_error(&self, table: &Table, index: Option<&Index>) -> Error {
+        let (name, columns) =
+            index.map_or(("PRIMARY", &table.primary_key), |it| (&it.name, &it.columns));
+        let values: Vec<_> = columns.iter().map(|at| self.values[*at].to_text()).collect();
+        error!(
+            DuplicateEntry,
+            "Duplicate entry '{:.192}' for key '{}.{name}'",
+            values.join("-"),
+            table.name.table
+        )
+    }
+}
+
+impl Txn {
+    /// Gives values the key of a new row.
+    pub(crate) fn new_row(&self, table: &Table, values: Vec<Value>) -> Result<Row> {
+        let generate = || -> Result<Bytes> {
+            let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 0, 1)?);
+            Ok(key::row_key(table.id, &key::encode([&handle])).into())
+        };
+        Ok(Row { key: table.row_key(&values).map_or_else(generate, Ok)?, values })
+    }
+
+    /// Finds a row that keeps `new` from replacing `old`.
+    pub(crate) fn find_duplicate(
+        &mut self,
+        table: &Table,
+        old: Option<&Row>,
+        new: &Row,
+    ) -> Result<Option<Duplicate>> {
+        for (claimed, index) in new.claims(table, old) {
+            if let Some(value) = self.get(&checked(claimed.clone())?)? {
+                let key =
+                    if index.is_some() { key::row_key(table.id, &value).into() } else { claimed };
+                return Ok(Some(Duplicate { key, error: new.duplicate_error(table, index) }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Inserts, replaces or deletes a row. The caller has looked for duplicates.
+    pub(crate) fn write_row(
+        &mut self,
+        table: &Table,
+        old: Option<&Row>,
+        new: Option<&Row>,
+    ) -> Result<()> {
+        for index in &table.indexes {
+            let entry = |row: &Row| (row.index_key(table, index), row.handle());
+            let (old, new) =
+                (old.map(entry), new.filter(|_| index.state != IndexState::DeleteOnly).map(entry));
+            if let Some((key, handle)) = old.clone().filter(|_| old == new) {
+                // The row may be newer than the snapshot, and later reads of the index must find it.
+                if self.follows_commits() && index.is_public() && !self.buffer.is_dirty(&key) {
+                    self.buffer.insert(key, Entry { value: Some(handle), is_dirty: false });
+                }
+                continue;
+            }
+            if let Some((key, handle)) = old {
+                // Until a unique index is complete, the entry may be that of another row with the same values.
+                // Writing it back still conflicts with a backfill that has read this row.
+                let stored =
+                    if index.is_unique && !index.is_public() { self.get(&key)? } else { None };
+                self.write_entry(index, key, stored.filter(|it| *it != handle))?;
+            }
+            if let Some((key, handle)) = new {
+                self.write_entry(index, key, Some(handle))?;
+            }
+        }
+        if let Some(old) = old.filter(|old| new.is_none_or(|new| new.key != old.key)) {
+            self.set(old.key.clone(), None)?;
+        }
+        let Some(new) = new else { return Ok(()) };
+        match table.encode_row(&new.values) {
+            encoded if encoded.len() > ROW_BYTES_MAX => {
+                bail!(RowTooLarge, "Row size too large; the maximum is {ROW_BYTES_MAX} bytes")
+            }
+            encoded => self.set(new.key.clone(), Some(encoded)),
+        }
+    }
+
+    fn write_entry(&mut self, index: &Index, key: Bytes, value: Option<Bytes>) -> Result<()> {
+        self.buffer.insert(checked(key.clone())?, Entry { value, is_dirty: true });
+        // Other entries contain their handle, so the lock of the row protects them.
+        if index.is_unique { self.lock(key) } else { Ok(()) }
+    }
+}
+
+/// Returns a key unless it is too long.
+pub(crate) fn checked(key: Bytes) -> Result<Bytes> {
+    if key.len() > KEY_BYTES_MAX {
+        bail!(KeyTooLong, "Specified key was too long; max key length is {KEY_BYTES_MAX} bytes");
+    }
+    Ok(key)
+}

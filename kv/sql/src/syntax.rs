@@ -1,0 +1,79 @@
+//! MySQL's dialect: from the bytes of a statement to its tree, by recursive descent.
+//!
+//! The parser accepts only what is executed, so no clause is silently ignored, except for hints and storage options.
+//! It bounds the depth of trees, which later passes walk recursively.
+
+pub(crate) mod ast;
+mod lexer;
+mod parser;
+
+mod admin;
+mod call;
+mod data_type;
+mod definition;
+mod expression;
+mod query;
+mod statement;
+
+use crate::error::Result;
+use parser::Parser;
+
+/// A parsed statement.
+#[derive(Debug)]
+pub struct Parsed {
+    pub(crate) statement: ast::Statement,
+    /// The number of its `?`.
+    pub(crate) parameters: usize,
+    /// Whether it names a table. If not, a query needs no cluster.
+    pub(crate) has_tables: bool,
+    /// Whether it has `FOR UPDATE` or the like.
+    pub(crate) locking: Option<ast::Locking>,
+    /// The beginning of its text, for logs and the process list. It contains no password.
+    pub(crate) summary: String,
+}
+
+/// The statements of a text, which are separated by semicolons.
+#[derive(Debug)]
+pub struct Script<'a>(Parser<'a>);
+
+impl<'a> Script<'a> {
+    /// Splits a text into tokens. It need not be UTF-8 within string literals.
+    ///
+    /// # Errors
+    /// A string or a comment does not end.
+    pub fn new(text: &'a [u8]) -> Result<Script<'a>> {
+        Parser::new(text).map(Script)
+    }
+
+    /// Parses the next statement.
+    ///
+    /// # Errors
+    /// It is not valid, or not supported.
+    pub fn next_statement(&mut self) -> Result<Parsed> {
+        self.0.parsed()
+    }
+
+    /// Parses the only statement.
+    ///
+    /// # Errors
+    /// As [`Script::next_statement`]; or more statements follow.
+    pub fn only_statement(self) -> Result<Parsed> {
+        self.0.whole(Parser::parsed)
+    }
+
+    /// Whether all statements were parsed.
+    #[must_use]
+    pub fn is_finished(&self) -> bool {
+        self.0.is_finished()
+    }
+}
+
+/// Parses an expression of the catalog.
+pub(crate) fn expression(text: &str) -> Result<ast::Expr> {
+    Parser::new(text.as_bytes())?.whole(Parser::expr)
+}
+
+/// Parses the query of a view.
+pub(crate) fn query(text: &str) -> Result<ast::Query> {
+    Parser::new(text.as_bytes())?.whole(Parser::query)
+}

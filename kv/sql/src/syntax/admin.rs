@@ -1,0 +1,164 @@
+//! Grammar of `SET`, `SHOW` and account management.
+
+use super::ast::{Account, Expr, Setting, Show, Subject, TableName};
+use super::parser::Parser;
+use crate::catalog::{Password, Privilege};
+use crate::error::{Error, Result};
+
+impl Parser<'_> {
+    pub(super) fn settings(&mut self) -> Result<Vec<Setting>> {
+        match self.choose([("TRANSACTION", true), ("SESSION TRANSACTION", false)]) {
+            Some(is_once) => self.list(|parser| parser.characteristic(is_once)),
+            None => self.list(Self::setting),
+        }
+    }
+
+    fn characteristic(&mut self, is_once: bool) -> Result<Setting> {
+        let (name, value) = if let Some(is_read_only) = self.access_mode() {
+            ("transaction_read_only", Expr::literal(is_read_only))
+        } else {
+            self.expect("ISOLATION LEVEL")?;
+            let levels = ["READ UNCOMMITTED", "READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];
+            let level = self.choose(levels.map(|it| (it, it))).ok_or_else(|| self.error())?;
+            ("transaction_isolation", Expr::literal(level.replace(' ', "-")))
+        };
+        Ok(Setting { name: name.to_owned(), value, is_once })
+    }
+
+    fn setting(&mut self) -> Result<Setting> {
+        if self.eat_any(&["GLOBAL", "@@ GLOBAL", "PERSIST"]) {
+            return Err(Error::unsupported("SET GLOBAL; set the variable in each session"));
+        }
+        if self.eat_any(&["NAMES", "CHARACTER SET", "CHARSET"]) {
+            let value =
+                if self.eat("DEFAULT") { Expr::Default } else { Expr::literal(self.word()?) };
+            self.clause("COLLATE", Self::word)?;
+            return Ok(Setting { name: "character_set_client".to_owned(), value, is_once: false });
+        }
+        self.eat_any(&["SESSION", "LOCAL"]);
+        let name = self.variable()?;
+        if !self.eat(":=") {
+            self.expect("=")?;
+        }
+        let value = match if self.eat("ON") { Expr::literal("ON") } else { self.expr()? } {
+            Expr::Column(words) if !name.starts_with('@') => Expr::literal(words.join(".")),
+            value => value,
+        };
+        Ok(Setting { name, value, is_once: false })
+    }
+
+    pub(super) fn show(&mut self) -> Result<Show> {
+        Ok(if self.eat_any(&["CREATE TABLE", "CREATE VIEW"]) {
+            Show::CreateTable(self.table_name()?)
+        } else if self.eat_any(&["CREATE DATABASE", "CREATE SCHEMA"]) {
+            self.eat("IF NOT EXISTS");
+            Show::CreateDatabase(self.name()?)
+        } else if self.eat("GRANTS") {
+            Show::Grants(self.clause("FOR", Self::other_user)?.flatten())
+        } else if self.eat("WARNINGS") {
+            Show::Warnings
+        } else {
+            self.eat_any(&["GLOBAL", "SESSION", "STORAGE"]);
+            Show::List {
+                is_full: self.eat("FULL"),
+                subject: self.subject()?,
+                like: self.clause("LIKE", Self::string)?,
+                filter: self.clause("WHERE", |parser| parser.text_of(Self::expr))?,
+            }
+        })
+    }
+
+    fn subject(&mut self) -> Result<Subject> {
+        let database =
+            |parser: &mut Self| parser.eat_any(&["FROM", "IN"]).then(|| parser.name()).transpose();
+        let table = |parser: &mut Self| -> Result<TableName> {
+            parser.eat_any(&["FROM", "IN"]);
+            let name = parser.table_name()?;
+            Ok(TableName { database: database(parser)?.or(name.database), ..name })
+        };
+        Ok(match self.word()?.to_ascii_uppercase().as_str() {
+            "DATABASES" | "SCHEMAS" => Subject::Databases,
+            "TABLES" => Subject::Tables(database(self)?),
+            "TABLE" => Subject::TableStatus(self.after("STATUS", database)?),
+            "TRIGGERS" => Subject::Triggers(database(self)?),
+            "COLUMNS" | "FIELDS" => Subject::Columns(table(self)?),
+            "INDEX" | "INDEXES" | "KEYS" => Subject::Indexes(table(self)?),
+            "VARIABLES" => Subject::Variables,
+            "STATUS" => Subject::Status,
+            "PROCESSLIST" => Subject::Processes,
+            "ENGINES" => Subject::Engines,
+            "COLLATION" => Subject::Collations,
+            "CHARSET" => Subject::CharacterSets,
+            "CHARACTER" if self.eat("SET") => Subject::CharacterSets,
+            other => return Err(Error::unsupported(&format!("SHOW {other}"))),
+        })
+    }
+
+    pub(super) fn account(&mut self) -> Result<Option<Account>> {
+        Ok(Some(if self.eat("CREATE USER") {
+            let (is_optional, (name, is_local)) = (self.eat("IF NOT EXISTS"), self.user()?);
+            let password = self.clause("IDENTIFIED", Self::password)?.flatten();
+            Account::Create { name, is_local, password, is_optional }
+        } else if self.eat("DROP USER") {
+            Account::Drop {
+                is_optional: self.eat("IF EXISTS"),
+                names: self.list(|it| Ok(it.user()?.0))?,
+            }
+        } else if self.eat("ALTER USER") {
+            Account::SetPassword(self.other_user()?, self.after("IDENTIFIED", Self::password)?)
+        } else if self.eat("SET PASSWORD") {
+            let user = self.clause("FOR", Self::other_user)?.flatten();
+            Account::SetPassword(user, Password::new(&self.after("=", Self::string)?))
+        } else if let Some(is_revoke) = self.choose([("GRANT", false), ("REVOKE", true)]) {
+            self.grant(is_revoke)?
+        } else {
+            return Ok(None);
+        }))
+    }
+
+    fn grant(&mut self, is_revoke: bool) -> Result<Account> {
+        let privileges = if self.eat_any(&["ALL PRIVILEGES", "ALL"]) {
+            Privilege::ALL.to_vec()
+        } else {
+            self.list(|parser| {
+                parser
+                    .choose(Privilege::ALL.map(|it| (it.name(), it)))
+                    .ok_or_else(|| parser.error())
+            })?
+        };
+        let part =
+            |parser: &mut Self| if parser.eat("*") { Ok("*".to_owned()) } else { parser.name() };
+        let on = match (self.after("ON", part)?, self.clause(".", part)?) {
+            (database, Some(table)) => TableName { database: Some(database), table },
+            (table, None) => TableName { database: None, table },
+        };
+        let (user, _) = self.after(if is_revoke { "FROM" } else { "TO" }, Self::user)?;
+        let is_super =
+            privileges.contains(&Privilege::Super) && on.database.as_deref() == Some("*");
+        if self.eat("WITH GRANT OPTION") && !is_super {
+            return Err(Error::unsupported("WITH GRANT OPTION; SUPER ON *.* permits granting"));
+        }
+        Ok(Account::Grant { privileges, on, user, is_revoke })
+    }
+
+    /// Returns the name of an account, and whether it is limited to this machine.
+    fn user(&mut self) -> Result<(String, bool)> {
+        let name = self.word()?;
+        match self.clause("@", Self::word)?.as_deref() {
+            None | Some("%") => Ok((name, false)),
+            Some("localhost" | "127.0.0.1" | "::1") => Ok((name, true)),
+            Some(_) => Err(Error::unsupported("hosts other than '%' and 'localhost'")),
+        }
+    }
+
+    /// Returns the name of an account; `None` for the current one.
+    fn other_user(&mut self) -> Result<Option<String>> {
+        let is_current = self.eat_any(&["CURRENT_USER ( )", "CURRENT_USER", "USER ( )"]);
+        Ok(if is_current { None } else { Some(self.user()?.0) })
+    }
+
+    fn password(&mut self) -> Result<Option<Password>> {
+        self.clause("WITH", Self::word)?;
+        Ok(Password::new(&self.after("BY", Self::string)?))
+    }
+}

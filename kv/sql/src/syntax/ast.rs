@@ -1,0 +1,232 @@
+//! The tree of a statement. Names are not resolved yet.
+
+mod query;
+
+use crate::catalog::{Check, Column, Name, Password, Privilege};
+use crate::error::{Result, bail};
+use crate::value::Collation;
+
+pub(crate) use query::{
+    Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit,
+    Locking, Order, Query, Select, SetOperator, Source, Window,
+};
+
+#[derive(Debug)]
+pub(crate) enum Statement {
+    Data(Box<Data>),
+    Explain(Box<Data>),
+    Define(Box<Definition>),
+    Account(Account),
+    Control(Control),
+    Set(Vec<Setting>),
+    Show(Show),
+    Use(String),
+    Kill {
+        id: Expr,
+        is_query_only: bool,
+    },
+    CheckTables(Vec<TableName>),
+    LockTables,
+    /// A comment, or a statement without an effect here, such as `FLUSH PRIVILEGES`.
+    Nothing,
+}
+
+/// A statement that reads or writes rows.
+#[derive(Debug)]
+pub(crate) enum Data {
+    Query(Query),
+    Insert(Insert),
+    Update {
+        rows: Selection,
+        assignments: Vec<Assignment>,
+        ignore: bool,
+    },
+    /// Without `targets`, it deletes from the only table.
+    Delete {
+        rows: Selection,
+        targets: Vec<TableName>,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Insert {
+    pub(crate) table: TableName,
+    /// Empty means all.
+    pub(crate) columns: Vec<String>,
+    pub(crate) rows: Query,
+    /// Name of the new row in `ON DUPLICATE KEY UPDATE`.
+    pub(crate) alias: Option<String>,
+    pub(crate) on_duplicate: Vec<Assignment>,
+    pub(crate) ignore: bool,
+    pub(crate) replace: bool,
+}
+
+/// The rows of an `UPDATE` or a `DELETE`.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    pub(crate) from: Source,
+    pub(crate) filter: Option<Expr>,
+    pub(crate) order: Vec<Order>,
+    pub(crate) limit: Option<Limit>,
+}
+
+/// The path of a column, and its new value.
+pub(crate) type Assignment = (Vec<String>, Expr);
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct TableName {
+    pub(crate) database: Option<String>,
+    pub(crate) table: String,
+}
+
+impl TableName {
+    /// Completes the name with the current database.
+    pub(crate) fn resolve(&self, current: Option<&str>) -> Result<Name> {
+        match self.database.as_deref().or(current) {
+            Some(database) => Ok(Name { database: database.to_owned(), table: self.table.clone() }),
+            None => bail!(NoDatabase, "No database selected"),
+        }
+    }
+}
+
+/// A change of the schema. `is_optional` stands for `IF EXISTS` and `IF NOT EXISTS`.
+#[derive(Debug)]
+pub(crate) enum Definition {
+    CreateDatabase {
+        name: String,
+        collation: Collation,
+        is_optional: bool,
+    },
+    DropDatabase {
+        name: String,
+        is_optional: bool,
+    },
+    /// The changes are applied to an empty table, or to a copy of the definition of `like`.
+    CreateTable {
+        name: TableName,
+        like: Option<TableName>,
+        changes: Vec<Change>,
+        is_optional: bool,
+    },
+    AlterTable(TableName, Vec<Change>),
+    Rename(Vec<(TableName, TableName)>),
+    Truncate(TableName),
+    CreateView {
+        name: TableName,
+        columns: Vec<String>,
+        query: String,
+        or_replace: bool,
+    },
+    Drop {
+        names: Vec<TableName>,
+        is_view: bool,
+        is_optional: bool,
+    },
+}
+
+/// A clause of `CREATE TABLE` or `ALTER TABLE`.
+#[derive(Debug)]
+pub(crate) enum Change {
+    Column {
+        replaces: Option<String>,
+        column: Column,
+        collation: Option<Collation>,
+        position: Option<Position>,
+    },
+    DropColumn(String),
+    RenameColumn(String, String),
+    Default(String, Option<String>),
+    PrimaryKey(Vec<String>),
+    DropPrimaryKey,
+    Index {
+        name: Option<String>,
+        columns: Vec<String>,
+        is_unique: bool,
+    },
+    DropIndex(String),
+    RenameIndex(String, String),
+    /// An empty name is generated.
+    Check(Check),
+    DropConstraint(String),
+    ForeignKey,
+    Rename(TableName),
+    AutoIncrement(u64),
+    Collation(Collation),
+    Comment(String),
+}
+
+#[derive(Debug)]
+pub(crate) enum Position {
+    First,
+    After(String),
+}
+
+/// A change of users.
+#[derive(Debug)]
+pub(crate) enum Account {
+    Create {
+        name: String,
+        is_local: bool,
+        password: Option<Password>,
+        is_optional: bool,
+    },
+    Drop {
+        names: Vec<String>,
+        is_optional: bool,
+    },
+    /// Without a name, of the current user.
+    SetPassword(Option<String>, Option<Password>),
+    /// `on` may have `*` for both parts.
+    Grant {
+        privileges: Vec<Privilege>,
+        on: TableName,
+        user: String,
+        is_revoke: bool,
+    },
+}
+
+/// A statement that begins or ends a transaction, or a part of one.
+#[derive(Debug)]
+pub(crate) enum Control {
+    Begin { is_optimistic: Option<bool>, is_read_only: Option<bool> },
+    Commit,
+    Rollback,
+    Savepoint(String),
+    RollbackTo(String),
+    Release(String),
+}
+
+#[derive(Debug)]
+pub(crate) struct Setting {
+    /// In lower case. That of a user variable begins with `@`.
+    pub(crate) name: String,
+    pub(crate) value: Expr,
+    /// Whether it applies to the next transaction only.
+    pub(crate) is_once: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Show {
+    List { subject: Subject, is_full: bool, like: Option<String>, filter: Option<String> },
+    CreateTable(TableName),
+    CreateDatabase(String),
+    Grants(Option<String>),
+    Warnings,
+}
+
+/// What `SHOW` lists from `information_schema`.
+#[derive(Debug)]
+pub(crate) enum Subject {
+    Databases,
+    Tables(Option<String>),
+    TableStatus(Option<String>),
+    Triggers(Option<String>),
+    Columns(TableName),
+    Indexes(TableName),
+    Variables,
+    Status,
+    Processes,
+    Engines,
+    Collations,
+    CharacterSets,
+}

@@ -1,0 +1,231 @@
+//! The trees of queries and expressions.
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use super::TableName;
+use crate::value::{Type, Value};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Query {
+    pub(crate) with: Vec<Arc<Cte>>,
+    pub(crate) body: Body,
+    pub(crate) order: Vec<Order>,
+    pub(crate) limit: Option<Limit>,
+    pub(crate) is_locking: bool,
+}
+
+impl From<Body> for Query {
+    fn from(body: Body) -> Query {
+        Query { with: Vec::new(), body, order: Vec::new(), limit: None, is_locking: false }
+    }
+}
+
+/// A common table expression.
+#[derive(Debug, PartialEq)]
+pub(crate) struct Cte {
+    pub(crate) name: String,
+    pub(crate) columns: Vec<String>,
+    pub(crate) query: Query,
+    pub(crate) is_recursive: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Body {
+    Select(Box<Select>),
+    Values(Vec<Vec<Expr>>),
+    Nested(Box<Query>),
+    Set { operator: SetOperator, is_all: bool, left: Box<Body>, right: Box<Body> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SetOperator {
+    Union,
+    Intersect,
+    Except,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Select {
+    pub(crate) is_distinct: bool,
+    pub(crate) items: Vec<Item>,
+    pub(crate) from: Option<Source>,
+    pub(crate) filter: Option<Expr>,
+    pub(crate) group: Vec<Expr>,
+    pub(crate) having: Option<Expr>,
+    pub(crate) windows: Vec<(String, Window)>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Item {
+    /// All columns, of one table or of all.
+    All(Option<String>),
+    Named(Expr, String),
+}
+
+/// An element of `FROM`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Source {
+    Table { name: TableName, alias: Option<String> },
+    Derived { query: Box<Query>, alias: String, columns: Vec<String> },
+    Join { kind: Join, left: Box<Source>, right: Box<Source>, condition: Box<JoinCondition> },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Join {
+    Inner,
+    Left,
+    Right,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum JoinCondition {
+    On(Expr),
+    /// Without columns, a cross join.
+    Using(Vec<String>),
+    Natural,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Order {
+    pub(crate) expr: Expr,
+    pub(crate) is_descending: bool,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Limit {
+    pub(crate) count: Expr,
+    pub(crate) offset: Option<Expr>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Locking {
+    Wait,
+    NoWait,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Expr {
+    Literal(Value),
+    Parameter(usize),
+    /// A column, possibly after its table and its database.
+    Column(Vec<String>),
+    /// In lower case. The name of a user variable begins with `@`.
+    Variable(String),
+    Default,
+    Row(Vec<Expr>),
+    And(Vec<Expr>),
+    Or(Vec<Expr>),
+    Compare(Comparison, Box<[Expr; 2]>),
+    Arithmetic(Arithmetic, Box<[Expr; 2]>),
+    Between(Box<[Expr; 3]>),
+    In(Box<Expr>, Vec<Expr>),
+    Case {
+        operand: Option<Box<Expr>>,
+        branches: Vec<(Expr, Expr)>,
+        otherwise: Box<Expr>,
+    },
+    Cast(Box<Expr>, Type),
+    /// A function, or an operator that the planner need not know.
+    Call(Box<Call>),
+    Subquery(Box<Query>),
+    Exists(Box<Query>),
+    /// `IN` and `ALL` are expressed by it, too.
+    Any(Comparison, Box<Expr>, Box<Query>),
+}
+
+impl Expr {
+    pub(crate) fn call(name: &str, arguments: impl Into<Vec<Expr>>) -> Expr {
+        Expr::Call(Box::new(Call {
+            name: name.to_owned(),
+            arguments: arguments.into(),
+            ..Call::default()
+        }))
+    }
+
+    pub(crate) fn literal(value: impl Into<Value>) -> Expr {
+        Expr::Literal(value.into())
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Call {
+    /// In lower case.
+    pub(crate) name: String,
+    pub(crate) arguments: Vec<Expr>,
+    pub(crate) is_distinct: bool,
+    /// Clauses of `GROUP_CONCAT`.
+    pub(crate) order: Vec<Order>,
+    pub(crate) separator: Option<String>,
+    pub(crate) over: Option<Window>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Window {
+    /// The named window that it extends.
+    pub(crate) base: Option<String>,
+    pub(crate) partition: Vec<Expr>,
+    pub(crate) order: Vec<Order>,
+    pub(crate) frame: Option<Frame>,
+}
+
+/// The rows that a window function sees, as offsets from the current one; `None` means unbounded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Frame {
+    /// Whether the offsets count rows. If not, they are distances between values of `ORDER BY`.
+    pub(crate) is_rows: bool,
+    pub(crate) start: Option<i64>,
+    pub(crate) end: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Arithmetic {
+    Add,
+    Subtract,
+    Multiply,
+    Divide,
+    IntegerDivide,
+    Remainder,
+}
+
+impl Arithmetic {
+    pub(crate) fn symbol(self) -> &'static str {
+        ["+", "-", "*", "/", "DIV", "%"][self as usize]
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Comparison {
+    Eq,
+    Ne,
+    Lt,
+    Le,
+    Gt,
+    Ge,
+}
+
+impl Comparison {
+    pub(crate) const ALL: [Comparison; 6] =
+        [Self::Eq, Self::Ne, Self::Lt, Self::Le, Self::Gt, Self::Ge];
+
+    pub(crate) fn symbol(self) -> &'static str {
+        ["=", "<>", "<", "<=", ">", ">="][self as usize]
+    }
+
+    pub(crate) fn holds(self, ordering: Ordering) -> bool {
+        match ordering {
+            Ordering::Less => matches!(self, Self::Ne | Self::Lt | Self::Le),
+            Ordering::Equal => matches!(self, Self::Eq | Self::Le | Self::Ge),
+            Ordering::Greater => matches!(self, Self::Ne | Self::Gt | Self::Ge),
+        }
+    }
+
+    /// Returns the comparison for swapped operands.
+    pub(crate) fn mirrored(self) -> Comparison {
+        [Self::Eq, Self::Ne, Self::Gt, Self::Ge, Self::Lt, Self::Le][self as usize]
+    }
+
+    pub(crate) fn negated(self) -> Comparison {
+        [Self::Ne, Self::Eq, Self::Ge, Self::Gt, Self::Le, Self::Lt][self as usize]
+    }
+}

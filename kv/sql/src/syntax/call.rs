@@ -1,0 +1,135 @@
+//! Grammar of function calls and windows.
+
+use super::ast::{Arithmetic, Call, Expr, Frame, Window};
+use super::parser::Parser;
+use crate::error::Result;
+use crate::value::Type;
+
+/// Units of time. Each is also the name of the function that extracts it.
+const UNITS: [&str; 9] =
+    ["microsecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
+
+impl Parser<'_> {
+    /// Parses what follows the name of a function.
+    pub(super) fn call(&mut self, name: &str) -> Result<Expr> {
+        let mut expr =
+            self.parenthesized(|parser| parser.nested(|parser| parser.arguments(name)))?;
+        if let Expr::Call(call) = &mut expr {
+            call.over = self.clause("OVER", Self::window)?;
+        }
+        Ok(expr)
+    }
+
+    fn arguments(&mut self, name: &str) -> Result<Expr> {
+        Ok(match name {
+            "row" => Expr::Row(self.list(Self::expr)?),
+            "cast" => Expr::Cast(Box::new(self.expr()?), self.after("AS", Self::cast_type)?),
+            "convert" => {
+                let operand = Box::new(self.expr()?);
+                match self.clause("USING", Self::word)? {
+                    Some(charset) if charset.eq_ignore_ascii_case("binary") => {
+                        Expr::Cast(operand, Type::BYTES)
+                    }
+                    Some(_) => Expr::Cast(operand, Type::TEXT),
+                    None => Expr::Cast(operand, self.after(",", Self::cast_type)?),
+                }
+            }
+            "if" => {
+                let branches = vec![(self.expr()?, self.after(",", Self::expr)?)];
+                Expr::Case {
+                    operand: None,
+                    branches,
+                    otherwise: Box::new(self.after(",", Self::expr)?),
+                }
+            }
+            "mod" => Expr::Arithmetic(
+                Arithmetic::Remainder,
+                Box::new([self.expr()?, self.after(",", Self::expr)?]),
+            ),
+            "count" if self.eat_any(&["*", "ALL *"]) => Expr::call(name, [Expr::literal(1)]),
+            "position" => Expr::call("locate", [self.term()?, self.after("IN", Self::expr)?]),
+            "extract" => Expr::call(self.unit()?, [self.after("FROM", Self::expr)?]),
+            "trim" => self.trim()?,
+            "substring" | "substr" => {
+                let mut arguments = self.list(Self::expr)?;
+                arguments.extend(self.clause("FROM", Self::expr)?);
+                arguments.extend(self.clause("FOR", Self::expr)?);
+                Expr::call("substring", arguments)
+            }
+            "date_add" | "adddate" | "date_sub" | "subdate" => {
+                let date = self.expr()?;
+                self.after(",", |parser| parser.interval(name, date))?
+            }
+            "timestampadd" | "timestampdiff" => {
+                let unit = Expr::literal(self.unit()?);
+                let (first, second) = (self.after(",", Self::expr)?, self.after(",", Self::expr)?);
+                Expr::call(name, [second, first, unit])
+            }
+            _ if self.is_at(")") => Expr::call(name, []),
+            _ => Expr::Call(Box::new(Call {
+                name: name.to_owned(),
+                is_distinct: !self.eat("ALL") && self.eat("DISTINCT"),
+                arguments: self.list(Self::expr)?,
+                order: self.order_by()?,
+                separator: self.clause("SEPARATOR", Self::string)?,
+                over: None,
+            })),
+        })
+    }
+
+    /// Parses `INTERVAL amount unit`, or a number of days, as the last arguments of a function.
+    pub(super) fn interval(&mut self, function: &str, date: Expr) -> Result<Expr> {
+        let (has_unit, amount) = (self.eat("INTERVAL"), self.expr()?);
+        let unit = if has_unit { self.unit()? } else { "day" };
+        Ok(Expr::call(function, [date, amount, Expr::literal(unit)]))
+    }
+
+    fn unit(&mut self) -> Result<&'static str> {
+        self.choose(UNITS.map(|it| (it, it))).ok_or_else(|| self.error())
+    }
+
+    fn trim(&mut self) -> Result<Expr> {
+        let name = self.choose([("LEADING", "ltrim"), ("TRAILING", "rtrim"), ("BOTH", "trim")]);
+        self.eat("FROM");
+        let first = self.expr()?;
+        let arguments: Vec<Expr> =
+            self.clause("FROM", Self::expr)?.into_iter().chain([first]).collect();
+        Ok(Expr::call(name.unwrap_or("trim"), arguments))
+    }
+
+    pub(super) fn window(&mut self) -> Result<Window> {
+        if self.is_at_name() {
+            return Ok(Window { base: Some(self.name()?), ..Window::default() });
+        }
+        self.parenthesized(|parser| {
+            Ok(Window {
+                base: parser.is_at_name().then(|| parser.name()).transpose()?,
+                partition: parser.list_clause("PARTITION BY", Self::expr)?,
+                order: parser.order_by()?,
+                frame: parser.frame()?,
+            })
+        })
+    }
+
+    fn frame(&mut self) -> Result<Option<Frame>> {
+        let Some(is_rows) = self.choose([("ROWS", true), ("RANGE", false)]) else {
+            return Ok(None);
+        };
+        let (has_end, start) = (self.eat("BETWEEN"), self.frame_bound("UNBOUNDED PRECEDING")?);
+        let end = if has_end {
+            self.after("AND", |it| it.frame_bound("UNBOUNDED FOLLOWING"))?
+        } else {
+            Some(0)
+        };
+        Ok(Some(Frame { is_rows, start, end }))
+    }
+
+    fn frame_bound(&mut self, unbounded: &'static str) -> Result<Option<i64>> {
+        if let Some(bound) = self.choose([(unbounded, None), ("CURRENT ROW", Some(0))]) {
+            return Ok(bound);
+        }
+        let distance = i64::from(self.integer::<u32>()?);
+        self.choose([("PRECEDING", Some(-distance)), ("FOLLOWING", Some(distance))])
+            .ok_or_else(|| self.error())
+    }
+}

@@ -1,0 +1,105 @@
+//! Grammar of types.
+
+use super::parser::Parser;
+use crate::error::{Error, Result, bail};
+use crate::value::number::{PRECISION_MAX, SCALE_MAX};
+use crate::value::{Collation, Length, Type};
+
+impl Parser<'_> {
+    /// Parses the type of a column.
+    pub(super) fn data_type(&mut self) -> Result<Type> {
+        self.eat("NATIONAL");
+        let start = self.at;
+        let name =
+            match self.choose([("DOUBLE PRECISION", "double"), ("CHARACTER VARYING", "varchar")]) {
+                Some(name) => name.to_owned(),
+                None => self.word()?.to_ascii_lowercase(),
+            };
+        match name.as_str() {
+            "enum" => return Ok(Type::Enum(self.tuple(Self::string)?.into())),
+            "set" => return Ok(Type::Set(self.tuple(Self::string)?.into())),
+            "geometry" | "point" | "linestring" | "polygon" => {
+                return Err(Error::unsupported("spatial types"));
+            }
+            _ => {}
+        }
+        let Some(ty) = named(&name, &self.optional_tuple(Self::integer)?)? else {
+            self.at = start;
+            return Err(self.error());
+        };
+        let is_unsigned = !self.eat("SIGNED") && self.eat("UNSIGNED");
+        self.refuse(&["ZEROFILL"])?;
+        Ok(match ty {
+            Type::Int(bits) if is_unsigned => Type::Unsigned(bits),
+            Type::Bool if is_unsigned => Type::Unsigned(8),
+            ty => ty,
+        })
+    }
+
+    /// Parses the target of `CAST`.
+    pub(super) fn cast_type(&mut self) -> Result<Type> {
+        if let Some(ty) = self.choose([("SIGNED", Type::INT), ("UNSIGNED", Type::UNSIGNED)]) {
+            self.eat_any(&["INTEGER", "INT"]);
+            return Ok(ty);
+        }
+        if self.eat_any(&["CHAR", "NCHAR"]) {
+            let length =
+                self.optional_tuple(Self::integer)?.pop().map_or(Length::ANY, Length::Varying);
+            self.clause("CHARACTER SET", Self::word)?;
+            return Ok(Type::Text(length, Collation::default()));
+        }
+        if !self.is_at("BINARY (") && self.eat("BINARY") {
+            return Ok(Type::BYTES);
+        }
+        self.data_type().map(|ty| if matches!(ty, Type::Int(_)) { Type::INT } else { ty })
+    }
+}
+
+/// Returns the type with a name and the numbers that follow it.
+fn named(name: &str, sizes: &[u32]) -> Result<Option<Type>> {
+    let size = |at: usize, default: u32, max: u32| match sizes.get(at).copied().unwrap_or(default) {
+        size if size > max => {
+            bail!(InvalidLength, "Size {size} is too big for {name} (max = {max})")
+        }
+        size => Ok(size),
+    };
+    let text = |length| Type::Text(length, Collation::default());
+    let large = |bytes| {
+        if name.ends_with("text") {
+            text(Length::Large(bytes))
+        } else {
+            Type::Bytes(Length::Large(bytes))
+        }
+    };
+    Ok(Some(match (name, sizes) {
+        ("bool" | "boolean", []) | ("tinyint", [1]) => Type::Bool,
+        ("tinyint", _) => Type::Int(8),
+        ("smallint", _) => Type::Int(16),
+        ("mediumint", _) => Type::Int(24),
+        ("int" | "integer", _) => Type::Int(32),
+        ("bigint", _) => Type::INT,
+        ("serial", []) => Type::UNSIGNED,
+        ("bit", _) => Type::Bit(size(0, 1, 64)?.max(1) as u8),
+        ("year", _) => Type::Year,
+        ("decimal" | "dec" | "numeric" | "fixed", _) => {
+            let precision = size(0, 10, PRECISION_MAX.into())?.max(1);
+            Type::Decimal(precision as u8, size(1, 0, precision.min(SCALE_MAX.into()))? as u8)
+        }
+        ("double" | "real", _) | ("float", [25..=53]) => Type::Double,
+        ("float", _) => Type::Float,
+        ("char" | "character" | "nchar", _) => text(Length::Fixed(size(0, 1, 0xff)?)),
+        ("varchar" | "nvarchar", [_]) => text(Length::Varying(size(0, 0, 0xffff)?)),
+        ("binary", _) => Type::Bytes(Length::Fixed(size(0, 1, 0xff)?)),
+        ("varbinary", [_]) => Type::Bytes(Length::Varying(size(0, 0, 0xffff)?)),
+        ("tinytext" | "tinyblob", []) => large(0xff),
+        ("text" | "blob", [] | [0..=0xffff]) => large(0xffff),
+        ("mediumtext" | "mediumblob", []) => large(0xff_ffff),
+        ("longtext" | "longblob" | "text" | "blob", _) => large(u32::MAX),
+        ("json", []) => Type::Json,
+        ("date", []) => Type::Date,
+        ("datetime", _) => Type::DateTime(size(0, 0, 6)? as u8),
+        ("timestamp", _) => Type::Timestamp(size(0, 0, 6)? as u8),
+        ("time", _) => Type::Time(size(0, 0, 6)? as u8),
+        _ => return Ok(None),
+    }))
+}

@@ -1,0 +1,268 @@
+//! Grammar of expressions, by precedence climbing.
+
+use super::ast::{Arithmetic, Comparison, Expr};
+use super::lexer::Token;
+use super::parser::Parser;
+use crate::error::Result;
+use crate::value::{Collation, Length, Type, Value};
+
+/// Precedence of the operators that bind more tightly than comparisons, from the loosest.
+const BITWISE_OR: u8 = 1;
+const UNARY: u8 = 7;
+
+enum Infix {
+    Arithmetic(Arithmetic),
+    Function(&'static str),
+}
+
+impl Parser<'_> {
+    pub(super) fn expr(&mut self) -> Result<Expr> {
+        // Most of a large INSERT is lone literals.
+        if let (Token::Literal(_), Token::Symbol("," | ")")) = (self.peek(0), self.peek(1)) {
+            return self.literal().map(Expr::Literal);
+        }
+        self.nested(|parser| parser.connected(&["OR", "||"], Expr::Or, Self::exclusive_or))
+    }
+
+    fn connected(
+        &mut self,
+        connectives: &[&str],
+        node: fn(Vec<Expr>) -> Expr,
+        rule: fn(&mut Self) -> Result<Expr>,
+    ) -> Result<Expr> {
+        let mut operands = vec![rule(self)?];
+        while self.eat_any(connectives) {
+            operands.push(rule(self)?);
+        }
+        Ok(if operands.len() == 1 { operands.remove(0) } else { node(operands) })
+    }
+
+    fn exclusive_or(&mut self) -> Result<Expr> {
+        let and = |parser: &mut Self| {
+            parser.connected(&["AND", "&&"], Expr::And, |it| it.nested(Self::negation))
+        };
+        self.connected(&["XOR"], |operands| Expr::call("xor", operands), and)
+    }
+
+    fn negation(&mut self) -> Result<Expr> {
+        if self.eat("NOT") {
+            return Ok(negate(self.nested(Self::negation)?, true));
+        }
+        let mut left = self.predicate()?;
+        loop {
+            left = if self.eat("IS") {
+                let is_negated = self.eat("NOT");
+                let tests = [
+                    ("NULL", "isnull"),
+                    ("UNKNOWN", "isnull"),
+                    ("TRUE", "istrue"),
+                    ("FALSE", "isfalse"),
+                ];
+                negate(
+                    Expr::call(self.choose(tests).ok_or_else(|| self.error())?, [left]),
+                    is_negated,
+                )
+            } else if self.eat("<=>") {
+                Expr::call("<=>", [left, self.predicate()?])
+            } else if let Some(comparison) =
+                self.choose(Comparison::ALL.map(|it| (it.symbol(), it)))
+            {
+                self.comparison(comparison, left)?
+            } else {
+                return Ok(left);
+            };
+            self.deepen()?;
+        }
+    }
+
+    fn comparison(&mut self, comparison: Comparison, left: Expr) -> Result<Expr> {
+        let Some(is_all) = self.choose([("ALL (", true), ("ANY (", false), ("SOME (", false)])
+        else {
+            return Ok(Expr::Compare(comparison, Box::new([left, self.predicate()?])));
+        };
+        let comparison = if is_all { comparison.negated() } else { comparison };
+        let any = Expr::Any(comparison, Box::new(left), Box::new(self.query()?));
+        self.expect(")")?;
+        Ok(negate(any, is_all))
+    }
+
+    fn predicate(&mut self) -> Result<Expr> {
+        let left = self.term()?;
+        let is_negated = self.eat("NOT");
+        let predicate = if self.eat("IN") {
+            if self.is_at_subquery() {
+                Expr::Any(
+                    Comparison::Eq,
+                    Box::new(left),
+                    Box::new(self.parenthesized(Self::query)?),
+                )
+            } else {
+                Expr::In(Box::new(left), self.tuple(Self::expr)?)
+            }
+        } else if self.eat("BETWEEN") {
+            let low = self.term()?;
+            self.expect("AND")?;
+            Expr::Between(Box::new([left, low, self.nested(Self::predicate)?]))
+        } else if self.eat("LIKE") {
+            let mut arguments = vec![left, self.term()?];
+            arguments.extend(self.clause("ESCAPE", Self::term)?);
+            Expr::call("like", arguments)
+        } else if self.eat_any(&["REGEXP", "RLIKE"]) {
+            Expr::call("regexp_like", [left, self.term()?])
+        } else if is_negated {
+            return Err(self.error());
+        } else {
+            left
+        };
+        Ok(negate(predicate, is_negated))
+    }
+
+    /// Parses an expression without comparisons and logic.
+    pub(super) fn term(&mut self) -> Result<Expr> {
+        self.binary(BITWISE_OR)
+    }
+
+    fn binary(&mut self, precedence_min: u8) -> Result<Expr> {
+        let mut left = self.unary()?;
+        while let Some((precedence, infix)) = self.infix().filter(|it| it.0 >= precedence_min) {
+            self.at += 1;
+            self.deepen()?;
+            left = match infix {
+                Infix::Arithmetic(Arithmetic::Add) if self.is_at("INTERVAL") => {
+                    self.interval("date_add", left)?
+                }
+                Infix::Arithmetic(Arithmetic::Subtract) if self.is_at("INTERVAL") => {
+                    self.interval("date_sub", left)?
+                }
+                Infix::Arithmetic(operator) => {
+                    Expr::Arithmetic(operator, Box::new([left, self.binary(precedence + 1)?]))
+                }
+                Infix::Function(name) => Expr::call(name, [left, self.binary(precedence + 1)?]),
+            };
+        }
+        Ok(left)
+    }
+
+    fn infix(&self) -> Option<(u8, Infix)> {
+        Some(match self.peek(0) {
+            Token::Symbol("|") => (BITWISE_OR, Infix::Function("|")),
+            Token::Symbol("&") => (2, Infix::Function("&")),
+            Token::Symbol(shift @ ("<<" | ">>")) => (3, Infix::Function(shift)),
+            Token::Symbol("+") => (4, Infix::Arithmetic(Arithmetic::Add)),
+            Token::Symbol("-") => (4, Infix::Arithmetic(Arithmetic::Subtract)),
+            Token::Symbol("*") => (5, Infix::Arithmetic(Arithmetic::Multiply)),
+            Token::Symbol("/") => (5, Infix::Arithmetic(Arithmetic::Divide)),
+            Token::Symbol("^") => (6, Infix::Function("^")),
+            _ if self.is_at("DIV") => (5, Infix::Arithmetic(Arithmetic::IntegerDivide)),
+            _ if self.is_at("%") || self.is_at("MOD") => {
+                (5, Infix::Arithmetic(Arithmetic::Remainder))
+            }
+            _ => return None,
+        })
+    }
+
+    fn unary(&mut self) -> Result<Expr> {
+        if let Some(operator) = self.choose(["+", "-", "~", "!", "BINARY"].map(|it| (it, it))) {
+            return Ok(match (operator, self.nested(|parser| parser.binary(UNARY))?) {
+                ("+", operand) => operand,
+                ("!", operand) => negate(operand, true),
+                ("BINARY", operand) => Expr::Cast(Box::new(operand), Type::BYTES),
+                (_, operand) => Expr::call(operator, [operand]),
+            });
+        }
+        let mut operand = self.primary()?;
+        if let Some(unquotes) = self.choose([("->", false), ("->>", true)]) {
+            operand = Expr::call("json_extract", [operand, Expr::literal(self.string()?)]);
+            if unquotes {
+                operand = Expr::call("json_unquote", [operand]);
+            }
+        }
+        Ok(match self.clause("COLLATE", Self::word)? {
+            Some(name) => {
+                Expr::Cast(Box::new(operand), Type::Text(Length::ANY, Collation::named(&name)))
+            }
+            None => operand,
+        })
+    }
+
+    pub(super) fn primary(&mut self) -> Result<Expr> {
+        match self.peek(0) {
+            Token::Literal(Value::Text(..)) => {
+                let mut text = String::new();
+                while self.is_at_string() {
+                    text += &self.string()?;
+                }
+                Ok(Expr::literal(text))
+            }
+            Token::Literal(_) => self.literal().map(Expr::Literal),
+            Token::Symbol("?") => {
+                self.at += 1;
+                self.parameters += 1;
+                Ok(Expr::Parameter(self.parameters - 1))
+            }
+            Token::Symbol("@" | "@@") => {
+                let name = self.variable()?;
+                self.refuse(&[":="])?;
+                Ok(Expr::Variable(name))
+            }
+            Token::Symbol("(") if self.is_at_subquery() => {
+                Ok(Expr::Subquery(Box::new(self.parenthesized(Self::query)?)))
+            }
+            Token::Symbol("(") => {
+                let mut row = self.tuple(Self::expr)?;
+                Ok(if row.len() == 1 { row.remove(0) } else { Expr::Row(row) })
+            }
+            Token::Word(word) => self.keyword_or_name(&word.to_ascii_lowercase()),
+            _ => self.path().map(Expr::Column),
+        }
+    }
+
+    fn keyword_or_name(&mut self, word: &str) -> Result<Expr> {
+        self.at += 1;
+        let is_at_literal = matches!(self.peek(0), Token::Literal(_));
+        Ok(match word {
+            "null" => Expr::Literal(Value::Null),
+            "true" | "false" => Expr::literal(word == "true"),
+            "default" => Expr::Default,
+            "case" => self.case()?,
+            "exists" => Expr::Exists(Box::new(self.parenthesized(Self::query)?)),
+            "date" | "time" | "timestamp" if is_at_literal => {
+                Expr::call(word, [Expr::Literal(self.literal()?)])
+            }
+            "_binary" if is_at_literal => Expr::Literal(Type::BYTES.cast(self.literal()?)),
+            "_utf8" | "_utf8mb3" | "_utf8mb4" | "_latin1" if is_at_literal => {
+                Expr::Literal(Type::TEXT.cast(self.literal()?))
+            }
+            _ if self.is_at("(") => self.call(word)?,
+            "current_timestamp" | "current_date" | "current_time" | "current_user"
+            | "localtime" | "localtimestamp" | "utc_timestamp" => Expr::call(word, []),
+            _ => {
+                self.at -= 1;
+                Expr::Column(self.path()?)
+            }
+        })
+    }
+
+    /// Parses `@name`, `@@name` or `name`.
+    pub(super) fn variable(&mut self) -> Result<String> {
+        let sigil = if self.eat("@") { "@" } else { "" };
+        self.eat_any(&["@@ SESSION .", "@@ LOCAL .", "@@ GLOBAL .", "@@"]);
+        Ok(format!("{sigil}{}", self.word()?.to_lowercase()))
+    }
+
+    fn case(&mut self) -> Result<Expr> {
+        let operand = if self.is_at("WHEN") { None } else { Some(Box::new(self.expr()?)) };
+        let mut branches = Vec::new();
+        while branches.is_empty() || self.is_at("WHEN") {
+            branches.push((self.after("WHEN", Self::expr)?, self.after("THEN", Self::expr)?));
+        }
+        let otherwise =
+            Box::new(self.clause("ELSE", Self::expr)?.unwrap_or(Expr::Literal(Value::Null)));
+        self.expect("END")?;
+        Ok(Expr::Case { operand, branches, otherwise })
+    }
+}
+
+fn negate(expr: Expr, is_negated: bool) -> Expr {
+    if is_negated { Expr::call("not", [expr]) } else { expr }
+}

@@ -1,0 +1,163 @@
+//! Tokens of a statement.
+
+use std::ops::Range;
+
+use crate::error::{Error, Result, bail, error};
+use crate::value::{Value, number};
+
+/// Comments of the form `/*!80011 ... */` are executed up to this version.
+const VERSION: u32 = 80011;
+
+/// Maximum number of tokens of a text. It bounds the memory of its trees.
+const TOKENS_MAX: usize = 2 << 20;
+
+/// Longer ones come first.
+const SYMBOLS: [&str; 33] = [
+    ",", "(", ")", "<=>", "->>", "<=", ">=", "<>", "!=", "<<", ">>", "&&", "||", ":=", "->", "@@",
+    ";", ".", "+", "-", "*", "/", "%", "=", "<", ">", "!", "~", "^", "&", "|", "?", "@",
+];
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Token<'a> {
+    /// A keyword or a name.
+    Word(&'a str),
+    /// A name in backticks.
+    Quoted(String),
+    Literal(Value),
+    Symbol(&'static str),
+    End,
+}
+
+/// Returns the tokens with their positions. The last one is [`Token::End`].
+pub(super) fn tokenize(text: &[u8]) -> Result<Vec<(Token<'_>, Range<usize>)>> {
+    let (mut tokens, mut at, mut is_in_comment) = (Vec::new(), 0, false);
+    while at < text.len() {
+        let rest = &text[at..];
+        at += match rest {
+            [space, ..] if space.is_ascii_whitespace() => 1,
+            [b'#', ..] | [b'-', b'-'] | [b'-', b'-', 0..=b' ', ..] => {
+                run(rest, |byte| byte != b'\n')
+            }
+            [b'*', b'/', ..] if is_in_comment => {
+                is_in_comment = false;
+                2
+            }
+            [b'/', b'*', body @ ..] => match executable_prefix(body) {
+                Some(len) => {
+                    is_in_comment = true;
+                    2 + len
+                }
+                None => {
+                    4 + body
+                        .windows(2)
+                        .position(|it| it == b"*/")
+                        .ok_or_else(|| syntax_error(text, at))?
+                }
+            },
+            _ if tokens.len() == TOKENS_MAX => {
+                bail!(TooComplex, "The statement has more than {TOKENS_MAX} tokens; split it")
+            }
+            _ => {
+                let (token, len) = token(rest).ok_or_else(|| syntax_error(text, at))?;
+                tokens.push((token, at..at + len));
+                len
+            }
+        };
+    }
+    tokens.push((Token::End, at..at));
+    Ok(tokens)
+}
+
+pub(super) fn syntax_error(text: &[u8], at: usize) -> Error {
+    let line = text[..at].split(|byte| *byte == b'\n').count();
+    let near = String::from_utf8_lossy(&text[at..text.len().min(at + 80)]);
+    error!(Parse, "You have an error in your SQL syntax near '{near}' at line {line}")
+}
+
+/// Returns the length of the mark with which a comment begins, if it is to be executed.
+fn executable_prefix(body: &[u8]) -> Option<usize> {
+    let body = body.strip_prefix(b"!")?;
+    match run(body, |byte| byte.is_ascii_digit()) {
+        ..5 => Some(1),
+        len => {
+            (str::from_utf8(&body[..len]).ok()?.parse::<u32>().ok()? <= VERSION).then_some(1 + len)
+        }
+    }
+}
+
+/// Returns the first token and its length.
+fn token(rest: &[u8]) -> Option<(Token<'_>, usize)> {
+    let word =
+        run(rest, |byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..));
+    let (value, len) = match rest {
+        [b'`', ..] => {
+            let (name, len) = quoted(rest)?;
+            return Some((Token::Quoted(String::from_utf8(name).ok()?), len));
+        }
+        [b'\'' | b'"', ..] => quoted(rest).map(|(bytes, len)| (Value::of_string(&bytes), len))?,
+        [kind @ (b'x' | b'X' | b'b' | b'B' | b'n' | b'N'), b'\'', ..] => {
+            let (digits, len) = quoted(&rest[1..])?;
+            (prefixed(*kind, &digits)?, 1 + len)
+        }
+        [b'0', kind @ (b'x' | b'b'), ..] => (prefixed(*kind, &rest[2..word])?, word),
+        [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] if number::prefix_len(rest) >= word => {
+            let len = number::prefix_len(rest);
+            (numeric(str::from_utf8(&rest[..len]).ok()?)?, len)
+        }
+        _ if word > 0 => return Some((Token::Word(str::from_utf8(&rest[..word]).ok()?), word)),
+        _ => {
+            let symbol = SYMBOLS.into_iter().find(|it| rest.starts_with(it.as_bytes()))?;
+            return Some((Token::Symbol(if symbol == "!=" { "<>" } else { symbol }), symbol.len()));
+        }
+    };
+    Some((Token::Literal(value), len))
+}
+
+fn numeric(text: &str) -> Option<Value> {
+    if let Ok(int) = text.parse::<u64>() {
+        return Some(int.into());
+    }
+    if text.contains(['e', 'E']) || text.len() > usize::from(number::PRECISION_MAX) + 1 {
+        return text.parse::<f64>().ok().filter(|it| it.is_finite()).map(Value::Double);
+    }
+    Some(number::parse_decimal(text).into())
+}
+
+/// Returns the value of a hexadecimal, binary or national literal.
+fn prefixed(kind: u8, digits: &[u8]) -> Option<Value> {
+    match kind.to_ascii_lowercase() {
+        b'x' => hex::decode([&b"0"[..digits.len() % 2], digits].concat()).ok().map(Value::from),
+        b'b' => u64::from_str_radix(str::from_utf8(digits).ok()?, 2).ok().map(Value::from),
+        _ => Some(Value::of_string(digits)),
+    }
+}
+
+/// Returns what stands between the quote with which `text` begins and its partner, and the length with both.
+fn quoted(text: &[u8]) -> Option<(Vec<u8>, usize)> {
+    let (quote, mut rest) = text.split_first()?;
+    let mut content = Vec::new();
+    loop {
+        match rest.split_off_first()? {
+            byte if byte == quote && rest.first() != Some(quote) => {
+                return Some((content, text.len() - rest.len()));
+            }
+            byte if byte == quote => content.push(*rest.split_off_first()?),
+            b'\\' if *quote != b'`' => match *rest.split_off_first()? {
+                b'0' => content.push(0),
+                b'b' => content.push(8),
+                b'n' => content.push(b'\n'),
+                b'r' => content.push(b'\r'),
+                b't' => content.push(b'\t'),
+                b'Z' => content.push(26),
+                wildcard @ (b'%' | b'_') => content.extend([b'\\', wildcard]),
+                other => content.push(other),
+            },
+            byte => content.push(*byte),
+        }
+    }
+}
+
+/// Returns the number of leading bytes that satisfy a condition.
+fn run(bytes: &[u8], condition: impl Fn(u8) -> bool) -> usize {
+    bytes.iter().take_while(|byte| condition(**byte)).count()
+}

@@ -1,0 +1,242 @@
+//! Grammar of queries.
+
+use std::sync::Arc;
+
+use super::ast::{
+    Body, Cte, Expr, Item, Join, JoinCondition, Limit, Locking, Order, Query, Select, SetOperator,
+    Source,
+};
+use super::lexer::Token;
+use super::parser::Parser;
+use crate::error::Result;
+use crate::value::Value;
+
+/// Maximum length of a generated column name, in characters.
+const NAME_CHARS_MAX: usize = 255;
+
+impl Parser<'_> {
+    pub(super) fn query(&mut self) -> Result<Query> {
+        self.nested(|parser| {
+            let is_recursive = parser.is_at("WITH RECURSIVE");
+            let keyword = if is_recursive { "WITH RECURSIVE" } else { "WITH" };
+            Ok(Query {
+                with: parser.list_clause(keyword, |parser| parser.cte(is_recursive))?,
+                body: parser.union()?,
+                order: parser.order_by()?,
+                limit: parser.limit()?,
+                is_locking: parser.locking_clause()?,
+            })
+        })
+    }
+
+    /// Whether a query in parentheses comes next, and not an expression or a join that begins with one.
+    pub(super) fn is_at_subquery(&self) -> bool {
+        let is_any = |ahead, words: &[&str]| matches!(self.peek(ahead), Token::Word(it) | Token::Symbol(it) if words.iter().any(|word| word.eq_ignore_ascii_case(it)));
+        let opened = (0..).take_while(|ahead| is_any(*ahead, &["("])).count();
+        let is_values = is_any(opened, &["VALUES"]) && is_any(opened + 1, &["ROW"]);
+        if opened == 0 || !(is_values || is_any(opened, &["SELECT", "WITH"])) {
+            return false;
+        }
+        // Each of the inner parentheses must be followed by more of a query.
+        let (mut depth, mut unclosed, mut ahead) = (opened, opened, opened);
+        while unclosed > 1 && *self.peek(ahead) != Token::End {
+            depth = depth + usize::from(is_any(ahead, &["("])) - usize::from(is_any(ahead, &[")"]));
+            ahead += 1;
+            if depth < unclosed
+                && !is_any(ahead, &[")", "UNION", "EXCEPT", "INTERSECT", "ORDER", "LIMIT"])
+            {
+                return false;
+            }
+            unclosed = unclosed.min(depth);
+        }
+        true
+    }
+
+    fn cte(&mut self, is_recursive: bool) -> Result<Arc<Cte>> {
+        let (name, columns) = (self.name()?, self.optional_tuple(Self::name)?);
+        self.expect("AS")?;
+        Ok(Arc::new(Cte { name, columns, query: self.parenthesized(Self::query)?, is_recursive }))
+    }
+
+    fn union(&mut self) -> Result<Body> {
+        let intersection = |parser: &mut Self| {
+            parser.set_operations(&[("INTERSECT", SetOperator::Intersect)], Self::body)
+        };
+        self.set_operations(
+            &[("UNION", SetOperator::Union), ("EXCEPT", SetOperator::Except)],
+            intersection,
+        )
+    }
+
+    fn set_operations(
+        &mut self,
+        operators: &[(&'static str, SetOperator)],
+        operand: fn(&mut Self) -> Result<Body>,
+    ) -> Result<Body> {
+        let mut left = operand(self)?;
+        while let Some(operator) = self.choose(operators.iter().copied()) {
+            self.deepen()?;
+            let is_all = !self.eat("DISTINCT") && self.eat("ALL");
+            left = Body::Set {
+                operator,
+                is_all,
+                left: Box::new(left),
+                right: Box::new(operand(self)?),
+            };
+        }
+        Ok(left)
+    }
+
+    fn body(&mut self) -> Result<Body> {
+        if self.is_at("(") {
+            Ok(Body::Nested(Box::new(self.parenthesized(Self::query)?)))
+        } else if self.eat_any(&["VALUES", "VALUE"]) {
+            let row = |parser: &mut Self| {
+                parser.eat("ROW");
+                if parser.eat("( )") { Ok(Vec::new()) } else { parser.tuple(Self::expr) }
+            };
+            self.list(row).map(Body::Values)
+        } else {
+            Ok(Body::Select(Box::new(self.after("SELECT", Self::select)?)))
+        }
+    }
+
+    fn select(&mut self) -> Result<Select> {
+        let is_distinct = !self.eat("ALL") && self.eat_any(&["DISTINCT", "DISTINCTROW"]);
+        while self.eat_any(&["SQL_NO_CACHE", "HIGH_PRIORITY", "STRAIGHT_JOIN", "SQL_BUFFER_RESULT"])
+        {
+        }
+        self.refuse(&["SQL_CALC_FOUND_ROWS"])?;
+        let select = Select {
+            is_distinct,
+            items: self.list(Self::item)?,
+            from: if self.eat("FROM DUAL") { None } else { self.clause("FROM", Self::sources)? },
+            filter: self.clause("WHERE", Self::expr)?,
+            group: self.list_clause("GROUP BY", Self::expr)?,
+            having: self.clause("HAVING", Self::expr)?,
+            windows: self
+                .list_clause("WINDOW", |it| Ok((it.name()?, it.after("AS", Self::window)?)))?,
+        };
+        self.refuse(&["INTO", "WITH ROLLUP"])?;
+        Ok(select)
+    }
+
+    fn item(&mut self) -> Result<Item> {
+        if self.eat("*") {
+            return Ok(Item::All(None));
+        }
+        let (start, expr) = (self.at, self.expr()?);
+        let name = match &expr {
+            Expr::Column(path) if self.eat(". *") => return Ok(Item::All(path.last().cloned())),
+            _ if self.eat("AS") || self.is_at_name() || self.is_at_string() => self.word()?,
+            Expr::Column(path) => path[path.len() - 1].clone(),
+            Expr::Literal(Value::Text(text, _)) => text.chars().take(NAME_CHARS_MAX).collect(),
+            _ => self.text_since(start).chars().take(NAME_CHARS_MAX).collect(),
+        };
+        Ok(Item::Named(expr, name))
+    }
+
+    /// Parses the content of `FROM`.
+    pub(super) fn sources(&mut self) -> Result<Source> {
+        self.nested(|parser| {
+            let mut left = parser.joins()?;
+            while parser.eat(",") {
+                parser.deepen()?;
+                left = join(Join::Inner, left, parser.joins()?, JoinCondition::Using(Vec::new()));
+            }
+            Ok(left)
+        })
+    }
+
+    fn joins(&mut self) -> Result<Source> {
+        let mut left = self.source()?;
+        loop {
+            let is_natural = self.eat("NATURAL");
+            let kind = if self.eat_any(&["JOIN", "INNER JOIN", "CROSS JOIN", "STRAIGHT_JOIN"]) {
+                Join::Inner
+            } else if self.eat_any(&["LEFT JOIN", "LEFT OUTER JOIN"]) {
+                Join::Left
+            } else if self.eat_any(&["RIGHT JOIN", "RIGHT OUTER JOIN"]) {
+                Join::Right
+            } else {
+                return if is_natural { Err(self.error()) } else { Ok(left) };
+            };
+            self.deepen()?;
+            let right = self.source()?;
+            let condition = if is_natural {
+                JoinCondition::Natural
+            } else if self.eat("USING") {
+                JoinCondition::Using(self.tuple(Self::name)?)
+            } else if kind != Join::Inner || self.is_at("ON") && !self.is_at("ON DUPLICATE KEY") {
+                JoinCondition::On(self.after("ON", Self::expr)?)
+            } else {
+                JoinCondition::Using(Vec::new())
+            };
+            left = join(kind, left, right, condition);
+        }
+    }
+
+    fn source(&mut self) -> Result<Source> {
+        self.refuse(&["LATERAL", "JSON_TABLE"])?;
+        if self.is_at_subquery() {
+            let query = Box::new(self.parenthesized(Self::query)?);
+            let alias = self.alias()?.unwrap_or_default();
+            return Ok(Source::Derived { query, alias, columns: self.optional_tuple(Self::name)? });
+        }
+        if self.is_at("(") {
+            return self.parenthesized(Self::sources);
+        }
+        let table = Source::Table { name: self.table_name()?, alias: self.alias()? };
+        while self.eat_any(&[
+            "USE INDEX",
+            "FORCE INDEX",
+            "IGNORE INDEX",
+            "USE KEY",
+            "FORCE KEY",
+            "IGNORE KEY",
+        ]) {
+            self.optional_tuple(Self::word)?;
+        }
+        Ok(table)
+    }
+
+    fn alias(&mut self) -> Result<Option<String>> {
+        self.refuse(&["FULL JOIN", "FULL OUTER JOIN"])?;
+        (self.eat("AS") || self.is_at_name()).then(|| self.name()).transpose()
+    }
+
+    pub(super) fn order_by(&mut self) -> Result<Vec<Order>> {
+        self.list_clause("ORDER BY", |it| {
+            Ok(Order { expr: it.expr()?, is_descending: !it.eat("ASC") && it.eat("DESC") })
+        })
+    }
+
+    pub(super) fn limit(&mut self) -> Result<Option<Limit>> {
+        self.clause("LIMIT", |parser| {
+            let first = parser.primary()?;
+            Ok(match parser.clause(",", Self::primary)? {
+                Some(count) => Limit { count, offset: Some(first) },
+                None => Limit { count: first, offset: parser.clause("OFFSET", Self::primary)? },
+            })
+        })
+    }
+
+    fn locking_clause(&mut self) -> Result<bool> {
+        let is_locking = self.eat_any(&["FOR UPDATE", "FOR SHARE", "LOCK IN SHARE MODE"]);
+        if is_locking {
+            self.list_clause("OF", Self::table_name)?;
+            self.refuse(&["SKIP LOCKED"])?;
+            self.locking = Some(if self.eat("NOWAIT") { Locking::NoWait } else { Locking::Wait });
+        }
+        Ok(is_locking)
+    }
+}
+
+fn join(kind: Join, left: Source, right: Source, condition: JoinCondition) -> Source {
+    Source::Join {
+        kind,
+        left: Box::new(left),
+        right: Box::new(right),
+        condition: Box::new(condition),
+    }
+}

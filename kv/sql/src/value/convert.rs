@@ -1,0 +1,163 @@
+//! Conversion of values to a type. `CAST` takes the nearest value; a column refuses one that has lost something.
+
+use bigdecimal::{BigDecimal, RoundingMode, Signed};
+
+use super::{Collation, Length, Type, Value, json, number, time};
+use crate::error::Kind;
+
+/// The nearest value of a type, and the error that storing it causes in strict mode.
+type Converted = (Value, Option<Kind>);
+
+impl Type {
+    /// Returns the nearest value of this type; null if there is none.
+    pub(crate) fn cast(&self, value: Value) -> Value {
+        self.convert(value).0
+    }
+
+    pub(crate) fn convert(&self, value: Value) -> Converted {
+        let or_fail =
+            |value: Option<Value>, kind| value.map_or((Value::Null, Some(kind)), |it| (it, None));
+        match self {
+            _ if value.is_null() => (value, None),
+            Type::Null => (value, None),
+            Type::Text(length, collation) => to_text(value, *length, *collation),
+            Type::Bytes(length) => to_bytes(&value, *length),
+            Type::Enum(words) => or_fail(
+                position(words, &value).map(|at| words[at].as_str().into()),
+                Kind::Truncated,
+            ),
+            Type::Set(words) => or_fail(to_set(words, &value), Kind::Truncated),
+            Type::Json => {
+                let text = json::parse(&value.to_text()).ok().map(|it| json::print(&it));
+                or_fail(text.map(|it| Value::Text(it.into(), Collation::Binary)), Kind::InvalidJson)
+            }
+            Type::Date => {
+                or_fail(value.to_datetime().map(|it| Value::Date(it.date())), Kind::InvalidTime)
+            }
+            Type::DateTime(digits) | Type::Timestamp(digits) => {
+                let micros =
+                    value.to_datetime().map(|it| time::round(time::to_micros(it), *digits));
+                or_fail(
+                    micros.and_then(time::from_micros).map(|it| Value::DateTime(it, *digits)),
+                    Kind::InvalidTime,
+                )
+            }
+            Type::Time(digits) => or_fail(
+                value.to_time().map(|it| Value::Time(time::round(it, *digits), *digits)),
+                Kind::InvalidTime,
+            ),
+            _ => self.to_number(&value),
+        }
+    }
+
+    /// Returns the value that a `NOT NULL` column has where none was given.
+    pub(crate) fn zero(&self) -> Value {
+        self.cast(match self {
+            Type::Enum(_) => 1.into(),
+            Type::Json => "null".into(),
+            Type::Date | Type::DateTime(_) | Type::Timestamp(_) => "1970-01-01".into(),
+            _ if self.is_string() => "".into(),
+            _ => 0.into(),
+        })
+    }
+
+    fn to_number(&self, value: &Value) -> Converted {
+        let is_string = matches!(value, Value::Text(..) | Value::Bytes(_));
+        if is_string && matches!(self, Type::Bit(_)) {
+            let int = value
+                .to_bytes()
+                .iter()
+                .fold(0_i128, |int, byte| int.saturating_mul(256) | i128::from(*byte));
+            return self.to_number(&Value::Int(int));
+        }
+        let (nearest, fits) = match (self, self.range()) {
+            (Type::Year, _) => match value.to_int() {
+                year @ 1..70 => (Value::Int(year + 2000), true),
+                year @ 70..100 => (Value::Int(year + 1900), true),
+                year @ 1901..=2155 => (Value::Int(year), true),
+                year => (Value::Int(0), year == 0),
+            },
+            (_, Some(range)) => {
+                let int = value.to_int();
+                (Value::Int(int.clamp(*range.start(), *range.end())), range.contains(&int))
+            }
+            (Type::Decimal(precision, scale), _) => to_decimal(value, *precision, *scale),
+            (Type::Float, _) => {
+                // The double with the same shortest notation, so that 0.1 is still shown as 0.1.
+                let single = value.to_double() as f32;
+                (
+                    number::parse_double(&single.clamp(f32::MIN, f32::MAX).to_string()).into(),
+                    single.is_finite(),
+                )
+            }
+            _ => (value.to_double().into(), true),
+        };
+        let loss = match is_string.then(|| value.to_text()) {
+            _ if !fits => Some(Kind::OutOfRange),
+            Some(text) if number::prefix(&text).is_empty() => Some(Kind::InvalidValue),
+            Some(text) if number::prefix(&text) != text.trim() => Some(Kind::Truncated),
+            _ => None,
+        };
+        (nearest, loss)
+    }
+}
+
+fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
+    let rounded = value.to_decimal().with_scale_round(scale.into(), RoundingMode::HalfUp);
+    if rounded.digits() <= precision.into() {
+        return (rounded.into(), true);
+    }
+    let nines = bigdecimal::num_bigint::BigInt::from(10).pow(precision.into()) - 1_u8;
+    (
+        BigDecimal::new(if rounded.is_negative() { -nines } else { nines }, scale.into()).into(),
+        false,
+    )
+}
+
+fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
+    let is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
+    let text = match value {
+        Value::Text(text, _) => text,
+        other => other.to_text().into(),
+    };
+    let limit = length.limit() as usize;
+    let end = match length {
+        _ if text.len() <= limit => text.len(),
+        Length::Large(_) => text.floor_char_boundary(limit),
+        _ => text.char_indices().nth(limit).map_or(text.len(), |(at, _)| at),
+    };
+    let (kept, cut) = text.split_at(end);
+    let kept = if matches!(length, Length::Fixed(_)) { kept.trim_end_matches(' ') } else { kept };
+    let loss = is_invalid
+        .then_some(Kind::InvalidValue)
+        .or(cut.contains(|it| it != ' ').then_some(Kind::TooLong));
+    (Value::Text(if kept.len() == text.len() { text } else { kept.into() }, collation), loss)
+}
+
+fn to_bytes(value: &Value, length: Length) -> Converted {
+    let (mut bytes, limit) = (value.to_bytes().into_owned(), length.limit() as usize);
+    let loss = (bytes.len() > limit).then_some(Kind::TooLong);
+    if loss.is_some() || matches!(length, Length::Fixed(_)) {
+        bytes.resize(limit, 0);
+    }
+    (bytes.into(), loss)
+}
+
+/// Finds a word by itself or by its number.
+fn position(words: &[String], value: &Value) -> Option<usize> {
+    if let Value::Int(number) = value {
+        return usize::try_from(number - 1).ok().filter(|at| *at < words.len());
+    }
+    let text = value.to_text();
+    let find = |collation: Collation| {
+        words.iter().position(|it| collation.compare(it, text.trim_end()).is_eq())
+    };
+    find(Collation::Binary).or_else(|| find(Collation::Insensitive))
+}
+
+fn to_set(words: &[String], value: &Value) -> Option<Value> {
+    let text = value.to_text();
+    let chosen = text.split_terminator(',').map(|word| position(words, &word.into()));
+    let chosen: std::collections::BTreeSet<usize> = chosen.collect::<Option<_>>()?;
+    Some(chosen.iter().map(|at| words[*at].as_str()).collect::<Vec<_>>().join(",").into())
+}

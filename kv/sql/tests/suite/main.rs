@@ -1,0 +1,12 @@
+//! Tests of the SQL server through its public API, on a cluster in memory.
+
+#![cfg(test)]
+
+#[path = "../support/cluster.rs"]
+mod cluster;
+
+mod limits;
+mod plans;
+mod protocol;
+mod schema_change;
+mod scripts;

@@ -1,0 +1,177 @@
+//! The bytes of the protocol. Real drivers are in `tests/interop`.
+
+use std::io::{self, Read, Write};
+use std::net::TcpStream;
+use std::sync::Arc;
+use std::time::Duration;
+
+use sha1::{Digest, Sha1};
+use sql::{Instance, Options, Server, Session, Transport};
+
+use crate::cluster::{RUNTIME, Stores, connect, execute, run};
+
+const OK: &[u8] = &[0, 0, 0, 2, 0, 0, 0];
+
+/// A statement with an integer, a null, a moment and long data as parameters, executed twice.
+const PREPARED: [&[u8]; 5] = [
+    b"\x16SELECT ? + 1, ?, ?, ?",
+    b"\x18\x01\0\0\0\x03\0long",
+    b"\x17\x01\0\0\0\0\x01\0\0\0\x02\x01\x01\0\x06\0\x0c\0\xfd\0\xfd\x07\xe8\x07\x02\x1d\x01\x02\x03",
+    b"\x17\x01\0\0\0\0\x01\0\0\0\x06\0\x05\x02hi",
+    b"\x19\x01\0\0\0",
+];
+
+/// A client that has sent everything in advance.
+struct Recorded<'a>(&'a [u8], Vec<u8>);
+
+impl Transport for Recorded<'_> {}
+
+impl Read for Recorded<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer)
+    }
+}
+
+impl Write for Recorded<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.1.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+fn server() -> Arc<Instance> {
+    Stores::new(3).server(Options::default(), |_| true)
+}
+
+fn frame(payload: &[u8]) -> Vec<u8> {
+    [&(payload.len() as u32).to_le_bytes(), payload].concat()
+}
+
+fn receive(stream: &mut impl Read) -> Option<Vec<u8>> {
+    let mut header = [0; 4];
+    stream.read_exact(&mut header).ok()?;
+    let mut payload = vec![0; u32::from_le_bytes(header) as usize & 0xff_ffff];
+    stream.read_exact(&mut payload).unwrap();
+    Some(payload)
+}
+
+fn conversation(commands: &[&[u8]]) -> Vec<u8> {
+    let login = [&0x8208_u32.to_le_bytes()[..], &[0; 28], b"root\0\0test\0"].concat();
+    [&login[..]].iter().chain(commands).flat_map(|it| frame(it)).collect()
+}
+
+/// Returns the payloads that follow the greeting.
+fn answers(server: &Arc<Instance>, input: &[u8]) -> Vec<Vec<u8>> {
+    let mut client = Recorded(input, Vec::new());
+    sql::serve(&mut client, Session::open(server, None).unwrap());
+    let mut output = &client.1[..];
+    std::iter::from_fn(|| receive(&mut output)).skip(1).collect()
+}
+
+fn error_number(payload: &[u8]) -> Option<u16> {
+    (payload[0] == 0xff).then(|| u16::from_le_bytes([payload[1], payload[2]]))
+}
+
+#[test]
+fn prepared_statements_take_and_return_binary_values() {
+    let answers = answers(&server(), &conversation(&PREPARED));
+    assert_eq!(answers[1], b"\0\x01\0\0\0\x04\0\x04\0\0\0\0");
+    assert_eq!(
+        answers[18],
+        b"\0\x08\xfe\xff\xff\xff\xff\xff\xff\xff\x07\xe8\x07\x02\x1d\x01\x02\x03\x04long"
+    );
+    assert_eq!(answers[26], b"\0\x18\x06\0\0\0\0\0\0\0\x02hi");
+}
+
+#[test]
+fn bad_commands_get_errors_and_the_connection_goes_on() {
+    let commands = [
+        &b""[..],
+        b"\x63",
+        b"\x03",
+        b"\x03SELECT 1; SELECT 2",
+        b"\x03SELECT ?",
+        PREPARED[2],
+        b"\x02none",
+        b"\x0e",
+    ];
+    let answers = answers(&server(), &conversation(&commands));
+    assert_eq!(
+        answers.iter().filter_map(|it| error_number(it)).collect::<Vec<_>>(),
+        [1835, 1047, 1065, 1064, 1064, 1243, 1049]
+    );
+    assert_eq!(answers.last().unwrap(), OK);
+}
+
+#[test]
+fn a_stranger_cannot_announce_a_large_packet() {
+    assert_eq!(error_number(&answers(&server(), b"GET / HTTP/1.1\r\n\r\n")[0]), Some(1153));
+}
+
+#[test]
+fn a_row_that_fills_a_packet_is_followed_by_an_empty_one() {
+    let answers = answers(&server(), &conversation(&[b"\x03SELECT SPACE(16777211)"]));
+    assert_eq!(answers[4..].iter().map(Vec::len).collect::<Vec<_>>(), [0xff_ffff, 0, 5]);
+}
+
+#[test]
+fn no_damaged_or_missing_byte_causes_a_panic() {
+    let others =
+        [&b"\x04t\0"[..], b"\x1b\0\0", b"\x03SELECT 'a'; BEGIN", b"\x11root\0\0test\0-\0x\0", b""];
+    let (server, whole) = (server(), conversation(&[PREPARED, others].concat()));
+    assert_eq!(answers(&server, &whole).last().unwrap(), OK);
+    for at in 0..whole.len() {
+        answers(&server, &whole[..at]);
+        for byte in [0, 4, 11, 0xf6, 0xfe, 0xff, whole[at] ^ 1] {
+            answers(&server, &[&whole[..at], &[byte], &whole[at + 1..]].concat());
+        }
+    }
+}
+
+#[test]
+fn only_the_right_password_for_this_nonce_is_accepted() {
+    let mut session = connect(&server());
+    execute(&mut session, "CREATE USER app IDENTIFIED BY 'secret'").unwrap();
+    for (password, nonce, is_accepted) in
+        [("secret", b"this", true), ("Secret", b"this", false), ("secret", b"that", false)]
+    {
+        let hash = Sha1::digest(password);
+        let mask = Sha1::digest([nonce, &Sha1::digest(hash)[..]].concat());
+        let response: Vec<u8> = hash.iter().zip(mask).map(|(a, b)| a ^ b).collect();
+        assert_eq!(session.log_in("app", b"this", &response).is_ok(), is_accepted);
+    }
+}
+
+#[test]
+fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
+    let (instance, (stop, stopped)) = (server(), tokio::sync::oneshot::channel::<()>());
+    let listener = RUNTIME.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();
+    let address = listener.local_addr().unwrap();
+    let server = Server {
+        instance: instance.clone(),
+        listener,
+        status: None,
+        grace: Duration::from_secs(3600),
+    };
+    let running = RUNTIME.spawn(server.run(async { drop(stopped.await) }));
+    let open = |commands: &[&[u8]]| {
+        let mut stream = TcpStream::connect(address).unwrap();
+        stream.write_all(&conversation(commands)).unwrap();
+        (0..commands.len() + 2)
+            .for_each(|_| assert_eq!(error_number(&receive(&mut stream).unwrap()), None));
+        stream
+    };
+    let (mut idle, mut busy) = (
+        open(&[b"\x03CREATE TABLE t (a INT)"]),
+        open(&[b"\x03BEGIN", b"\x03INSERT INTO t VALUES (1)"]),
+    );
+    drop(stop);
+    assert_eq!(receive(&mut idle), None);
+    busy.write_all(&frame(b"\x03COMMIT")).unwrap();
+    assert_eq!([receive(&mut busy), receive(&mut busy)], [Some(OK.to_vec()), None]);
+    RUNTIME.block_on(running).unwrap().unwrap();
+    assert_eq!(run(&mut connect(&instance), "SELECT * FROM t"), "1");
+}

@@ -1,0 +1,181 @@
+//! Schema changes while other servers write, stall or die.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+use proto::Request;
+use proto::txn::Write;
+use rand::prelude::*;
+use sql::{Kind, Options, Session};
+
+use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
+
+fn filled(rows: usize) -> (Arc<Stores>, Session) {
+    let stores = Stores::new(4);
+    let (mut session, rows) =
+        (stores.connect(), (0..rows).map(|id| format!("({id}, {id})")).collect::<Vec<_>>());
+    execute(
+        &mut session,
+        &format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES {}",
+            rows.join(",")
+        ),
+    )
+    .unwrap();
+    (stores, session)
+}
+
+/// Connects to a server that lets `interfere` run before each of its commits.
+fn interrupted(stores: &Arc<Stores>, interfere: impl FnMut() + Send + 'static) -> Session {
+    let interfere = Mutex::new(interfere);
+    connect(&stores.server(Options::default(), move |event| {
+        if matches!(event, Event::Send(Request::TxnWrite(Write::Prewrite(_)))) {
+            on_thread(|| interfere.lock()());
+        }
+        matches!(event, Event::Send(_))
+    }))
+}
+
+fn assert_consistent(session: &mut Session, context: &str) {
+    assert_eq!(run(session, "CHECK TABLE t"), "test.t | check | status | OK", "{context}");
+}
+
+#[test]
+fn an_index_that_is_built_under_writes_matches_the_rows() {
+    let mut built = 0;
+    for seed in 0..24 {
+        let (stores, mut session) = filled(8);
+        let (clock, state) = (
+            stores.clone(),
+            Mutex::new((StdRng::seed_from_u64(seed), [stores.connect(), stores.connect()])),
+        );
+        let write = move || {
+            let (rng, writers) = &mut *state.lock();
+            // The writers renew their leases at different times, so they see different states.
+            clock.advance(rng.random_range(0..20));
+            let (id, k) = (rng.random_range(0..8), rng.random_range(0..40));
+            let statements = [
+                format!("INSERT INTO t VALUES ({id}, {k})"),
+                format!("UPDATE t SET k = {k} WHERE id = {id}"),
+                format!("DELETE FROM t WHERE id = {id}"),
+            ];
+            if let Err(error) =
+                execute(writers.choose_mut(rng).unwrap(), statements.choose(rng).unwrap())
+            {
+                assert!(
+                    matches!(error.kind, Kind::DuplicateEntry | Kind::LockTimeout),
+                    "seed {seed}: {error}"
+                );
+            }
+        };
+        let builder = stores.server(Options::default(), move |event| {
+            if matches!(event, Event::Send(Request::Scheduler(_) | Request::TxnWrite(_))) {
+                on_thread(&write);
+            }
+            true
+        });
+        let unique = if seed % 2 == 0 { "UNIQUE" } else { "" };
+        match execute(&mut connect(&builder), &format!("CREATE {unique} INDEX k ON t (k)")) {
+            Ok(_) => built += 1,
+            Err(error) => assert_eq!(
+                (error.kind, unique),
+                (Kind::DuplicateEntry, "UNIQUE"),
+                "seed {seed}: {error}"
+            ),
+        }
+        assert_consistent(&mut session, &format!("seed {seed}"));
+    }
+    assert!(built > 12, "no unique index was built");
+}
+
+#[test]
+fn a_server_that_is_one_state_behind_leaves_no_entry_of_a_deleted_row() {
+    let (stores, mut session) = filled(1);
+    let writers = Mutex::new((stores.connect(), stores.connect(), 0));
+    let builder = stores.server(Options::default(), move |_| {
+        on_thread(|| {
+            let (ahead, behind, id) = &mut *writers.lock();
+            *id += 1;
+            // USE reads the newest catalog.
+            execute(ahead, &format!("USE test; INSERT INTO t VALUES ({id}, 0)")).unwrap();
+            execute(behind, &format!("DELETE FROM t WHERE id = {id}")).unwrap();
+        });
+        true
+    });
+    execute(&mut connect(&builder), "CREATE INDEX k ON t (k)").unwrap();
+    assert_consistent(&mut session, "");
+}
+
+#[test]
+fn a_server_that_stalls_before_its_commit_loses_no_row_and_no_entry() {
+    for change in ["CREATE INDEX k ON t (k)", "ALTER TABLE t MODIFY k TEXT"] {
+        let (stores, mut other) = filled(3);
+        let mut pending = Some(change);
+        let mut writer = interrupted(&stores, move || {
+            drop(pending.take().map(|it| execute(&mut other, it).unwrap()))
+        });
+        assert_eq!(run(&mut writer, "INSERT INTO t VALUES (7, 7)"), "1 affected");
+        assert_eq!(run(&mut writer, "SELECT id FROM t WHERE k = 7"), "7", "{change}");
+        assert_consistent(&mut writer, change);
+    }
+}
+
+#[test]
+fn deleting_a_duplicate_keeps_the_entry_of_its_twin() {
+    let (stores, mut writer) = filled(8);
+    execute(&mut writer, "UPDATE t SET k = 0 WHERE id = 7; INSERT INTO t VALUES (-1, -1)").unwrap();
+    let observed = stores.clone();
+    let mut builder = interrupted(&stores, move || {
+        // The first batch has been indexed, and the last one has not been read.
+        if observed.table_keys() == 9 + 4 {
+            execute(&mut writer, "DELETE FROM t WHERE id = 7").unwrap();
+        }
+    });
+    execute(&mut builder, "CREATE UNIQUE INDEX k ON t (k)").unwrap();
+    assert_consistent(&mut builder, "");
+}
+
+#[test]
+fn a_server_may_die_at_any_step_of_a_change() {
+    for change in ["CREATE UNIQUE INDEX k ON t (k)", "ALTER TABLE t MODIFY k TEXT, ADD KEY (k)"] {
+        for steps in 0.. {
+            let ((stores, mut session), left) = (filled(6), Arc::new(AtomicI64::new(steps)));
+            let counter = left.clone();
+            let dying = stores.server(Options::default(), move |event| {
+                let cost = matches!(event, Event::Send(Request::TxnWrite(_))).into();
+                counter.fetch_sub(cost, Relaxed) >= cost
+            });
+            let (result, context) =
+                (execute(&mut connect(&dying), change), format!("{change}, {steps} steps"));
+            stores.advance(2 * LOCK_TTL_MS);
+            stores.server(Options::default(), |_| true).clean_up().unwrap();
+            execute(&mut session, "SET lock_wait_timeout = 1; INSERT INTO t VALUES (6, 6)")
+                .expect(&context);
+            assert_eq!(run(&mut session, "SELECT SUM(k) FROM t"), "21", "{context}");
+            assert_consistent(&mut session, &context);
+            let keys = run(&mut session, "SHOW INDEX FROM t").lines().count();
+            assert!(result.is_err() || keys == 2, "{context}");
+            assert_eq!(stores.table_keys(), 7 * keys, "{context}: garbage is left");
+            if left.load(Relaxed) >= 0 {
+                result.unwrap();
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn the_cleanup_leaves_a_running_change_alone_and_deletes_what_is_dropped() {
+    let (stores, _) = filled(6);
+    let server = stores.server(Options::default(), |_| true);
+    let cleaner = server.clone();
+    let mut session = interrupted(&stores, move || cleaner.clean_up().unwrap());
+    for (change, keys) in
+        [("CREATE INDEX k ON t (k)", 12), ("DROP INDEX k ON t", 6), ("DROP DATABASE test", 0)]
+    {
+        execute(&mut session, change).unwrap();
+        server.clean_up().unwrap();
+        assert_eq!(stores.table_keys(), keys, "{change}");
+    }
+}

@@ -1,0 +1,229 @@
+//! A cluster in memory and in virtual time, with the real transaction commands. Requests are executed at once, on the
+//! thread that sends them. Time passes only when somebody sleeps.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use client::{Cause, Cluster, Pending};
+use engine::{Durability, Engine, Memory};
+use parking_lot::Mutex;
+use proto::txn::{self, KeyError, Timestamp};
+use proto::{Request, Response, scheduler};
+use sql::{Instance, Options, Rows, Script, Session};
+use tokio::runtime::Runtime;
+use tokio::sync::Notify;
+
+/// Time to live of all locks in milliseconds. It replaces the heartbeats of their owners.
+pub(crate) const LOCK_TTL_MS: u64 = 1 << 32;
+
+pub(crate) static RUNTIME: LazyLock<Runtime> =
+    LazyLock::new(|| Runtime::new().expect("threads start"));
+
+/// The stores and the scheduler.
+pub(crate) struct Stores {
+    engine: Memory,
+    /// Maximum number of pairs of a response, as at the end of a region.
+    page: u32,
+    /// Also held during a request.
+    now: Mutex<Timestamp>,
+    waits: Mutex<BTreeMap<Timestamp, Timestamp>>,
+    changed: Notify,
+}
+
+/// What a server is about to do.
+pub(crate) enum Event<'a> {
+    /// It sends a request, which is lost unless the observer returns true.
+    Send(&'a Request),
+    /// It waits for a lock. If the observer returns true, its thread blocks; otherwise time passes.
+    Wait,
+}
+
+struct Link<F> {
+    stores: Arc<Stores>,
+    observe: F,
+}
+
+impl Stores {
+    pub(crate) fn new(page: u32) -> Arc<Stores> {
+        let now = Mutex::new(Timestamp::of_ms(1000));
+        Arc::new(Stores {
+            engine: Memory::new(),
+            page,
+            now,
+            waits: Mutex::default(),
+            changed: Notify::new(),
+        })
+    }
+
+    /// Starts a server.
+    pub(crate) fn server(
+        self: &Arc<Stores>,
+        options: Options,
+        observe: impl Fn(Event<'_>) -> bool + Send + Sync + 'static,
+    ) -> Arc<Instance> {
+        let link = Arc::new(Link { stores: self.clone(), observe });
+        Instance::open(link, RUNTIME.handle().clone(), options, "").expect("the cluster is up")
+    }
+
+    /// Starts a server that never blocks, and connects to it.
+    pub(crate) fn connect(self: &Arc<Stores>) -> Session {
+        connect(&self.server(Options::default(), |event| matches!(event, Event::Send(_))))
+    }
+
+    pub(crate) fn advance(&self, ms: u64) {
+        let mut now = self.now.lock();
+        *now = now.after_ms(ms);
+        self.changed.notify_waiters();
+    }
+
+    /// Returns the number of rows and index entries of all tables, including dropped ones.
+    pub(crate) fn table_keys(&self) -> usize {
+        let point = txn::ReadPoint { ts: *self.now.lock(), ..txn::ReadPoint::default() };
+        let scan = txn::Read::Scan {
+            start: "t".into(),
+            end: None,
+            limit: u32::MAX,
+            reverse: false,
+            keys_only: true,
+            point,
+        };
+        match ::txn::read(&*self.engine.view().expect("a view"), &scan) {
+            Ok(txn::Response::Pairs { pairs, next: None }) => pairs.len(),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn answer(&self, request: Request) -> Response {
+        let mut now = self.now.lock();
+        let view = self.engine.view().expect("a view");
+        *now = now.next();
+        match request {
+            Request::Scheduler(scheduler::Request::Wait(wait)) => {
+                let mut waits = self.waits.lock();
+                if std::iter::successors(Some(&wait.holder), |it| waits.get(it))
+                    .any(|it| *it == wait.waiter)
+                {
+                    return Response::Scheduler(scheduler::Response::Deadlock(vec![wait]));
+                }
+                waits.insert(wait.waiter, wait.holder);
+                Response::Scheduler(scheduler::Response::Done)
+            }
+            Request::Scheduler(_) => {
+                Response::Scheduler(scheduler::Response::Timestamps { first: *now, count: 1 })
+            }
+            Request::TxnRead(mut read) => {
+                if let txn::Read::Scan { limit, .. } = &mut read {
+                    *limit = self.page.min(*limit);
+                }
+                Response::Txn(::txn::read(&*view, &read).expect("a read"))
+            }
+            Request::TxnWrite(mut write) => {
+                match &mut write {
+                    txn::Write::PessimisticLock(lock) => lock.ttl_ms = LOCK_TTL_MS,
+                    txn::Write::CheckTxnStatus(_) => {}
+                    txn::Write::Prewrite(prewrite) => {
+                        prewrite.ttl_ms = LOCK_TTL_MS;
+                        self.changed.notify_waiters();
+                    }
+                    _ => self.changed.notify_waiters(),
+                }
+                let executed =
+                    ::txn::execute(&*view, &::txn::Command { write, max_read_ts: Some(*now) })
+                        .expect("a write");
+                self.engine.write(executed.batch, Durability::Never).expect("memory");
+                Response::Txn(executed.response)
+            }
+            other => panic!("{other:?}"),
+        }
+    }
+}
+
+impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
+    fn send(&self, request: Request) -> Pending<'_, client::Result<Response>> {
+        Box::pin(async move {
+            if !(self.observe)(Event::Send(&request)) {
+                return Err(client::Error::Undetermined {
+                    cause: Cause::Deadline { timeout: Duration::ZERO },
+                });
+            }
+            let wait_ms = if let Request::TxnWrite(txn::Write::PessimisticLock(lock)) = &request {
+                lock.wait_ms
+            } else {
+                0
+            };
+            let (changed, response) = (self.stores.changed.notified(), self.stores.answer(request));
+            if wait_ms > 0
+                && matches!(&response, Response::Txn(txn::Response::Failed(it)) if matches!(it[0], KeyError::Locked(_)))
+            {
+                if wait_ms >= 1000 && (self.observe)(Event::Wait) {
+                    changed.await
+                } else {
+                    self.stores.advance(wait_ms)
+                }
+            }
+            Ok(response)
+        })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        match longest.as_millis() as u64 {
+            // The pause between heartbeats.
+            1000.. => Box::pin(std::future::pending()),
+            ms => Box::pin(async move { self.stores.advance(ms) }),
+        }
+    }
+
+    fn spawn(&self, mut task: Pending<'static, ()>) {
+        let _ = task.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    }
+}
+
+/// Opens a session of `root` in the database `test`.
+pub(crate) fn connect(server: &Arc<Instance>) -> Session {
+    let mut session = Session::open(server, None).expect("room for a session");
+    session.log_in("root", &[], &[]).expect("no password");
+    execute(&mut session, "USE test").expect("the first database");
+    session
+}
+
+/// Executes statements, and returns the result of the last one.
+pub(crate) fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, sql::Done)> {
+    let mut script = Script::new(text.as_bytes())?;
+    loop {
+        let mut rows = Rows::default();
+        let done = session.execute(&script.next_statement()?, &[], &mut rows)?;
+        if script.is_finished() {
+            return Ok((rows, done));
+        }
+    }
+}
+
+/// Executes statements, and returns the result of the last one as lines.
+pub(crate) fn run(session: &mut Session, text: &str) -> String {
+    let line = |row: &Vec<sql::Value>| {
+        row.iter().map(ToString::to_string).collect::<Vec<_>>().join(" | ").trim_end().to_owned()
+    };
+    match execute(session, text) {
+        Err(error) => format!("error {}: {error}", error.kind.code().0),
+        Ok((_, done)) if done.last_insert_id > 0 => {
+            format!("{} affected, id {}", done.affected_rows, done.last_insert_id)
+        }
+        Ok((_, done)) if done.affected_rows > 0 => format!("{} affected", done.affected_rows),
+        Ok((result, _)) if result.rows.is_empty() && !result.columns.is_empty() => {
+            "(no rows)".to_owned()
+        }
+        Ok((result, _)) => result.rows.iter().map(line).collect::<Vec<_>>().join("\n"),
+    }
+}
+
+/// Runs a function on a thread that can hold a session, also from within an observer.
+pub(crate) fn on_thread<T: Send>(function: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new()
+            .stack_size(Session::STACK_BYTES)
+            .spawn_scoped(scope, function);
+        thread.expect("a thread").join().expect("no panic")
+    })
+}
