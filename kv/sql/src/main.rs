@@ -2,12 +2,15 @@
 
 use std::io::Write;
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 use clap::Parser;
+use client::{Credentials, Password, read_password};
+use net::tls::{Accept, Tls, TlsFiles};
 use sql::{Discovery, Instance, Options, Server};
 use tokio::net::TcpListener;
 use tokio::runtime::{Handle, Runtime};
@@ -19,6 +22,9 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 /// A MySQL server that keeps its tables in a tinykv cluster. Any number of them can serve the same cluster.
 #[derive(Parser)]
 #[command(name = "tinysql-server", version)]
+#[command(
+    after_help = "TINYSQL_ROOT_PASSWORD is the password that root gets from the first SQL server of a cluster."
+)]
 struct Flags {
     /// Addresses of the schedulers, separated by commas
     #[arg(long, value_name = "ADDRS", default_value = "127.0.0.1:2379")]
@@ -35,9 +41,27 @@ struct Flags {
     /// Port for /status, /ready and /metrics; 0 takes a free one [default: 10080, if it is free]
     #[arg(long, value_name = "PORT")]
     status: Option<u16>,
-    /// Password that root gets if this is the first SQL server that the cluster has ever had
-    #[arg(long, value_name = "PASSWORD", env = "TINYSQL_ROOT_PASSWORD", hide_env_values = true)]
-    root_password: Option<String>,
+    /// The certificate of this server (see `tinykv cert`): with one, clients must use TLS
+    #[arg(long, value_name = "FILE", requires = "tls_key")]
+    tls_cert: Option<PathBuf>,
+    /// The private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+    /// Connect to the cluster with TLS, and trust the authorities in this file
+    #[arg(long, value_name = "FILE")]
+    tls_ca: Option<PathBuf>,
+    /// Their revocation lists
+    #[arg(long, value_name = "FILE", requires = "tls_ca")]
+    tls_crl: Option<PathBuf>,
+    /// Clients need a certificate from those authorities
+    #[arg(long, requires_all = ["tls_ca", "tls_cert"])]
+    tls_auth_clients: bool,
+    /// The user as which this server logs in to the cluster
+    #[arg(long, value_name = "NAME", default_value = proto::DEFAULT_USER)]
+    cluster_user: String,
+    /// File whose first line is the password of that user
+    #[arg(long = "cluster-password-file", value_name = "FILE", value_parser = read_password)]
+    cluster_password: Option<Password>,
     /// Maximum number of connections
     #[arg(long, value_name = "N", default_value_t = Options::default().connections_max)]
     max_connections: usize,
@@ -59,6 +83,31 @@ struct Flags {
     /// File for the log, which is rotated [default: standard error]
     #[arg(long, value_name = "FILE")]
     log_file: Option<String>,
+}
+
+impl Flags {
+    /// Reads the files of TLS; `None` if none is named.
+    fn tls(&self) -> Result<Option<Tls>> {
+        let files = TlsFiles {
+            certificate: self.tls_cert.clone(),
+            key: self.tls_key.clone(),
+            authority: self.tls_ca.clone(),
+            revocations: self.tls_crl.clone(),
+        };
+        Ok((files != TlsFiles::default()).then(|| Tls::open(files)).transpose()?)
+    }
+
+    /// Returns the options with which it connects to the cluster.
+    fn client(&self, tls: Option<Tls>) -> client::Options {
+        let log_in = |password| Credentials { user: self.cluster_user.clone(), password };
+        client::Options {
+            tls: tls.filter(|_| self.tls_ca.is_some()),
+            credentials: self.cluster_password.clone().map(log_in),
+            // A request is retried until its deadline, which outlasts an election.
+            retries: u32::MAX,
+            ..client::Options::default()
+        }
+    }
 }
 
 fn size(text: &str) -> Result<usize> {
@@ -95,6 +144,7 @@ async fn run(flags: &Flags) -> Result<()> {
             .await
             .with_context(|| format!("cannot listen on {}:{port}", flags.host))
     };
+    let tls = flags.tls()?;
     let listener = bind(flags.port).await?;
     let status = match flags.status {
         Some(port) => Some(bind(port).await?),
@@ -104,7 +154,7 @@ async fn run(flags: &Flags) -> Result<()> {
             .ok(),
     };
     let instance = tokio::select! {
-        instance = wait_for_cluster(flags) => instance?,
+        instance = wait_for_cluster(flags, flags.client(tls.clone())) => instance?,
         () = &mut stop => return Ok(()),
     };
     let status_address = status.as_ref().map(TcpListener::local_addr).transpose()?;
@@ -120,21 +170,23 @@ async fn run(flags: &Flags) -> Result<()> {
     );
     // A closed stdout is not a reason to stop.
     let _ = writeln!(std::io::stdout(), "{ready}");
-    Server { instance, listener, status, grace: flags.grace }.run(stop).await?;
+    let accept = Accept { requires_certificate: flags.tls_auth_clients, ..Accept::default() };
+    let tls = tls.filter(|_| flags.tls_cert.is_some()).map(|tls| (tls, accept));
+    Server { instance, listener, tls, status, grace: flags.grace }.run(stop).await?;
     log::info!("stopped");
     Ok(())
 }
 
 /// Opens the cluster as soon as it is up, so that the programs can be started in any order.
-async fn wait_for_cluster(flags: &Flags) -> Result<Arc<Instance>> {
+async fn wait_for_cluster(flags: &Flags, client: client::Options) -> Result<Arc<Instance>> {
     let mut logged = String::new();
     loop {
-        let error = match open(flags).await {
+        let error = match open(flags, client.clone()).await {
             Ok(instance) => return Ok(instance),
             Err(error) => error,
         };
         if let Some(client::Error::Invalid(_) | client::Error::Rejected(_)) = error.downcast_ref() {
-            return Err(error.context("--path must name the schedulers of a cluster"));
+            return Err(error.context("cannot use the schedulers that --path names"));
         }
         if logged != error.to_string() {
             logged = error.to_string();
@@ -144,12 +196,10 @@ async fn wait_for_cluster(flags: &Flags) -> Result<Arc<Instance>> {
     }
 }
 
-async fn open(flags: &Flags) -> Result<Arc<Instance>> {
-    // A request is retried until its deadline, which outlasts an election.
-    let patient = client::Options { retries: u32::MAX, ..client::Options::default() };
-    let cluster = Discovery::connect(&flags.path, patient).await?;
+async fn open(flags: &Flags, client: client::Options) -> Result<Arc<Instance>> {
+    let cluster = Discovery::connect(&flags.path, client).await?;
     let cluster = cluster.context("no tinykv-server has registered with the scheduler yet")?;
-    let password = flags.root_password.clone().unwrap_or_default();
+    let password = std::env::var("TINYSQL_ROOT_PASSWORD").unwrap_or_default();
     let options = Options {
         connections_max: flags.max_connections,
         query_bytes_max: flags.query_memory,

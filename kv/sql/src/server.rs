@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
+use net::tls::{Accept, Tls};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::error::Result;
@@ -31,6 +32,8 @@ pub struct Server {
     pub instance: Arc<Instance>,
     /// For MySQL's clients.
     pub listener: TcpListener,
+    /// With certificates, MySQL's clients must use TLS.
+    pub tls: Option<(Tls, Accept)>,
     /// For `/status`, `/ready` and `/metrics`.
     pub status: Option<TcpListener>,
     /// Time that open transactions get to end when the server stops.
@@ -83,7 +86,8 @@ impl Server {
 
     fn admit(&self, stream: TcpStream) -> Result<()> {
         let stream = Arc::new(stream.into_std()?);
-        let mut socket = Socket::new(stream.clone())?;
+        let config = self.tls.as_ref().map(|(tls, accept)| tls.server_config(*accept));
+        let mut socket = Socket::new(stream.clone(), config.transpose()?)?;
         // A refusal fits into the empty buffer of a new socket, so it does not block.
         let session = Session::open(&self.instance, Some(stream))
             .inspect_err(|it| drop(mysql::refuse(&mut socket, it)))?;

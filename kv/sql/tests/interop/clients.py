@@ -13,7 +13,7 @@ import pymysql
 import sqlalchemy as sa
 from sqlalchemy import orm
 
-from cluster import Cluster, query
+from cluster import BIN, Cluster, query
 
 HERE = pathlib.Path(__file__).parent
 JDBC_DRIVER = pathlib.Path("/usr/share/java/mariadb-java-client.jar")
@@ -83,6 +83,25 @@ class Clients(unittest.TestCase):
                     mysql.connector.connect(**login, password="secret").close()
                     with self.assertRaisesRegex(mysql.connector.Error, "1045"):
                         mysql.connector.connect(**login, password="wrong")
+
+    def test_tls_and_a_password_from_the_client_to_the_store(self):
+        cluster = self.enterContext(Cluster())
+        certs, password = cluster.folder / "certs", cluster.folder / "password"
+        password.write_text("secret")
+        run(BIN / "tinykv", "cert", "init", f"--dir={certs}")
+
+        def tls(role):
+            run(BIN / "tinykv", "cert", "issue", role, role, f"--dir={certs}")
+            return [f"--tls-cert={certs}/{role}.pem", f"--tls-key={certs}/{role}.key", f"--tls-ca={certs}/ca.pem"]
+
+        login = f"--requirepass-file={password}"
+        cluster.start(1, 0, store_flags=[login, *tls("store")], scheduler_flags=[login, *tls("scheduler")])
+        server = cluster.add_server(f"--cluster-password-file={password}", *tls("sql"))
+        self.assertRaisesRegex(pymysql.OperationalError, "requires TLS", server.connect)
+        with server.connect(ssl_disabled=False, ssl_ca=f"{certs}/ca.pem", ssl_verify_cert=True) as connection:
+            query(connection, "CREATE TABLE t (a LONGTEXT)")
+            query(connection, "INSERT INTO t VALUES (%s)", "x" * 200_000)
+            self.assertEqual(query(connection, "SELECT a FROM t"), [("x" * 200_000,)])
 
     def test_sqlalchemy(self):
         class Note(orm.declarative_base()):

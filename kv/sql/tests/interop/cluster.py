@@ -48,9 +48,9 @@ class Cluster(contextlib.ExitStack):
         self.folder = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.stores, self.servers = [], []
 
-    def start(self, stores, servers, store_flags=()):
+    def start(self, stores, servers, store_flags=(), scheduler_flags=()):
         native = {"native": "--addr=127.0.0.1:{}"}
-        self.scheduler = self.add_with_folder("scheduler", [BIN / "tinyscheduler-server"], native)
+        self.scheduler = self.add_with_folder("scheduler", [BIN / "tinyscheduler-server", *scheduler_flags], native)
         self.address = f"127.0.0.1:{self.scheduler.ports['native']}"
         for number in range(stores):
             command = [BIN / "tinykv-server", f"--scheduler={self.address}", "--resp-addr=off", *store_flags]

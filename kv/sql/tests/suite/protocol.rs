@@ -153,6 +153,7 @@ fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
     let server = Server {
         instance: instance.clone(),
         listener,
+        tls: None,
         status: None,
         grace: Duration::from_secs(3600),
     };
