@@ -4,8 +4,8 @@ COPY . .
 RUN cargo build --release --locked --package tinykv-net --example paxos
 
 FROM debian:bookworm-slim
-RUN useradd --system --create-home paxos
+RUN useradd --system --home-dir /var/lib/paxos --create-home paxos
 COPY --from=build /src/target/release/examples/paxos /usr/local/bin/
 USER paxos
-WORKDIR /home/paxos
+WORKDIR /var/lib/paxos
 ENTRYPOINT ["paxos"]
