@@ -25,8 +25,11 @@ MARIADB = shutil.which("mariadbd", path=os.environ["PATH"] + ":/usr/sbin")
 
 
 def start_galera_node(cluster, number):
-    folder, port = cluster.folder / f"galera{number}", PORT + 3 * number
-    common = ["--no-defaults", f"--datadir={folder}", f"--user={getpass.getuser()}"]
+    folder, port = cluster.folder / f"galera{number}", PORT + 4 * number
+    # The rsync with which a node joins does not work as root.
+    user = getpass.getuser() if os.getuid() else "mysql"
+    shutil.chown(cluster.folder, user)
+    common = ["--no-defaults", f"--datadir={folder}", f"--user={user}"]
     install = ["mariadb-install-db", *common, "--auth-root-authentication-method=normal"]
     subprocess.run(install, check=True, capture_output=True)
     log = folder.with_suffix(".log")
@@ -38,14 +41,14 @@ def start_galera_node(cluster, number):
         f"--wsrep-node-address=127.0.0.1:{port + 1}", f"--wsrep-node-name=node{number}",
         f"--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:{port + 1};ist.recv_addr=127.0.0.1:{port + 2}",
         f"--wsrep-cluster-address=gcomm://{f'127.0.0.1:{PORT + 1}' if number else ''}",
-        # All nodes begin empty.
-        "--wsrep-sst-method=skip",
+        f"--wsrep-sst-receive-address=127.0.0.1:{port + 3}",
     ], stderr=subprocess.DEVNULL)
     cluster.callback(node.wait)
     cluster.callback(node.kill)
-    while node.poll() is None:
+    deadline = time.monotonic() + 120
+    while node.poll() is None and time.monotonic() < deadline:
         try:
-            with pymysql.connect(host="127.0.0.1", port=port, user="root") as db:
+            with pymysql.connect(host="127.0.0.1", port=port, user="root", ssl_disabled=True) as db:
                 status = dict(query(db, "SHOW STATUS LIKE 'wsrep%'"))
                 if (status["wsrep_local_state_comment"], status["wsrep_cluster_size"]) == ("Synced", str(number + 1)):
                     return node
@@ -86,7 +89,7 @@ with Cluster() as cluster:
     systems = [ours, (PORT, [start_galera_node(cluster, number) for number in range(3)])]
     for port, _ in systems:
         sysbench(port, "read_write", "prepare")
-        with pymysql.connect(host="127.0.0.1", port=port, user="root") as db:
+        with pymysql.connect(host="127.0.0.1", port=port, user="root", ssl_disabled=True) as db:
             query(db, "ALTER TABLE test.sbtest1 MODIFY id INT NOT NULL AUTO_INCREMENT")
     print(f"{'':21}{'tinysql':>27}{'MariaDB with Galera':>27}")
     print(f"{'workload':14}threads" + "    txn/s   p95 ms   CPU ms" * 2 + "    ratio")
