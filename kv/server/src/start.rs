@@ -120,10 +120,6 @@ impl Server {
             metrics: Arc::clone(&base.metrics),
             deadline_ticks: u32::try_from(ticks).unwrap_or(u32::MAX / 2).max(1),
         };
-        let threads = match config.threads {
-            0 => thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
-            threads => threads,
-        };
         let context = Context::new(config, users, Arc::new(service), engine, mode, base.halt);
         let context = Arc::new(context);
         if let Some(options) = scheduler {
@@ -131,10 +127,7 @@ impl Server {
         }
         let _ = context.addresses.set(addresses);
         warn_if_exposed(&context, addresses);
-        let workers = (0..threads)
-            .map(|index| Worker::start(index, Arc::clone(&context), control.pages()))
-            .collect::<io::Result<Vec<_>>>()?;
-        let workers = Arc::new(workers);
+        let workers = Arc::new(start_workers(&context, &control)?);
         control.serve(doors, Arc::clone(&context), Arc::clone(&workers));
         Ok(Running {
             context,
@@ -156,6 +149,15 @@ fn start_scheduling(context: &Context, options: scheduler::Options) -> io::Resul
     let service = Arc::clone(&context.service);
     let _ = context.scheduling.set(Scheduling::start(options, service, cluster, client)?);
     Ok(())
+}
+
+/// Starts the threads that serve connections.
+fn start_workers(context: &Arc<Context>, control: &Control) -> io::Result<Vec<Worker>> {
+    let threads = match context.config.threads {
+        0 => thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
+        threads => threads,
+    };
+    (0..threads).map(|index| Worker::start(index, Arc::clone(context), control.pages())).collect()
 }
 
 /// Warns if other machines can reach a door while the default user has no password.

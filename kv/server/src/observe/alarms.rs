@@ -41,10 +41,9 @@ pub(super) fn alarms(context: &Context, inspection: Option<&Inspection>) -> Vec<
                 || regions().flat_map(|it| &it.region.peers).any(|peer| peer.store.0 == store)
         };
         let lost =
-            cluster.peers.status().into_iter().filter(|it| !it.connected && is_member(it.store_id));
-        conditions.extend(
-            lost.map(|it| ("store", Some(format!("store {} is not connected", it.store_id)))),
-        );
+            cluster.peers.status().into_iter().filter(|it| !it.connected && is_member(it.id));
+        conditions
+            .extend(lost.map(|it| ("store", Some(format!("store {} is not connected", it.id)))));
     }
     conditions
         .into_iter()
