@@ -155,7 +155,7 @@ impl Scheduling {
         }
     }
 
-    /// Asks the scheduler that leads, in this process or another one. Waits for an election.
+    /// Asks the scheduler that leads, in this process or another one. Waits while none leads, or is ready.
     pub(crate) async fn ask_leader(
         &self,
         service: &Service,
@@ -169,7 +169,8 @@ impl Scheduling {
                 }
                 answer => answer,
             };
-            if !matches!(answer, Err(RequestError::NoLeader)) || began.elapsed() >= LEADER_WAIT {
+            let is_early = matches!(answer, Err(RequestError::NoLeader | RequestError::Busy(_)));
+            if !is_early || began.elapsed() >= LEADER_WAIT {
                 return answer;
             }
             tokio::time::sleep(RETRY).await;
