@@ -160,7 +160,6 @@ pub const PRODUCT: &[&str] = &[
     "an atomic chunk over several regions changes nothing",
     "an atomic chunk over several regions is decided",
     "an atomic chunk over several regions is given up for its store",
-    "an atomic chunk takes too long, and is given up",
     "commands wait for keys that are held",
     "each region counts its keys",
     "expired keys are removed",

@@ -170,7 +170,6 @@ impl<R> Raft<R> {
             }
             (_, Err(error)) => self.give_up(number, Err(error)),
             (_, Ok(_)) => {
-                mark!("an atomic chunk takes too long, and is given up");
                 let text = "the keys could not be changed together in time".to_owned();
                 self.give_up(number, Err(RequestError::Busy(text)));
             }

@@ -162,7 +162,7 @@ fn add_store_file(file: &Path, given: &mut Flags) -> Result<(), ConfigError> {
         check_flag(&flag).map_err(|reason| setting.wrong(file, reason))?;
         flags.push(flag);
         if key == "coprocessor.region-max-keys" {
-            flags.push("--region-keys-all=false".to_owned());
+            flags.splice(..0, tikv::REGION_DEFAULTS.map(str::to_owned));
         }
     }
     given.prepend(flags);

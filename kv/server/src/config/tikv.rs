@@ -51,6 +51,9 @@ const SCHEDULER: &[(&str, &str)] = &[
     ("security.key-path", "tls-key"),
 ];
 
+/// The other limits of a region in TiKV 8.5, which apply where a file sets TiKV's limit of keys.
+pub(super) const REGION_DEFAULTS: [&str; 2] = ["--region-keys-all=false", "--region-size=384MiB"];
+
 /// Sections of TiKV's file. In ours, any other section is a mistake.
 const SECTIONS: &str = "backup causal-ts cdc coprocessor coprocessor-v2 gc import log log-backup memory metric pd \
     pessimistic-txn quota raft-engine raftdb raftstore readpool resolved-ts resource-control rocksdb security server \

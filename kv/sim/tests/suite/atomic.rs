@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use engine::Cf;
 use node::{Chunk, Command, Condition, Expiry, Op as NodeOp, Read, Response, Write};
+use proto::outcome::Effect;
 use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 
@@ -123,6 +124,32 @@ fn a_store_that_is_lost_leaves_all_or_nothing() {
         *if value == found("new") { &mut done } else { &mut undone } += 1;
     }
     assert!(done > 0 && undone > 0, "{done} done, {undone} undone");
+}
+
+/// The store is suspended at each moment in turn, until the others have ended its holds. Then it goes on.
+#[test]
+fn a_store_that_wakes_after_its_holds_have_ended_does_not_decide() {
+    let mut too_late = 0;
+    for after in 0..25 {
+        let scenario = three_regions(3);
+        let mut script = Cluster::new(&scenario);
+        run(&mut script, 1, atomic(vec![put_all("old")]));
+        let call = script.with(1, |store| store.probe(atomic(vec![put_all("new")]).into(), None));
+        script.pass(after * MILLI);
+        script.suspend(1, 15 * SECOND);
+        script.pass(30 * SECOND);
+        let outcome = script.store(1).probed(call).cloned().expect("it is answered");
+        let all = run(&mut script, 2, atomic(vec![get_all()])).remove(0);
+        match outcome {
+            Ok(_) => assert_eq!(all, values("new"), "after {after} ms"),
+            Err(error) if error.effect() == Effect::None => {
+                too_late += u32::from(error.to_string().contains("together in time"));
+                assert_eq!(all, values("old"), "after {after} ms");
+            }
+            Err(_) => assert!(all == values("old") || all == values("new"), "after {after} ms"),
+        }
+    }
+    assert!(too_late > 0);
 }
 
 /// Two stores change the same keys at the same time, in any order. Nobody sees a part of either.
