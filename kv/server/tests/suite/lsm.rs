@@ -98,6 +98,8 @@ fn a_store_of_a_cluster_comes_back_from_its_tables() {
         count += 1;
     }
     cluster.kill(2);
+    // It may have led, and a write on its way to a dead leader is undetermined.
+    cluster.wait_ready(1);
     set(&mut client, count);
     cluster.start_store(2);
     cluster.wait_ready(2);
