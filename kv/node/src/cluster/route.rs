@@ -193,7 +193,7 @@ impl<R> Raft<R> {
             };
         }
         self.store.wake(region);
-        if self.is_from_store(number) {
+        if self.is_from_store(number) && !self.is_split_part(number) {
             if self.store.is_candidate(region) {
                 mark!("a forwarded request waits for votes");
                 return self.park(region, number);
@@ -265,6 +265,16 @@ impl<R> Raft<R> {
     /// Whether a job was forwarded by another store, which takes this one for the leader.
     pub(super) fn is_from_store(&self, number: u64) -> bool {
         self.relayed_by(number) == Some(false)
+    }
+
+    /// Whether a job is a part of commands that this store has divided. It is forwarded even if the whole was: other
+    /// parts may be executed already, so the whole cannot be sent back. It is smaller with each hop, so this ends.
+    fn is_split_part(&self, number: u64) -> bool {
+        let Some(Job { origin: Origin::Part { whole, .. }, .. }) = self.jobs.get(number) else {
+            return false;
+        };
+        let work = self.jobs.get(*whole).map(|job| &job.work);
+        matches!(work, Some(JobWork::Whole { of: WholeOf::Split(_), .. }))
     }
 
     /// Returns whether the store that forwarded a job cannot reach the leader itself; `None` if the job is

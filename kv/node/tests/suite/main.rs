@@ -14,6 +14,7 @@ mod solo;
 mod commands;
 mod commit_ts;
 mod elsewhere;
+mod forwarding;
 mod hibernation;
 mod large;
 mod leaderless;

@@ -236,12 +236,12 @@ macro_rules! refusable {
 refusable! {
     text: RawGetResponse RawGetKeyTtlResponse RawPutResponse RawBatchPutResponse RawDeleteResponse
         RawBatchDeleteResponse RawDeleteRangeResponse RawCasResponse DeleteRangeResponse
-        RawChecksumResponse UnsafeDestroyRangeResponse;
+        RawChecksumResponse;
     key: GetResponse BatchGetResponse ScanResponse CommitResponse CleanupResponse BatchRollbackResponse
         TxnHeartBeatResponse CheckTxnStatusResponse CheckSecondaryLocksResponse ScanLockResponse
         ResolveLockResponse GcResponse;
     keys: PrewriteResponse PessimisticLockResponse PessimisticRollbackResponse;
-    none: RawBatchGetResponse RawScanResponse RawBatchScanResponse;
+    none: RawBatchGetResponse RawScanResponse RawBatchScanResponse UnsafeDestroyRangeResponse;
 }
 
 fn abort(text: String) -> kvrpcpb::KeyError {
