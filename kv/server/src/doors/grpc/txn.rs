@@ -282,7 +282,12 @@ impl Handle<CleanupRequest> for Store {
         let write = Write::Cleanup {
             key: call.key(&request.key)?,
             start_ts: Timestamp(request.start_version),
-            current_ts: Timestamp(request.current_ts),
+            // 0 means that the client has already found the lock expired.
+            current_ts: Timestamp(if request.current_ts == 0 {
+                u64::MAX
+            } else {
+                request.current_ts
+            }),
         };
         match run(&call, write).await? {
             Response::Done => Ok(CleanupResponse::default()),

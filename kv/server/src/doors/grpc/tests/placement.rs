@@ -92,6 +92,7 @@ fn a_read_goes_past_locks_that_its_client_has_resolved() {
             mutations: vec![put],
             primary_lock: "k".into(),
             start_version: 10,
+            lock_ttl: 3000,
             ..Default::default()
         };
         store.call::<()>("tikvpb.Tikv/KvPrewrite", &prewrite).await.unwrap();
@@ -104,6 +105,12 @@ fn a_read_goes_past_locks_that_its_client_has_resolved() {
         assert!(get(vec![], vec![]).await.error.unwrap().locked.is_some());
         assert!(get(vec![10], vec![]).await.not_found);
         assert_eq!(get(vec![], vec![10]).await.value, "v");
+
+        // Older clients resolve an expired lock by a cleanup without a time.
+        let cleanup =
+            kvrpcpb::CleanupRequest { key: "k".into(), start_version: 10, ..Default::default() };
+        store.call::<()>("tikvpb.Tikv/KvCleanup", &cleanup).await.unwrap();
+        assert!(get(vec![], vec![]).await.not_found);
     });
 }
 
