@@ -15,6 +15,7 @@
 //! - [`manifest`] names the files, [`frame`] draws a log, [`table`] a table and [`block`] its blocks.
 //! - [`mod@replay`] decides after a crash which batches of the logs count.
 //! - [`rewrite`] decides which versions go when tables are written, [`mod@pick`] which are merged.
+//! - [`space`] gives space back on a disk that is nearly full.
 //! - [`version`] is what a reader takes. Readers take no lock that a writer or a job holds.
 //!
 //! # Why a point read is linearizable
@@ -29,8 +30,7 @@
 //! keeps what registered views need, and what is newest; so every later version of the engine has
 //! it.
 //!
-//! Left out: values apart from their keys; files that are closed while they are not used; a start on a
-//! full disk, which would need a place for writes before what the logs hold is in tables.
+//! Left out: values apart from their keys; files that are closed while they are not used.
 
 mod arena;
 mod background;
@@ -60,6 +60,7 @@ mod salvage;
 mod scan;
 mod signal;
 mod source;
+mod space;
 mod table;
 mod throttle;
 mod varint;
@@ -90,7 +91,7 @@ use crate::{
 };
 use background::Threads;
 use cache::Cache;
-use frame::Draft;
+use frame::{Draft, LOG_HEAD};
 use job::{Failures, Job, Running};
 use log::Log;
 use logfile::LogFile;
@@ -140,7 +141,10 @@ struct Shared {
     registry: Registry,
     version: ArcSwap<Version>,
     queue: Queue<Draft>,
-    log: Mutex<Log>,
+    /// Empty after a start on a full disk, until there is room: see [`Shared::log()`].
+    log: OnceLock<Mutex<Log>>,
+    /// Logs of an earlier start that hold nothing. They are removed when the new log begins.
+    empty_logs: Mutex<Vec<u64>>,
     /// Bytes of the newest log: [`Log::end`], for who must not wait for the log.
     log_bytes: AtomicU64,
     /// Held while logs are synced.
@@ -187,21 +191,8 @@ impl Lsm {
         let used = used.chain(files.logs.iter().chain(&empty_logs).copied()).max();
         // 0 is the number of no file.
         let number = files.next.max(used.map_or(1, |id| id + 1));
-        let (file, allocated) = match LogFile::create(&folder, uid, number, options.allocate_bytes)
-        {
-            // Space in it is taken once there is something to write.
-            Err(Error::DiskFull { .. }) => (LogFile::create(&folder, uid, number, 0)?, 0),
-            made => (made?, options.allocate_bytes),
-        };
-        let file = Arc::new(file);
-        folder.sync()?;
-        files.logs.push(number);
         files.next = number + 1;
-        if mems.is_empty() {
-            write_first(&folder, &files)?;
-        }
         let mem = Arc::new(Memtable::new(number, options.memtable_bytes));
-        let log = Log::new(file, allocated, last_seq, Arc::clone(&mem));
         let mems = std::iter::once(mem).chain(mems.into_iter().rev()).collect();
         let shared = Arc::new(Shared {
             cache: Arc::new(Cache::new(options.cache_bytes, options.block_bytes)),
@@ -209,8 +200,9 @@ impl Lsm {
             registry: Registry::new(),
             version: ArcSwap::from_pointee(Version { mems, trees }),
             queue: Queue::default(),
-            log_bytes: AtomicU64::new(log.end),
-            log: Mutex::new(log),
+            log_bytes: AtomicU64::new(LOG_HEAD as u64),
+            log: OnceLock::new(),
+            empty_logs: Mutex::new(empty_logs),
             syncing: Mutex::new(()),
             next_number: AtomicU64::new(files.next),
             files: Mutex::new(files),
@@ -226,12 +218,10 @@ impl Lsm {
             uid,
             _lock: lock,
         });
-        // The logs of an earlier start are not written to again: what they hold goes into tables.
-        while let Some(job) = shared.begin_flush() {
-            shared.run_job(job)?;
-        }
-        for id in empty_logs {
-            shared.folder.remove(&shared.folder.log(id))?;
+        match shared.log() {
+            Ok(_) => {}
+            Err(Error::DiskFull { .. }) => ::log::warn!("the disk is full: only reads are served"),
+            Err(error) => return Err(error),
         }
         let threads = Threads::start(&shared)?;
         Ok(Lsm { shared, threads })
@@ -265,6 +255,14 @@ impl Lsm {
     pub fn rotate(&self) -> Result<()> {
         self.shared.rotate_now()
     }
+
+    /// Like [`Engine::merge`], but for the tables that hold keys of a range, in any column family.
+    ///
+    /// # Errors
+    /// As [`Engine::merge`].
+    pub fn merge_range(&self, range: &Range) -> Result<()> {
+        self.shared.merge_range(range)
+    }
 }
 
 /// The answer of a read that was not allowed to wait.
@@ -275,11 +273,6 @@ fn lookup(found: Result<Option<Bytes>>) -> Result<Lookup> {
         Err(Error::Io { .. }) => Ok(Lookup::MayBlock),
         Err(error) => Err(error),
     }
-}
-
-/// Writes the manifest of a start that has nothing to flush.
-fn write_first(folder: &Folder, files: &Manifest) -> Result<()> {
-    folder.write_files(files, &mut false)
 }
 
 impl Drop for Lsm {
@@ -430,7 +423,7 @@ impl Engine for Lsm {
     }
 
     fn merge(&self) -> Result<()> {
-        self.shared.merge_all()
+        self.merge_range(&Range::all())
     }
 
     fn stats(&self) -> Stats {

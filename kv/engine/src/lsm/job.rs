@@ -16,14 +16,14 @@ use std::sync::atomic::Ordering;
 use super::logfile::LogFile;
 use super::manifest::Listed;
 use super::memtable::Memtable;
-use super::pick::{Pick, pick};
+use super::pick::{Pick, fit, pick, reclaim, whole_range};
 use super::ranges::Ranges;
 use super::rewrite::{Below, Inputs, Rewrite, Target};
 use super::table::{Layout, Table};
 use super::throttle::WAIT;
 use super::version::{LEVELS, Tree, Version};
 use super::{Options, Shared};
-use crate::{Cf, Error, Result};
+use crate::{Cf, Error, Range, Result};
 
 /// What a job does.
 #[derive(Debug)]
@@ -91,8 +91,15 @@ impl Shared {
 
     /// Begins the most urgent merge, if there is one.
     pub(super) fn begin_merge(&self) -> Option<Job> {
+        self.begin_merge_for(self.is_short())
+    }
+
+    /// The same; with `needs_space`, also a merge that only frees space.
+    pub(super) fn begin_merge_for(&self, needs_space: bool) -> Option<Job> {
+        let room = self.merge_room();
         let mut running = self.running.lock();
-        if running.exclusive || self.poison.get().is_some() {
+        // Before the log has begun, recovered batches are not known to be durable.
+        if running.exclusive || self.poison.get().is_some() || self.log.get().is_none() {
             return None;
         }
         let version = self.version.load();
@@ -106,13 +113,20 @@ impl Shared {
             return Some(Job { task, rewrite: None, cfs, outputs });
         }
         let picks = Cf::ALL.into_iter().filter_map(|cf| {
-            let pick = pick(version.tree(cf), &self.options)?;
-            Some((cf, pick))
+            let tree = version.tree(cf);
+            let reclaiming = || reclaim(tree, &self.options, self.horizon().oldest());
+            let reclaiming = needs_space.then(reclaiming).flatten();
+            Some((cf, reclaiming.or_else(|| pick(tree, &self.options))?))
         });
         let (cf, pick) = picks.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
-        let job = self.merge_job(&version, cf, pick);
+        let job = self.merge_job(&version, cf, fit(pick, version.tree(cf), room));
         running.merging += 1;
         Some(job)
+    }
+
+    /// Whether a merge is under way.
+    pub(super) fn is_merging(&self) -> bool {
+        self.running.lock().merging > 0
     }
 
     /// Finds the tables that newer removed ranges cover. They go without being read, so even if they are damaged,
@@ -131,8 +145,7 @@ impl Shared {
                     && ranges.cover(low, high, &(table.facts.newest + 1..=oldest))
             };
             let inputs: Vec<_> = tables().filter(is_removed).map(Arc::clone).collect();
-            (!inputs.is_empty())
-                .then_some((cf, Pick { inputs, to: LEVELS - 1, moves: false, score: 1.0 }))
+            (!inputs.is_empty()).then_some((cf, Pick::new(inputs, LEVELS - 1)))
         })
     }
 
@@ -149,7 +162,7 @@ impl Shared {
     fn target(&self, cf: Cf, table_bytes: u64) -> Target {
         let Options { block_bytes, compress, .. } = self.options;
         let layout = Layout { block_bytes, compress };
-        Target { folder: self.folder.clone(), uid: self.uid, cf, layout, table_bytes }
+        Target { folder: self.folder.clone(), uid: self.uid, cf, layout, table_bytes, cut: None }
     }
 
     fn merge_rewrite(&self, version: &Version, cf: Cf, pick: &Pick) -> Rewrite {
@@ -165,7 +178,7 @@ impl Shared {
                 _ => series.push(inputs.collect()),
             }
         }
-        let target = self.target(cf, self.options.table_bytes);
+        let target = Target { cut: pick.cut.clone(), ..self.target(cf, self.options.table_bytes) };
         Rewrite::new(target, Inputs::Tables(series), ranges, self.horizon(), below)
     }
 
@@ -346,6 +359,7 @@ impl Shared {
     /// Does a bounded piece of the work that is due, by hand. Returns whether there may be more.
     pub(super) fn step(&self) -> Result<bool> {
         self.check_poison()?;
+        self.flush_removals_if_short();
         let mut hand = self.hand.lock();
         if hand.is_none() {
             *hand = self.begin_flush().or_else(|| self.begin_merge());
@@ -368,14 +382,13 @@ impl Shared {
         if !is_soon || spare.is_some() {
             return Ok(false);
         }
-        *spare = Some(Arc::new(self.new_log()?));
+        *spare = Some(Arc::new(self.new_log(self.next_number(), self.options.allocate_bytes)?));
         Ok(true)
     }
 
-    /// Creates a log, and names it in the manifest.
-    pub(super) fn new_log(&self) -> Result<LogFile> {
-        let id = self.next_number();
-        let log = LogFile::create(&self.folder, self.uid, id, self.options.allocate_bytes)?;
+    /// Creates a log with space for `bytes`, and names it in the manifest.
+    pub(super) fn new_log(&self, id: u64, bytes: u64) -> Result<LogFile> {
+        let log = LogFile::create(&self.folder, self.uid, id, bytes)?;
         let mut unsure = false;
         let listed = self.list_log(id, &mut unsure);
         if listed.is_err() && !unsure {
@@ -398,12 +411,12 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes all tables in memory, and merges everything of each column family into the last level.
-    pub(super) fn merge_all(&self) -> Result<()> {
+    /// Writes all tables in memory, and merges a range of each column family into the last level.
+    pub(super) fn merge_range(&self, range: &Range) -> Result<()> {
         self.check_poison()?;
         self.rotate_now()?;
         self.exclude()?;
-        let result = self.flush_full().and_then(|()| self.merge_excluded());
+        let result = self.flush_full().and_then(|()| self.merge_excluded(range));
         self.running.lock().exclusive = false;
         self.signal.ended(true);
         result
@@ -440,7 +453,7 @@ impl Shared {
     }
 
     /// Flushes the tables in memory that nobody writes to now.
-    fn flush_full(&self) -> Result<()> {
+    pub(super) fn flush_full(&self) -> Result<()> {
         let newest = self.version.load().mems[0].log;
         let is_done = || self.version.load().mems.last().is_none_or(|mem| mem.log >= newest);
         loop {
@@ -460,23 +473,29 @@ impl Shared {
         }
     }
 
-    fn merge_excluded(&self) -> Result<()> {
+    fn merge_excluded(&self, range: &Range) -> Result<()> {
         for cf in Cf::ALL {
-            let version = self.version.load_full();
-            let tree = version.tree(cf);
-            let to = LEVELS - 1;
-            let is_merged =
-                tree.tables().all(|(level, table)| level == to && table.facts.is_clean());
-            if is_merged {
-                continue;
+            while let Some((job, is_whole)) = self.begin_excluded(cf, range) {
+                self.run_job(job)?;
+                if is_whole {
+                    break;
+                }
             }
-            let inputs: Vec<_> = tree.tables().map(|(_, table)| Arc::clone(table)).collect();
-            let pick = Pick { inputs, to, moves: false, score: 1.0 };
-            let job = self.merge_job(&version, cf, pick);
-            self.running.lock().merging += 1;
-            self.run_job(job)?;
         }
         Ok(())
+    }
+
+    /// Begins the merge of a range, or one that frees space if the disk has no room for it. Tells which.
+    fn begin_excluded(&self, cf: Cf, range: &Range) -> Option<(Job, bool)> {
+        let (version, room) = (self.version.load(), self.merge_room());
+        let tree = version.tree(cf);
+        let mut pick = whole_range(tree, range)?;
+        let is_whole = pick.bytes() <= room;
+        if !is_whole {
+            pick = fit(reclaim(tree, &self.options, self.horizon().oldest())?, tree, room);
+        }
+        self.running.lock().merging += 1;
+        Some((self.merge_job(&version, cf, pick), is_whole))
     }
 }
 

@@ -12,6 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
+use parking_lot::Mutex;
+
 use super::Shared;
 use super::frame::{Draft, FRAME_HEAD, LOG_HEAD, Stamp};
 use super::logfile::LogFile;
@@ -50,16 +52,11 @@ pub(super) struct Log {
 
 impl Log {
     /// Appends to a log that was just made, for a table in memory.
-    pub(super) fn new(
-        file: Arc<LogFile>,
-        allocated: u64,
-        last_seq: u64,
-        mem: Arc<Memtable>,
-    ) -> Log {
+    fn new(file: Arc<LogFile>, last_seq: u64, mem: Arc<Memtable>) -> Log {
         Log {
             file,
             end: LOG_HEAD as u64,
-            allocated: allocated.max(LOG_HEAD as u64),
+            allocated: LOG_HEAD as u64,
             last_seq,
             durable: last_seq,
             told: false,
@@ -77,6 +74,28 @@ impl Log {
 }
 
 impl Shared {
+    /// Returns the log, and begins it if the disk was too full for that so far.
+    ///
+    /// The logs of an earlier start are not written to again: their batches go into tables first.
+    pub(super) fn log(&self) -> Result<&Mutex<Log>> {
+        if let Some(log) = self.log.get() {
+            return Ok(log);
+        }
+        let mut empty_logs = self.empty_logs.lock();
+        if let Some(log) = self.log.get() {
+            return Ok(log);
+        }
+        self.check_poison()?;
+        self.flush_full()?;
+        let mem = Arc::clone(&self.version.load().mems[0]);
+        // Space is allocated by the first write.
+        let file = Arc::new(self.new_log(mem.log, 0)?);
+        let last_seq = self.visible.load(Ordering::SeqCst);
+        let log = self.log.get_or_init(|| Mutex::new(Log::new(file, last_seq, mem)));
+        empty_logs.drain(..).try_for_each(|id| self.folder.remove(&self.folder.log(id)))?;
+        Ok(log)
+    }
+
     /// Writes a group, and tells each request how it went.
     pub(super) fn commit(&self, group: &[Arc<Request<Draft>>]) {
         let mut group: Vec<&Request<Draft>> = group.iter().map(|request| &**request).collect();
@@ -96,12 +115,11 @@ impl Shared {
                 goes_on
             });
         }
-        let mut log = self.log.lock();
-        let Err(error) = self.commit_group(&mut log, &group) else { return };
-        if matches!(error, Error::DiskFull { .. }) && group.len() > 1 {
-            // A smaller one may fit, or only remove.
+        let Err(error) = self.commit_group(&group) else { return };
+        if matches!(error, Error::DiskFull { .. }) {
+            // One of them may fit, only remove, or find room after merges.
             for request in group {
-                if let Err(error) = self.commit_group(&mut log, &[request]) {
+                if let Err(error) = self.commit_after_merges(request) {
                     request.fail(error);
                 }
             }
@@ -113,7 +131,17 @@ impl Shared {
         }
     }
 
-    fn commit_group(&self, log: &mut Log, group: &[&Request<Draft>]) -> Result<()> {
+    fn commit_after_merges(&self, request: &Request<Draft>) -> Result<()> {
+        loop {
+            match self.commit_group(&[request]) {
+                Err(Error::DiskFull { .. }) if self.free_space() => {}
+                committed => return committed,
+            }
+        }
+    }
+
+    fn commit_group(&self, group: &[&Request<Draft>]) -> Result<()> {
+        let log = &mut *self.log()?.lock();
         self.check_poison()?;
         let drafts: Vec<&Draft> =
             group.iter().filter_map(|request| request.draft.as_ref()).collect();
@@ -155,7 +183,8 @@ impl Shared {
         }
         let only_removes = drafts.iter().all(|draft| draft.only_removes());
         if self.is_full(&log.mem) {
-            match self.rotate(log) {
+            let room = self.check_room(self.options.allocate_bytes, only_removes);
+            match room.and_then(|()| self.rotate(log)) {
                 // Removals may go on here, and free the space for a new log.
                 Err(Error::DiskFull { .. }) if only_removes => {}
                 done => done?,
@@ -167,15 +196,13 @@ impl Shared {
             return Ok(());
         }
         for len in [need + self.options.allocate_bytes, need] {
-            match log.file.file.allocate(len) {
-                Ok(()) => {
-                    log.allocated = len;
-                    return Ok(());
-                }
-                Err(error) => match log.file.failed("allocate space in the log", error) {
-                    Error::DiskFull { .. } if len > need => {}
-                    error => return Err(error),
-                },
+            let allocated = self.check_room(len - log.allocated, only_removes).and_then(|()| {
+                let failed = |error| log.file.failed("allocate space in the log", error);
+                log.file.file.allocate(len).map_err(failed)
+            });
+            match allocated {
+                Err(Error::DiskFull { .. }) if len > need => {}
+                allocated => return allocated.map(|()| log.allocated = len),
             }
         }
         unreachable!("the last length is the one that is needed")
@@ -199,7 +226,7 @@ impl Shared {
         let mut spare = self.spare.lock();
         let file = match spare.take() {
             Some(file) => file,
-            None => match self.new_log() {
+            None => match self.new_log(self.next_number(), self.options.allocate_bytes) {
                 Err(error @ Error::DiskFull { .. }) => return Err(error),
                 made => Arc::new(made.map_err(|error| self.poison(error))?),
             },
@@ -227,7 +254,7 @@ impl Shared {
 
     /// Lets the table in memory be written to disk, if there is anything in it.
     pub(super) fn rotate_now(&self) -> Result<()> {
-        let mut log = self.log.lock();
+        let mut log = self.log()?.lock();
         self.check_poison()?;
         if log.mem.last_seq() == 0 { Ok(()) } else { self.rotate(&mut log) }
     }
@@ -299,7 +326,7 @@ impl Shared {
     /// Makes everything durable that was written before the call, while writers go on.
     pub(super) fn sync_all(&self) -> Result<()> {
         let (files, seq) = {
-            let mut log = self.log.lock();
+            let mut log = self.log()?.lock();
             self.check_poison()?;
             log.waiting_since = None;
             if log.durable >= log.last_seq {
@@ -308,7 +335,7 @@ impl Shared {
             (log.unsynced(), log.last_seq)
         };
         self.sync_files(&files)?;
-        let mut log = self.log.lock();
+        let mut log = self.log()?.lock();
         log.durable = log.durable.max(seq);
         // The last one may have been written to since.
         let synced = &files[..files.len() - 1];
@@ -319,7 +346,7 @@ impl Shared {
     /// Syncs if the level `interval` asks for it at the moment `now`. Half of the interval is
     /// left for the sync itself.
     pub(super) fn sync_due(&self, now: Instant) -> Result<bool> {
-        let since = self.log.lock().waiting_since;
+        let since = self.log.get().and_then(|log| log.lock().waiting_since);
         let due = since.is_some_and(|since| now >= since + self.options.sync_delay());
         if due {
             self.sync_all()?;
@@ -329,8 +356,8 @@ impl Shared {
 
     /// Removes the log of a table in memory that is on disk now.
     pub(super) fn forget_log(&self, mem: &Memtable) {
-        {
-            let mut log = self.log.lock();
+        if let Some(log) = self.log.get() {
+            let mut log = log.lock();
             log.older.retain(|older| older.id != mem.log);
             log.durable = log.durable.max(mem.last_seq());
         }
@@ -343,8 +370,9 @@ impl Shared {
     /// Makes everything durable, and says so in the log with an empty frame: if the last batches
     /// are damaged later, the next start can tell that they were durable.
     pub(super) fn close(&self) -> Result<()> {
+        let Some(log) = self.log.get() else { return Ok(()) };
         self.sync_all()?;
-        let log = self.log.lock();
+        let log = log.lock();
         if log.end + FRAME_HEAD as u64 > log.allocated || log.end == LOG_HEAD as u64 {
             return Ok(());
         }
@@ -376,7 +404,7 @@ mod tests {
         let mut batch = Batch::new();
         batch.put(Cf::Default, "key", vec![7; 1_000]);
         engine.write(batch, Durability::Never).unwrap();
-        let log = engine.shared.log.lock();
+        let log = engine.shared.log().unwrap().lock();
         let stats = engine.stats();
         assert!((before + 1_000..before + 1_100).contains(&stats.disk_bytes), "{stats:?}");
         drop(log);

@@ -9,14 +9,14 @@ use crate::{Error, Result};
 pub struct Options {
     /// A random number that tells this folder from others; it is stored when the folder is made.
     pub uid: u64,
-    /// A table in memory is written to disk once it takes so many bytes. 4 KiB to 1 GiB.
+    /// A table in memory is written to disk once it takes this many bytes. 4 KiB to 1 GiB.
     pub memtable_bytes: usize,
     /// Most tables in memory, the one that is written to included; 2 or more. Writers wait while
     /// there are as many, and the newest is full.
     pub memtables_max: usize,
-    /// A table on disk is ended once it has so many bytes.
+    /// A table on disk is ended once it has this many bytes.
     pub table_bytes: u64,
-    /// A block is ended once its content has so many bytes. 64 bytes to 1 MiB.
+    /// A block is ended once its content has this many bytes. 64 bytes to 1 MiB.
     pub block_bytes: usize,
     /// Whether blocks are compressed with lz4.
     pub compress: bool,
@@ -35,6 +35,10 @@ pub struct Options {
     pub allocate_bytes: u64,
     /// Space in the log that only deletes may use, in bytes: they work on a full disk.
     pub reserve_bytes: u64,
+    /// Bytes of the disk that puts leave free for flushes and merges.
+    pub free_bytes: u64,
+    /// With fewer free bytes than this, merges reclaim space before the sizes of the levels call for them.
+    pub merge_below_bytes: u64,
     /// Most bytes in a group of batches that are written and synced together.
     pub group_bytes: usize,
     /// Size of the cache of blocks in bytes, filters and indexes included; 0 turns it off.
@@ -67,6 +71,8 @@ impl Default for Options {
             level_ratio: 10,
             allocate_bytes: 16 << 20,
             reserve_bytes: 1 << 20,
+            free_bytes: 0,
+            merge_below_bytes: 0,
             group_bytes: 4 << 20,
             cache_bytes: 64 << 20,
             slice_bytes: 1 << 20,
@@ -77,7 +83,31 @@ impl Default for Options {
     }
 }
 
+/// Minimum number of tables that fit on a disk, unless they would be smaller than [`TABLE_BYTES_MIN`].
+const TABLES_MIN: u64 = 512;
+const TABLE_BYTES_MIN: u64 = 8 << 10;
+
+/// Puts leave room for this many tables of the configured size, or this fraction of a small disk.
+const FREE_TABLES: u64 = 12;
+const FREE_PART: u64 = 20;
+
 impl Options {
+    /// Fits the sizes to a disk of `disk_bytes`, so that merges find room on it when puts no longer do.
+    #[must_use]
+    pub fn for_disk(self, disk_bytes: u64) -> Options {
+        let largest = (disk_bytes / TABLES_MIN).max(TABLE_BYTES_MIN);
+        let free_bytes = (disk_bytes / FREE_PART).max(FREE_TABLES * TABLE_BYTES_MIN);
+        Options {
+            memtable_bytes: (self.memtable_bytes as u64).min(largest) as usize,
+            table_bytes: self.table_bytes.min(largest),
+            level_bytes: self.level_bytes.min(4 * largest),
+            allocate_bytes: self.allocate_bytes.min(largest / 2),
+            reserve_bytes: self.reserve_bytes.min(largest / 4),
+            free_bytes: free_bytes.min(FREE_TABLES.saturating_mul(self.table_bytes)),
+            ..self
+        }
+    }
+
     /// How long a batch may wait before its sync is begun.
     pub(super) fn sync_delay(&self) -> Duration {
         Duration::from_millis(self.sync_interval_ms) / 2

@@ -7,12 +7,20 @@
 //!
 //! A level that is too full gives the table to the one below that overlaps the least there, for
 //! its size, and that removes the most. A table that overlaps nothing moves down as it is.
+//!
+//! On a disk that is short of space, removals go down at once ([`reclaim`]), in merges that fit ([`fit`]).
 
 use std::sync::Arc;
+
+use bytes::Bytes;
 
 use super::Options;
 use super::table::Table;
 use super::version::{LEVELS, Tree};
+use crate::Range;
+
+/// On a disk that is short of space, the levels above the last one may hold this fraction of its size.
+const UNMERGED_PART: u64 = 32;
 
 /// Tables to be merged into a level.
 #[derive(Clone, Debug)]
@@ -23,6 +31,20 @@ pub(super) struct Pick {
     pub(super) moves: bool,
     /// How urgent it is; 1 or more.
     pub(super) score: f64,
+    /// A key at which a new table must begin.
+    pub(super) cut: Option<Bytes>,
+}
+
+impl Pick {
+    /// Creates a plain merge of the lowest urgency.
+    pub(super) fn new(inputs: Vec<Arc<Table>>, to: usize) -> Pick {
+        Pick { inputs, to, moves: false, score: 1.0, cut: None }
+    }
+
+    /// Returns an estimate of the space that the merge needs, in bytes.
+    pub(super) fn bytes(&self) -> u64 {
+        if self.moves { 0 } else { self.inputs.iter().map(|table| table.len).sum() }
+    }
 }
 
 /// Sizes that the levels should have, and the level that level 0 goes into.
@@ -64,7 +86,67 @@ pub(super) fn pick(tree: &Tree, options: &Options) -> Option<Pick> {
     found
 }
 
-/// Whether a table is worth to be merged because of what it removes.
+/// Returns a merge that may free space. Every reader sees the batches up to `oldest`.
+pub(super) fn reclaim(tree: &Tree, options: &Options, oldest: u64) -> Option<Pick> {
+    let (last, deepest) = (LEVELS - 1, tree.deepest()?);
+    // Such a table has kept versions for views that are closed by now.
+    let is_stale = |table: &&Arc<Table>| {
+        table.is_free() && !table.facts.is_clean() && table.facts.newest <= oldest
+    };
+    if let Some(table) = tree.level(last).iter().find(is_stale) {
+        return Some(Pick::new(vec![Arc::clone(table)], last));
+    }
+    let unmerged: u64 = (0..last).map(|level| tree.bytes(level)).sum();
+    let may_overwrite_much = unmerged > tree.bytes(last) / UNMERGED_PART;
+    let wanted = |table: &Table| may_overwrite_much || !table.facts.is_clean();
+    let lowest = (1..last).rev().find_map(|level| downward(tree, level, deepest, 1.0, wanted));
+    if lowest.is_some() || !tree.level(0).iter().any(|table| wanted(table)) {
+        return lowest;
+    }
+    let eager = Options { level0_tables: 1, ..options.clone() };
+    level0(tree, &eager, targets(tree, options).0, deepest)
+}
+
+/// Replaces a merge that needs more than `room` bytes by a step towards it.
+///
+/// Its oldest upper table goes down alone. If that is still too much, the table is cut in two, each of which overlaps
+/// half of the tables below. In the end a merge needs room for two tables.
+pub(super) fn fit(pick: Pick, tree: &Tree, room: u64) -> Pick {
+    if pick.bytes() <= room {
+        return pick;
+    }
+    let is_upper = |table: &&Arc<Table>| tree.level(pick.to).iter().all(|it| it.id != table.id);
+    let Some(upper) = pick.inputs.iter().rfind(is_upper) else { return pick };
+    let upper = std::slice::from_ref(upper);
+    let below = overlapping(tree, pick.to, upper);
+    let alone = Pick::new([upper, &below].concat(), pick.to);
+    // Level 0 is ordered by the numbers of its tables, so only flushes add to it.
+    if alone.bytes() <= room || below.len() < 2 || pick.to == 1 {
+        return alone;
+    }
+    let cut = Some(below[below.len() / 2].facts.low.clone());
+    Pick { cut, ..Pick::new(upper.to_vec(), pick.to - 1) }
+}
+
+/// Returns the merge that brings all of a range into the last level; `None` if it would change nothing.
+pub(super) fn whole_range(tree: &Tree, range: &Range) -> Option<Pick> {
+    let (mut inputs, mut is_merged) = (Vec::new(), true);
+    for level in 0..LEVELS {
+        let mut found: Vec<_> =
+            tree.overlapping(level, &range.start, range.end.as_deref()).cloned().collect();
+        // No table may pass an older one with the same keys on its way down.
+        if level > 0 {
+            found = overlapping(tree, level, &[&inputs[..], &found].concat());
+        } else if !found.is_empty() {
+            found = tree.level(0).into();
+        }
+        is_merged &= found.iter().all(|table| level == LEVELS - 1 && table.facts.is_clean());
+        inputs.append(&mut found);
+    }
+    (!is_merged).then(|| Pick::new(inputs, LEVELS - 1))
+}
+
+/// Whether a table is worth merging because of what it removes.
 fn removes_much(table: &Table) -> bool {
     let facts = &table.facts;
     !facts.ranges.is_empty() || facts.deletes * 2 > facts.puts + facts.deletes
@@ -85,7 +167,7 @@ fn level0(tree: &Tree, options: &Options, base: usize, deepest: usize) -> Option
     let score = tables.len() as f64 / options.level0_tables as f64;
     let mut inputs = tables.to_vec();
     inputs.extend(below);
-    Some(Pick { inputs, to, moves, score })
+    Some(Pick { moves, score, ..Pick::new(inputs, to) })
 }
 
 /// The level that level 0 is merged into, and the tables there that overlap with it.
@@ -143,7 +225,7 @@ fn downward(
                 below.is_empty() && may_move(std::slice::from_ref(table), level + 1, deepest);
             let mut inputs = vec![Arc::clone(table)];
             inputs.extend(below);
-            best = Some((cost, Pick { inputs, to: level + 1, moves, score }));
+            best = Some((cost, Pick { moves, score, ..Pick::new(inputs, level + 1) }));
         }
     }
     best.map(|(_, pick)| pick)

@@ -38,8 +38,10 @@ pub(super) struct Target {
     pub(super) uid: u64,
     pub(super) cf: Cf,
     pub(super) layout: Layout,
-    /// A table is ended once it has so many bytes.
+    /// A table is ended once it has this many bytes.
     pub(super) table_bytes: u64,
+    /// A key at which a new table must begin.
+    pub(super) cut: Option<Bytes>,
 }
 
 /// What a rewrite reads.
@@ -147,7 +149,7 @@ impl Rewrite {
         }
     }
 
-    /// Rewrites about so many bytes. Returns whether there is more. A new table gets its number from
+    /// Rewrites about this many bytes. Returns whether there is more. A new table gets its number from
     /// `number`.
     pub(super) fn step(&mut self, bytes: usize, number: &impl Fn() -> u64) -> Result<bool> {
         if let Some(inputs) = self.inputs.take() {
@@ -158,14 +160,15 @@ impl Rewrite {
             if done >= bytes {
                 return Ok(true);
             }
+            if let Some(cut) = self.target.cut.take_if(|cut| **cut <= *self.merger.key()) {
+                self.end_before(Some(cut), number)?;
+            }
             done += self.next_key(number)?;
         }
-        let from = self.from.take();
-        let rest = self.kept.clipped(from.as_deref(), None);
-        if self.writer.is_none() && !rest.is_empty() {
-            self.writer = Some(self.create(number())?);
+        if let Some(cut) = self.target.cut.take() {
+            self.end_before(Some(cut), number)?;
         }
-        self.end_table(rest)?;
+        self.end_before(None, number)?;
         Ok(false)
     }
 
@@ -184,7 +187,13 @@ impl Rewrite {
         TableWriter::create(folder, *uid, id, *cf, *layout)
     }
 
-    fn end_table(&mut self, ranges: Ranges) -> Result<()> {
+    /// Ends the current table with the removed ranges before `end`, where the next table begins.
+    fn end_before(&mut self, end: Option<Bytes>, number: &impl Fn() -> u64) -> Result<()> {
+        let ranges = self.kept.clipped(self.from.as_deref(), end.as_deref());
+        self.from = end;
+        if self.writer.is_none() && !ranges.is_empty() {
+            self.writer = Some(self.create(number())?);
+        }
         if let Some(writer) = self.writer.take() {
             self.tables.push(Arc::new(writer.finish(ranges)?));
         }
@@ -198,9 +207,7 @@ impl Rewrite {
         key.clear();
         key.extend_from_slice(self.merger.key());
         if self.writer.as_ref().is_some_and(|writer| writer.bytes() >= self.target.table_bytes) {
-            let ranges = self.kept.clipped(self.from.as_deref(), Some(&key));
-            self.end_table(ranges)?;
-            self.from = Some(Bytes::copy_from_slice(&key));
+            self.end_before(Some(Bytes::copy_from_slice(&key)), number)?;
         }
         let oldest = self.horizon.oldest();
         let mut removals = self.ranges.of(&key).iter().peekable();

@@ -13,6 +13,7 @@ mod crash;
 mod errors;
 #[path = "disk/faults.rs"]
 mod faults;
+#[path = "disk/full.rs"]
 mod full;
 #[path = "disk/fuzz.rs"]
 mod fuzz;

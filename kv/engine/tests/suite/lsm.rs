@@ -13,6 +13,8 @@ mod errors;
 mod failed_jobs;
 #[path = "disk/faults.rs"]
 mod faults;
+#[path = "disk/full.rs"]
+mod full;
 #[path = "disk/fuzz.rs"]
 mod fuzz;
 #[path = "disk/history.rs"]

@@ -64,6 +64,12 @@ fn open_lsm(config: &Config) -> engine::Result<Arc<dyn Engine>> {
         cache_bytes: config.cache_size.0,
         ..defaults
     };
+    let disk_bytes = disk_bytes(&config.path);
+    let mut options = options.for_disk(disk_bytes);
+    if config.is_clustered() {
+        options.free_bytes /= CLUSTER_PART;
+        options.merge_below_bytes = wanted_free_bytes(config, disk_bytes);
+    }
     Ok(Arc::new(lsm::open(RealFs::shared(), &config.path, options)?))
 }
 

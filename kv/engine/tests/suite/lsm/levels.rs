@@ -1,10 +1,15 @@
 //! Workloads that fill several levels, and what must hold of them.
 
-use tinykv_engine::{Batch, Cf};
+use std::sync::Arc;
+
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
+use tinykv_engine::{Batch, Cf, Durability, Engine, Range};
+use wal::{Fs, MemFs};
 
 use super::crash::check_named;
 use super::script::{Script, Step, common, delete_range, large};
-use super::store::{delete, put};
+use super::store::{Content, FOLDER, Options, delete, maintain, noise, open, open_at, put, small};
 
 /// Tables in memory fill, are written, and are merged, while writes go on.
 fn flushes() -> Script {
@@ -64,4 +69,51 @@ fn crash_in_levels() {
 #[test]
 fn crash_with_two_logs_that_are_not_synced() {
     check_named("two logs");
+}
+
+#[test]
+fn the_merge_of_a_range_frees_its_space_and_leaves_other_tables_alone() {
+    let engine = open(Arc::new(MemFs::new())).unwrap();
+    let write = |batch| engine.write(batch, Durability::Never).unwrap();
+    (100..200).for_each(|key| write(put(format!("{key}"), noise(key, 1000))));
+    engine.merge().unwrap();
+    let before = engine.stats();
+    (120..140).step_by(2).for_each(|key| write(delete(format!("{key}"))));
+    engine.merge_range(&Range::new("120", "140")).unwrap();
+    let after = engine.stats();
+    assert!(after.disk_bytes < before.disk_bytes * 93 / 100, "{before:?}\n{after:?}");
+    assert!(after.written_bytes - before.written_bytes < before.disk_bytes / 4);
+}
+
+#[test]
+fn merges_of_ranges_and_merges_in_little_room_change_no_key() {
+    for seed in 0..20 {
+        let (fs, mut random) = (MemFs::new(), SmallRng::seed_from_u64(seed));
+        let options = Options { level0_tables: 4, merge_below_bytes: 1 << 20, ..small() };
+        let (engine, mut model) =
+            (open_at(Arc::new(fs.clone()), FOLDER, options).unwrap(), Content::default());
+        for step in 0..400 {
+            let first = random.random_range(100..200);
+            let range =
+                Range::new(format!("{first}"), format!("{}", first + random.random_range(1..9)));
+            let mut batch = Batch::new();
+            match random.random_range(0..40) {
+                0 | 1 => engine.merge_range(&range).unwrap(),
+                2 => {
+                    fs.set_capacity(Some(1 << 30));
+                    let room = fs.room(FOLDER.as_ref()).unwrap();
+                    fs.set_capacity(Some(room.total - room.free + (24 << 10)));
+                    maintain(&engine).unwrap();
+                    fs.set_capacity(None);
+                }
+                3..15 => engine.rotate().unwrap(),
+                15 => _ = batch.delete_range(Cf::Default, range),
+                16..20 => _ = batch.delete(Cf::Default, range.start),
+                _ => _ = batch.put(Cf::Default, range.start, noise(step, 500)),
+            }
+            model.apply(&batch);
+            engine.write(batch, Durability::Never).unwrap();
+            assert!(Content::read(&engine).unwrap() == model, "seed {seed}, step {step}");
+        }
+    }
 }

@@ -3,15 +3,16 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use tinykv_engine::{Batch, Cf, Durability, Engine, Error, Range, bitcask};
+use tinykv_engine::{Batch, Cf, Direction, Durability, Engine, Error, Range};
 use wal::MemFs;
+
+use super::store::{Opened, Options, noise, open_at, step};
 
 /// A disk, and the engine that fills it.
 struct Disk {
     fs: MemFs,
     bytes: u64,
-    engine: bitcask::Bitcask,
+    engine: Opened,
     value_bytes: usize,
 }
 
@@ -23,9 +24,9 @@ impl Disk {
         Disk { fs, bytes, engine, value_bytes }
     }
 
-    fn open(fs: &MemFs, bytes: u64) -> bitcask::Bitcask {
-        let options = bitcask::Options { background: false, ..bitcask::Options::default() };
-        bitcask::open(Arc::new(fs.clone()), Path::new("data"), options.for_disk(bytes)).unwrap()
+    fn open(fs: &MemFs, bytes: u64) -> Opened {
+        let options = Options { background: false, ..Options::default() };
+        open_at(Arc::new(fs.clone()), Path::new("data"), options.for_disk(bytes)).unwrap()
     }
 
     fn restart(self) -> Disk {
@@ -37,11 +38,11 @@ impl Disk {
     fn put(&self, key: usize) -> Result<(), Error> {
         if key.is_multiple_of(50) {
             // As the thread in the background does: hints take space too.
-            while self.engine.merge_step().unwrap() {}
+            while step(&self.engine).unwrap() {}
         }
         let mut batch = Batch::new();
-        let value = vec![key as u8; self.value_bytes];
-        batch.put(Cf::Default, format!("key{key:0>9}"), Bytes::from(value));
+        let value = noise(key as u32, self.value_bytes);
+        batch.put(Cf::Default, format!("key{key:0>9}"), value);
         self.engine.write(batch, Durability::Never)
     }
 
@@ -51,6 +52,12 @@ impl Disk {
         let error = self.put(refused).unwrap_err();
         assert!(matches!(error, Error::DiskFull { .. }), "{error}");
         refused - first
+    }
+
+    fn keys(&self) -> usize {
+        let view = self.engine.view().unwrap();
+        let keys = view.keys(Cf::Default, Range::all(), Direction::Forward);
+        keys.collect::<Result<Vec<_>, _>>().unwrap().len()
     }
 
     fn delete(&self, key: usize) {
@@ -75,7 +82,7 @@ fn what_every_second_removal_frees_can_be_used_again() {
         let disk = disk.restart();
         let again = disk.fill(count);
         assert!(again >= count * 2 / 5, "{again} of {count} on {what:?}");
-        assert_eq!(disk.engine.stats().cfs[0].keys as usize, count / 2 + again);
+        assert_eq!(disk.keys(), count / 2 + again);
     }
 }
 
@@ -85,7 +92,7 @@ fn what_forty_percent_of_removals_free_can_be_used_again() {
         let what = (disk.bytes, disk.value_bytes);
         let count = disk.fill(0);
         (0..count).filter(|key| key % 5 < 2).for_each(|key| disk.delete(key));
-        while disk.engine.merge_step().unwrap() {}
+        while step(&disk.engine).unwrap() {}
         let again = disk.fill(count);
         assert!(again >= count * 3 / 10, "{again} of {count} on {what:?}");
     }
@@ -116,4 +123,18 @@ fn keys_are_overwritten_for_as_long_as_their_newest_values_fit() {
             (0..count / 4).for_each(|n| disk.put(key(n + round)).unwrap());
         }
     }
+}
+
+#[test]
+fn an_engine_starts_on_a_disk_that_others_have_filled() {
+    let mut disk = Disk::new(16 << 20, 1000);
+    (0..110).for_each(|key| disk.put(key).unwrap());
+    disk.fs.set_capacity(Some(0));
+    for _ in 0..2 {
+        disk = disk.restart();
+        assert_eq!(disk.keys(), 110);
+    }
+    disk.fs.set_capacity(Some(disk.bytes));
+    disk.put(110).unwrap();
+    assert_eq!(disk.restart().keys(), 111);
 }
