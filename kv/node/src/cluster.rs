@@ -25,6 +25,7 @@
 mod atomic;
 mod backup;
 mod commit_ts;
+mod confirmed;
 mod consistency;
 mod damage;
 mod directory;
@@ -55,6 +56,7 @@ use proto::store::ReadIndex;
 use raftstore::{KeySpan, Metrics, Proposal, RegionStatus, Store};
 
 use self::commit_ts::CommitTimestamps;
+use self::confirmed::ConfirmedReads;
 use self::consistency::Turns;
 use self::directory::Directory;
 use self::growth::Growth;
@@ -100,7 +102,7 @@ pub struct ClusterOptions {
     pub members: BTreeMap<StoreId, String>,
     /// Approximate maximum number of ticks of an election.
     pub election_ticks: u32,
-    /// Bytes of the disk that are kept free; `None` means 128 MiB, or a twentieth of a small disk.
+    /// Bytes of the disk that are kept free; `None` means [`disk_reserve`].
     pub reserve_bytes: Option<u64>,
     /// Another number in each life of the store, such as a random one: an answer to what the store
     /// asked in an earlier life is told apart by it.
@@ -146,6 +148,7 @@ pub struct Raft<R> {
     confirming: BTreeMap<u64, (RegionId, Vec<Waiter>)>,
     /// Readers with a confirmed read index that is not applied here yet.
     waiting: BTreeMap<RegionId, Vec<(ReadIndex, Vec<Waiter>)>>,
+    confirmed: ConfirmedReads,
     /// Questions to other stores in flight.
     questions: BTreeMap<u64, Question>,
     commit_ts: CommitTimestamps,
@@ -241,6 +244,7 @@ impl<R> Raft<R> {
             queue: VecDeque::new(),
             waiters: BTreeMap::new(),
             parked: Parked::new(),
+            confirmed: ConfirmedReads::default(),
             unlocated: Vec::new(),
             relays: BTreeMap::new(),
             confirming: BTreeMap::new(),
@@ -330,6 +334,7 @@ impl<R> Raft<R> {
             return;
         }
         self.pins.expire(self.now);
+        self.confirmed.expire(self.ticks);
         self.end_lock_waits();
         self.expire();
         self.check_room();
@@ -344,14 +349,20 @@ impl<R> Raft<R> {
         self.unpark_all();
     }
 
-    /// Measures the disk periodically, and reacts to a shortage of space.
+    /// Begins a measurement of the disk.
     pub(super) fn measure_room(&mut self) {
-        self.room.measures();
+        let proposed = self.jobs.select(|job| job.state == JobState::Proposed).into_iter();
+        let bytes = proposed.filter_map(|number| match &self.jobs.get(number)?.work {
+            JobWork::Commands { chunk, .. } => Some(chunk.bytes() as u64),
+            _ => None,
+        });
+        self.room.measures(bytes.sum());
         self.out.work.push(Work::MeasureRoom);
     }
 
+    /// Measures the disk periodically, and reacts to a shortage of space.
     fn check_room(&mut self) {
-        if self.ticks.is_multiple_of(MEASURE_TICKS) {
+        if self.ticks.is_multiple_of(MEASURE_TICKS) || self.room.is_overbooked() {
             self.measure_room();
         }
         if self.room.is_retry_due(self.ticks) {

@@ -39,7 +39,17 @@ impl<R> Raft<R> {
     /// Begins a read of keys in one region.
     pub(super) fn begin_read(&mut self, number: u64, chunk: &Arc<Chunk>, at: (RegionId, Epoch)) {
         let read = PendingRead::Commands(Arc::clone(chunk));
-        self.await_views(number, read, vec![at]);
+        let (region, version) = (at.0, at.1.version);
+        let is_confirmed =
+            self.confirmed.permits(chunk, region, version, self.store.readable_index(region))
+                && self.store.region(region).is_some_and(|it| it.epoch.version == version);
+        if !is_confirmed {
+            return self.await_views(number, read, vec![at]);
+        }
+        let Some(job) = self.jobs.get_mut(number) else { return };
+        job.work = JobWork::Read { read, views: vec![None] };
+        let waiter = Waiter { job: number, part: 0, version, read_ts: Timestamp::default() };
+        self.permit(region, waiter, Time(self.store.executed_time(region)));
     }
 
     /// Begins a read of parts of a range, one per region.
@@ -163,7 +173,7 @@ impl<R> Raft<R> {
             match self.is_question(waiter.job) {
                 _ if self.holds_read(region, time, waiter) => {}
                 true => self.set_read_index(waiter, Some(read)),
-                false => self.permit(waiter, time),
+                false => self.permit(region, waiter, time),
             }
         }
     }
@@ -201,7 +211,11 @@ impl<R> Raft<R> {
     }
 
     /// Passes the view of this round to a reader, with the time that decides what has expired.
-    fn permit(&mut self, waiter: Waiter, time: Time) {
+    fn permit(&mut self, region: RegionId, waiter: Waiter, time: Time) {
+        if waiter.read_ts != Timestamp::default() {
+            let applied = self.store.readable_index(region);
+            self.confirmed.insert((waiter.read_ts, region, waiter.version), applied);
+        }
         let view = match self.view() {
             Ok(view) => TimedView { view, time },
             Err(error) => {
@@ -404,7 +418,9 @@ impl<R> Raft<R> {
                 let time = read.time.max(executed);
                 for waiter in waiters {
                     match version {
-                        Some(version) if version == waiter.version => due.push((waiter, time)),
+                        Some(version) if version == waiter.version => {
+                            due.push((*region, waiter, time))
+                        }
                         Some(_) => {
                             mark!("a read waits for a region that has split meanwhile");
                             moved.push(waiter);
@@ -419,7 +435,7 @@ impl<R> Raft<R> {
         }
         self.waiting.retain(|_, waiting| !waiting.is_empty());
         moved.into_iter().for_each(|waiter| self.read_again(waiter));
-        due.into_iter().for_each(|(waiter, time)| self.permit(waiter, time));
+        due.into_iter().for_each(|(region, waiter, time)| self.permit(region, waiter, time));
     }
 
     /// Removes readers whose jobs are finished.

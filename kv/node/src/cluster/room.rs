@@ -10,6 +10,10 @@
 //! what other leaders replicate to it. Once the disk is full, the log and the applier keep the pending
 //! writes in order, and retry them. Nothing that is pending was promised or answered. When space is
 //! available again, the store resumes without intervention.
+//!
+//! A cluster must not fill its own disks: a committed entry that finds no room holds up the removals behind it. So
+//! a leader counts the writes that the last measurement has not seen, and lets further ones wait for the next
+//! measurement if these may have used up the space above the reserve.
 
 use std::collections::BTreeMap;
 
@@ -29,9 +33,9 @@ pub(super) const RETRY_TICKS: u64 = 5;
 pub(super) const TRANSFER_TICKS: u64 = 50;
 
 /// Default reserve: these bytes, or this fraction of a small disk. The engine leaves less free, so that what
-/// was proposed before the shortage can be applied.
+/// was proposed before the shortage can be applied, even if the log grows by two segments meanwhile.
 const RESERVE_BYTES: u64 = 512 << 20;
-const RESERVED_PART: u64 = 20;
+const RESERVED_PART: u64 = 10;
 
 /// The space is measured again once this part of the reserve was logged, and at least these bytes.
 const UNMEASURED_PART: u64 = 8;
@@ -59,6 +63,11 @@ pub(super) struct Room {
     unmeasured_bytes_max: u64,
     /// Size and free space of the disk in bytes; 0 if they are unknown.
     disk: (u64, u64),
+    /// Free bytes above the reserve; `None` if they are unknown.
+    spare_bytes: Option<u64>,
+    /// Bytes of proposed writes that the last measurement may not have seen, and the same for one in flight.
+    promised_bytes: u64,
+    next_promised_bytes: Option<u64>,
     is_low: bool,
     log_is_full: bool,
     /// Tick at which the applier found the disk full.
@@ -112,7 +121,10 @@ impl Room {
             true => reserve.saturating_add(reserve / EASED_PART),
             false => reserve,
         };
-        self.is_low = free.saturating_sub(report.unapplied_bytes) < wanted;
+        let free = free.saturating_sub(report.unapplied_bytes);
+        self.is_low = free < wanted;
+        self.spare_bytes = Some(free.saturating_sub(reserve));
+        self.promised_bytes = self.next_promised_bytes.take().unwrap_or(self.promised_bytes);
     }
 
     /// Returns size and free space of the disk in bytes as measured last; 0 if they are unknown.
@@ -120,9 +132,21 @@ impl Room {
         self.disk
     }
 
-    /// Records that a measurement begins.
-    pub(super) fn measures(&mut self) {
+    /// Records that a measurement begins while writes of `proposed_bytes` are not applied yet.
+    pub(super) fn measures(&mut self, proposed_bytes: u64) {
         self.unmeasured_bytes = 0;
+        self.next_promised_bytes.get_or_insert(proposed_bytes);
+    }
+
+    /// Records a proposed write.
+    pub(super) fn proposed(&mut self, bytes: u64) {
+        self.promised_bytes += bytes;
+        self.next_promised_bytes = self.next_promised_bytes.map(|it| it + bytes);
+    }
+
+    /// Whether proposed writes may have used up the space above the reserve.
+    pub(super) fn is_overbooked(&self) -> bool {
+        self.spare_bytes.is_some_and(|spare| self.promised_bytes > spare)
     }
 
     /// Records a write to the log. Returns whether the space must be measured before the next period: a fast
@@ -200,12 +224,19 @@ impl Room {
         self.short.as_ref().map(|short| short.of)
     }
 
-    /// Decides whether a write to a led region may be proposed now, waits for another leader, or is
-    /// refused.
+    /// Decides whether a write to a led region may be proposed now, waits, or is refused.
     pub(super) fn admits(&self, region: RegionId, chunk: &Chunk, now: u64) -> WriteDecision {
-        let Some(short) = &self.short else { return WriteDecision::Admit };
-        if short.of == Shortage::Low && frees_room(chunk) {
-            return WriteDecision::Admit;
+        let Some(short) = &self.short else {
+            let waits = self.is_overbooked() && !frees_room(chunk);
+            return if waits { WriteDecision::Wait } else { WriteDecision::Admit };
+        };
+        match short.of {
+            Shortage::Low if frees_room(chunk) => return WriteDecision::Admit,
+            // A merge or a purge of the log may be about to give space back.
+            Shortage::Full if frees_room(chunk) && now < short.since + 2 * self.election_ticks => {
+                return WriteDecision::Wait;
+            }
+            _ => {}
         }
         // A region that this store has begun to lead is transferred at the next tick. Writes wait for
         // the first transfer only: if leadership comes back, no store may have space.
@@ -242,7 +273,7 @@ mod tests {
     use super::*;
 
     fn report(free: u64) -> RoomReport {
-        RoomReport { disk: Some((1000 << 20, free << 20)), unapplied_bytes: 0, log_is_full: false }
+        RoomReport { disk: Some((500 << 20, free << 20)), unapplied_bytes: 0, log_is_full: false }
     }
 
     const REGION: RegionId = RegionId(1);
@@ -279,12 +310,12 @@ mod tests {
     fn many_logged_bytes_ask_for_a_measurement() {
         let mut room = Room::new(None, 10);
         assert!(!room.logged(1 << 30), "the first measurement is periodic");
-        room.measures();
+        room.measures(0);
         room.measured(report(100));
         // The reserve is 50 MiB.
         assert!(!room.logged(6 << 20));
         assert!(room.logged(1 << 20));
-        room.measures();
+        room.measures(0);
         assert!(!room.logged(1 << 20));
     }
 
@@ -302,7 +333,8 @@ mod tests {
         assert_eq!(room.admits(REGION, &put(), 25), WriteDecision::Refuse(Shortage::Low));
         room.stalled(26);
         assert_eq!(room.decide(26), None);
-        assert_eq!(room.admits(REGION, &delete, 26), WriteDecision::Refuse(Shortage::Full));
+        assert_eq!(room.admits(REGION, &delete, 26), WriteDecision::Wait);
+        assert_eq!(room.admits(REGION, &delete, 46), WriteDecision::Refuse(Shortage::Full));
         assert_eq!(room.decide(46), Some(Reaction::GiveUpWrites));
         assert!(!room.is_retry_due(27) && room.is_retry_due(31) && !room.is_retry_due(32));
     }

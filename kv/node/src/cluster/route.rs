@@ -366,6 +366,7 @@ impl<R> Raft<R> {
         };
         let chunk = converted.as_ref().unwrap_or(chunk);
         let command = encoded.unwrap_or_else(|| encode_writes(chunk));
+        self.room.proposed(command.len() as u64);
         self.growth.wrote(target.region, command.len());
         let Target { region, epoch, keys } = target;
         let local = Some(Arc::clone(chunk));

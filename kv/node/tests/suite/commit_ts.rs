@@ -184,3 +184,20 @@ fn a_client_that_names_the_region_commits_in_one_phase_across_a_change_of_leader
     cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
     assert_eq!(committed(&cluster, call), Some(601));
 }
+
+#[test]
+fn only_the_first_read_at_a_timestamp_asks_other_stores() {
+    for reader in STORES {
+        let (mut cluster, leader) = known();
+        cluster.ask(leader, commit(150));
+        let first = cluster.ask(reader, read(200));
+        cluster.until("the read is answered", |cluster| cluster.answers.contains_key(&first));
+        cluster.silent.insert(reader);
+        let again = cluster.ask(reader, read(200));
+        assert_eq!(value(&cluster, again), Some(150));
+        for ts in [199, 201, u64::MAX] {
+            let other = cluster.ask(reader, read(ts));
+            assert!(!cluster.answers.contains_key(&other), "at {ts} on store {reader}");
+        }
+    }
+}

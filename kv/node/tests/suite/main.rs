@@ -20,3 +20,4 @@ mod large;
 mod leaderless;
 mod lock_queue;
 mod machine;
+mod room;
