@@ -128,9 +128,10 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
     if options.designs {
         return try_designs(metadata, &woven, &lists, options);
     }
+    let timed = green_programs(metadata, &woven, &chosen, options, has_own)?;
     let mut tried = Vec::new();
     for of in &chosen {
-        tried.extend(try_crate(metadata, &woven, of, options, has_own)?);
+        tried.extend(try_crate(of, &timed, options, has_own)?);
     }
     let survived = tried.iter().filter(|it| !it.is_caught()).count();
     let seconds = started.elapsed().as_secs();
@@ -179,28 +180,29 @@ fn each<'a>(chosen: &'a [Chosen<'a>]) -> impl Iterator<Item = (&'a Chosen<'a>, &
     chosen.iter().flat_map(|of| of.bugs.iter().map(move |(name, bug)| (of, *name, *bug)))
 }
 
-/// Tries the bugs of one crate. With `has_own`, a learner's own tests are tried too.
-fn try_crate(
+/// Builds the programs that the bugs need, all at once, and checks that they pass without a bug. Returns them with
+/// their seconds, the quickest first.
+fn green_programs(
     metadata: &Metadata,
     woven: &Woven,
-    of: &Chosen<'_>,
+    chosen: &[Chosen<'_>],
     options: &Options,
     has_own: bool,
-) -> Result<Vec<Tried>> {
+) -> Result<Vec<(f64, Program)>> {
     let packages: BTreeSet<&str> =
-        of.bugs.iter().flat_map(|(_, bug)| suites(of.package, bug)).collect();
+        each(chosen).flat_map(|(of, _, bug)| suites(of.package, bug)).collect();
     let mut features: Vec<String> = Vec::new();
     if let Some(feature) = &options.with {
         features.extend(packages.iter().map(|package| format!("{package}/{feature}")));
     }
-    let is_of_stages = !has_own && of.bugs.iter().all(|(_, bug)| bug.stage.is_some());
+    let is_of_stages = !has_own && each(chosen).all(|(_, _, bug)| bug.stage.is_some());
     let only = is_of_stages.then_some(suite::OF_STAGES);
     let programs = suite::build(metadata, woven, &packages, &features, only)?;
-    let is_own = |program: &Program| has_own && !program.name.starts_with("stage_");
     let mut timed = Vec::new();
     for program in programs {
-        let is_of_use = |(_, bug): &(&str, &Bug)| is_asked(&program, of.package, bug, options);
-        if !is_own(&program) && !of.bugs.iter().any(is_of_use) {
+        let is_of_use = has_own && !program.name.starts_with("stage_")
+            || each(chosen).any(|(of, _, bug)| is_asked(&program, of.package, bug, options));
+        if !is_of_use {
             continue;
         }
         let (verdict, seconds) = program.run(None, None)?;
@@ -212,6 +214,17 @@ fn try_crate(
         timed.push((seconds, program));
     }
     timed.sort_by(|a, b| a.0.total_cmp(&b.0));
+    Ok(timed)
+}
+
+/// Tries the bugs of one crate. With `has_own`, a learner's own tests are tried too.
+fn try_crate(
+    of: &Chosen<'_>,
+    timed: &[(f64, Program)],
+    options: &Options,
+    has_own: bool,
+) -> Result<Vec<Tried>> {
+    let is_own = |program: &Program| has_own && !program.name.starts_with("stage_");
     let mut tried = Vec::new();
     for (name, bug) in &of.bugs {
         let asked = timed.iter().filter(|(_, it)| is_asked(it, of.package, bug, options));
