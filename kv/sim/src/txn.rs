@@ -20,8 +20,9 @@ pub mod bank;
 pub mod internal;
 pub mod isolation;
 
+pub mod workload;
+
 pub(crate) mod remote;
-pub(crate) mod workload;
 
 use history::Txn;
 

@@ -55,6 +55,7 @@ async fn a_dead_client_leaves_all_or_nothing() {
             let begun = Instant::now();
             let values = get(&txns, keys).await;
             let case = format!("{commit:?} {keys:?}, request {request}, regions {regions}");
+            println!("{case}: a reader finds {values:?} after {:?}", begun.elapsed());
             assert_eq!(values[0], values[1], "{case}");
             assert!(!is_committed || values[0] == "new", "{case}");
             assert!(begun.elapsed() < LOCK_TTL, "{case}: {:?}", begun.elapsed());
@@ -110,4 +111,28 @@ async fn a_faster_protocol_needs_fewer_steps() {
     assert_eq!(count(CommitProtocol::OnePhase, KEYS[1]).await, (3, 1));
     assert_eq!(count(CommitProtocol::Async, KEYS[0]).await, (3, 1));
     assert_eq!(count(CommitProtocol::TwoPhase, KEYS[0]).await, (5, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn space_stops_growing_only_if_garbage_is_collected() {
+    // Two keys are overwritten each second, and versions are kept for ten minutes.
+    let sizes = async |collects: bool| {
+        let stores = Stores::new();
+        let (txns, mut sizes) = (stores.client(None).0, Vec::new());
+        for _ in 0..6 {
+            let safe_point = txns.timestamp().await.unwrap();
+            for _ in 0..600 {
+                set(&txns, CommitProtocol::OnePhase, KEYS[0], &"v".repeat(300)).await;
+                sleep_until(Instant::now() + Duration::from_secs(1)).await;
+            }
+            if collects {
+                txns.collect_garbage(safe_point).await.unwrap();
+            }
+            sizes.push(stores.bytes());
+        }
+        sizes
+    };
+    let (with, without) = (sizes(true).await, sizes(false).await);
+    println!("bytes every ten minutes: {with:?} with collection, {without:?} without");
+    assert!(with[5] < with[0] * 11 / 10 && without[5] > with[5] * 5);
 }

@@ -11,7 +11,7 @@
 //! Three phases: stores die; stores sleep; the network falls apart, also one way only. Where schedulers
 //! place the regions, the same happens to them. After each fault, and after its end, clients must have
 //! writes answered again, and timestamps. In the end all keys are read through each store, so that a write
-//! that was answered and is lost contradicts the history.
+//! that was answered and is lost contradicts the history. With schedulers, other clients run [`transactions`] meanwhile.
 //!
 //! No fault depends on the clock in the short form, and no verdict does in either:
 //!
@@ -30,6 +30,7 @@ mod judge;
 mod load;
 mod plan;
 mod record;
+mod transactions;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ use plan::{Fault, Phase, Plan, Side, Whom};
 use proto::scheduler::{Request, Response};
 use rand::RngExt;
 use record::Recorder;
+use transactions::Transactions;
 
 use crate::failover;
 use crate::support::cluster::Cluster;
@@ -104,9 +106,11 @@ fn run(cluster: Cluster, phases: &[(Side, Phase)]) {
         faults: 0,
     };
     let load = runtime.block_on(async {
+        let mut transactions = None;
         if let Some(schedulers) = &run.cluster.schedulers {
             wait_copies(&schedulers.natives()).await;
             run.timestamps = Some(Timestamps::start(&run.cluster.natives()).await);
+            transactions = Some(Transactions::start(&run.cluster.natives(), seed).await);
         }
         let doors = run.cluster.doors.values();
         let load =
@@ -116,6 +120,9 @@ fn run(cluster: Cluster, phases: &[(Side, Phase)]) {
         }
         if let Some(timestamps) = run.timestamps.take() {
             println!("{} timestamps: none fell or came twice", timestamps.stop().await);
+        }
+        if let Some(transactions) = transactions {
+            transactions.stop().await;
         }
         load
     });

@@ -14,6 +14,7 @@ use proto::{ErrorCode, Request, Response};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
+use super::workload::Host;
 use crate::ask::Reply;
 use crate::network::Place;
 use crate::queue::{MILLI, Micros, SECOND};
@@ -119,19 +120,6 @@ impl Remote {
         self.state().is_closing = true;
     }
 
-    pub(crate) fn is_closing(&self) -> bool {
-        self.state().is_closing
-    }
-
-    pub(crate) fn now(&self) -> Micros {
-        self.state().now
-    }
-
-    /// Returns a random number below a limit.
-    pub(crate) fn random(&self, limit: u64) -> u64 {
-        self.state().rng.random_range(0..limit)
-    }
-
     /// Waits for an event of the world.
     async fn wait(&self, want: impl FnOnce(u64, &mut State) -> Want) -> Event {
         let number = {
@@ -150,10 +138,6 @@ impl Remote {
         let event = event.await;
         self.state().waits.remove(&number);
         event
-    }
-
-    pub(crate) async fn pause(&self, time: Micros) {
-        self.wait(|number, _| Want::Sleep { number, time }).await;
     }
 
     /// Sends a request until it has an answer.
@@ -187,6 +171,24 @@ impl Remote {
             }
             self.pause(10 * MILLI).await;
         }
+    }
+}
+
+impl Host for Remote {
+    fn now(&self) -> Micros {
+        self.state().now
+    }
+
+    fn random(&self, limit: u64) -> u64 {
+        self.state().rng.random_range(0..limit)
+    }
+
+    fn pause(&self, time: Micros) -> Pending<'_, ()> {
+        Box::pin(async move { drop(self.wait(|number, _| Want::Sleep { number, time }).await) })
+    }
+
+    fn is_closing(&self) -> bool {
+        self.state().is_closing
     }
 }
 

@@ -4,19 +4,18 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
 use client::{
-    Cluster, CommitProtocol, Error, Isolation, Result, Timestamp, Transaction, Transactions,
-    TxnOptions,
+    Cluster, CommitProtocol, Error, Isolation, Pending, Result, Timestamp, Transaction,
+    Transactions, TxnOptions,
 };
 use proto::Request;
 use proto::scheduler::{Request as SchedulerRequest, ServiceSafePoint};
 
 use super::history::{Outcome, Step, Txn};
-use super::remote::Remote;
 use crate::network::Place;
 use crate::queue::{MILLI, Micros};
 
-/// Lists and accounts that all clients share. Those of a kind are neighbours.
-const LISTS: [&str; 4] = ["list0", "list1", "list2", "list3"];
+/// Keys of the lists that all clients share. They are neighbours, as are those of the accounts.
+pub const LISTS: [&str; 4] = ["list0", "list1", "list2", "list3"];
 const ACCOUNTS: [&str; 4] = ["account0", "account1", "account2", "account3"];
 
 /// Longest time between two transactions, and before the first one of a client that takes a dead one's place.
@@ -24,15 +23,35 @@ const THINK: Micros = 100 * MILLI;
 const RESTART: Micros = 2_000 * MILLI;
 
 /// The transactions of all clients.
-pub(crate) type Log = Arc<Mutex<Vec<Txn>>>;
+pub type Log = Arc<Mutex<Vec<Txn>>>;
 
-/// A client with a place, and what it needs for its transactions.
-pub(crate) struct Program {
-    pub(crate) place: Place,
-    pub(crate) remote: Arc<Remote>,
-    pub(crate) log: Log,
+/// Clock and randomness of a client: simulated, or those of a real process.
+pub trait Host: Send + Sync {
+    /// Returns the time on a clock that all clients share.
+    fn now(&self) -> Micros;
+
+    /// Returns a random number below a limit.
+    fn random(&self, limit: u64) -> u64;
+
+    /// Sleeps.
+    fn pause(&self, time: Micros) -> Pending<'_, ()>;
+
+    /// Whether the client must begin no further transaction.
+    fn is_closing(&self) -> bool;
+}
+
+/// A client that runs the workload.
+pub struct Program {
+    /// Number of the client.
+    pub place: Place,
+    /// Receiver of its requests.
+    pub cluster: Arc<dyn Cluster>,
+    /// Its clock and randomness.
+    pub host: Arc<dyn Host>,
+    /// The history to which it adds its transactions.
+    pub log: Log,
     /// Isolation of all transactions; `None` if it differs.
-    pub(crate) isolation: Option<Isolation>,
+    pub isolation: Option<Isolation>,
 }
 
 /// A transaction that is written down as it goes on.
@@ -48,24 +67,24 @@ struct Logged<'a> {
 
 impl Program {
     /// Makes one transaction after the other until the client closes.
-    pub(crate) async fn run(self, is_first: bool) {
-        self.remote.pause(self.remote.random(if is_first { THINK } else { RESTART })).await;
-        while !self.remote.is_closing() {
+    pub async fn run(self, is_first: bool) {
+        self.host.pause(self.host.random(if is_first { THINK } else { RESTART })).await;
+        while !self.host.is_closing() {
             // What goes wrong is in the log; the next one is on other keys.
-            let _ = match self.remote.random(16) {
+            let _ = match self.host.random(16) {
                 0 => self.collect_garbage().await.map(drop),
                 1..10 => self.append().await,
                 _ => self.transfer().await,
             };
-            self.remote.pause(self.remote.random(THINK)).await;
+            self.host.pause(self.host.random(THINK)).await;
         }
     }
 
     /// Resolves all locks that clients at these places left, and reads all that is stored. A request that its client
     /// has given up may still come and leave a lock, so this goes on until there is none.
-    pub(crate) async fn finish(self, places: Vec<Place>) {
+    pub async fn finish(self, places: Vec<Place>) {
         while !matches!(self.clear(&places).await, Ok(true)) {
-            self.remote.pause(THINK).await;
+            self.host.pause(THINK).await;
         }
     }
 
@@ -106,26 +125,26 @@ impl Program {
     }
 
     fn transactions(&self) -> Transactions {
-        Transactions::new(self.remote.clone())
+        Transactions::new(self.cluster.clone())
     }
 
     /// Has the versions kept that a client reads, until it names a later timestamp.
     async fn hold(&self, place: Place, safe_point: Timestamp) -> Result<()> {
         let hold = ServiceSafePoint { service: place.to_string(), safe_point, ttl_ms: u64::MAX };
-        self.remote.send(Request::Scheduler(SchedulerRequest::HoldSafePoint(hold))).await.map(drop)
+        self.cluster.send(Request::Scheduler(SchedulerRequest::HoldSafePoint(hold))).await.map(drop)
     }
 
     /// Begins a transaction whose versions are kept until the client begins another one.
     async fn begin(&self, locks: bool) -> Result<Logged<'_>> {
-        let begin = self.remote.now();
-        let commit = match self.remote.random(4) {
+        let begin = self.host.now();
+        let commit = match self.host.random(4) {
             0 => CommitProtocol::TwoPhase,
             1 => CommitProtocol::Async,
             _ => CommitProtocol::OnePhase,
         };
         let isolation = match self.isolation {
             Some(isolation) => isolation,
-            None if self.remote.random(2) == 0 => Isolation::Serializable,
+            None if self.host.random(2) == 0 => Isolation::Serializable,
             None => Isolation::Snapshot,
         };
         let txn = self.transactions().begin_with(TxnOptions { isolation, commit }).await?;
@@ -139,10 +158,10 @@ impl Program {
 
     /// Reads some lists, and appends to some.
     async fn append(&self) -> Result<()> {
-        let mut txn = self.begin(self.remote.random(3) == 0).await?;
-        for _ in 0..=self.remote.random(4) {
+        let mut txn = self.begin(self.host.random(3) == 0).await?;
+        for _ in 0..=self.host.random(4) {
             let key = LISTS[self.random_place()];
-            match self.remote.random(8) {
+            match self.host.random(8) {
                 0..3 => drop(txn.read(key).await?),
                 3 if !txn.locks => txn.scan().await?,
                 _ => txn.append(key).await?,
@@ -153,12 +172,12 @@ impl Program {
 
     /// Moves money from one account to another, after a look at all of them.
     async fn transfer(&self) -> Result<()> {
-        let mut txn = self.begin(self.remote.random(2) == 0).await?;
+        let mut txn = self.begin(self.host.random(2) == 0).await?;
         if !txn.locks {
             txn.balances().await?;
         }
         let (from, to) = (self.random_place(), self.random_place());
-        let amount = i64::try_from(self.remote.random(3)).unwrap_or(0);
+        let amount = i64::try_from(self.host.random(3)).unwrap_or(0);
         for (account, change) in [(from, -amount), (to, amount)] {
             let key = ACCOUNTS[account];
             let balance = balance(txn.get(key).await?.as_ref()) + change;
@@ -174,7 +193,7 @@ impl Program {
     }
 
     fn random_place(&self) -> usize {
-        usize::try_from(self.remote.random(4)).unwrap_or(0)
+        usize::try_from(self.host.random(4)).unwrap_or(0)
     }
 }
 
@@ -222,7 +241,7 @@ impl Logged<'_> {
         let Logged { txn, program, number, steps, locks } = self;
         let note = |outcome, steps| {
             let mut log = program.log.lock().unwrap_or_else(PoisonError::into_inner);
-            let end = program.remote.now();
+            let end = program.host.now();
             log[number] = Txn { end, outcome, steps, ..log[number].clone() };
         };
         // If it fails, its locks may have expired, and others have changed what it read under them.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
-use client::{Cluster, Isolation};
+use client::Isolation;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
@@ -73,7 +73,7 @@ impl Transactions {
         self.clients.insert(place, client);
         // In a third of the runs all transactions are serializable, so that no cycle is allowed.
         let isolation = self.seed.is_multiple_of(3).then_some(Isolation::Serializable);
-        Program { place, remote, log: self.log.clone(), isolation }
+        Program { place, cluster: remote.clone(), host: remote, log: self.log.clone(), isolation }
     }
 
     /// Returns the number of transactions that were committed.
@@ -100,7 +100,7 @@ impl<P: Process> World<'_, P> {
 
     fn begin(&mut self, place: Place, is_first: bool) {
         let program = self.transactions.start(place, self.scenario.stores);
-        let remote = program.remote.clone();
+        let remote = program.cluster.clone();
         remote.spawn(Box::pin(program.run(is_first)));
         self.poll(place);
     }
@@ -164,7 +164,7 @@ impl<P: Process> World<'_, P> {
         let end = end.max(self.queue.now() + self.scenario.patience);
         self.run_tasks(end, "transactions end")?;
         let program = self.transactions.start(first, self.scenario.stores);
-        let remote = program.remote.clone();
+        let remote = program.cluster.clone();
         remote.spawn(Box::pin(program.finish(places)));
         self.poll(first);
         self.run_tasks(end, "all locks are resolved")

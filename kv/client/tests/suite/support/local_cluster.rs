@@ -63,6 +63,11 @@ impl Stores {
         (Transactions::new(process.clone()), process)
     }
 
+    /// Returns the bytes of all keys and values.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.engine.stats().cfs.iter().map(|cf| cf.bytes).sum()
+    }
+
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap()
     }
