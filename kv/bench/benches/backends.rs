@@ -27,7 +27,7 @@ fn put(batch: &mut Batch, number: u64, version: u64) {
 /// A backend with all keys, and the folder that must outlive it.
 fn filled(backend: &Backend) -> (Arc<dyn Engine>, TempDir) {
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let settings = Settings { level: Level::None, cache_bytes: 256 << 20 };
+    let settings = Settings { level: Level::None, cache_bytes: 256 << 20, memtable_bytes: None };
     let engine = (backend.open)(&folder.path().join("store"), settings).expect("it opens");
     for start in (0..KEYS).step_by(1_000) {
         let mut batch = Batch::new();

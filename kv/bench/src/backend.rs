@@ -29,6 +29,8 @@ pub struct Settings {
     pub level: Level,
     /// Bytes that the engine may use to cache data.
     pub cache_bytes: usize,
+    /// Size of a memtable in bytes, for LSM trees; `None` means the engine's default.
+    pub memtable_bytes: Option<usize>,
 }
 
 /// Opens a backend's store in a folder.

@@ -1,30 +1,55 @@
 //! What happens when the keys no longer fit in memory.
 //!
-//! For each backend a process with a limit of memory sets keys, batch after batch, each synced, and
-//! says after each how many there are. Then it is looked at whether the store opens under the same
-//! limit, and, without it, whether every key that was acknowledged is there.
+//! For each backend a process with a limit of memory sets keys in random order, in synced batches. A second one opens
+//! the store under the same limit, reads and scans. Then acknowledged keys are checked without the limit.
 //!
 //! The limit is the system's `RLIMIT_DATA`: bytes that a process has for itself, whether it touched
 //! them or not. It needs no rights, and counts neither files nor the system's cache of them.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write, stdout};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use engine::{Batch, Cf, Durability, Engine};
+use engine::{Batch, Cf, Direction, Durability, Engine, Range};
 
 use crate::backend::{self, Backend, Settings};
-use crate::keys;
 use crate::level::Level;
+use crate::{keys, process};
 
 /// Keys of one batch.
 const BATCH_KEYS: u64 = 10_000;
 
-/// Bytes of the engines' caches.
+/// Bytes of the engines' caches, and of their memtables.
 const CACHE_BYTES: usize = 8 << 20;
+
+/// Seed of the order in which keys are set.
+const SEED: u64 = 1;
+
+/// Numbers of point reads and of scans, and the keys of a scan.
+const GETS: usize = 100_000;
+const SCANS: usize = 10_000;
+const SCAN_KEYS: usize = 100;
+
+/// The figures that the processes print, with their decimal places. Amplifications are multiples of the user's bytes.
+const COLUMNS: [(&str, usize); 10] = [
+    ("keys", 0),
+    ("puts/s", 0),
+    ("fill MiB", 0),
+    ("write amp", 2),
+    ("space amp", 2),
+    ("open ms", 0),
+    ("gets/s", 0),
+    ("read amp", 1),
+    ("scans/s", 0),
+    ("read MiB", 0),
+];
+
+type Figures = BTreeMap<String, f64>;
 
 /// How much of what.
 #[derive(Debug, Args)]
@@ -33,7 +58,7 @@ pub struct Options {
     #[arg(long, value_delimiter = ',', value_parser = backend::parse)]
     backends: Vec<Backend>,
     /// The limit of memory in MiB.
-    #[arg(long, default_value_t = 256)]
+    #[arg(long, default_value_t = 128)]
     memory_mib: u64,
     /// How many keys are set at most.
     #[arg(long, default_value_t = 5_000_000)]
@@ -72,7 +97,7 @@ pub fn run(options: &Options) -> Result<()> {
         "{} MiB of memory, at most {} keys of 16 bytes with {} B values",
         options.memory_mib, options.keys, options.value_bytes
     )?;
-    writeln!(out, "{:8} {:>9}  {:38} opens again", "", "keys set", "end")?;
+    writeln!(out, "{:8}{}", "", COLUMNS.map(|(name, _)| format!("{name:>10}")).concat())?;
     let chosen =
         if options.backends.is_empty() { backend::all() } else { options.backends.clone() };
     for backend in chosen.into_iter().filter(|backend| backend.persistent) {
@@ -83,12 +108,20 @@ pub fn run(options: &Options) -> Result<()> {
             value_bytes: options.value_bytes,
             path: folder.path().join("store"),
         };
-        let (set, status) = limited.under_limit(options.memory_mib, "set")?;
-        let end = end(status);
-        let (_, status) = limited.under_limit(options.memory_mib, "open")?;
-        let opens = if status.success() { "under the limit" } else { "only with more memory" };
-        limited.check(set)?;
-        writeln!(out, "{:8} {set:>9}  {end:38} {opens}", backend.name)?;
+        let (mut figures, status) = limited.under_limit(options.memory_mib, "set")?;
+        let keys = figures.get("keys").map_or(0, |keys| *keys as usize);
+        let mut end = end(status);
+        if status.success() {
+            let (more, status) = limited.under_limit(options.memory_mib, "open")?;
+            figures.extend(more);
+            end += if status.success() { "" } else { ", but cannot be read under the limit" };
+        }
+        limited.check(keys)?;
+        let cells = COLUMNS.map(|(name, places)| match figures.get(name) {
+            Some(figure) => format!("{figure:>10.places$}"),
+            None => format!("{:>10}", "-"),
+        });
+        writeln!(out, "{:8}{}  {end}", backend.name, cells.concat())?;
     }
     Ok(())
 }
@@ -104,57 +137,92 @@ fn end(status: ExitStatus) -> String {
     }
 }
 
+/// Passes a figure to the parent process, which keeps the last one of each name.
+fn print(name: &str, figure: f64) -> Result<()> {
+    Ok(writeln!(stdout(), "{name}={figure}")?)
+}
+
 impl Limited {
     fn open(&self) -> Result<Arc<dyn Engine>> {
         (self.backend.open)(
             &self.path,
-            Settings { level: Level::PerBatch, cache_bytes: CACHE_BYTES },
+            Settings {
+                level: Level::PerBatch,
+                cache_bytes: CACHE_BYTES,
+                memtable_bytes: Some(CACHE_BYTES),
+            },
         )
     }
 
-    /// Sets all keys, and prints how many are there after each batch (what the process under the
-    /// limit does).
+    /// Sets all keys, and prints their number after each batch.
     ///
     /// # Errors
     /// If the store fails.
     pub fn set(&self) -> Result<()> {
-        let engine = self.open()?;
-        let mut out = stdout().lock();
+        let (engine, started) = (self.open()?, Instant::now());
+        let mut numbers = keys::shuffled(self.keys, SEED);
         for start in (0..self.keys).step_by(BATCH_KEYS as usize) {
-            let end = (start + BATCH_KEYS).min(self.keys);
             let mut batch = Batch::new();
-            for number in start..end {
+            for number in numbers.by_ref().take(BATCH_KEYS as usize) {
                 let value = keys::value(number, 0, self.value_bytes);
                 batch.put(Cf::Default, keys::key(number).to_vec(), value);
             }
             engine.write(batch, Durability::Always)?;
-            writeln!(out, "{end}")?;
+            print("keys", (start + BATCH_KEYS).min(self.keys) as f64)?;
         }
-        Ok(())
+        print("puts/s", self.keys as f64 / started.elapsed().as_secs_f64())?;
+        drop(engine);
+        let user_bytes = self.keys as f64 * self.pair_bytes();
+        print("fill MiB", (process::peak_memory_bytes() >> 20) as f64)?;
+        print("write amp", process::written_bytes() as f64 / user_bytes)?;
+        print("space amp", process::disk_bytes(&self.path)? as f64 / user_bytes)
     }
 
-    /// Opens the store and reads a key (what the second process under the limit does).
+    /// Opens a store that has all keys, and measures reads and scans.
     ///
     /// # Errors
-    /// If the store fails.
+    /// If the store fails, or lacks a key.
     pub fn open_and_read(&self) -> Result<()> {
-        self.open()?.get(Cf::Default, &keys::key(0))?;
-        Ok(())
-    }
-
-    /// Reads what was acknowledged, without a limit.
-    fn check(&self, acknowledged: u64) -> Result<()> {
+        let started = Instant::now();
         let engine = self.open()?;
-        for number in (0..acknowledged).step_by((acknowledged / 10_000).max(1) as usize) {
-            let value = engine.get(Cf::Default, &keys::key(number))?;
-            let whole = value.is_some_and(|it| keys::is_value_of(number, &it, self.value_bytes));
-            ensure!(whole, "{}: the synced key {number} is lost", self.backend.name);
+        print("open ms", started.elapsed().as_secs_f64() * 1e3)?;
+        let mut picker = keys::Picker::new(self.keys, keys::Popularity::Uniform, SEED);
+        let (started, read_before) = (Instant::now(), process::thread_read_bytes());
+        (0..GETS).try_for_each(|_| self.read(&*engine, picker.pick()))?;
+        print("gets/s", GETS as f64 / started.elapsed().as_secs_f64())?;
+        let read_bytes = (process::thread_read_bytes() - read_before) as f64;
+        print("read amp", read_bytes / GETS as f64 / self.pair_bytes())?;
+        let started = Instant::now();
+        for _ in 0..SCANS {
+            let range = Range { start: keys::key(picker.pick()).to_vec().into(), end: None };
+            let view = engine.view()?;
+            let pairs = view.iter(Cf::Default, range, Direction::Forward);
+            pairs.take(SCAN_KEYS).try_for_each(|pair| pair.map(drop))?;
         }
+        print("scans/s", SCANS as f64 / started.elapsed().as_secs_f64())?;
+        print("read MiB", (process::peak_memory_bytes() >> 20) as f64)
+    }
+
+    fn pair_bytes(&self) -> f64 {
+        (keys::KEY_BYTES + self.value_bytes) as f64
+    }
+
+    fn read(&self, engine: &dyn Engine, number: u64) -> Result<()> {
+        let value = engine.get(Cf::Default, &keys::key(number))?;
+        let whole = value.is_some_and(|it| keys::is_value_of(number, &it, self.value_bytes));
+        ensure!(whole, "{}: the synced key {number} is lost", self.backend.name);
         Ok(())
     }
 
-    /// Runs this program under the limit. Gives the last number that it printed, and how it ended.
-    fn under_limit(&self, memory_mib: u64, action: &str) -> Result<(u64, ExitStatus)> {
+    /// Reads a sample of the acknowledged keys, without a limit.
+    fn check(&self, acknowledged: usize) -> Result<()> {
+        let engine = self.open()?;
+        let numbers = keys::shuffled(self.keys, SEED).take(acknowledged);
+        numbers.step_by((acknowledged / 10_000).max(1)).try_for_each(|it| self.read(&*engine, it))
+    }
+
+    /// Runs this program under the limit. Returns the figures that it printed, and how it ended.
+    fn under_limit(&self, memory_mib: u64, action: &str) -> Result<(Figures, ExitStatus)> {
         let program = std::env::current_exe()?;
         let mut process = Command::new("sh")
             .args(["-c", "ulimit -d $1; shift; exec \"$@\"", "sh"])
@@ -169,10 +237,12 @@ impl Limited {
             .stderr(Stdio::null())
             .spawn()
             .context("cannot start sh")?;
-        let mut last = 0;
+        let mut figures = Figures::new();
         for line in BufReader::new(process.stdout.take().expect("its output is piped")).lines() {
-            last = line?.parse().context("the process printed no number")?;
+            let line = line?;
+            let (name, figure) = line.split_once('=').context("the process printed no figure")?;
+            figures.insert(name.to_owned(), figure.parse()?);
         }
-        Ok((last, process.wait()?))
+        Ok((figures, process.wait()?))
     }
 }

@@ -10,6 +10,11 @@ pub fn written_bytes() -> u64 {
     field("/proc/self/io", "write_bytes:").unwrap_or(0)
 }
 
+/// Bytes that this thread has read by system calls so far, from the disk or from the system's cache.
+pub fn thread_read_bytes() -> u64 {
+    field("/proc/thread-self/io", "rchar:").unwrap_or(0)
+}
+
 /// The largest resident size of this process so far, in bytes.
 pub fn peak_memory_bytes() -> u64 {
     field("/proc/self/status", "VmHWM:").unwrap_or(0) * 1024

@@ -147,7 +147,7 @@ impl Bench {
     }
 
     fn open_with(&self, cache_bytes: usize) -> Result<Arc<dyn Engine>> {
-        let settings = Settings { level: self.level, cache_bytes };
+        let settings = Settings { level: self.level, cache_bytes, memtable_bytes: None };
         (self.backend.open)(&self.path, settings)
             .with_context(|| format!("cannot open {}", self.backend.name))
     }

@@ -165,7 +165,7 @@ impl Traced {
     /// # Errors
     /// If the store fails.
     pub fn run(&self) -> Result<()> {
-        let settings = Settings { level: self.level, cache_bytes: 8 << 20 };
+        let settings = Settings { level: self.level, cache_bytes: 8 << 20, memtable_bytes: None };
         let engine = (self.backend.open)(&self.path, settings)?;
         mark(0)?;
         for number in 0..WRITES {

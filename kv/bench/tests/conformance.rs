@@ -13,14 +13,14 @@ use tinykv_bench::level::Level;
 fn open(name: &str) -> Open {
     let backend = backend::named(name).unwrap();
     let folder = TempDir::new().unwrap();
-    let settings = Settings { level: Level::Interval, cache_bytes: 8 << 20 };
+    let settings = Settings { level: Level::Interval, cache_bytes: 8 << 20, memtable_bytes: None };
     Box::new(move || (backend.open)(&folder.path().join("store"), settings).unwrap())
 }
 
 #[test]
 fn memory_conforms() {
     let backend = backend::named("memory").unwrap();
-    let settings = Settings { level: Level::None, cache_bytes: 0 };
+    let settings = Settings { level: Level::None, cache_bytes: 0, memtable_bytes: None };
     let new = || (backend.open)(std::path::Path::new("nowhere"), settings).unwrap();
     conformance::run(&|| Arc::clone(&new()));
 }

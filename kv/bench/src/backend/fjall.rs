@@ -32,8 +32,12 @@ pub(super) const BACKEND: Backend = Backend {
 fn open(path: &Path, settings: Settings) -> Result<Arc<dyn Engine>> {
     let db = Database::builder(path).cache_size(settings.cache_bytes as u64).open()?;
     let mut keyspaces = Vec::with_capacity(Cf::ALL.len());
+    let options = || match settings.memtable_bytes {
+        Some(bytes) => KeyspaceCreateOptions::default().max_memtable_size(bytes as u64),
+        None => KeyspaceCreateOptions::default(),
+    };
     for cf in Cf::ALL {
-        keyspaces.push(db.keyspace(cf.name(), KeyspaceCreateOptions::default)?);
+        keyspaces.push(db.keyspace(cf.name(), options)?);
     }
     let unsynced = Arc::new(AtomicBool::new(false));
     let periodic = Periodic::start({

@@ -21,6 +21,7 @@ pub(super) const BACKEND: Backend = Backend {
 };
 
 fn open(path: &Path, settings: Settings) -> anyhow::Result<Arc<dyn Engine>> {
-    let options = Options { cache_bytes: settings.cache_bytes as u64, ..Options::default() };
+    let mut options = Options { cache_bytes: settings.cache_bytes as u64, ..Options::default() };
+    options.memtable_bytes = settings.memtable_bytes.unwrap_or(options.memtable_bytes);
     Ok(Arc::new(lsm::open(Arc::new(RealFs), path, options)?))
 }

@@ -13,6 +13,7 @@ pub(super) const BACKEND: Backend =
     Backend { name: "rocksdb", family: "LSM tree", caveats: &[], persistent: true, open };
 
 fn open(path: &Path, settings: Settings) -> Result<Arc<dyn Engine>> {
-    let options = Options { block_cache_bytes: settings.cache_bytes, ..Options::default() };
+    let mut options = Options { block_cache_bytes: settings.cache_bytes, ..Options::default() };
+    options.write_buffer_bytes = settings.memtable_bytes.unwrap_or(options.write_buffer_bytes);
     Ok(Arc::new(RocksDb::open(path, &options)?))
 }
