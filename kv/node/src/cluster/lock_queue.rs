@@ -6,7 +6,7 @@
 //! another one; whatever else waits for such a key is executed as soon as it is free.
 //!
 //! A transaction that still waits at the next tick is reported to the scheduler, which detects deadlocks over all
-//! regions. The one that would close a cycle is refused.
+//! regions, and again when the lock has passed to another one. The one that would close a cycle is refused.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -42,8 +42,9 @@ struct Waiting {
     locks: bool,
     /// Whether it is being executed again.
     is_executed: bool,
-    /// Its edge in the wait-for graph, until that is sent to the scheduler.
-    unreported: Option<WaitFor>,
+    /// Its edge in the wait-for graph, and whether that was sent to the scheduler.
+    edge: Option<WaitFor>,
+    is_reported: bool,
 }
 
 impl LockQueue {
@@ -63,8 +64,12 @@ impl LockQueue {
 
     /// Takes the oldest wait that the scheduler does not know, with its job.
     pub(super) fn take_unreported(&mut self) -> Option<(u64, WaitFor)> {
-        let mut waiting = self.waiting.iter_mut().filter(|(_, it)| !it.is_executed);
-        waiting.find_map(|(number, it)| Some((*number, it.unreported.take()?)))
+        let mut waiting =
+            self.waiting.iter_mut().filter(|(_, it)| !it.is_executed && !it.is_reported);
+        waiting.find_map(|(number, it)| {
+            it.is_reported = true;
+            Some((*number, it.edge.clone()?))
+        })
     }
 
     fn add(&mut self, number: u64, waiting: Waiting) {
@@ -96,10 +101,18 @@ impl<R> Raft<R> {
         let known = self.locks.waiting.get(&number).map(|it| it.until);
         let until = known.unwrap_or(Time(self.now.0.saturating_add(wait_ms)));
         let key = (Cf::Lock, proto::txn::keys::encode_key(&wait.key));
-        let (refusal, unreported) = (Ok(responses), Some(wait));
+        let (refusal, edge) = (Ok(responses), Some(wait));
         self.await_key(
             number,
-            Waiting { key, until, refusal, locks: true, is_executed: false, unreported },
+            Waiting {
+                key,
+                until,
+                refusal,
+                locks: true,
+                is_executed: false,
+                edge,
+                is_reported: false,
+            },
         );
         None
     }
@@ -107,7 +120,7 @@ impl<R> Raft<R> {
     /// Refuses a request whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
     pub(super) fn deadlocked(&mut self, number: u64, key: Bytes, cycle: Vec<WaitFor>) {
         let waiting = self.locks.waiting.get(&number);
-        if waiting.is_some_and(|it| !it.is_executed && it.unreported.is_none()) {
+        if waiting.is_some_and(|it| !it.is_executed && it.is_reported) {
             let refusal = TxnResponse::Failed(vec![KeyError::Deadlock { key, cycle }]);
             self.finish(number, Ok(vec![Response::Txn(Box::new(refusal))]));
         }
@@ -127,7 +140,15 @@ impl<R> Raft<R> {
         let until = Time(u64::MAX);
         self.await_key(
             number,
-            Waiting { key, until, refusal, locks, is_executed: false, unreported: None },
+            Waiting {
+                key,
+                until,
+                refusal,
+                locks,
+                is_executed: false,
+                edge: None,
+                is_reported: false,
+            },
         );
     }
 
@@ -161,6 +182,22 @@ impl<R> Raft<R> {
                 Some((WaitFor { waiter, holder, key: lock.key.clone() }, request.wait_ms))
             }
             _ => None,
+        }
+    }
+
+    /// Points the edges of waiting transactions at the present holders of their locks.
+    pub(super) fn follow_holders(&mut self) {
+        if self.locks.waiting.is_empty() {
+            return;
+        }
+        let Ok(view) = self.engine.view() else { return };
+        for waiting in self.locks.waiting.values_mut() {
+            if let Some(edge) = &mut waiting.edge
+                && let Ok(Some(lock)) = txn::Reader::new(&*view).lock(&edge.key)
+                && ![edge.holder, edge.waiter].contains(&lock.start_ts)
+            {
+                (edge.holder, waiting.is_reported) = (lock.start_ts, false);
+            }
         }
     }
 

@@ -96,3 +96,18 @@ fn the_victim_of_a_deadlock_is_told_and_the_others_go_on_waiting() {
     cluster.ask(store, unlock(10));
     assert_eq!(response(&cluster, other), Some(txn::Response::Done));
 }
+
+#[test]
+fn a_deadlock_with_the_next_holder_of_a_lock_is_found() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    cluster.ask(store, lock(10, 0));
+    let [.., victim] = [20, 30, 40, 50, 60].map(|it| cluster.ask(store, lock(it, 1000)));
+    cluster.ticks(10);
+    cluster.victim = Some(Timestamp(60));
+    cluster.ask(store, unlock(10));
+    cluster.ticks(2);
+    let wait = txn::WaitFor { waiter: Timestamp(60), holder: Timestamp(20), key: KEY };
+    let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
+    assert_eq!(response(&cluster, victim), Some(txn::Response::Failed(vec![deadlock])));
+}
