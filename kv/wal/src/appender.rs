@@ -17,7 +17,7 @@ use crate::record::{Item, NOTE_BYTES_MAX};
 use crate::store::{Segment, Store};
 use crate::tail::{Seal, Tail};
 
-/// When a write is answered.
+/// The point at which a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
     /// Once it is durable.
@@ -34,12 +34,12 @@ pub(crate) struct Appender {
     segment: SegmentFile,
     /// Whether the segment holds written bytes that are not synced.
     unsynced: bool,
-    /// Whether the last block says that all before it is durable and holds nothing itself.
+    /// Whether the last block is a mark: an empty block that declares all earlier ones durable.
     marked: bool,
-    /// Bytes that `purge` may rewrite: see [`crate::Options::rewrite_percent`]. What a purge takes
-    /// beyond it, since it moves whole entries, is a debt to the next ones.
+    /// Bytes that `purge` may rewrite: see [`crate::Options::rewrite_percent`]. A purge moves whole
+    /// entries, so it may overdraw; later purges repay the debt.
     pub(crate) rewrite_credit: i64,
-    /// For the next block, so that small ones take no new memory each.
+    /// Buffer reused for the next block, so that small blocks need no allocation.
     buffer: Vec<u8>,
     /// Segments of earlier runs to seal once the cut is final.
     unsealed: Vec<(SegmentFile, Seal)>,
@@ -70,13 +70,12 @@ impl Appender {
         self.tail.header.id.seq
     }
 
-    /// Writes batches as one block, with notes of what was found damaged. They were checked
-    /// before.
+    /// Writes validated batches as one block, with any pending damage notes.
     pub(crate) fn commit(&mut self, mut batches: Vec<Ops>, durability: Durability) -> Result<Lsn> {
         self.commit_or_keep(&mut batches, durability)
     }
 
-    /// The same; where the disk is full, the batches are left as they were.
+    /// Like `commit`, but leaves the batches unchanged if the disk is full.
     pub(crate) fn commit_or_keep(
         &mut self,
         batches: &mut Vec<Ops>,
@@ -98,7 +97,7 @@ impl Appender {
         if wants_notes {
             let items_max = (limit - bytes_max) as usize / NOTE_BYTES_MAX;
             let items = store.state.write().index.unwritten_notes(items_max);
-            // First: they are about what stands there now.
+            // Notes go first: they refer to the entries as they are before these batches.
             batches.insert(0, Ops { items, ..Ops::default() });
             bytes_max += batches[0].bytes_max();
         }
@@ -155,10 +154,10 @@ impl Appender {
         Ok(lsn)
     }
 
-    /// Writes the notes of all that a start found damaged.
+    /// Writes notes for all damage that recovery found.
     ///
-    /// Until the last one is written, the blocks say that the log is durable as far as it said
-    /// before, so that a recovery in between looks at the same entries, and finds the same.
+    /// Until the last note is written, blocks carry the old durability horizon, so that a recovery
+    /// in between checks the same entries and finds the same damage.
     pub(crate) fn write_notes(&mut self, horizon: Lsn) -> Result<()> {
         let store = Arc::clone(&self.store);
         let wants_notes = || store.state.read().index.wants_notes();
@@ -240,7 +239,7 @@ impl Appender {
         Ok(())
     }
 
-    /// Goes on in the next segment. Everything in the full one is durable first: the first block
+    /// Rolls over to the next segment. Everything in the full one is durable first: the first block
     /// of a segment is the evidence that the one before is complete.
     fn roll(&mut self, frees_space: bool) -> Result<()> {
         // stage 1d
@@ -278,7 +277,7 @@ impl Appender {
     }
 }
 
-/// Gives batches the items back of which a block was formed.
+/// Moves the items of a block back into the batches they came from.
 fn give_back(batches: &mut [Ops], lens: Vec<usize>, mut items: impl Iterator<Item = Item>) {
     for (batch, len) in batches.iter_mut().zip(lens) {
         batch.items = items.by_ref().take(len).collect();

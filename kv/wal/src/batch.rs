@@ -1,4 +1,4 @@
-//! What a caller wants written at once: [`LogBatch`].
+//! Atomic writes: [`LogBatch`].
 
 use std::marker::PhantomData;
 
@@ -7,14 +7,14 @@ use crate::error::{Error, Result};
 use crate::id::GroupId;
 use crate::record::{Item, Run, RunKind, Stored};
 
-/// Operations on any number of groups that are written whole or not at all, in order.
+/// Operations on any number of groups, written atomically and in order.
 #[derive(Clone, Debug)]
 pub struct LogBatch<E> {
     ops: Ops,
     entry: PhantomData<fn(E)>,
 }
 
-/// A batch whose entries are already bytes.
+/// A batch whose entries are already encoded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Ops {
     pub(crate) items: Vec<Item>,
@@ -95,7 +95,7 @@ impl<E: WalEntry> LogBatch<E> {
         self.ops.items.is_empty()
     }
 
-    /// About how many bytes the batch will take.
+    /// Returns an estimate of the encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.ops.bytes_max()
@@ -118,7 +118,7 @@ impl Ops {
         if index == u64::MAX {
             return Err(Error::Gap { group, index, low: 0, high: u64::MAX - 1 });
         }
-        // Above what fits into any block.
+        // Larger than any block can hold.
         let limit = 1 << 30;
         let stored_len = u32::try_from(len).ok().filter(|len| *len < limit);
         let Some(stored_len) = stored_len else {
@@ -162,7 +162,7 @@ impl Ops {
         }
     }
 
-    /// An upper bound of what the batch adds to a block.
+    /// Upper bound on the bytes that the batch adds to a block.
     pub(crate) fn bytes_max(&self) -> u64 {
         let items: usize = self.items.iter().map(Item::encoded_len_max).sum();
         (items + self.payload.len()) as u64

@@ -1,4 +1,4 @@
-//! A block: what one group commit writes, and the unit that is there whole or not at all.
+//! A block: the atomic unit that one group commit writes.
 //!
 //! ```text
 //! | header | index: the items | mirror: header and index of blocks before | payload | zeros |
@@ -10,8 +10,8 @@
 //! Storage", FAST 2018): when block N is unreadable, a later one tells what was in it; which one is
 //! told in [`crate::mirror`].
 //!
-//! `synced_lsn` tells how far the log was durable when the block was formed. It is the evidence
-//! that separates a torn write from rot: what a later block calls durable is never cut off.
+//! `synced_lsn` records how far the log was durable when the block was formed. It distinguishes a
+//! torn write from bit rot: a block that a later one declares durable is never truncated.
 //!
 //! Invariants: blocks are aligned to `block_align` and never cross a segment; the header's
 //! checksum covers the other parts' checksums, and the next header repeats it (the chain).
@@ -44,7 +44,7 @@ pub(crate) struct BlockHeader {
     pub(crate) mirror_len: u32,
     pub(crate) mirror_crc: u32,
     pub(crate) payload_len: u32,
-    /// The whole block with its zeros.
+    /// Length of the block, including padding.
     pub(crate) total_len: u32,
     /// The checksum of the header itself.
     pub(crate) crc: u32,
@@ -88,8 +88,8 @@ impl BlockHeader {
         bytes
     }
 
-    /// Reads a header; `None` where the bytes are none. A header that is some other segment's, or
-    /// of another place in this one, is for the caller to refuse.
+    /// Decodes a header; `None` if it is invalid. The caller must reject a header that belongs to
+    /// another segment or offset.
     pub(crate) fn decode(bytes: &[u8]) -> Option<BlockHeader> {
         let bytes = bytes.get(..BLOCK_HEADER_BYTES)?;
         let mut reader = Reader::new(bytes);
@@ -158,14 +158,14 @@ impl BlockHeader {
     }
 }
 
-/// The header and the index of a block, as the segment's footer has them.
+/// Decodes a block's header and index, as stored in the segment's footer.
 pub(crate) fn decode_summary(bytes: &[u8]) -> Option<(BlockHeader, Vec<Item>)> {
     let header = BlockHeader::decode(bytes)?;
     let items = header.items(&bytes[BLOCK_HEADER_BYTES..])?;
     Some((header, items))
 }
 
-/// The headers and indexes of blocks, one behind the other, as a mirror has them.
+/// Decodes consecutive block headers and indexes, as stored in a mirror.
 pub(crate) fn decode_summaries(bytes: &[u8]) -> Option<Vec<(BlockHeader, Vec<Item>)>> {
     let mut blocks = Vec::new();
     let mut rest = bytes;

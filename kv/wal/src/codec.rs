@@ -1,4 +1,4 @@
-//! Numbers and byte strings, to and from bytes that cannot be trusted.
+//! Encoding of integers and byte strings, and their decoding from untrusted input.
 
 /// Appends a number in 7-bit groups, the lowest first; the high bit says that more follow.
 pub(crate) fn put_varint(buf: &mut Vec<u8>, mut value: u64) {
@@ -15,7 +15,7 @@ pub(crate) fn put_bytes(buf: &mut Vec<u8>, bytes: &[u8]) {
     buf.extend_from_slice(bytes);
 }
 
-/// Reads from the front of a slice; `None` where it is too short or makes no sense.
+/// Reads from the front of a slice. Methods return `None` on truncated or malformed input.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Reader<'a> {
     rest: &'a [u8],
@@ -30,7 +30,7 @@ impl<'a> Reader<'a> {
         self.rest.is_empty()
     }
 
-    /// How many bytes are left.
+    /// Returns the number of bytes left.
     pub(crate) fn len(&self) -> usize {
         self.rest.len()
     }
@@ -68,7 +68,7 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A count of things that take at least `bytes_each` of what is left: never more than fit.
+    /// Reads a count of items of at least `bytes_each` bytes; `None` if the remaining input cannot hold them.
     pub(crate) fn count(&mut self, bytes_each: usize) -> Option<usize> {
         let count = usize::try_from(self.varint()?).ok()?;
         (count <= self.rest.len() / bytes_each).then_some(count)

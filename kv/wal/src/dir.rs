@@ -1,7 +1,7 @@
 //! The log's folder: finds, prepares, seals and removes segment files.
 //!
 //! Invariant: a name that ends in `.wal` always belonged to a complete file with a durable header.
-//! What is being made is called `*.tmp` and is removed when the log is opened.
+//! A file in preparation is named `*.tmp` and is removed when the log is opened.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,13 +27,12 @@ pub(crate) struct SegmentFile {
     pub(crate) file: Arc<dyn File>,
 }
 
-/// How many zeros a new segment is filled with at once. Linux keeps the bytes of one write in one
-/// folio where it can, and each later write to a part of it walks all of its blocks: with 1 MiB
-/// that took 6 us of CPU an append.
+/// Bytes per write when zero-filling a new segment. Linux keeps the bytes of one write in one folio where it can, and
+/// each later write to a part of it walks all of its blocks: with 1 MiB that took 6 us of CPU an append.
 const ZEROS: usize = 16 << 10;
 
-/// How many of them are synced at once. A sync of the log waits behind what the disk has to do for
-/// this file: 64 MiB at once held up commits for 25 to 56 ms.
+/// Bytes per sync when zero-filling. A sync of the log queues behind this file's I/O: syncing 64
+/// MiB at once stalled commits for 25 to 56 ms.
 const ZEROS_SYNCED: u64 = 1 << 20;
 
 impl Dir {
@@ -62,7 +61,7 @@ impl Dir {
         Ok((segments, leftovers))
     }
 
-    /// The segments of a log that must be there.
+    /// Lists the segments; fails if there is no log.
     pub(crate) fn existing(&self) -> Result<Vec<SegmentId>> {
         let no_log = || Error::NoLog(self.path.clone());
         match self.fs.list(&self.path) {
@@ -85,8 +84,8 @@ impl Dir {
         Ok(SegmentFile { id, file })
     }
 
-    /// Makes the segment of `header`, from a purged one if there is one. Nothing of it is there
-    /// when this fails. A full disk is [`Error::DiskFull`].
+    /// Creates the segment for `header`, recycling a purged file if given. No segment is left on
+    /// failure. Returns [`Error::DiskFull`] if the disk is full.
     pub(crate) fn prepare(
         &self,
         header: SegmentHeader,
@@ -121,7 +120,7 @@ impl Dir {
                     self.fs.remove(temporary)?;
                 }
                 let file = self.fs.open(temporary, OpenMode::CreateNew)?;
-                // Zeros by hand: space that is only reserved still changes extents when written.
+                // Write real zeros: writing to space that is only reserved still changes extents.
                 let zeros = vec![0; ZEROS.min(options.segment_bytes as usize)];
                 let mut at = 0;
                 while at < options.segment_bytes {
@@ -154,8 +153,7 @@ impl Dir {
         let path = self.segment_path(segment.id);
         let write = || -> io::Result<u64> {
             let file_len = segment.file.len()?;
-            // A segment that was left early gives back its rest; a full one keeps its size, so
-            // that it can be recycled.
+            // A partly used segment is truncated; a full one keeps its size, so that it can be recycled.
             let cut = file_len - at > HEADER_BYTES + file_len / 4;
             let len = if cut { at + HEADER_BYTES } else { file_len };
             let mut page = vec![0; HEADER_BYTES as usize];
@@ -165,7 +163,7 @@ impl Dir {
             segment.file.write_all_at(&page, len - HEADER_BYTES)?;
             segment.file.sync_data()?;
             if cut {
-                // Only now: a short file without a trailer is a damaged one.
+                // Truncate last: a short file without a trailer counts as damaged.
                 segment.file.set_len(len)?;
                 segment.file.sync_data()?;
             }
@@ -187,7 +185,7 @@ impl Dir {
     }
 }
 
-/// Sorts out a shortage, after which the segment can be prepared later.
+/// Separates resource exhaustion, which can be retried, from other I/O errors.
 fn prepare_error(error: io::Error) -> Error {
     match is_exhausted(&error) {
         true => Error::DiskFull,

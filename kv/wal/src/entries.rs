@@ -1,4 +1,4 @@
-//! All entries of a range, one after another: [`Entries`].
+//! Iteration over a range of entries: [`Entries`].
 
 use std::ops::Range;
 
@@ -7,11 +7,11 @@ use crate::error::{Error, Result};
 use crate::id::GroupId;
 use crate::reader::WalReader;
 
-/// How much is read at once.
+/// Bytes fetched per read.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// Entries of a group in order, read in pieces. A damaged entry is an error in its place, and the
-/// next one follows; any other error is the last item.
+/// Iterator over a group's entries, read in chunks. A damaged entry yields an error and iteration
+/// continues; any other error ends it.
 #[derive(Debug)]
 pub struct Entries<E> {
     reader: WalReader<E>,

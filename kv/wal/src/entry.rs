@@ -1,4 +1,4 @@
-//! What the log stores for its user: [`WalEntry`].
+//! The trait for entries stored in the log: [`WalEntry`].
 
 use std::error;
 
@@ -19,12 +19,11 @@ pub trait WalEntry: Sized {
     /// Reads back what [`WalEntry::encode`] wrote. The bytes were checked against their checksum.
     ///
     /// # Errors
-    /// Where the bytes are not an entry.
+    /// Fails if the bytes are not a valid entry.
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError>;
 }
 
-/// A plain entry, for tests and tools that do not know the user's type: its payload is not looked
-/// at.
+/// An entry with an opaque payload, for tests and tools that do not know the user's type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawEntry {
     /// The position in its group.

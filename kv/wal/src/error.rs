@@ -1,4 +1,4 @@
-//! What can go wrong, sorted by what the caller can do about it.
+//! Errors, grouped by how the caller should handle them.
 
 use std::io;
 use std::path::PathBuf;
@@ -9,19 +9,19 @@ use crate::id::{GroupId, Lsn};
 /// The result of most functions of the log.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why the log refused or failed.
+/// An error of the log.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     // Stop: the log is of no use any more in this process.
-    /// A write or sync failed before; what is on the disk is not known. Restart and recover.
+    /// An earlier write or sync failed, so the state of the disk is unknown. Restart and recover.
     #[error("the log failed before and is closed; restart to recover what is on the disk")]
     Poisoned,
     /// Reading, writing or syncing failed.
     #[error("cannot {what}")]
     Io {
-        /// What was tried, with the file's name.
+        /// The operation, with the file's name.
         what: String,
-        /// What the file system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 
@@ -29,7 +29,7 @@ pub enum Error {
     /// No room for another segment. Nothing was written; free space, or compact and purge.
     #[error("the disk is full; free space, or compact groups and purge the log, and try again")]
     DiskFull,
-    /// Too many batches wait to be written. Nothing was written; try again.
+    /// The write queue is full. Nothing was written; retry.
     #[error("too much waits to be written; try again")]
     Busy,
     /// Another process, or another part of this one, has the log open.
@@ -43,25 +43,25 @@ pub enum Error {
     /// A position that nothing was written to yet.
     #[error("nothing is written at {lsn} yet; the log ends at {last}")]
     NotWritten {
-        /// What was asked for.
+        /// The requested position.
         lsn: Lsn,
         /// The last block.
         last: Lsn,
     },
-    /// An option has no sense.
+    /// An option is invalid.
     #[error("option {name}: {why}")]
     InvalidOption {
         /// The field of `Options`.
         name: &'static str,
-        /// What is wrong with it.
+        /// The reason it is invalid.
         why: &'static str,
     },
     /// A batch that is larger than a block may be.
     #[error("a batch of {bytes} bytes is over the limit of {limit}; split it")]
     TooLarge {
-        /// What the batch needs.
+        /// Size of the batch in bytes.
         bytes: u64,
-        /// What there may be.
+        /// Maximum size in bytes.
         limit: u64,
     },
     /// An append that would leave a hole, or that starts below what was compacted.
@@ -83,7 +83,7 @@ pub enum Error {
     Compacted {
         /// The group.
         group: GroupId,
-        /// What was asked for.
+        /// The requested index.
         index: u64,
         /// The lowest index that is there.
         first: u64,
@@ -93,7 +93,7 @@ pub enum Error {
     Unavailable {
         /// The group.
         group: GroupId,
-        /// What was asked for.
+        /// The requested index.
         index: u64,
         /// The highest index that is there; 0 for none.
         last: u64,
@@ -110,17 +110,17 @@ pub enum Error {
         /// The entry's term.
         term: u64,
     },
-    /// The entry's bytes are as written, but its type does not accept them.
+    /// The entry's bytes are intact, but cannot be decoded.
     #[error("{group}: the entry at index {index} cannot be decoded")]
     Entry {
         /// The group.
         group: GroupId,
         /// The entry's index.
         index: u64,
-        /// What the type said.
+        /// The decoder's error.
         source: DecodeError,
     },
-    /// Durable blocks are damaged so badly that nothing says what was in them.
+    /// Durable blocks are so damaged that their contents cannot be identified.
     #[error(
         "blocks {first} to {last} were durable and are lost beyond naming; restore the folder \
          from a copy, or give up what was in them with `tinykv wal repair --accept-loss`"
@@ -163,13 +163,13 @@ pub enum Error {
     WrongSegment {
         /// The file.
         path: PathBuf,
-        /// What it is instead.
+        /// Description of the mismatch.
         why: String,
     },
 }
 
 impl Error {
-    /// Makes a function that wraps an I/O error with what was tried.
+    /// Returns a closure that adds the failed operation to an I/O error.
     pub(crate) fn io(what: impl Into<String>) -> impl FnOnce(io::Error) -> Error {
         |source| Error::Io { what: what.into(), source }
     }

@@ -43,7 +43,7 @@ pub enum OpenMode {
 /// The space on a disk, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DiskRoom {
-    /// Used or not.
+    /// Capacity, used and free.
     pub total: u64,
     /// Still available to a user who is not the superuser.
     pub free: u64,
@@ -54,8 +54,7 @@ impl DiskRoom {
     pub const UNLIMITED: DiskRoom = DiskRoom { total: u64::MAX, free: u64::MAX };
 }
 
-/// Whether an operation failed because the disk is full, or no file can be opened any more. Nothing was
-/// done then, and it can be retried.
+/// Whether an operation failed for lack of disk space or file descriptors. It then had no effect and can be retried.
 #[must_use]
 pub fn is_exhausted(error: &io::Error) -> bool {
     let no_space =
@@ -111,8 +110,7 @@ pub trait File: Debug + Send + Sync + 'static {
     /// Reads at most `buf.len()` bytes at `offset`; 0 at or after the end of the file.
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize>;
 
-    /// Like [`File::read_at`], but fails with `WouldBlock` where the bytes are not in memory and
-    /// the disk would have to be asked.
+    /// Like [`File::read_at`], but fails with `WouldBlock` if the read needs disk I/O.
     fn read_at_nowait(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.read_at(buf, offset)
     }

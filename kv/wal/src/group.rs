@@ -13,7 +13,7 @@ use std::ops::Range;
 use crate::record::Stored;
 use crate::usage::Usage;
 
-/// Where an entry is.
+/// Location of an entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Slot {
     /// The segment.
@@ -50,7 +50,7 @@ impl Slot {
         Stored { len: self.len(), crc: self.crc, lz4: self.is_lz4() }
     }
 
-    /// What the entry counts for in its segment; more than 0, so that a known loss is kept too.
+    /// Live bytes charged to the entry's segment; never 0, so that a known loss is retained too.
     pub(crate) fn bytes(self) -> u64 {
         u64::from(self.len()) + 16
     }
@@ -286,7 +286,7 @@ impl Group {
         }
     }
 
-    /// Moves the strays to their places at the end of replay. Gives the indexes that are missing
+    /// Moves the strays to their places at the end of replay. Returns the indexes that are missing
     /// between entries; they are filled with entries known to be lost, of the term before them.
     pub(crate) fn settle(&mut self, usage: &mut Usage) -> Vec<u64> {
         let Some(mut all) = self.strays.take() else { return Vec::new() };

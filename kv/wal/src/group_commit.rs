@@ -1,15 +1,14 @@
-//! The log for threads: [`SharedWal`].
+//! The thread-safe log: [`SharedWal`].
 //!
-//! Group commit: whoever finds nobody committing leads. It takes what waits, writes it as one
-//! block, syncs once, tells everyone, and passes the lead to the first that came meanwhile. So a
-//! single writer commits in its own thread, and many share a sync.
+//! Group commit: a writer that finds no commit in progress becomes the leader. It writes the queued
+//! batches as one block, syncs once, notifies their owners, and hands leadership to the next in the
+//! queue. So a single writer commits on its own thread, and many share a sync.
 //!
-//! Two threads belong to it: one prepares and seals segments; the other leads for batches that
-//! nobody waits for, and writes the mark when the log falls idle.
+//! There are two background threads: one prepares and seals segments; the other leads for
+//! asynchronously submitted batches, and writes the mark when the log is idle.
 //!
-//! Where the disk is full, a thread that waits hears so. Batches that were handed in stay, in their
-//! order, and are tried again until there is room: one that is given up must take all later ones with
-//! it, which only their owner could do again.
+//! If the disk is full, a blocking write fails. Submitted batches stay queued in order and are retried until
+//! there is space: dropping one would mean dropping all later ones, which only their owner could resubmit.
 
 mod queue;
 
@@ -36,19 +35,19 @@ use crate::sync::{Condvar, Mutex};
 use crate::wal::open;
 use queue::{Notify, Queue, Request, Waiter, echo};
 
-/// Batches that wait together are at most this many bytes; more are refused as
-/// [`Error::Busy`]. One region of a store may hand over 64 MiB at once, behind 32 MiB that wait.
+/// Maximum bytes of queued batches; more are rejected with [`Error::Busy`]. One region of a store
+/// may submit 64 MiB at once, behind 32 MiB already queued.
 const QUEUE_BYTES_MAX: u64 = 256 << 20;
 
-/// How long the log is idle before the mark is written.
+/// Idle time after which the mark is written.
 const MARK_AFTER: Duration = Duration::from_millis(5);
 
-/// How often a leader lets others run before it commits without them, and from how many writers
-/// on that is worth it.
+/// Maximum number of times a leader yields to other writers before it commits, and the minimum
+/// number of writers for which that pays off.
 const GATHER_YIELDS: usize = 16;
 const GATHER_CROWD: usize = 4;
 
-/// How long the writer thread waits before it tries a full disk again.
+/// Interval between the writer thread's retries on a full disk.
 const FULL_RETRY: Duration = Duration::from_millis(500);
 
 /// A log of many groups that many threads use. Clones are handles to the same log, which is
@@ -58,7 +57,7 @@ pub struct SharedWal<E> {
     owner: Arc<Owner>,
 }
 
-/// Ends the threads when the last handle goes.
+/// Stops the threads when the last handle is dropped.
 struct Owner {
     shared: Arc<Shared>,
     threads: Mutex<Vec<JoinHandle<()>>>,
@@ -70,7 +69,7 @@ struct Shared {
     queue: Mutex<Queue>,
     /// Wakes the writer thread.
     work: Condvar,
-    /// Whether batches that were handed in wait for room on the disk.
+    /// Whether submitted batches are waiting for disk space.
     is_full: AtomicBool,
 }
 
@@ -120,7 +119,7 @@ impl<E: WalEntry> SharedWal<E> {
     /// Writes a batch and waits for it.
     ///
     /// # Errors
-    /// As [`crate::Wal::write`]; and [`Error::Busy`] if too much waits.
+    /// As [`crate::Wal::write`]; and [`Error::Busy`] if the queue is full.
     pub fn write(&self, batch: LogBatch<E>, durability: Durability) -> Result<Lsn> {
         let shared = &self.owner.shared;
         let waiter = Arc::new(Waiter::default());
@@ -138,9 +137,9 @@ impl<E: WalEntry> SharedWal<E> {
         }
     }
 
-    /// Hands in a batch; `done` is called, in another thread, once it is written as asked, or
-    /// refused. Batches handed in one after another are written and answered in this order. Where the
-    /// disk is full they wait for room: see [`SharedWal::is_full`].
+    /// Submits a batch; `done` is called on another thread once it is written with the given
+    /// durability, or rejected. Batches are written and acknowledged in submission order. If the
+    /// disk is full they wait for space: see [`SharedWal::is_full`].
     ///
     /// The next commit waits for `done`, which therefore must be quick, and must not itself wait
     /// for the log: it may submit, but not write or sync.
@@ -165,8 +164,8 @@ impl<E: WalEntry> SharedWal<E> {
         Ok(())
     }
 
-    /// Whether batches that were handed in wait for room on the disk. They are tried again now and
-    /// then; when the log is closed before, they are refused as [`Error::DiskFull`].
+    /// Whether submitted batches are waiting for disk space. They are retried periodically, and
+    /// fail with [`Error::DiskFull`] if the log is closed first.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.owner.shared.is_full.load(Ordering::Acquire)
@@ -180,8 +179,8 @@ impl<E: WalEntry> SharedWal<E> {
         self.owner.shared.appender.lock().sync()
     }
 
-    /// Makes everything up to a block durable, and gives the last block that is. Costs nothing
-    /// where it is durable already; those who ask together share a sync.
+    /// Syncs up to `lsn` and returns the last durable block. Does nothing if `lsn` is already
+    /// durable; concurrent callers share a sync.
     ///
     /// # Errors
     /// As [`crate::Wal::sync_to`].
@@ -201,7 +200,7 @@ impl<E: WalEntry> SharedWal<E> {
         Ok(purge.report)
     }
 
-    /// A reader for other owners.
+    /// Returns an owned reader.
     #[must_use]
     pub fn reader(&self) -> WalReader<E> {
         self.reader.clone()
@@ -235,8 +234,8 @@ impl Shared {
         Ok(then(&mut queue))
     }
 
-    /// Commits groups until nothing waits or, unless this is the writer thread, until one group
-    /// is done and another thread can lead.
+    /// Commits groups until the queue is empty or, unless this is the writer thread, until one
+    /// group is done and another thread can lead.
     fn lead(&self, is_writer: bool) {
         loop {
             self.gather();
@@ -248,7 +247,7 @@ impl Shared {
             drop(appender);
             let told_count = told.len();
             let told = self.keep(kept, told);
-            // Calls first: the next leader must not call before this one.
+            // Run callbacks before handing over leadership, so that they stay in order.
             let mut waiters = Vec::new();
             for (notify, result) in told {
                 match notify {
@@ -267,8 +266,7 @@ impl Shared {
         }
     }
 
-    /// Puts batches back for which the disk has no room, and refuses the threads that wait. Once the
-    /// log is being closed, all are refused.
+    /// Requeues batches that hit a full disk, and fails blocking writes. Fails all of them if the log is closing.
     fn keep(&self, kept: Vec<Request>, mut told: Vec<Told>) -> Vec<Told> {
         self.is_full.store(!kept.is_empty(), Ordering::Release);
         if kept.is_empty() {
@@ -279,7 +277,7 @@ impl Shared {
             queue.bytes += request.bytes;
             queue.waiting.push_front(request);
         }
-        // What comes behind would only be refused for the gap that these leave.
+        // Later batches would be rejected anyway, for the gap that these leave.
         let refused = if queue.stop { queue.waiting.len() } else { 0 };
         let mut refused = queue.take(refused);
         // More than one group may wait: a thread behind the first one must not wait for room.
@@ -298,8 +296,8 @@ impl Shared {
         }
     }
 
-    /// Lets the writers of the last group come again, so that all share the next sync. Otherwise
-    /// two halves of them would take turns, each waiting for the other's sync.
+    /// Yields so that the writers of the last group can enqueue again and all share the next sync.
+    /// Otherwise two halves of them would alternate, each waiting for the other's sync.
     fn gather(&self) {
         for _ in 0..GATHER_YIELDS {
             let queue = self.queue.lock();
@@ -311,7 +309,7 @@ impl Shared {
         }
     }
 
-    /// Gives the lead to who waits first; true if it stays here.
+    /// Hands leadership to the head of the queue. Returns true if this thread keeps it.
     fn pass_on(&self, is_writer: bool, told: usize) -> bool {
         let mut queue = self.queue.lock();
         queue.crowd = queue.waiting.len() + told;
@@ -372,11 +370,10 @@ impl Shared {
     }
 }
 
-/// Who is told about a batch, and what.
+/// A batch's recipient and result.
 type Told = (Notify, Result<Lsn>);
 
-/// Commits a group; gives what to tell each of it, in order, and what was handed in and finds no
-/// room.
+/// Commits a group. Returns the results to deliver, in order, and the submitted batches that hit a full disk.
 fn commit(appender: &mut Appender, group: Vec<Request>) -> (Vec<Told>, Vec<Request>) {
     let mut checked = Vec::with_capacity(group.len());
     let mut batches = Vec::with_capacity(group.len());
@@ -404,7 +401,7 @@ fn commit(appender: &mut Appender, group: Vec<Request>) -> (Vec<Told>, Vec<Reque
         fits?;
         match &mut committed {
             Ok(lsn) => Ok(*lsn),
-            // The failure itself is told once.
+            // Only the first request gets the original error.
             Err(error) => {
                 let others = echo(error);
                 Err(std::mem::replace(error, others))

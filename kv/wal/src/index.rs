@@ -10,7 +10,7 @@ use crate::notes::{Damaged, Notes};
 use crate::record::{Item, Note, Run, RunKind};
 use crate::usage::Usage;
 
-/// The groups and what they use.
+/// All groups and their segment usage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Index {
     groups: BTreeMap<GroupId, Group>,
@@ -65,7 +65,7 @@ impl Index {
         Ok(())
     }
 
-    /// Entries that are put back must be those that the group has.
+    /// Checks that rewritten entries have the same terms as those they replace.
     fn check_terms(&self, run: &Run) -> Result<()> {
         let Some(group) = self.groups.get(&run.group).filter(|_| run.kind != RunKind::Append)
         else {
@@ -126,8 +126,7 @@ impl Index {
         }
     }
 
-    /// Takes in that an entry was found damaged, unless it is another one by now. The next blocks
-    /// carry a note of it.
+    /// Records an entry as damaged, unless it has since moved or been replaced. The next blocks carry a note of it.
     pub(crate) fn found(&mut self, id: GroupId, index: u64, slot: Slot, durable: bool) {
         let place = self.groups.get(&id).and_then(|group| group.places(index..index + 1).next());
         if let Some((_, term, _)) = place.filter(|(.., current)| *current == slot) {
@@ -135,17 +134,17 @@ impl Index {
         }
     }
 
-    /// Whether the log does not say yet that this entry is damaged.
+    /// Whether this entry's damage note has yet to be written.
     pub(crate) fn is_unwritten(&self, id: GroupId, index: u64) -> bool {
         self.notes.is_unwritten(id, index)
     }
 
-    /// Whether damage was found that the log does not say yet.
+    /// Whether any damage notes have yet to be written.
     pub(crate) fn wants_notes(&self) -> bool {
         self.notes.any_unwritten()
     }
 
-    /// The notes that are to be written, at most so many items.
+    /// Returns at most `items_max` pending notes.
     pub(crate) fn unwritten_notes(&mut self, items_max: usize) -> Vec<Item> {
         self.drop_void_notes();
         self.notes.unwritten(items_max)
@@ -161,12 +160,12 @@ impl Index {
         self.notes.known()
     }
 
-    /// What is known of one entry's damage.
+    /// Returns an entry's known damage, if any.
     pub(crate) fn damage_of(&self, id: GroupId, index: u64, slot: Slot) -> Option<Damaged> {
         self.notes.get(id, index).filter(|damaged| damaged.slot == slot)
     }
 
-    /// An entry that was noted can be read again, so that it is not damaged.
+    /// Clears the damage of an entry that is readable again.
     pub(crate) fn sound(&mut self, id: GroupId, index: u64) {
         self.notes.forget(id, index);
     }
@@ -181,25 +180,25 @@ impl Index {
         }
     }
 
-    /// Ends replay: see [`Group::settle`]. What is missing is known to be damaged.
+    /// Ends replay: see [`Group::settle`]. Missing entries are recorded as damaged.
     pub(crate) fn settle(&mut self) {
         for (id, group) in &mut self.groups {
             for index in group.settle(&mut self.usage) {
                 if let Some((_, term, slot)) = group.places(index..index + 1).next() {
-                    // The hole itself says it at every start.
+                    // No note is needed: every recovery finds the hole again.
                     self.notes.written(*id, index, Damaged { slot, term, durable: true });
                 }
             }
         }
     }
 
-    /// About how many bytes the index takes.
+    /// Returns the approximate memory usage in bytes.
     pub(crate) fn memory(&self) -> usize {
         self.groups.values().map(|group| group.memory() + size_of::<GroupId>()).sum()
     }
 }
 
-/// Gives the bounds after the run.
+/// Validates a run and returns the group's bounds after it.
 fn check_run(run: &Run, bounds: Option<(u64, u64)>) -> Result<(u64, u64)> {
     // stage 1d
     let (group, index) = (run.group, run.first);

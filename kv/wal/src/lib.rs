@@ -1,4 +1,4 @@
-//! The write-ahead log that many raft groups share, and the only door to files.
+//! The write-ahead log that many raft groups share, and the only interface to files.
 //!
 //! ```text
 //!   Wal (one caller, no threads)      SharedWal (many threads, group commit)
@@ -14,8 +14,8 @@
 //! crates see of a disk. Everything above it runs unchanged on real files, on a memory file system
 //! that loses what was not synced when it crashes, and on one that injects errors.
 //!
-//! What is durable stays, or is named: see `recovery`. The formats are drawn above their encoders
-//! in `segment`, `block` and `record`.
+//! Durable data is either kept or reported as damaged: see `recovery`. The formats are drawn above
+//! their encoders in `segment`, `block` and `record`.
 
 mod fs;
 

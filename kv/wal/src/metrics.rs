@@ -7,11 +7,11 @@ const BUCKETS: usize = 24;
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {
-        /// What a log has done since it was opened, and what it holds. Sizes are in bytes.
+        /// Counters since the log was opened, and its current sizes in bytes.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct Metrics {
             $($(#[$doc])* pub $name: u64,)*
-            /// How long the syncs of segment data took.
+            /// Latencies of segment data syncs.
             pub sync_times: Durations,
             /// Groups that exist.
             pub groups: u64,
@@ -19,11 +19,11 @@ macro_rules! counters {
             pub segments: u64,
             /// The size of their files.
             pub log_bytes: u64,
-            /// What is still needed of them.
+            /// Bytes in them that are still live.
             pub live_bytes: u64,
-            /// Prepared segments that wait.
+            /// Prepared segments in the pool.
             pub pool_segments: u64,
-            /// What the index takes in memory.
+            /// Memory used by the index.
             pub index_bytes: u64,
         }
 
@@ -62,7 +62,7 @@ counters! {
     segments_made,
     /// Segments that were prepared from purged ones.
     segments_recycled,
-    /// How often a full segment had to wait for the next one to be prepared.
+    /// Waits for the next segment to be prepared.
     pool_waits,
     /// Footers that could not be written. Recovery of these segments takes longer.
     seal_errors,
@@ -75,23 +75,23 @@ pub(crate) fn count(counter: &AtomicU64, by: u64) {
     counter.fetch_add(by, Relaxed);
 }
 
-/// How long something took, counted by powers of two.
+/// A histogram of durations with power-of-two buckets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Durations {
-    /// `buckets[n]` counts what took less than 2^n microseconds and at least half of that; the
-    /// first also what took no time, the last all that took longer.
+    /// `buckets[n]` counts durations from 2^(n-1) up to, but excluding, 2^n microseconds. The first
+    /// bucket starts at zero; the last has no upper bound.
     pub buckets: [u64; BUCKETS],
 }
 
 impl Durations {
-    /// How many were counted.
+    /// Returns the number of samples.
     #[must_use]
     pub fn count(&self) -> u64 {
         self.buckets.iter().sum()
     }
 
-    /// So many of a hundred took less than this; zero if nothing was counted. The answer is the
-    /// end of a bucket, and so up to twice too large.
+    /// Returns a percentile, or zero without samples. The result is a bucket's upper bound, so it
+    /// may be up to twice the true value.
     #[must_use]
     pub fn percentile(&self, percent: u64) -> Duration {
         let wanted = (self.count() * percent).div_ceil(100);

@@ -1,5 +1,4 @@
-//! What a block repeats of those before it, so that each is named in two places that are far enough
-//! apart: [`Mirror`].
+//! Copies of earlier blocks' headers and indexes, so that each is stored in two places far enough apart: [`Mirror`].
 //!
 //! A disk loses a sector of 512 bytes, or a page of 4 KiB. Blocks may be smaller than a page, so
 //! the block right behind is not always far enough away:
@@ -9,30 +8,29 @@
 //! mirror         A     B     C     D                E D C B A
 //! ```
 //!
-//! Each block names the one before it, which is enough for a bad sector. The first block that
-//! starts in a page names all that start in the page of the block before it, which is enough for
-//! a bad page; and also the one before these, where its index reaches into that page.
+//! Each block mirrors its predecessor, which covers a bad sector. The first block that starts in a
+//! page mirrors all that start in its predecessor's page, which covers a bad page; and also the
+//! block before these, if its index extends into that page.
 
 use crate::block::BlockHeader;
 use crate::segment::PAGE;
 
-/// The names of the last blocks of a log: their headers and indexes.
+/// The summaries (header and index) of a log's last blocks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Mirror {
-    /// What the first block in the next page repeats, in the order of the blocks.
+    /// Summaries that the first block in the next page mirrors, in block order.
     page: Vec<u8>,
-    /// Where the last block's is in it.
+    /// Offset of the last block's summary in `page`.
     last: usize,
     /// The last block's segment, its place there, and the end of its index.
     place: Option<(u64, u64, u64)>,
 }
 
-/// No mirror names a block that is further away: one that reaches into a page, and as many as can
-/// start in it.
+/// Maximum distance in blocks that a mirror covers: one block that extends into a page, plus all that can start in it.
 pub(crate) const REACH: usize = 1 + PAGE as usize / 512;
 
 impl Mirror {
-    /// What the next block repeats if it starts at `offset` of the segment `uid`: the last block,
+    /// Returns the mirror for a block that starts at `offset` of the segment `uid`: the last block,
     /// and those before it if the block is first in its page and that many bytes fit.
     pub(crate) fn at(&self, uid: u64, offset: u64, fits: impl FnOnce(usize) -> bool) -> &[u8] {
         let whole = self.is_first_in_page(uid, offset) && fits(self.page.len());
@@ -44,7 +42,7 @@ impl Mirror {
         &self.page[self.last..]
     }
 
-    /// Takes in the block that was written last.
+    /// Records the block just written.
     pub(crate) fn push(&mut self, header: &BlockHeader, summary: &[u8]) {
         if self.is_first_in_page(header.uid, header.offset) {
             let page_start = header.offset / PAGE * PAGE;

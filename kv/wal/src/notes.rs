@@ -1,9 +1,8 @@
-//! What is known of damaged entries: [`Notes`].
+//! Tracking of damaged entries: [`Notes`].
 //!
-//! Damage is found by recovery, by a read or by the scrubber. Later starts do not look at every
-//! entry again, so the log says which ones to look at: the next block carries a note of each. A
-//! note is about one place. Once the entry is replaced, compacted, removed or moved by a purge, its
-//! place is another one and the note is void; nothing has to be taken back.
+//! Damage is found by recovery, a read or the scrubber. Later starts do not verify every entry, so
+//! the next block carries a note of each damaged one. A note refers to one location. Once the entry
+//! is replaced, compacted, removed or moved by a purge, the note is void; it need not be retracted.
 //!
 //! ```text
 //! found damaged at a start,     before `open` returns   + then the next start reads the place:
@@ -11,10 +10,10 @@
 //! found by a read or a scrub    in the next block       +   good: the disk had only refused it
 //! ```
 //!
-//! A noted entry is read at each start, since what a disk refuses today it may give tomorrow.
+//! A noted entry is reread at each start, since a read error may be transient.
 //!
-//! Invariant: until all that a start found is noted, no block calls what is damaged durable (see
-//! `Appender::write_notes`). So whoever recovers in between finds the same again.
+//! Invariant: until all damage found at startup is noted, no block declares the damaged entries
+//! durable (see `Appender::write_notes`). So a recovery in between finds the same damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,12 +35,12 @@ pub(crate) struct Damaged {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notes {
     known: BTreeMap<(GroupId, u64), Damaged>,
-    /// Those of which the log does not say it yet.
+    /// Entries whose note has yet to be written.
     unwritten: BTreeSet<(GroupId, u64)>,
 }
 
 impl Notes {
-    /// Takes in what a read found, unless it is known.
+    /// Records damage found by a read, unless it is already known.
     pub(crate) fn found(&mut self, group: GroupId, index: u64, damaged: Damaged) {
         let known = self.known.get(&(group, index));
         if known.is_none_or(|known| known.slot != damaged.slot) {
@@ -50,7 +49,7 @@ impl Notes {
         }
     }
 
-    /// Takes in what a block of the log says.
+    /// Records damage that is already noted in the log.
     pub(crate) fn written(&mut self, group: GroupId, index: u64, damaged: Damaged) {
         self.known.insert((group, index), damaged);
         self.unwritten.remove(&(group, index));
@@ -83,7 +82,7 @@ impl Notes {
         self.unwritten.retain(|key| self.known.contains_key(key));
     }
 
-    /// The notes that the log lacks, neighbours in one item; at most so many items.
+    /// Returns at most `items_max` pending notes, merging adjacent entries into one item.
     pub(crate) fn unwritten(&self, items_max: usize) -> Vec<Item> {
         let mut notes: Vec<Note> = Vec::new();
         for (group, index) in &self.unwritten {

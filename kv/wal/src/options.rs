@@ -1,4 +1,4 @@
-//! How a log is set up: [`Options`].
+//! Configuration of a log: [`Options`].
 
 use crate::block::BLOCK_HEADER_BYTES;
 use crate::error::{Error, Result};
@@ -6,8 +6,7 @@ use crate::progress::Watch;
 use crate::segment::{HEADER_BYTES, SEGMENT_BYTES_MAX};
 use crate::tail::Tail;
 
-/// What recovery does with the last block when it is damaged and nothing says whether it was
-/// ever acknowledged.
+/// Recovery policy for a damaged last block that may or may not have been acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TailPolicy {
     /// There is no other replica: cut it off and report it.
@@ -17,10 +16,10 @@ pub enum TailPolicy {
     Replicated,
 }
 
-/// How a log is set up. Sizes are in bytes.
+/// Configuration of a log. Sizes are in bytes.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Whose log it is. A log opened under another number is refused.
+    /// Id of the owning store. Opening the log with another id fails.
     pub store_id: u64,
     /// Makes the segments' uids differ from those of other logs of this store. Any value.
     pub seed: u64,
@@ -31,16 +30,15 @@ pub struct Options {
     /// to its standard: a page that was written in part before is written again when the next
     /// block goes there, and must not lose what it held. 4096 never writes a page again.
     pub block_align: u64,
-    /// How many bytes of batches are committed together at most.
+    /// Maximum bytes of batches in one group commit.
     pub group_bytes_max: u64,
     /// Entries at least this long are stored with LZ4 where that saves an eighth; `None`: never.
     pub compress_bytes_min: Option<usize>,
-    /// How many prepared segments wait in the pool; at least 1, the last of which is kept for
-    /// batches that free space.
+    /// Number of prepared segments in the pool; at least 1, the last of which is kept for batches that free space.
     pub pool_segments: usize,
-    /// How many segments are prepared when the log is opened, if more, less those that it has; they are
-    /// used up before new ones are made. With as many as `purge_bytes` holds, a log that grows to its size never
-    /// waits for a disk that is busy with zeros. At most 1024.
+    /// Number of segments to prepare on open, less those the log already has; applies only if that
+    /// exceeds the usual pool. They are used up before new ones are created. With enough to cover
+    /// `purge_bytes`, a growing log never waits behind zero-filling. At most 1024.
     pub prefill_segments: usize,
     /// Whether purged segments become prepared ones. Otherwise they are removed.
     pub recycle: bool,
@@ -48,22 +46,21 @@ pub struct Options {
     pub cache_bytes: usize,
     /// Threads that read segments during recovery; 1 reads them in the caller's.
     pub recovery_threads: usize,
-    /// What recovery does with a damaged last block.
+    /// Recovery policy for a damaged last block.
     pub tail: TailPolicy,
     /// Whether recovery checks every entry's bytes, or leaves that to reads and to the scrubber.
     pub verify_all: bool,
-    /// Who is told how far recovery has come.
+    /// Callback for recovery progress.
     pub progress: Option<Watch>,
     /// `purge` rewrites old entries only while the log is larger than this.
     pub purge_bytes: u64,
     /// A group with at most this many live bytes in old segments is rewritten by `purge`; one
     /// with more is reported as blocking it.
     pub straggler_bytes_max: u64,
-    /// What one `purge` rewrites at most.
+    /// Maximum bytes that one `purge` rewrites.
     pub rewrite_bytes_max: u64,
-    /// How many bytes `purge` may rewrite for each hundred that are written, above a first
-    /// `rewrite_bytes_max`; so rewriting never takes more than a share of the disk. A log of twice
-    /// `purge_bytes` is rewritten all the same.
+    /// Bytes that `purge` may rewrite per hundred written, on top of an initial `rewrite_bytes_max`; this
+    /// bounds its share of disk bandwidth. Ignored once the log exceeds twice `purge_bytes`.
     pub rewrite_percent: u32,
 }
 

@@ -1,4 +1,4 @@
-//! Prepared segments that wait for their turn: [`Pool`].
+//! Segments prepared in advance: [`Pool`].
 //!
 //! Preparing a segment takes long (it is written whole and synced), so it is done ahead. One more
 //! segment than the one in use is always there. That also makes a lost file visible, since the
@@ -38,8 +38,8 @@ pub(crate) struct Pool {
 #[derive(Debug, Default)]
 struct Queue {
     ready: VecDeque<Prepared>,
-    /// How many are to be ready: at first as many as are filled ahead, and one less with each that
-    /// is taken, down to what is always kept.
+    /// Target number of ready segments: starts at the prefill count and drops by one per segment
+    /// taken, down to the pool's minimum.
     wanted: usize,
     /// The number of the next one to be prepared.
     next_seq: u32,
@@ -57,7 +57,7 @@ struct Queue {
 /// One segment in use needs one more behind it.
 const READY_MIN: usize = 2;
 
-/// How many prepared segments there always are.
+/// Returns the pool's minimum target size.
 fn kept(options: &Options) -> usize {
     options.pool_segments.max(READY_MIN)
 }
@@ -76,8 +76,7 @@ impl Pool {
         self.queue.lock().ready.len()
     }
 
-    /// Gives the next segment. Where the disk is full, the last one is only for batches that free
-    /// space.
+    /// Takes the next segment. If the disk is full, the last one is reserved for batches that free space.
     pub(crate) fn take(
         &self,
         dir: &Dir,
@@ -156,10 +155,10 @@ impl Pool {
         }
     }
 
-    /// Takes purged files of the full size for later; gives back those that are too many.
+    /// Keeps full-size purged files for reuse; returns the surplus.
     pub(crate) fn recycle(&self, mut names: Vec<PathBuf>, options: &Options) -> Vec<PathBuf> {
         let mut queue = self.queue.lock();
-        // Room for a burst: periods without a prepared segment are felt by everyone.
+        // Leave room for a burst: running out of prepared segments stalls every writer.
         let room_max = (4 * options.pool_segments).max(options.prefill_segments);
         let room = room_max.saturating_sub(queue.recyclable.len());
         let rest = names.split_off(room.min(names.len()));
@@ -205,7 +204,7 @@ impl Pool {
     }
 }
 
-/// A segment without a footer is only slower to recover, so an error is counted and no more.
+/// A segment without a footer is only slower to recover, so an error is only counted.
 fn seal_counted(dir: &Dir, counters: &Counters, segment: &SegmentFile, seal: &Seal) {
     if dir.seal(segment, seal).is_err() {
         count(&counters.seal_errors, 1);

@@ -1,25 +1,24 @@
-//! How far a recovery has come: [`Progress`].
+//! Progress reporting for recovery: [`Progress`].
 
 use std::fmt;
 use std::sync::Arc;
 
-/// How far a recovery has come. What follows the last segment, putting the index together, takes a
-/// small part of the time.
+/// Progress of a recovery. Building the index after the last segment takes a small part of the time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Segments that are read.
+    /// Segments read so far.
     pub segments: usize,
-    /// Segments that there are.
+    /// Total number of segments.
     pub of: usize,
 }
 
-/// Who is told of the [`Progress`] of a recovery: after each segment, by the thread that read it.
-/// One after another, so that the numbers only grow.
+/// Callback for recovery [`Progress`], called after each segment by the thread that read it. Calls
+/// are serialized, so the count only grows.
 #[derive(Clone)]
 pub struct Watch(Arc<dyn Fn(Progress) + Send + Sync>);
 
 impl Watch {
-    /// Has a function called, which must be quick.
+    /// Wraps a callback, which must return quickly.
     pub fn new(told: impl Fn(Progress) + Send + Sync + 'static) -> Watch {
         Watch(Arc::new(told))
     }

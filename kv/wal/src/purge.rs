@@ -1,11 +1,11 @@
-//! Which old segments to free, and what to write again for that. Nothing is written here.
+//! Purge planning: which old segments to free, and which data to rewrite first. Does no I/O.
 //!
-//! Segments are freed from the oldest on, without gaps, so that replay never sees an entry
-//! without what removed it. What little a segment still holds is rewritten at the end of the log;
-//! a group that holds much is reported instead, so that its owner compacts it.
+//! Segments are freed oldest first, without gaps, so that replay never sees an entry without the
+//! item that removed it. Small amounts of live data are rewritten at the end of the log; a group
+//! with more is reported instead, so that its owner compacts it.
 //!
 //! A rewritten run only moves entries that the group has. Replaying it once, twice or not at all
-//! gives the same entries as long as the old segments are there, and these are removed only after
+//! yields the same entries as long as the old segments are there, and these are removed only after
 //! all of it is durable. So an interrupted rewrite needs no marks and no clean-up.
 
 use std::collections::BTreeMap;
@@ -14,10 +14,10 @@ use crate::id::GroupId;
 use crate::options::Options;
 use crate::store::State;
 
-/// What a purge did.
+/// The result of a purge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PurgeReport {
-    /// How many segments were freed.
+    /// Number of segments freed.
     pub freed: usize,
     /// Bytes of entries and keys that were written again.
     pub rewritten_bytes: u64,
@@ -26,25 +26,25 @@ pub struct PurgeReport {
     pub blocked_by: Vec<(GroupId, u32)>,
 }
 
-/// What a purge will do.
+/// The plan for one purge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PurgePlan {
-    /// What is below this segment is to be rewritten.
+    /// Live data below this segment is rewritten.
     pub(crate) limit: u32,
-    /// The groups that have something there, the first one last.
+    /// Groups with data below `limit`, in reverse order.
     pub(crate) rewrite: Vec<GroupId>,
-    /// How many bytes to rewrite at most; what is left then waits for the next purge.
+    /// Maximum bytes to rewrite; the rest waits for the next purge.
     pub(crate) budget: u64,
     pub(crate) blocked_by: Vec<(GroupId, u32)>,
 }
 
-/// Plans a purge of the segments before `current`, with so much credit for rewriting.
+/// Plans a purge of the segments before `current`, with `credit` bytes for rewriting.
 pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) -> PurgePlan {
     // stage 1d
     let total: u64 = state.segments.values().map(|segment| segment.bytes).sum();
     let wanted = wanted_limit(state, current, total, options);
     if state.index.usage().oldest().is_none_or(|oldest| oldest >= wanted) {
-        // What is to go holds nothing: no need to look at every group.
+        // The segments to free hold no live data: no need to scan the groups.
         return PurgePlan { limit: wanted, ..PurgePlan::default() };
     }
     let held = held_below(state, wanted);
@@ -63,7 +63,7 @@ pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) 
     PurgePlan { limit, rewrite, budget, blocked_by }
 }
 
-/// What each group has below a segment: bytes, and the oldest segment of them.
+/// Returns each group's live bytes below segment `limit`, and its oldest segment.
 fn held_below(state: &State, limit: u32) -> BTreeMap<GroupId, (u64, u32)> {
     // stage 1d
     let mut held: BTreeMap<GroupId, (u64, u32)> = BTreeMap::new();
@@ -79,7 +79,7 @@ fn held_below(state: &State, limit: u32) -> BTreeMap<GroupId, (u64, u32)> {
     held
 }
 
-/// How far a purge would go to make the log small enough.
+/// Returns the segment below which to purge for the log to reach its target size.
 fn wanted_limit(state: &State, current: u32, total: u64, options: &Options) -> u32 {
     // stage 1d
     let mut left = total;
@@ -94,8 +94,8 @@ fn wanted_limit(state: &State, current: u32, total: u64, options: &Options) -> u
     limit
 }
 
-/// How far a purge comes with a budget: whole segments, but at least one that holds something, so
-/// that even a segment that holds more than the budget goes some day.
+/// Returns the purge limit that `budget` allows: whole segments, but at least one with live data,
+/// so that even a segment over the budget is eventually freed.
 fn affordable_limit(state: &State, free: u32, budget: u64) -> u32 {
     // stage 1d
     let mut cost = 0;

@@ -144,11 +144,11 @@ impl<E: WalEntry> WalReader<E> {
                     match file.read_exact_at(&mut buf, u64::from(first.slot.offset)) {
                         Ok(()) => &buf[..],
                         Err(_) if now.len() > 1 => {
-                            // One by one: what the disk refuses is not all of it.
+                            // Retry entry by entry: the read error may affect only some.
                             at_once = 1;
                             continue;
                         }
-                        // What the disk refuses to read is as lost as what it reads wrongly.
+                        // Unreadable bytes are treated like corrupt ones.
                         Err(_) => &[],
                     }
                 }
@@ -238,8 +238,7 @@ impl State {
     }
 }
 
-/// How many of the entries can be read at once: they follow each other on the disk, or in one
-/// block.
+/// Returns the number of entries that one read can cover: those contiguous on disk or in one cached block.
 fn run_len(wanted: &[Wanted]) -> usize {
     let follows = |pair: &[Wanted]| {
         let (a, b) = (&pair[0], &pair[1]);
@@ -254,7 +253,7 @@ fn run_len(wanted: &[Wanted]) -> usize {
     1 + wanted.windows(2).take_while(|pair| follows(pair)).count()
 }
 
-/// Decompresses an entry. A length that LZ4 cannot reach is refused before memory is taken.
+/// Decompresses an entry. Rejects a length beyond LZ4's maximum ratio before allocating.
 pub(crate) fn unpack(bytes: &[u8]) -> Option<Vec<u8>> {
     let len = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     if len > 255 * bytes.len() {

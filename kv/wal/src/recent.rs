@@ -1,10 +1,9 @@
-//! The last blocks in memory, without the zeros at their ends, so that what was just written is
-//! read without the disk.
+//! A cache of the latest blocks, without padding, so that reads of recent writes need no disk I/O.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// Blocks in the order they were written, at most so many bytes of all groups together.
+/// Blocks of all groups in write order, at most `bytes_max` bytes in total.
 #[derive(Debug, Default)]
 pub(crate) struct Recent {
     /// Segment, offset in its file, bytes. Ascending.

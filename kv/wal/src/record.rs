@@ -19,7 +19,7 @@ pub(crate) struct Stored {
     pub(crate) lz4: bool,
 }
 
-/// So many entries in a row have this term.
+/// A number of consecutive entries with the same term.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TermCount {
     pub(crate) term: u64,
@@ -27,7 +27,7 @@ pub(crate) struct TermCount {
     pub(crate) count: u64,
 }
 
-/// What a run of entries is there for.
+/// The purpose of a run of entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunKind {
     /// New entries; what the group had from the first index on is gone.
@@ -38,14 +38,14 @@ pub(crate) enum RunKind {
     Faulty,
 }
 
-/// Entries of a group that follow each other.
+/// Consecutive entries of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) kind: RunKind,
     pub(crate) group: GroupId,
     /// The index of the first one.
     pub(crate) first: u64,
-    /// Together as many as `entries`.
+    /// The counts add up to the length of `entries`.
     pub(crate) terms: Vec<TermCount>,
     /// At least one, in the order of the payload.
     pub(crate) entries: Vec<Stored>,
@@ -62,14 +62,14 @@ pub(crate) struct Start {
     pub(crate) first_seq: u32,
 }
 
-/// Says of entries that were found damaged, so that every later start looks at them again. It is
-/// about the entries that stand there when it is read: what replaces or removes them ends it.
+/// Marks entries as damaged, so that every later start rechecks them. It applies to the entries
+/// present when it is replayed; replacing or removing them voids it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Note {
     pub(crate) group: GroupId,
     /// The index of the first one.
     pub(crate) first: u64,
-    /// How many follow each other; at least 1.
+    /// Number of consecutive entries; at least 1.
     pub(crate) count: u64,
     /// The term of all of them.
     pub(crate) term: u64,
@@ -77,7 +77,7 @@ pub(crate) struct Note {
     pub(crate) durable: bool,
 }
 
-/// One thing that a block does.
+/// One operation in a block.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Item {
     /// Entries.
@@ -115,8 +115,8 @@ const NOTE: u8 = 11;
 /// An upper bound of an encoded [`Note`]: its kind and four varints.
 pub(crate) const NOTE_BYTES_MAX: usize = 41;
 
-/// What an entry's checksum starts from: where it belongs. Bytes of another segment, group or
-/// index, however intact, then never verify.
+/// Returns the seed of an entry's checksum, derived from its identity, so that intact bytes of
+/// another segment, group or index never verify.
 pub(crate) fn salt(uid: u64, group: GroupId, index: u64) -> u32 {
     let mut bytes = [0; 24];
     bytes[..8].copy_from_slice(&uid.to_le_bytes());
@@ -145,7 +145,7 @@ impl Run {
         self.first + self.entries.len() as u64
     }
 
-    /// Each entry's index, term and place in the payload, which the run starts at `offset` in.
+    /// Yields each entry's index, term and offset, given that the run's payload starts at `offset`.
     pub(crate) fn placed(&self, offset: u64) -> impl Iterator<Item = (u64, u64, u64, Stored)> + '_ {
         let terms =
             self.terms.iter().flat_map(|run| std::iter::repeat_n(run.term, run.count as usize));
@@ -240,7 +240,7 @@ impl Item {
         }
     }
 
-    /// Reads one item; `None` where the bytes are none.
+    /// Reads one item; `None` if the bytes are invalid.
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Option<Item> {
         let kind = reader.u8()?;
         if let Some(kind) = run_kind(kind) {
@@ -319,7 +319,7 @@ fn decode_run(kind: RunKind, reader: &mut Reader<'_>) -> Option<Run> {
         terms.push(run);
     }
     first.checked_add(total)?;
-    // Each takes at least five bytes, so that this is no more than the bytes justify.
+    // Each entry takes at least five bytes, so the input's size bounds the allocation.
     let entries_max = (reader.len() / 5).min(usize::try_from(total).ok()?);
     let mut entries = Vec::with_capacity(entries_max);
     for _ in 0..total {

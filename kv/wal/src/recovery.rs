@@ -1,4 +1,4 @@
-//! Reads a log back: what is kept, what is cut, what is damaged.
+//! Recovery: reads a log and decides which blocks are kept, truncated or damaged.
 //!
 //! 1. Every segment is scanned, several at a time.
 //! 2. The blocks are put in order by lsn. A segment that starts at lsn n voids what earlier
@@ -6,7 +6,7 @@
 //! 3. Blocks that are missing or whose index is bad get their names from a later block's mirror.
 //! 4. Each block is judged ([`decision::decide`]); the horizon, the highest `synced_lsn` of any block, says
 //!    which ones were durable.
-//! 5. What is kept is synced, since it may have been in memory only, and replayed.
+//! 5. The kept blocks are synced, since they may have been in the page cache only, and replayed.
 //!
 //! Nothing is written. The next block goes to a segment without blocks, and by starting there
 //! makes the cut final; until then every recovery comes to the same result.
@@ -45,7 +45,7 @@ pub(crate) struct Recovered {
     pub(crate) horizon: Lsn,
     /// The segments that hold blocks, or held some before they were cut, with their file lengths.
     pub(crate) segments: Vec<(SegmentFile, u64)>,
-    /// Those of them that have no good footer, and the one that they should have.
+    /// Segments without a valid footer, each with the seal to write.
     pub(crate) unsealed: Vec<(SegmentFile, Seal)>,
     /// Prepared segments, in order, with their headers and file lengths.
     pub(crate) pool: Vec<(SegmentFile, SegmentHeader, u64)>,
@@ -76,7 +76,7 @@ pub(crate) fn recover(
     Ok(recovered)
 }
 
-/// Reads the segments and judges their blocks; gives the lowest segment that was not purged, too.
+/// Scans the segments and judges their blocks; also returns the lowest unpurged segment.
 pub(crate) fn judge_all(
     dir: &Dir,
     options: &Options,
@@ -109,7 +109,7 @@ fn scan_all(dir: &Dir, options: &Options, ids: &[SegmentId]) -> Result<Vec<Scan>
     let done = parking_lot::Mutex::new(0);
     let one = |id: &SegmentId| {
         let scanned = scan(dir.open(*id, OpenMode::Write)?, options.verify_all);
-        // Told under the lock: the numbers only grow.
+        // Report under the lock, so that the count only grows.
         let mut done = done.lock();
         *done += 1;
         if let Some(watch) = &options.progress {
@@ -212,7 +212,7 @@ fn replay(scans: Vec<Scan>, mut kept: Kept, first_seq: u32, options: &Options) -
     recovered
 }
 
-/// What the next block repeats.
+/// Rebuilds the mirror for the next block.
 fn mirror_of(blocks: &BTreeMap<Lsn, KeptBlock>) -> Mirror {
     let mut last: Vec<_> = blocks.values().rev().take(MIRROR_REACH).collect();
     last.reverse();
@@ -225,7 +225,7 @@ fn mirror_of(blocks: &BTreeMap<Lsn, KeptBlock>) -> Mirror {
     mirror
 }
 
-/// Decides what becomes of one segment.
+/// Classifies a segment as used, prepared or leftover.
 fn sort_segment(scan: Scan, blocks: &[&KeptBlock], options: &Options, recovered: &mut Recovered) {
     let id = scan.segment.id;
     if id.seq < recovered.first_seq {

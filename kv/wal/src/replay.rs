@@ -1,4 +1,4 @@
-//! What a log did, in the order in which it did it: [`replay`].
+//! A log's operations in write order: [`replay`].
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -15,7 +15,7 @@ use crate::record::{Item, Run, RunKind, entry_crc};
 use crate::recovery::{RecoveryReport, index_of, judge_all};
 use crate::wal::lock_existing;
 
-/// One thing that a log did.
+/// One logged operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Replayed<E> {
     /// Wrote an entry.
@@ -62,9 +62,8 @@ pub enum Replayed<E> {
     },
 }
 
-/// Tells everything that is still in the segments of a log that nobody has open, block by block,
-/// until `visit` breaks off. Changes nothing. What was purged is not there any more, so that the
-/// first things told may be about groups that were there before.
+/// Visits every operation in the segments of a closed log, block by block, until `visit` breaks. Changes
+/// nothing. Purged operations are gone, so the first ones visited may refer to groups created earlier.
 ///
 /// # Errors
 /// As [`crate::Wal::open`]; [`Error::NoLog`]; [`Error::Entry`] if the entry's type refuses bytes.
@@ -101,7 +100,7 @@ pub fn replay<E: WalEntry>(
     Ok(kept.report)
 }
 
-/// What an item without entries does; `None` for those that are the log's own.
+/// Converts an item without entries; `None` for the log's internal items.
 fn small<E>(item: &Item) -> Option<Replayed<E>> {
     Some(match item {
         Item::Put { group, key, value } => {

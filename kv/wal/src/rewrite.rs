@@ -15,7 +15,7 @@ use crate::metrics::count;
 use crate::purge::{PurgePlan, PurgeReport, plan};
 use crate::record::{Item, Note, RunKind, Stored, entry_crc};
 
-/// What is rewritten in one block at most.
+/// Maximum bytes rewritten per block.
 const CHUNK: u64 = 256 << 10;
 
 /// A purge that is under way; other writes may come between its steps.
@@ -74,7 +74,7 @@ impl Appender {
             ops.place_stored(RunKind::Faulty, id, (index, term), (lost, &[]));
             let known = self.store.state.read().index.damage_of(id, index, slot);
             if known.is_some_and(|known| !known.durable) {
-                // What moves keeps its doubt.
+                // Preserve the note that the entry may never have been acknowledged.
                 let note = Note { group: id, first: index, count: 1, term, durable: false };
                 notes.push(Item::Note(note));
             }
@@ -94,8 +94,8 @@ impl Appender {
         CHUNK.min(self.store.options.batch_bytes_max() / 4)
     }
 
-    /// An entry's stored bytes, or `None` if they are damaged. A disk that refuses to read stops
-    /// the purge: it may answer again later.
+    /// Reads an entry's stored bytes; `None` if they are damaged. A read error aborts the purge,
+    /// since it may be transient.
     fn read_stored(&self, group: GroupId, index: u64, slot: Slot) -> Result<Option<Vec<u8>>> {
         if slot.is_faulty() {
             return Ok(None);
@@ -108,7 +108,7 @@ impl Appender {
         Ok(good.then_some(bytes))
     }
 
-    /// Frees the segments that nothing needs; gives their number.
+    /// Frees the segments that nothing needs; returns their number.
     fn free_segments(&mut self) -> Result<usize> {
         let (first, limit) = {
             let state = self.store.state.read();
@@ -136,7 +136,7 @@ impl Appender {
         let count = freed.len();
         let (mut reuse, mut remove): (Vec<PathBuf>, Vec<PathBuf>) = (Vec::new(), Vec::new());
         for segment in freed {
-            // A file that somebody still reads, or that was cut short, is not for writing again.
+            // Do not recycle a file that still has readers or was truncated.
             let alone = Arc::strong_count(&segment.file.file) == 1;
             let whole = segment.file.file.len().ok() == Some(store.options.segment_bytes);
             let names =

@@ -9,25 +9,25 @@ use crate::reader::WalReader;
 use crate::record::entry_crc;
 use crate::recovery::FaultyEntry;
 
-/// How far a scrub has come: the next entry to look at.
+/// The cursor of a scrub: the next entry to check.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ScrubPosition {
     group: GroupId,
     index: u64,
 }
 
-/// What a piece of a scrub found.
+/// The findings of one scrub step.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Scrub {
     /// Entries that were checked.
     pub entries: u64,
     /// Bytes that were read.
     pub bytes: u64,
-    /// Those that are damaged. The log notes them, and each later start names them.
+    /// Damaged entries. The log notes them, and each later start reports them.
     pub faulty: Vec<FaultyEntry>,
-    /// Those that the disk refuses to read, which are not known to be lost.
+    /// Entries whose read failed; they are not known to be lost.
     pub unreadable: Vec<FaultyEntry>,
-    /// Where to go on; `None` once all groups are through.
+    /// Position to resume from; `None` once all groups are done.
     pub next: Option<ScrubPosition>,
 }
 

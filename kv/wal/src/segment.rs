@@ -15,7 +15,7 @@ use crate::codec::Reader;
 use crate::id::Lsn;
 use crate::record::Item;
 
-/// What systems and disks write whole.
+/// Page size: the unit in which kernels and disks write.
 pub(crate) const PAGE: u64 = 4096;
 
 /// The header's place at the start of a segment, and the trailer's at its end.
@@ -66,7 +66,7 @@ impl SegmentId {
     }
 }
 
-/// What stands at the start of a segment.
+/// The header at the start of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SegmentHeader {
     pub(crate) id: SegmentId,
@@ -112,7 +112,7 @@ impl SegmentHeader {
         reader.u32().filter(|version| intact && *version != VERSION)
     }
 
-    /// Reads a header; `None` where the bytes are none.
+    /// Reads a header; `None` if the bytes are invalid.
     pub(crate) fn decode(bytes: &[u8]) -> Option<SegmentHeader> {
         let bytes = bytes.get(..HEADER_LEN)?;
         let mut reader = Reader::new(bytes);
@@ -135,7 +135,7 @@ impl SegmentHeader {
     }
 }
 
-/// What stands in the last 4096 bytes of a full segment.
+/// The trailer in the last 4096 bytes of a full segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Trailer {
     /// A copy of the header.
@@ -174,7 +174,7 @@ impl Trailer {
         bytes
     }
 
-    /// Reads a trailer; `None` where the bytes are none.
+    /// Reads a trailer; `None` if the bytes are invalid.
     pub(crate) fn decode(bytes: &[u8]) -> Option<Trailer> {
         let bytes = bytes.get(..TRAILER_LEN)?;
         let header = SegmentHeader::decode(bytes)?;
@@ -201,7 +201,7 @@ pub(crate) fn push_summary(footer: &mut Vec<u8>, summary: &[u8]) {
     footer.extend_from_slice(summary);
 }
 
-/// Reads the blocks of a footer; `None` where the bytes are none.
+/// Reads the blocks of a footer; `None` if the bytes are invalid.
 pub(crate) fn decode_footer(
     trailer: &Trailer,
     footer: &[u8],

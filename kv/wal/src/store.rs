@@ -1,4 +1,4 @@
-//! What readers and the writer of a log share.
+//! State shared by the readers and the writer of a log.
 //!
 //! The index is locked only to look something up or to apply a block, never during disk work, so
 //! that reads go on while a commit is synced.
@@ -31,7 +31,7 @@ pub(crate) struct Store {
     pub(crate) _lock: Box<dyn DirLock>,
 }
 
-/// What the blocks so far add up to.
+/// The state after applying all blocks so far.
 #[derive(Debug)]
 pub(crate) struct State {
     pub(crate) index: Index,
@@ -83,7 +83,7 @@ impl Store {
         self.poisoned.store(true, Ordering::Release);
     }
 
-    /// Takes in what a read found; the next block notes it.
+    /// Records damage found by a read; the next block notes it.
     pub(crate) fn found_damaged(&self, group: GroupId, index: u64, slot: Slot) {
         let known = self.state.read().index.damage_of(group, index, slot);
         if known.is_none() && !slot.is_faulty() {

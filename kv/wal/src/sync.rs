@@ -1,7 +1,7 @@
 //! The locks and threads of the log.
 //!
-//! In the unit tests they are those of shuttle, which runs the threads in one and chooses who
-//! goes on at each lock: `group_commit::tests` tries thousands of orders so.
+//! Unit tests use shuttle's, which runs all threads on one and picks the next to run at each lock;
+//! `group_commit::tests` explores thousands of interleavings this way.
 
 #[cfg(test)]
 mod checked;

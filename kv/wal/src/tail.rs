@@ -24,7 +24,7 @@ pub(crate) struct Tail {
     pub(crate) next_lsn: Lsn,
     /// The checksum of the last block's header.
     prev_crc: u32,
-    /// What the next block repeats.
+    /// Summaries that the next block mirrors.
     mirror: Mirror,
     /// The segment of the last block.
     prev: SegmentId,
@@ -39,9 +39,9 @@ pub(crate) struct End {
     /// The last block; 0 for none.
     pub(crate) lsn: Lsn,
     pub(crate) crc: u32,
-    /// What the next block repeats.
+    /// Summaries that the next block mirrors.
     pub(crate) mirror: Mirror,
-    /// Its segment.
+    /// The last block's segment.
     pub(crate) seq: u32,
     pub(crate) uid: u64,
 }
@@ -52,12 +52,12 @@ pub(crate) struct Block {
     pub(crate) header: BlockHeader,
     /// The block, and zeros to the end of its last page if nothing was written there before.
     pub(crate) bytes: Vec<u8>,
-    /// How many of them there are before the zeros at the end.
+    /// Length of `bytes` without the padding.
     pub(crate) used: usize,
     pub(crate) items: Vec<Item>,
 }
 
-/// What turns a full segment into a sealed one.
+/// The footer and trailer that seal a full segment.
 #[derive(Clone, Debug)]
 pub(crate) struct Seal {
     pub(crate) trailer: Trailer,
@@ -104,8 +104,7 @@ impl Tail {
         self.offset + Tail::bytes_of(bytes_max, mirror, footer, align) <= self.segment_bytes
     }
 
-    /// Leaves the rest of the page, so that the next block is the first in its own and names all
-    /// that is in this one.
+    /// Skips the rest of the page, so that the next block starts a new one and mirrors all blocks in this one.
     pub(crate) fn next_page(&mut self) {
         self.offset = align_up(self.offset, PAGE);
     }
@@ -175,7 +174,7 @@ impl Tail {
         Block { header, bytes, used, items }
     }
 
-    /// Moves behind a block that was written.
+    /// Advances past a written block.
     pub(crate) fn advance(&mut self, block: &Block) {
         assert_eq!(block.header.lsn, self.next_lsn, "blocks are written in order");
         let summary_len = BLOCK_HEADER_BYTES + block.header.index_len as usize;
@@ -188,7 +187,7 @@ impl Tail {
         self.prev = self.header.id;
     }
 
-    /// What is to be written behind the last block of a full segment.
+    /// Returns the footer and trailer of a full segment; `None` if it has no blocks.
     pub(crate) fn seal(&self) -> Option<Seal> {
         if self.is_fresh() {
             return None;
@@ -205,7 +204,7 @@ impl Tail {
     }
 }
 
-/// What a block takes of its segment with the footer and the trailer behind it.
+/// Returns the bytes that a block needs in its segment, including the footer and the trailer.
 fn taken(block: u64, footer: u64, align: u64) -> u64 {
     align_up(block, align) + align_up(footer, align) + HEADER_BYTES
 }

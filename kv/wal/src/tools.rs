@@ -1,4 +1,4 @@
-//! What people need when a log does not open: [`verify`], [`dump`], [`repair`].
+//! Tools for a log that fails to open: [`verify`], [`dump`], [`repair`].
 
 use std::fmt::Write as _;
 use std::path::Path;
@@ -15,8 +15,7 @@ use crate::record::{Item, RunKind};
 use crate::recovery::{RecoveryReport, read_header, recover, scan};
 use crate::wal::{lock_existing, open};
 
-/// The options of a log that is there, as far as its segments tell them: whose it is, and the
-/// sizes of the newest segment. The others are the usual ones.
+/// Infers the options of an existing log from its newest valid segment: the store id and sizes. The rest are defaults.
 ///
 /// # Errors
 /// [`Error::Io`], [`Error::NoLog`], [`Error::DuplicateSegment`].
@@ -37,7 +36,7 @@ pub fn options_of(fs: Arc<dyn Fs>, dir: &Path) -> Result<Options> {
     Ok(Options::default())
 }
 
-/// Reads and checks every block and entry of a log that nobody has open, and changes nothing.
+/// Verifies every block and entry of a closed log, without changing it.
 ///
 /// # Errors
 /// As [`crate::Wal::open`]; [`Error::NoLog`].
@@ -128,12 +127,11 @@ fn describe(item: &Item) -> String {
     text
 }
 
-/// Makes a log open that refuses with [`Error::Lost`]: gives up what is lost, for good. Groups
-/// that miss entries name them as damaged; what else was in the lost blocks (votes, removals) is
-/// gone, and [`RecoveryReport::given_up`] says so from now on. Gives what was given up and what is
-/// left; with `dry_run` nothing is changed.
+/// Repairs a log that fails with [`Error::Lost`] by permanently giving up the lost blocks. Missing entries
+/// are reported as damaged; anything else in those blocks (votes, removals) is gone, as
+/// [`RecoveryReport::given_up`] reports from now on. Returns the recovery report; `dry_run` changes nothing.
 ///
-/// Only for when no copy is left.
+/// Use only if no other copy is left.
 ///
 /// # Errors
 /// As [`crate::Wal::open`], but for [`Error::Lost`]; [`Error::NoLog`].

@@ -1,4 +1,4 @@
-//! How many bytes of each segment are still needed.
+//! Accounting of live bytes per segment.
 
 use std::collections::BTreeMap;
 

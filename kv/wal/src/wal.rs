@@ -54,7 +54,7 @@ impl<E: WalEntry> Wal<E> {
         Ok((Wal { appender, reader }, report))
     }
 
-    /// Writes a batch whole or not at all.
+    /// Writes a batch atomically.
     ///
     /// # Errors
     /// [`Error::Gap`], [`Error::TooLarge`]: nothing is written. [`Error::DiskFull`]: nothing is
@@ -85,8 +85,7 @@ impl<E: WalEntry> Wal<E> {
         self.appender.sync()
     }
 
-    /// Makes everything up to a block durable, and gives the last block that is. Costs nothing
-    /// where it is durable already.
+    /// Syncs up to `lsn` and returns the last durable block. Does nothing if `lsn` is already durable.
     ///
     /// # Errors
     /// [`Error::NotWritten`] if the log is not that long. Any other closes the log for good.
@@ -116,7 +115,7 @@ impl<E: WalEntry> Wal<E> {
         Ok(purge.report)
     }
 
-    /// A reader for other owners.
+    /// Returns an owned reader.
     #[must_use]
     pub fn reader(&self) -> WalReader<E> {
         self.reader.clone()
@@ -159,7 +158,7 @@ fn create_dir(fs: &dyn Fs, path: &Path) -> std::io::Result<()> {
     }
     fs.create_dir_all(path)?;
     for folder in [path].iter().chain(&new) {
-        // Also where it existed: the run that made it may have ended before this.
+        // Sync even if it existed: the run that created it may have crashed before syncing.
         fs.sync_dir(folder.parent().unwrap_or(Path::new("")))?;
     }
     Ok(())
@@ -173,7 +172,7 @@ fn lock(fs: &dyn Fs, path: &Path) -> Result<Box<dyn DirLock>> {
     })
 }
 
-/// Takes the lock of a folder that must hold a log, and gives its segments.
+/// Takes the lock of a folder that must hold a log, and returns its segments.
 pub(crate) fn lock_existing(dir: &Dir) -> Result<(Vec<SegmentId>, Box<dyn DirLock>)> {
     // First, so that no lock file is made where there is no log.
     dir.existing()?;
@@ -181,7 +180,7 @@ pub(crate) fn lock_existing(dir: &Dir) -> Result<(Vec<SegmentId>, Box<dyn DirLoc
     Ok((dir.existing()?, lock))
 }
 
-/// Makes a writable log of what was recovered.
+/// Builds a writable log from the recovered state.
 fn assemble(
     dir: Dir,
     options: Options,

@@ -57,8 +57,7 @@ fn entry(group: u64, index: u64) -> RawEntry {
     RawEntry { index, term: 1 + index / 10, data }
 }
 
-/// What a group writes at once: an entry, and its index under two keys. Half of the batches touch
-/// a second group too.
+/// Builds a group's batch: an entry, and its index under two keys, one of them in a second group.
 fn batch(group: u64, index: u64) -> LogBatch<RawEntry> {
     let mut batch = LogBatch::new();
     batch.append(GroupId(group), &[entry(group, index)]).unwrap();
@@ -127,7 +126,7 @@ fn child() {
     });
 }
 
-/// Runs the child until it gave so many answers; notes them.
+/// Runs the child until it has acknowledged `answers_max` writes, and records them.
 fn run_and_kill(folder: &Path, answers_max: u64, answered: &mut BTreeMap<u64, u64>) {
     let mut child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", "child", "--nocapture"])
@@ -142,7 +141,7 @@ fn run_and_kill(folder: &Path, answers_max: u64, answered: &mut BTreeMap<u64, u6
         if seen == answers_max {
             child.kill().unwrap();
         }
-        // What it answered before it died counts too; a line that has no end was cut.
+        // Acknowledgements printed before the kill count too; a line without a newline is truncated.
         if lines.read_line(&mut line).unwrap() == 0 {
             break;
         }

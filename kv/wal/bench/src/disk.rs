@@ -13,7 +13,7 @@ use wal::{DirLock, File, Fs, OpenMode, RealFs};
 
 const PAGE: u64 = 4096;
 
-/// What was written so far.
+/// Bytes written so far.
 #[derive(Debug, Default)]
 pub(crate) struct Counts {
     /// Bytes that were passed to write.

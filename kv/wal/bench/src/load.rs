@@ -41,7 +41,7 @@ impl Kind {
 pub(crate) struct Cell {
     pub(crate) writers: usize,
     pub(crate) bytes: usize,
-    /// 1: each writer has one group of its own. Otherwise: the writers share out so many.
+    /// Number of groups divided among the writers; 1 means one group per writer.
     pub(crate) groups: u64,
 }
 
@@ -60,16 +60,16 @@ impl Cell {
     }
 }
 
-/// What came out.
+/// The measured results.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) per_second: f64,
     pub(crate) p99_us: f64,
-    /// CPU time of the whole process, also what the system spent for it.
+    /// CPU time of the whole process, including system time.
     pub(crate) cpu_us: f64,
 }
 
-/// How many entries a group keeps.
+/// Number of entries that a group keeps.
 const KEPT: u64 = 128;
 
 /// Appends one entry at a time with every writer until the time is over.
@@ -142,7 +142,7 @@ fn write(
 /// Bytes of an entry for the recovery.
 pub(crate) const RECOVERY_ENTRY: u64 = 1024;
 
-/// Fills a log with so many bytes, spread over 1000 groups.
+/// Fills a log with `bytes` of entries, spread over 1000 groups.
 pub(crate) fn fill(log: &dyn Log, bytes: u64) -> Result<()> {
     let data = noise(1, RECOVERY_ENTRY as usize);
     let per_group = bytes / RECOVERY_ENTRY / 1000;
@@ -155,8 +155,8 @@ pub(crate) fn fill(log: &dyn Log, bytes: u64) -> Result<()> {
     log.append(1001, 1, 1, &data, true)
 }
 
-/// Gives the bytes of the pages that reached the disk, and the bytes that were passed to write, for
-/// each byte of entries.
+/// Returns the bytes of the pages that reached the disk, and the bytes that were passed to write,
+/// for each byte of entries.
 pub(crate) fn amplification(log: &dyn Log, counts: &Counts) -> Result<(f64, f64)> {
     let data = noise(1, 128);
     for group in 1..=1000 {

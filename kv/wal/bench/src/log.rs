@@ -1,4 +1,4 @@
-//! What a log under test does, and the sizes that it is set up with.
+//! The interface of a log under test, and its size settings.
 
 use anyhow::Result;
 
@@ -38,8 +38,8 @@ impl Sizes {
         Sizes { segment_bytes: 8 << 20, purge_bytes: 32 << 20, align, verify_all: false }
     }
 
-    /// How many files to have ready before the load begins, as in a log that has been in use for
-    /// long: all that it will need. `None`: not at all.
+    /// Returns the number of files to prepare before the load begins: all it will need, as in a
+    /// long-running log. `None` disables preparation.
     pub(crate) fn prepared(self) -> Option<u64> {
         let files = self.purge_bytes / self.segment_bytes + 2;
         (files < 100).then_some(files)

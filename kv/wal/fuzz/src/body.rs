@@ -1,4 +1,4 @@
-//! What the fuzzer does with its bytes; a plain test does the same with random ones.
+//! The body of the fuzz target; a plain test runs it on random bytes too.
 //!
 //! Whatever is in the files, recovery must not panic, must not take more memory than the files
 //! justify, and what it opens must be readable, writable and open again.

@@ -1,7 +1,7 @@
-//! Who decides what a crash leaves behind: [`Choose`].
+//! Selection of the state that a crash leaves behind: [`Choose`].
 //!
-//! A crash is a series of small questions ("is this sector old or new?"). [`Enumerate`] gives
-//! every series of answers once; [`Seeded`] gives one that depends on its seed alone.
+//! A crash is a sequence of small choices ("is this sector old or new?"). [`Enumerate`] produces
+//! every sequence of answers once; [`Seeded`] produces one, determined by its seed.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -34,14 +34,14 @@ pub trait Choose {
 /// ```
 #[derive(Clone, Debug, Default)]
 pub struct Enumerate {
-    /// The answers of this round and out of how many, in order.
+    /// This round's answers in order, each with its number of alternatives.
     path: Vec<(usize, usize)>,
     /// The next question.
     at: usize,
 }
 
 impl Enumerate {
-    /// At the first round.
+    /// Creates an enumeration at its first round.
     #[must_use]
     pub fn new() -> Enumerate {
         Enumerate::default()
@@ -75,18 +75,18 @@ impl Choose for Enumerate {
 
 /// Answers at random, the same for the same seed.
 ///
-/// Each seed leans its own way, from "mostly the oldest answer" to "mostly the newest": evenly
-/// mixed answers alone would hardly ever lose one sector of a hundred.
+/// Each seed has its own bias, from "mostly the oldest answer" to "mostly the newest": uniform
+/// answers would hardly ever lose just one sector in a hundred.
 #[derive(Debug)]
 pub struct Seeded {
     rng: StdRng,
-    /// How often the answer is the oldest, and how often oldest or newest, in percent.
+    /// Probability in percent of forcing the oldest answer, and of forcing either extreme.
     oldest: u32,
     extreme: u32,
 }
 
 impl Seeded {
-    /// The answers of this seed.
+    /// Creates a chooser from a seed.
     #[must_use]
     pub fn new(seed: u64) -> Seeded {
         let mut rng = StdRng::seed_from_u64(seed);
@@ -109,14 +109,14 @@ impl Choose for Seeded {
     }
 }
 
-/// Gives `usual` (the oldest or the newest answer) to every question but one.
+/// Picks the same extreme (the oldest or the newest answer) for every question but one.
 #[derive(Clone, Debug)]
 pub(super) struct AllBut {
     /// Whether the usual answer is the newest.
     pub(super) newest: bool,
-    /// The question that gets the other extreme, counted from 0; past the last one: none.
+    /// Zero-based index of the question that gets the other extreme; out of range means no exception.
     pub(super) question: usize,
-    /// The questions so far.
+    /// Number of questions so far.
     pub(super) asked: usize,
 }
 

@@ -1,4 +1,4 @@
-//! What happens to files while nobody looks: [`Damage`].
+//! Corruption of files at rest: [`Damage`].
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +11,7 @@ const SECTOR: u64 = 512;
 /// One fault of a file at rest. Sectors are counted from 0, 512 bytes each.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Damage {
-    /// Another value of one bit.
+    /// A flipped bit.
     FlipBit {
         /// The byte in the file.
         offset: u64,
@@ -24,17 +24,17 @@ pub enum Damage {
     StaleSector {
         /// The sector.
         sector: u64,
-        /// What it held, at most 512 bytes.
+        /// Its old contents, at most 512 bytes.
         old: Vec<u8>,
     },
     /// A write that went to the wrong place: sector `to` holds what is in sector `from`.
     Misdirected {
-        /// Where the bytes are right.
+        /// The source sector.
         from: u64,
-        /// Where they are not.
+        /// The overwritten sector.
         to: u64,
     },
-    /// A file without its end.
+    /// A file truncated to this length.
     Truncated(u64),
     /// No file.
     Missing,
@@ -43,11 +43,10 @@ pub enum Damage {
 }
 
 impl Damage {
-    /// Does it to a closed file, durably. The answer is whether the bytes of the file, or the
-    /// names in its folder, are different now.
+    /// Durably applies the damage to a closed file. Returns whether its bytes or the names in its folder changed.
     ///
     /// # Errors
-    /// Where the file does not have the sector, or the file system fails.
+    /// Fails if the sector is out of range, or on an I/O error.
     pub fn apply(&self, fs: &dyn Fs, path: &Path) -> io::Result<bool> {
         let folder = path.parent().unwrap_or(Path::new(""));
         match self {
@@ -101,7 +100,7 @@ impl Damage {
     }
 }
 
-/// At most `len` bytes, and at least one unless the file is wanted from its start.
+/// Reads at most `len` bytes. Fails if a nonzero `offset` is at or past the end.
 fn read(file: &dyn File, offset: u64, len: u64) -> io::Result<Vec<u8>> {
     let rest = file.len()?.saturating_sub(offset);
     if rest == 0 && offset > 0 {
@@ -123,7 +122,7 @@ mod tests {
     use super::*;
     use crate::MemFs;
 
-    /// A byte for each sector after the damage, and whether it told of a change.
+    /// A byte for each sector after the damage, and whether a change was reported.
     fn after(damage: &Damage) -> (Vec<u8>, bool) {
         let fs = MemFs::new();
         let path = Path::new("a");

@@ -1,8 +1,7 @@
-//! A file system that fails when told to: [`ErrFs`].
+//! A file system with fault injection: [`ErrFs`].
 //!
-//! It wraps another one and lets chosen operations fail as real ones do: an error without an
-//! effect, a write that does only half of its bytes (with or without saying so), a sync after which
-//! nobody knows what is on the disk.
+//! It wraps another one and makes chosen operations fail as real ones do: an error without effect,
+//! a partial write (short or torn), a failed sync that leaves the state of the disk unknown.
 
 use std::io;
 use std::ops::Range;
@@ -51,7 +50,7 @@ pub enum FsOp {
 }
 
 impl FsOp {
-    /// Whether an operation of this kind is meant by `self`.
+    /// Whether `self` covers the operation `done`.
     fn matches(self, done: FsOp) -> bool {
         match self {
             FsOp::Read => matches!(done, FsOp::Read | FsOp::ReadNowait),
@@ -71,11 +70,11 @@ pub enum Failure {
     Io,
     /// `ENOSPC`. A sync leaves the bytes undefined, anything else has no effect.
     NoSpace,
-    /// `EINTR`, without an effect. Trying again is right.
+    /// `EINTR`, without effect. The caller should retry.
     Interrupted,
     /// `WouldBlock`, without an effect.
     WouldBlock,
-    /// A write of half of the bytes that says so; other operations succeed.
+    /// A short read or write of half the bytes; other operations succeed.
     Short,
     /// A write of half of the bytes that fails with `EIO`; as [`Failure::Io`] elsewhere.
     Torn,
@@ -101,13 +100,13 @@ const EIO: i32 = 5;
 pub struct Fault {
     /// The kind of operation.
     pub op: FsOp,
-    /// What the path has to contain; empty for every path.
+    /// Substring that the path must contain; empty matches every path.
     pub path: String,
-    /// For reads and writes: the bytes of the file that have to be touched; none for all.
+    /// Byte range that a read or write must overlap; `None` means no restriction.
     pub bytes: Option<Range<u64>>,
-    /// How many matching operations succeed before.
+    /// Number of matching operations that succeed first.
     pub skip: u64,
-    /// How many matching operations fail then; none for all.
+    /// Number of matching operations that then fail; `None` means all.
     pub times: Option<u64>,
     /// How they fail.
     pub failure: Failure,
@@ -150,11 +149,11 @@ impl Fault {
     }
 }
 
-/// The faults to come, shared by a file system and its files.
+/// Pending faults, shared by a file system and its files.
 #[derive(Debug, Default)]
 struct Plan {
     faults: Vec<Fault>,
-    /// How many operations have failed.
+    /// Number of faults injected so far.
     fired: u64,
 }
 
@@ -196,7 +195,7 @@ impl ErrFs {
         self.plan.lock().faults.clear();
     }
 
-    /// How many operations have failed so far.
+    /// Returns the number of faults injected so far.
     #[must_use]
     pub fn fired(&self) -> u64 {
         self.plan.lock().fired
@@ -218,7 +217,7 @@ impl ErrFs {
 }
 
 impl Plan {
-    /// Counts an operation; the answer is how it has to fail, if it has to.
+    /// Counts an operation and returns the failure to inject, if any.
     fn failure(&mut self, op: FsOp, path: &Path, touched: Option<Range<u64>>) -> Option<Failure> {
         for fault in &mut self.faults {
             if !fault.matches(op, path, touched.clone()) {
@@ -295,7 +294,7 @@ impl Fs for ErrFs {
 #[derive(Debug)]
 struct ErrFile {
     inner: InnerFile,
-    /// The name it was opened by: faults go by it, also after a rename.
+    /// The path at open time. Faults match against it, even after a rename.
     path: PathBuf,
     plan: Arc<Mutex<Plan>>,
 }

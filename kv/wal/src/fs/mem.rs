@@ -1,10 +1,9 @@
 //! A file system in memory that can lose power: [`MemFs`].
 //!
-//! It does what real files do as long as the power is on. Beside what its users see, it keeps what
-//! is durable: the synced bytes of each file, and the 512-byte sectors and sizes written since; the
-//! synced names of each folder, and the creations, renames and removals since. [`MemFs::crash`]
-//! makes of that one of the disks that the contract of [`Fs`] allows, and
-//! [`MemFs::crash_states`] all of them:
+//! It behaves like real files while the power is on. Besides the visible state, it tracks durability: the
+//! synced bytes of each file, and the 512-byte sectors and sizes written since; the synced names of each
+//! folder, and the creations, renames and removals since. From these, [`MemFs::crash`] builds one of the
+//! disks that the contract of [`Fs`] allows, and [`MemFs::crash_states`] all of them:
 //!
 //! - of a file: any of the sizes it had, and in it each sector in any of its forms. So a write may
 //!   be torn at each sector, come out of order, or leave zeros behind;
@@ -41,12 +40,12 @@ pub struct MemFs {
 #[derive(Debug)]
 struct State {
     disk: Disk,
-    /// How many handles each open file has.
+    /// Handle count of each open file.
     open: BTreeMap<Inode, usize>,
     locked: BTreeSet<Inode>,
-    /// Changing operations so far.
+    /// Number of mutating operations so far.
     operations: u64,
-    /// After how many changing operations the power fails.
+    /// Number of mutating operations after which the power fails.
     crash_after: Option<u64>,
     /// Bytes that fit on the disk.
     capacity: Option<u64>,
@@ -57,9 +56,9 @@ struct State {
 /// The disk as an operation left it: a moment at which the power could fail.
 #[derive(Clone, Debug)]
 pub struct CrashPoint {
-    /// How many changing operations came before, this one included.
+    /// Number of mutating operations up to and including this one.
     pub operations: u64,
-    /// What the operation was, for people.
+    /// Human-readable description of the operation.
     pub what: String,
     disk: Disk,
 }
@@ -72,12 +71,12 @@ impl CrashPoint {
     }
 }
 
-/// What [`MemFs::crash_states`] found.
+/// The result of [`MemFs::crash_states`].
 #[derive(Clone, Debug)]
 pub struct CrashStates {
-    /// Disks that differ from each other.
+    /// Distinct disk states.
     pub states: Vec<MemFs>,
-    /// Whether these are all that there are.
+    /// Whether the list is exhaustive.
     pub complete: bool,
 }
 
@@ -110,8 +109,8 @@ impl MemFs {
         fs
     }
 
-    /// What is found when the power comes back after failing now. This file system is left as it
-    /// is, so that those who still use it cannot disturb the new one.
+    /// Returns the file system as it would be after a power loss now. `self` is unchanged, and its
+    /// remaining users cannot affect the new one.
     #[must_use]
     pub fn crash(&self, choose: &mut dyn Choose) -> MemFs {
         let state = self.state.lock();
@@ -120,8 +119,8 @@ impl MemFs {
         fs
     }
 
-    /// All that [`MemFs::crash`] may give, if that is at most `limit` series of answers. Otherwise
-    /// at most `limit` of them: the extremes (all old, all new, all but one), then at random.
+    /// Returns every possible result of [`MemFs::crash`] if there are at most `limit` sequences of answers.
+    /// Otherwise samples at most `limit`: the extremes (all old, all new, all but one), then random ones.
     #[must_use]
     pub fn crash_states(&self, limit: usize, seed: u64) -> CrashStates {
         let disk = self.state.lock().disk.clone();
@@ -134,7 +133,7 @@ impl MemFs {
             }
         }
         let mut found = Found::default();
-        // Past the last question is the answer without an exception: the first to look at.
+        // An out-of-range question means no exception: try that first.
         let mut questions = 0;
         for question in std::iter::once(usize::MAX).chain(0..limit) {
             for newest in [false, true] {
@@ -157,8 +156,7 @@ impl MemFs {
         CrashStates { states: found.states, complete: false }
     }
 
-    /// A number that is the same for file systems with the same names and bytes, as far as they are
-    /// seen; what is durable of them does not count.
+    /// Returns a hash of the visible names and bytes, regardless of durability.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
         self.state.lock().disk.fingerprint()
@@ -170,20 +168,19 @@ impl MemFs {
         self.state.lock().disk.is_durable()
     }
 
-    /// How many operations changed or synced something so far.
+    /// Returns the number of operations that changed or synced something.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.state.lock().operations
     }
 
-    /// Lets the power fail once that many changing operations were done since the file system was
-    /// made: every later operation fails. [`MemFs::crash`] tells what is left.
+    /// Cuts the power after `operations` mutating operations, counted from creation: every later
+    /// operation fails. [`MemFs::crash`] returns the surviving state.
     pub fn set_crash_after(&self, operations: u64) {
         self.state.lock().crash_after = Some(operations);
     }
 
-    /// Fails what would let the files grow over `bytes` in all, as a full disk does: a write does
-    /// as much as fits, and the next one fails.
+    /// Limits the total file size to `bytes`. As on a full disk, a write is cut short and the next one fails.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
     }
@@ -201,13 +198,13 @@ impl MemFs {
         state.note(|| "the start".to_owned());
     }
 
-    /// Ends the recording and gives the points in order.
+    /// Ends the recording and returns the points in order.
     #[must_use]
     pub fn recorded(&self) -> Vec<CrashPoint> {
         mem::take(&mut self.state.lock().points).unwrap_or_default()
     }
 
-    /// Opens a file as [`Fs::open`] does, with the type known.
+    /// Like [`Fs::open`], but returns the concrete type.
     pub(super) fn open_mem(&self, path: &Path, mode: OpenMode) -> io::Result<MemFile> {
         let mut state = self.state.lock();
         let inode = match mode {
@@ -237,7 +234,7 @@ impl fmt::Debug for MemFs {
     }
 }
 
-/// Different disks.
+/// Distinct disk states.
 #[derive(Default)]
 struct Found {
     states: Vec<MemFs>,
@@ -260,7 +257,7 @@ impl State {
         }
     }
 
-    /// Does and counts a changing operation.
+    /// Runs and counts a mutating operation.
     fn change<T>(
         &mut self,
         operation: impl FnOnce(&mut Disk) -> io::Result<T>,
@@ -281,7 +278,7 @@ impl State {
         }
     }
 
-    /// How many bytes more fit on the disk.
+    /// Returns the free space in bytes.
     fn room(&self) -> u64 {
         self.capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(self.used()))
     }
@@ -362,13 +359,13 @@ impl Fs for MemFs {
 pub(super) struct MemFile {
     fs: MemFs,
     inode: Inode,
-    /// The name it was opened by, for people.
+    /// The path at open time, for messages.
     path: PathBuf,
     writable: bool,
 }
 
 impl MemFile {
-    /// Lets a sync fail as the kernel does: what was not durable never will be by a later sync.
+    /// Fails a sync as the kernel does: no later sync makes the affected bytes durable.
     pub(super) fn fail_sync(&self) -> io::Result<()> {
         let what = || format!("failed sync {}", self.path.display());
         let fail = |disk: &mut Disk| {

@@ -19,7 +19,7 @@ use rustix::fs::{FallocateFlags, FlockOperation};
 
 use super::{DirLock, DiskRoom, File, Fs, OpenMode};
 
-/// How many zero bytes [`File::allocate`] writes at once where the file system cannot reserve.
+/// Bytes of zeros per write when [`File::allocate`] cannot reserve space.
 const ZERO_FILL_BYTES: usize = 64 * 1024;
 
 /// The files of the operating system. Relative paths start at the working directory.
@@ -116,7 +116,7 @@ fn folder(path: &Path) -> &Path {
 #[derive(Debug)]
 struct RealFile {
     file: fs::File,
-    /// Set once the system told that it cannot say whether a read of this file would wait.
+    /// Set once non-blocking reads turn out to be unsupported for this file.
     waits: AtomicBool,
 }
 
@@ -180,8 +180,7 @@ impl File for RealFile {
     }
 }
 
-/// Reads what the page cache holds; `WouldBlock` where it holds nothing of it, `Unsupported`
-/// where the system cannot tell.
+/// Reads from the page cache. Fails with `WouldBlock` on a miss, or `Unsupported` if the system cannot tell.
 #[cfg(target_os = "linux")]
 fn read_cached(file: &fs::File, buf: &mut [u8], offset: u64) -> io::Result<usize> {
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -206,10 +205,10 @@ struct RealLock {
 }
 
 impl Drop for RealLock {
-    /// Closing the file is not enough: a process that another thread is just starting has a copy
-    /// of every open file until it runs its program, and the lock would last for as long.
+    /// Closing the file is not enough: a child forked by another thread holds a copy of every
+    /// descriptor until it calls exec, and would keep the lock until then.
     fn drop(&mut self) {
-        // What fails here can only be that there is no lock any more.
+        // This can fail only if the lock is already gone.
         let _ = rustix::fs::flock(&self.file, FlockOperation::Unlock);
     }
 }
@@ -229,7 +228,7 @@ mod tests {
             |file: &fs::File| rustix::fs::flock(file, FlockOperation::NonBlockingLockExclusive);
         let first = open();
         lock(&first).unwrap();
-        // As the child of a fork has it until it runs its program.
+        // A duplicate descriptor, as a forked child holds until exec.
         let copy = first.try_clone().unwrap();
         let second = open();
         assert!(lock(&second).is_err());

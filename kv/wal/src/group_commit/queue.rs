@@ -1,4 +1,4 @@
-//! Batches that wait for a group commit, and who is told when it is done.
+//! The group commit queue and its completion notifications.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use crate::error::{Error, Result};
 use crate::id::Lsn;
 use crate::sync::{Condvar, Mutex};
 
-/// Who is told about a batch.
+/// The recipient of a batch's result.
 pub(super) enum Notify {
-    /// A thread that waits.
+    /// A blocked thread.
     Waiter(Arc<Waiter>),
-    /// A function that is called.
+    /// A callback.
     Call(Box<dyn FnOnce(Result<Lsn>) + Send>),
 }
 
-/// A batch that waits.
+/// A queued batch.
 pub(super) struct Request {
     pub(super) ops: Ops,
     pub(super) bytes: u64,
@@ -25,24 +25,23 @@ pub(super) struct Request {
     pub(super) notify: Notify,
 }
 
-/// What waits, and who commits.
+/// Queued batches and leadership state.
 #[derive(Default)]
 pub(super) struct Queue {
     pub(super) waiting: VecDeque<Request>,
-    /// Bytes of these.
+    /// Total bytes of `waiting`.
     pub(super) bytes: u64,
-    /// Whether somebody commits now, or was told to.
+    /// Whether a leader is committing, or has been appointed.
     pub(super) leading: bool,
     /// Whether that is the writer thread.
     pub(super) writer_leads: bool,
     /// Whether something was written since the last mark.
     pub(super) unmarked: bool,
-    /// How many groups were committed.
+    /// Number of groups committed.
     pub(super) commits: u64,
     /// Whether the writer thread waits without a time limit.
     pub(super) writer_asleep: bool,
-    /// How many batches were waiting or being told when the lead was passed on: about as many
-    /// as there are writers.
+    /// Number of batches queued or just completed at the last handover: an estimate of the number of writers.
     pub(super) crowd: usize,
     pub(super) stop: bool,
 }
@@ -59,7 +58,7 @@ impl Queue {
         self.take(count)
     }
 
-    /// Takes the requests of threads that wait, and leaves what was handed in.
+    /// Takes the requests of blocked threads, and leaves those with callbacks.
     pub(super) fn take_waiters(&mut self) -> Vec<Request> {
         let all: Vec<Request> = self.waiting.drain(..).collect();
         let is_waiter = |request: &Request| matches!(request.notify, Notify::Waiter(_));
@@ -69,7 +68,7 @@ impl Queue {
         waiters
     }
 
-    /// Takes the first so many requests.
+    /// Takes the first `count` requests.
     pub(super) fn take(&mut self, count: usize) -> Vec<Request> {
         let taken: Vec<Request> = self.waiting.drain(..count).collect();
         self.bytes -= taken.iter().map(|request| request.bytes).sum::<u64>();
@@ -90,12 +89,12 @@ enum News {
     None,
     /// The batch is done.
     Done(Result<Lsn>),
-    /// The thread is to commit what waits, its own batch included.
+    /// The thread must commit the queued batches, including its own.
     Lead,
 }
 
 impl Waiter {
-    /// Waits; `None` says that the thread is to lead.
+    /// Waits for the result; `None` means that this thread must lead.
     pub(super) fn wait(&self) -> Option<Result<Lsn>> {
         let mut news = self.news.lock();
         loop {
@@ -118,7 +117,7 @@ impl Waiter {
     }
 }
 
-/// The error for the others of a group: an I/O error is told once, and has closed the log.
+/// Returns the error for the rest of a group: an I/O error is reported once, and poisons the log.
 pub(super) fn echo(error: &Error) -> Error {
     match error {
         Error::DiskFull => Error::DiskFull,

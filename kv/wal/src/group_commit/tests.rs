@@ -1,5 +1,5 @@
-//! T6: the group commit, the pool and purge under shuttle, which runs all threads in one and
-//! chooses who goes on at each lock. A thread that waits for ever is found as a deadlock.
+//! T6: the group commit, the pool and purge under shuttle, which runs all threads in one and picks
+//! the next to run at each lock. A thread that waits for ever is found as a deadlock.
 //!
 //! `SCHEDULES` says how many orders each scenario is tried in (150), `SEED` which ones.
 
@@ -60,7 +60,7 @@ fn try_orders(scenario: impl Fn() + Send + Sync + Clone + 'static) {
     Runner::new(pct, config).run(scenario);
 }
 
-/// What was answered survives the power at the moment of the answer.
+/// Asserts that a write survives a power loss right after its acknowledgement.
 fn assert_durable(fs: &MemFs, group: u64, index: u64) {
     let crashed = fs.crash(&mut Seeded::new(index));
     let wal = Wal::<RawEntry>::open(Arc::new(crashed), Path::new("log"), options()).unwrap().0;

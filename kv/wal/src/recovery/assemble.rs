@@ -99,7 +99,7 @@ pub(crate) fn assemble(
         let is_given_up = given_up.iter().find(|(first, last)| (*first..=*last).contains(&lsn));
         let is_named = candidate.as_ref().is_some_and(|block| block.items.is_some());
         if !is_named && let Some((_, end)) = is_given_up {
-            // To the next block that is there: a range may be as long as somebody claims.
+            // Skip to the next existing block: the range is untrusted and may be huge.
             let next = candidates.keys().find(|next| **next > lsn).copied();
             lsn = next.map_or(*end, |next| next.previous().min(*end)).min(last.max(horizon));
             before = None;
@@ -230,7 +230,7 @@ fn has_start(first_seq: u32, candidates: &BTreeMap<Lsn, Candidate>) -> bool {
     matches!(items.first(), Some(Item::Start(start)) if start.prev_seq < first_seq)
 }
 
-/// What the user gave up in an earlier repair.
+/// Returns the block ranges given up by earlier repairs.
 fn given_up(candidates: &BTreeMap<Lsn, Candidate>) -> Vec<(Lsn, Lsn)> {
     let ranges = |block: &Candidate| -> Vec<(Lsn, Lsn)> {
         let items = block.items.iter().flat_map(|items| items.iter());
@@ -273,7 +273,7 @@ fn judge(
             let file = (&*scan.segment.file, scan.file_len);
             bad = match &block.bad {
                 Some(bad) => bad.clone(),
-                // Whoever wrote on after it had looked at it, and noted what was bad.
+                // The run that appended after this block had checked it and noted any damage.
                 None if durable && block.index_ok && !options.verify_all => Vec::new(),
                 None => bad_entries(file, &block.header, items),
             };
@@ -320,7 +320,7 @@ fn judge(
     Ok(keep)
 }
 
-/// Refuses a log whose end lies where the disk refuses to read: that is no torn write.
+/// Rejects a log that ends in an unreadable range: a read error is not a torn write.
 fn check_readable(scans: &[Scan], kept: &Kept) -> Result<()> {
     let end = kept.blocks.values().next_back();
     for scan in scans {

@@ -1,10 +1,9 @@
-//! What recovery makes of one block: a total function of the evidence, tested as a table.
+//! Recovery's verdict on one block: a total function of the evidence, tested as a table.
 //!
-//! The rule: **cut only where nothing says that the block was durable**. A bad checksum alone
-//! cannot tell a torn write, which nobody was told of, from rot of what was acknowledged. A later
-//! block that calls this one durable can.
+//! The rule: **truncate only without evidence that the block was durable**. A bad checksum alone cannot distinguish a
+//! torn, unacknowledged write from bit rot in an acknowledged one. A later block that declares this one durable can.
 
-/// What is known about a block.
+/// The known facts about a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Evidence {
     /// Its own header is good, or the segment's footer has it.
@@ -22,12 +21,12 @@ pub(crate) struct Evidence {
     pub(crate) durable: bool,
 }
 
-/// What to do about a block.
+/// The action to take on a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// Keep it.
     Intact,
-    /// Keep it: its names come from the mirror, and its entries are all there.
+    /// Keep it: its header and index come from the mirror, and its entries are all there.
     Repaired,
     /// Keep it: it was durable, and it is known which entries are damaged.
     Faulty,
@@ -35,10 +34,10 @@ pub(crate) enum Verdict {
     Lost,
     /// It was durable and does not follow the block before it. Refuse to open.
     Unchained,
-    /// Cut the log before it: nobody can have been told that it was durable.
+    /// Truncate the log before it: it cannot have been acknowledged as durable.
     Torn,
-    /// It is the end of the log, its names are good and its entries are not. It may have been
-    /// acknowledged just before the crash; the policy decides.
+    /// It is the end of the log, its header and index are intact and its entries are not. It may
+    /// have been acknowledged just before the crash; the policy decides.
     Ambiguous,
 }
 

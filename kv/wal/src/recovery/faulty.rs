@@ -1,4 +1,4 @@
-//! Replays the blocks, and names the entries that are damaged.
+//! Replays the blocks, and reports the entries that are damaged.
 //!
 //! | an entry of the log as it is now | is named | is noted again |
 //! |---|---|---|

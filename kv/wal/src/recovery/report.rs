@@ -1,4 +1,4 @@
-//! What recovery found: [`RecoveryReport`].
+//! The findings of recovery: [`RecoveryReport`].
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub struct FaultyEntry {
     pub durable: bool,
 }
 
-/// What recovery found and did.
+/// The findings and actions of a recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecoveryReport {
     /// Segments with blocks.
@@ -33,8 +33,7 @@ pub struct RecoveryReport {
     /// The damaged entries that recovery knows, in order: those that it met, and those that an
     /// earlier run met and that are still damaged. Others are found by reads and by the scrubber.
     pub faulty: Vec<FaultyEntry>,
-    /// How many damaged entries it met that nothing needs any more: they were replaced, compacted
-    /// or removed.
+    /// Number of damaged entries found that are no longer live: replaced, compacted or removed.
     pub damaged_before: u64,
     /// The first block that was cut off, if any: it was torn by the crash.
     pub torn: Option<Lsn>,
@@ -46,7 +45,7 @@ pub struct RecoveryReport {
     pub given_up: Vec<(Lsn, Lsn)>,
     /// Segment headers that were bad in one place.
     pub bad_headers: Vec<u32>,
-    /// How long recovery took; zero where there is no disk.
+    /// Duration of the recovery; zero without a real disk.
     pub took: Duration,
 }
 

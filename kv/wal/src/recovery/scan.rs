@@ -1,8 +1,7 @@
 //! Reads one segment: from its footer if that is good, else block by block.
 //!
-//! Where a block's header is bad, the walk goes on at the next place that holds a good one, so
-//! that later blocks can testify for it. A page that the disk refuses to read counts as zeros and
-//! is remembered: it must never pass for a torn write.
+//! After a bad block header, the scan resumes at the next valid one, so that later blocks can provide evidence about
+//! it. An unreadable page is treated as zeros and recorded: it must never be mistaken for a torn write.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,7 +18,7 @@ use crate::segment::{
     HEADER_BYTES, PAGE, SEGMENT_BYTES_MAX, SegmentHeader, Trailer, decode_footer,
 };
 
-/// What is in a block; shared, since a log has many blocks and recovery looks at them several times.
+/// The items of a block; shared, since a log has many blocks and recovery looks at them several times.
 pub(crate) type Items = Arc<Vec<Item>>;
 
 /// A block that was found.
@@ -32,7 +31,7 @@ pub(crate) struct Found {
     pub(crate) bad: Option<Vec<BadEntry>>,
 }
 
-/// What is in a segment.
+/// The result of scanning a segment.
 #[derive(Debug)]
 pub(crate) struct Scan {
     pub(crate) segment: SegmentFile,
@@ -45,7 +44,7 @@ pub(crate) struct Scan {
     pub(crate) only_in_footer: Vec<Lsn>,
     /// In the order of their offsets.
     pub(crate) blocks: Vec<Found>,
-    /// Where the disk refused to read.
+    /// Byte ranges that could not be read.
     pub(crate) unreadable: Vec<Range<u64>>,
 }
 
@@ -55,13 +54,12 @@ struct PageReader<'a> {
     len: u64,
     piece: Vec<u8>,
     piece_start: u64,
-    /// How much is read at once.
+    /// Bytes per read.
     piece_bytes: u64,
     unreadable: Vec<Range<u64>>,
 }
 
-/// What is read at once where each page may hold a block, and where the next block is known and
-/// the payload before it is passed over.
+/// Read sizes: large when any page may hold a block, small when skipping a payload to a known next block.
 const PIECE: u64 = 1 << 20;
 const SMALL_PIECE: u64 = PAGE;
 
@@ -262,8 +260,8 @@ pub(crate) struct BadEntry {
     pub(crate) stored: Stored,
 }
 
-/// Checks the entries of a block and gives the bad ones. Bytes that cannot be read are bad, and so
-/// are those behind the end of the file.
+/// Checks the entries of a block and returns the bad ones. Bytes that cannot be read are bad, and
+/// so are those behind the end of the file.
 pub(crate) fn bad_entries(
     (file, file_len): (&dyn File, u64),
     header: &BlockHeader,
@@ -281,7 +279,7 @@ pub(crate) fn bad_entries(
             for (index, _, at, stored) in run.placed(offset) {
                 let from = (at - start) as usize;
                 let good = payload.get_mut(from..from + stored.len as usize).is_some_and(|bytes| {
-                    // Where the disk refuses some of the payload, the rest may be sound.
+                    // After a read error in part of the payload, the rest may still be intact.
                     (all_read || file.read_exact_at(bytes, at).is_ok())
                         && entry_crc(header.uid, run.group, index, bytes) == stored.crc
                 });

@@ -1,4 +1,4 @@
-//! shuttle's locks with the functions of parking_lot's.
+//! Adapters from shuttle's locks to the API of parking_lot.
 
 use std::ops::{Deref, DerefMut};
 use std::time::Duration;
@@ -14,7 +14,7 @@ pub(crate) struct Mutex<T>(inner::Mutex<T>);
 #[derive(Debug)]
 pub(crate) struct MutexGuard<'a, T> {
     lock: &'a Mutex<T>,
-    /// `None` only while it is given back for a time.
+    /// `None` only while temporarily unlocked.
     held: Option<inner::MutexGuard<'a, T>>,
 }
 
@@ -54,7 +54,7 @@ impl<T> DerefMut for MutexGuard<'_, T> {
 #[derive(Debug, Default)]
 pub(crate) struct Condvar(inner::Condvar);
 
-/// Whether a wait ended by itself.
+/// Whether a wait timed out.
 pub(crate) struct Waited(bool);
 
 impl Waited {

@@ -10,9 +10,9 @@
 //! 5. a recycled file is written to only after its new name is durable;
 //! 6. no file grows once it has a segment's name.
 //!
-//! What a crash then leaves is tested on a disk that forgets (`wal/crash.rs`); here it is shown that
-//! the same calls reach the operating system, by one caller and by threads. That each call is the
-//! system call of its name is for strace, where that can be had.
+//! Crash states are tested on a simulated disk (`suite/crash.rs`); these tests show that the same
+//! calls reach the operating system, with one caller and with threads. Where strace is available,
+//! it checks that each call makes the matching system call.
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 

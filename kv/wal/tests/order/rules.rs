@@ -1,4 +1,4 @@
-//! What must hold of the order of operations: [`Rules`].
+//! Invariants on the order of operations: [`Rules`].
 
 use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ impl Durable {
     }
 
     fn sync_ends(&mut self) {
-        // Of several at once nobody knows which one it is: it covers what the first one does.
+        // With concurrent syncs it is unknown which one ended: assume the oldest.
         let covered = self.syncing.pop_front().unwrap_or(0);
         self.durable = self.durable.max(covered);
     }
@@ -42,7 +42,7 @@ struct FileState {
     has_blocks: bool,
 }
 
-/// What was seen.
+/// Counts of the observed events.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Seen {
     pub(crate) events: usize,
@@ -74,7 +74,7 @@ fn is_segment(path: &Path) -> bool {
 }
 
 impl Rules {
-    /// Gives the first rule that is broken, and by which event.
+    /// Returns the first rule that is broken, and by which event.
     pub(crate) fn check(events: &[Event]) -> Result<Seen, String> {
         let mut rules = Rules::default();
         for (number, event) in events.iter().enumerate() {
@@ -133,7 +133,7 @@ impl Rules {
         Ok(self.folder(&path).durable >= named)
     }
 
-    /// Any write: gives which change of the file it is.
+    /// Records a write and returns its number among the file's changes.
     fn written(&mut self, file: FileId) -> Result<u64, String> {
         let named = self.is_named(file)?;
         let state = self.file(file)?;

@@ -14,7 +14,7 @@ use crate::{batch, options};
 
 const FOLDER: &str = "TINYKV_WAL_ORDER_FOLDER";
 
-/// What is printed when a write is answered, before its lsn.
+/// Prefix printed before the lsn of an acknowledged write.
 const ANSWER: &str = "answer ";
 
 /// Writes with two threads; does nothing unless it is told a folder.
@@ -69,7 +69,7 @@ fn the_system_calls_are_in_order() {
     assert!(seen.answers == 300 && seen.rolls > 2 && seen.recycled > 0, "{seen:?}");
 }
 
-/// What a descriptor is open on.
+/// The target of a file descriptor.
 #[derive(Clone, Debug)]
 enum Open {
     File(FileId),
@@ -132,7 +132,7 @@ fn descriptor(args: &str) -> u64 {
 }
 
 impl Reader {
-    /// What counts from the moment when a call begins.
+    /// Records the events that take effect when a call begins.
     fn begins(&mut self, call: &str) {
         let (name, args) = split(call);
         match (name, self.open.get(&descriptor(args))) {
@@ -164,7 +164,7 @@ impl Reader {
         }
     }
 
-    /// What counts from the moment when a call has returned.
+    /// Records the events that take effect when a call returns.
     fn ends(&mut self, call: &str, folder: &Path) {
         let (name, args) = split(call);
         let result = call.rsplit_once(" = ").map_or("", |(_, result)| result);

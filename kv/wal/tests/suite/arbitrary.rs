@@ -34,7 +34,7 @@ fn recovery_over_arbitrary_bytes() {
     println!("T7: {rounds} inputs");
 }
 
-/// What the fuzzer found interesting, of all lengths.
+/// Runs the fuzzer's corpus, with inputs of all lengths.
 #[test]
 fn recovery_over_the_seeds_of_the_fuzzer() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/fuzz/seeds/recovery");

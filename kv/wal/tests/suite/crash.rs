@@ -1,9 +1,8 @@
 //! T2: the power fails after each operation of a run, in every way that the disk allows.
 //!
-//! What must hold after each: the log opens; what was acknowledged is there; a batch is there
-//! whole or not at all, and none without those before it; nothing is there that was not written;
-//! a second recovery gives the same. Then the same again for crashes during that recovery and the
-//! writes after it.
+//! Invariants after each crash: the log opens; acknowledged writes survive; batches are atomic and
+//! survive as a prefix; nothing unwritten appears; a second recovery has the same result. The same
+//! is then checked for crashes during that recovery and the writes after it.
 
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -76,7 +75,7 @@ fn run(fs: &MemFs, options: &Options, start: Model, steps: &[Step]) -> Run {
     run
 }
 
-/// What an enumeration tried.
+/// Counts of the cases that an enumeration tried.
 #[derive(Debug, Default)]
 struct Counts {
     points: usize,

@@ -11,7 +11,7 @@ fn changes(index: u64) -> Vec<Change> {
     ]
 }
 
-/// Runs with one failure; gives whether it fired.
+/// Runs with one failure; returns whether it fired.
 fn run(op: FsOp, nth: u64, failure: Failure) -> bool {
     let memory = MemFs::new();
     let options = model::options();
@@ -121,7 +121,7 @@ fn a_full_disk_is_survived_without_a_restart() {
         model::write(&mut wal, &changes(index), Durability::Synced),
         Err(Error::DiskFull)
     ));
-    // What frees space still works, from the reserve.
+    // Writes that free space still succeed, using the reserve.
     for change in [Change::Put(1, b"vote".to_vec(), b"new".to_vec()), Change::Compact(1, index - 1)]
     {
         model::write(&mut wal, std::slice::from_ref(&change), Durability::Synced).unwrap();

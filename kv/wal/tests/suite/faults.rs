@@ -219,7 +219,7 @@ fn short_missing_and_duplicate_files() {
     assert!(outcomes.refused > 0, "{outcomes:?}");
 }
 
-/// With two faults the log may refuse more often, but never gives a wrong entry.
+/// With two faults the log may refuse more often, but never returns a wrong entry.
 #[test]
 fn double_faults_never_give_a_wrong_entry() {
     let options = model::options();

@@ -48,7 +48,7 @@ pub(crate) struct ModelGroup {
     pub(crate) keys: BTreeMap<Vec<u8>, Vec<u8>>,
 }
 
-/// What a log should hold.
+/// The expected contents of a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Model {
     pub(crate) groups: BTreeMap<u64, ModelGroup>,

@@ -1,5 +1,5 @@
-//! What one start names as damaged, every later one names, until it is replaced, compacted or
-//! removed: whether that start looked at every entry or not, and wherever the power fails.
+//! An entry that one start reports as damaged is reported by every later start until it is
+//! replaced, compacted or removed: with or without full verification, and wherever the power fails.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -146,9 +146,8 @@ fn what_a_full_check_finds_in_any_sector_later_starts_name() {
     assert!(with_names > 100, "{with_names} of {states}");
 }
 
-/// Opens a damaged log and writes on, crashing after each operation on the disk. Every start after
-/// that names the same; with `full_check` only those after the start that looked at everything had
-/// returned, since until then nobody was told.
+/// Opens a damaged log and keeps writing, crashing after each disk operation. Every later start reports the same
+/// damage; with `full_check`, only once the verifying start has returned, since nothing was reported before.
 fn crashes(damaged: &MemFs, options: &Options, full_check: bool) -> usize {
     let first = Options { verify_all: full_check, ..options.clone() };
     let wanted = named(&damaged.fork(), &first);
@@ -235,7 +234,7 @@ fn no_crash_forgets_some_of_many() {
     println!("notes, T2: {states} states with {groups} damaged entries");
 }
 
-/// What the disk refuses once is noted, but is not lost when the disk gives it again.
+/// An entry with a transient read error is noted, but not lost once it is readable again.
 #[test]
 fn an_entry_that_can_be_read_again_is_named_no_more() {
     let memory = MemFs::new();

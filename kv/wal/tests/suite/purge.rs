@@ -20,7 +20,7 @@ fn compact(wal: &mut Wal<RawEntry>, group: u64, to: u64) {
     wal.write(batch, Durability::Synced).unwrap();
 }
 
-/// Fills segments with a group that is compacted; gives its next index.
+/// Fills segments with a group that is compacted; returns its next index.
 fn fill(wal: &mut Wal<RawEntry>, group: u64, from: u64, segments: u64) -> u64 {
     let mut index = from;
     let target = wal.metrics().segments + segments;

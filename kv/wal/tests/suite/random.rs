@@ -6,7 +6,7 @@ use tinykv_wal::{Durability, MemFs, Seeded};
 
 use crate::model::{self, Model};
 
-/// Runs one series; gives the number of changes.
+/// Runs one series; returns the number of changes.
 fn series(seed: u64, operations: usize) -> usize {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut options = model::options();

@@ -45,7 +45,7 @@ fn many_writers_share_blocks_and_all_is_there_after_a_crash() {
     });
     let metrics = wal.metrics();
     assert!(metrics.batches >= 1600, "{metrics:?}");
-    // What was acknowledged survives the power while the log is still open.
+    // Acknowledged writes survive a power loss while the log is still open.
     let crashed = fs.crash(&mut tinykv_wal::Seeded::new(1));
     let (wal, _) = model::open(&crashed, &model::options()).unwrap();
     for group in 1..=8 {
@@ -96,7 +96,7 @@ fn every_submission_is_answered_when_the_log_is_dropped() {
     assert_eq!(wal.last_index(GroupId(1)), Some(50));
 }
 
-/// Hands in entries until the disk is full, and some more; gives how many.
+/// Submits entries until the disk is full, and some more; returns their number.
 fn fill(wal: &SharedWal<RawEntry>, done: &mpsc::Sender<(u64, Result<Lsn, Error>)>) -> u64 {
     let submit = |index| {
         let done = done.clone();

@@ -1,4 +1,4 @@
-//! One file of a [`MemFs`](super::MemFs): [`Content`], what is durable of it and what is not yet.
+//! One file of a [`MemFs`](super::MemFs): [`Content`], with its synced and unsynced state.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,15 +6,15 @@ use std::sync::Arc;
 use super::pages::{PAGE, Pages, SECTOR, Sector};
 use crate::Choose;
 
-/// A file as its users see it, and all that a crash may make of it.
+/// A file's visible contents, and the states that a crash may leave it in.
 ///
 /// Invariants: the sectors in which `live` and `synced` differ are in `dirty`; the sizes that the
 /// file had since `synced.len()` are in `sizes`, the newest last.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
-    /// What readers see.
+    /// Contents visible to readers.
     pub(super) live: Pages,
-    /// What is on the disk for sure.
+    /// Contents known to be durable.
     synced: Pages,
     /// The sectors written since the last sync, by number.
     dirty: BTreeMap<u64, Dirty>,
@@ -27,7 +27,7 @@ pub(super) struct Content {
 /// A sector that may be on the disk in several forms.
 #[derive(Clone, Debug, Default)]
 struct Dirty {
-    /// What was written, the oldest first.
+    /// Versions written, oldest first.
     versions: Vec<Arc<Sector>>,
     /// Whether a sync of it failed: the system takes it for clean, and no later sync writes it.
     lost: bool,
@@ -78,7 +78,7 @@ impl Content {
         }
     }
 
-    /// Makes all durable, but what a failed sync has lost.
+    /// Makes everything durable, except writes lost by a failed sync.
     pub(super) fn sync(&mut self) {
         if !self.sizes_lost {
             let smallest = self.sizes.iter().min().map_or(self.synced.len(), |len| *len);
@@ -98,13 +98,13 @@ impl Content {
         });
     }
 
-    /// Fails a sync: what was not durable stays in any state that it may have, for good.
+    /// Fails a sync: the on-disk state of unsynced writes stays undefined.
     pub(super) fn fail_sync(&mut self) {
         self.dirty.values_mut().for_each(|dirty| dirty.lost = true);
         self.sizes_lost = !self.sizes.is_empty();
     }
 
-    /// Whether a crash may change the file.
+    /// Whether a crash would leave the file unchanged.
     pub(super) fn is_durable(&self) -> bool {
         self.dirty.is_empty() && self.sizes.is_empty()
     }

@@ -13,10 +13,10 @@ use crate::Choose;
 /// The number of a file or folder; it stays the same when the name changes.
 pub(super) type Inode = u64;
 
-/// The folder that has no name.
+/// The root folder.
 const ROOT: Inode = 0;
 
-/// A whole disk. A copy shares what does not change afterwards.
+/// A whole disk. Clones are copy-on-write.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
     inodes: BTreeMap<Inode, Arc<Node>>,
@@ -34,7 +34,7 @@ enum Node {
 struct Folder {
     live: BTreeMap<OsString, Inode>,
     synced: BTreeMap<OsString, Inode>,
-    /// What leads from `synced` to `live`, in order. A crash keeps any of them.
+    /// Changes from `synced` to `live`, in order. A crash keeps any subset.
     pending: Vec<Change>,
 }
 
@@ -52,7 +52,7 @@ impl Folder {
         self.pending.push(change);
     }
 
-    /// Whether a name, or a crash, may lead to this inode.
+    /// Whether this folder links to the inode now, or may after a crash.
     fn leads_to(&self, wanted: Inode) -> bool {
         let pending = self.pending.iter().filter_map(Change::inode);
         self.live.values().chain(self.synced.values()).copied().chain(pending).any(|i| i == wanted)
@@ -86,7 +86,7 @@ impl Change {
 }
 
 impl Disk {
-    /// An empty one.
+    /// Creates an empty disk.
     pub(super) fn new() -> Disk {
         let root = Arc::new(Node::Folder(Folder::default()));
         Disk { inodes: BTreeMap::from([(ROOT, root)]), next: ROOT + 1 }
@@ -152,7 +152,7 @@ impl Disk {
         self.add(parent, name, Node::File(Content::default()))
     }
 
-    /// Makes a folder and its missing parents; the answer is whether there was one missing.
+    /// Creates a folder and its missing parents. Returns whether any was created.
     pub(super) fn create_dir_all(&mut self, path: &Path) -> io::Result<bool> {
         let mut at = ROOT;
         let mut changed = false;
@@ -177,8 +177,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames. Between two folders it is two changes, of which a crash may keep either: POSIX
-    /// lets it, and the one that relies on more is wrong somewhere.
+    /// Renames. Across folders this is two changes, and a crash may keep either: POSIX allows that,
+    /// so relying on more is not portable.
     pub(super) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let inode = self.find(from)?;
         let is_folder = self.folder(inode).is_ok();
@@ -213,7 +213,7 @@ impl Disk {
         Ok(())
     }
 
-    /// Forgets files that neither a name nor one of these handles can lead to.
+    /// Drops files that are unreachable by name and not open.
     pub(super) fn collect(&mut self, open: &BTreeMap<Inode, usize>) {
         let folders: Vec<&Folder> = self.folders().collect();
         let gone: Vec<Inode> = self
@@ -263,7 +263,7 @@ impl Disk {
         after
     }
 
-    /// A number that is equal for disks with equal names and bytes.
+    /// Returns a hash of the names and bytes.
     pub(super) fn fingerprint(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
         for (inode, node) in &self.inodes {

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-/// What a disk writes as a whole, in bytes.
+/// Unit of atomic disk writes, in bytes.
 pub(super) const SECTOR: usize = 512;
 
-/// What is copied as a whole when it changes, in bytes.
+/// Unit of copy-on-write, in bytes.
 pub(super) const PAGE: usize = 4096;
 
 /// The bytes of one sector.
@@ -29,7 +29,7 @@ impl Pages {
         self.len
     }
 
-    /// Copies bytes out; the answer is how many there were.
+    /// Copies bytes into `buf` and returns their number.
     pub(super) fn read(&self, buf: &mut [u8], offset: u64) -> usize {
         let rest = self.len.saturating_sub(offset);
         let count = buf.len().min(usize::try_from(rest).unwrap_or(usize::MAX));
