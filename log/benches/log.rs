@@ -1,4 +1,4 @@
-//! What a record costs the thread that logs: disabled by level, disabled by module, and written.
+//! Cost of a record to the logging thread: disabled by level, disabled by module, and written.
 
 use std::hint::black_box;
 use std::io;

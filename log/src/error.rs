@@ -1,5 +1,4 @@
-//! What can go wrong when logging is set up. Nothing goes wrong later: a record that cannot be
-//! written is counted.
+//! Errors of logging setup. Logging itself never fails: a record that cannot be written is counted.
 
 use std::io;
 use std::path::PathBuf;
@@ -18,17 +17,17 @@ pub enum Error {
     Level {
         /// The part of the filter between two commas.
         part: String,
-        /// What stands where the level should.
+        /// The invalid level.
         level: String,
     },
-    /// A filter names a module in a way that no module is named.
+    /// A filter has an invalid module path.
     #[error(
         "log filter: `{module}` in `{part}` is no module path: write it like `raft` or `engine::bitcask`"
     )]
     Module {
         /// The part of the filter between two commas.
         part: String,
-        /// What stands where the module should.
+        /// The invalid module path.
         module: String,
     },
     /// A filter has nothing between two commas.
@@ -39,26 +38,26 @@ pub enum Error {
         /// Which part, from 1.
         number: usize,
     },
-    /// A filter gives one module, or everything, two levels.
+    /// A filter sets the level of a module, or the default level, twice.
     #[error("log filter: `{part}` says again what another part says: leave one of them out")]
     Twice {
         /// The second of the two parts.
         part: String,
     },
-    /// A filter came from a place that is worth naming.
+    /// An invalid filter, with its source.
     #[error("{place}: {error}")]
     From {
         /// Where the filter was written: a flag, a variable or a key of the configuration.
         place: String,
-        /// What is wrong with it.
+        /// The underlying error.
         error: Box<Error>,
     },
-    /// An option has a value that makes no sense.
+    /// An option is invalid.
     #[error("log option {option}: {reason}")]
     Option {
         /// The option's name.
         option: &'static str,
-        /// What is wrong, and what to do.
+        /// The problem and how to fix it.
         reason: &'static str,
     },
     /// The log file cannot be opened.
@@ -66,7 +65,7 @@ pub enum Error {
     Open {
         /// The file.
         file: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
     /// The thread that writes the log cannot be started.

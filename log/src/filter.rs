@@ -25,7 +25,7 @@ pub const ENV: &str = "TINYKV_LOG";
 pub struct Filter {
     /// The level of modules that no rule names.
     default: LevelMax,
-    /// Rules, the longest module first, so that the first that fits is the one that holds.
+    /// Rules, longest module first, so that the first match wins.
     rules: Vec<(String, LevelMax)>,
 }
 
@@ -37,11 +37,11 @@ impl Default for Filter {
 }
 
 impl Filter {
-    /// Takes the filter of the strongest place that has one: the flag, then the environment
-    /// variable [`ENV`], then the configuration; `info` if none has. An empty text is none.
+    /// Picks the filter by precedence: the flag, then the environment variable [`ENV`], then the
+    /// configuration; `info` by default. An empty string counts as unset.
     ///
     /// # Errors
-    /// The text chosen is no filter; the error names the place.
+    /// The chosen string is not a valid filter; the error names its source.
     pub fn choose(flag: Option<&str>, env: Option<&str>, config: Option<&str>) -> Result<Filter> {
         let places = [("--log-level", flag), (ENV, env), ("log.level", config)];
         for (place, text) in places {
@@ -120,7 +120,7 @@ fn parse_level(part: &str, text: &str) -> Result<LevelMax> {
     level::parse(text).ok_or_else(|| Error::Level { part: part.to_owned(), level: text.to_owned() })
 }
 
-/// Reads the module of a part; gives it without what is before the crate's short name.
+/// Parses the module of a part, stripping any prefix before the crate's short name.
 fn parse_module(part: &str, text: &str) -> Result<String> {
     let is_name = |name: &str| {
         !name.is_empty()

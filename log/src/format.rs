@@ -10,15 +10,15 @@ use std::time::SystemTime;
 
 use slog::{Key, OwnedKVList, Record};
 
-/// How lines look, with everything about the destination decided.
+/// The line format, resolved for the destination.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Style {
-    /// For people.
+    /// Human-readable.
     Terminal {
         /// Whether to colour.
         coloured: bool,
     },
-    /// For programs.
+    /// Machine-readable.
     Json,
 }
 
@@ -47,7 +47,7 @@ impl Style {
     }
 }
 
-/// What a line is made of.
+/// The parts of a line.
 struct Line<'a> {
     time: SystemTime,
     record: &'a Record<'a>,
@@ -58,11 +58,11 @@ struct Line<'a> {
 struct Fields(Vec<Field>);
 
 impl Fields {
-    /// Those of the record, and behind them those of its logger.
+    /// Collects the record's fields, then its logger's.
     fn of(record: &Record<'_>, inherited: &OwnedKVList) -> Vec<Field> {
         use slog::KV as _;
         let mut fields = Fields(Vec::new());
-        // A value that cannot be shown is left out; the record counts more.
+        // Omit a value that fails to serialize rather than lose the record.
         let _ = record.kv().serialize(record, &mut fields);
         // slog hands out the last pair first.
         fields.0.reverse();

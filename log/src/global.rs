@@ -15,8 +15,7 @@ static INSTALLED: OnceLock<(Logger, Handle)> = OnceLock::new();
 /// Starts the log that the macros use. Keep the guard until the program ends.
 ///
 /// # Errors
-/// What is wrong with the options, that the destination cannot be opened, or that a log is
-/// installed already.
+/// Fails if the options are invalid, the destination cannot be opened, or a log is already installed.
 pub fn init(options: Options) -> Result<Guard> {
     if INSTALLED.get().is_some() {
         return Err(Error::AlreadyInstalled);
@@ -40,7 +39,7 @@ pub fn installed() -> Option<&'static Handle> {
     INSTALLED.get().map(|(_, handle)| handle)
 }
 
-/// The logger of the macros; one that drops everything until a log is installed.
+/// Returns the macros' logger, which discards everything until a log is installed.
 pub fn logger() -> &'static Logger {
     static NOWHERE: OnceLock<Logger> = OnceLock::new();
     match INSTALLED.get() {
@@ -57,7 +56,7 @@ pub fn enabled(level: Level, module: &str) -> bool {
     level_max::passes(level) && is_allowed(level, module)
 }
 
-/// The second look, at the filter itself. Not inlined: callers are everywhere.
+/// The slow path: checks the full filter. Not inlined, since it has many call sites.
 #[inline(never)]
 fn is_allowed(level: Level, module: &str) -> bool {
     installed().is_some_and(|log| log.allows(level, module))

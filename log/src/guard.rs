@@ -1,4 +1,4 @@
-//! A running log: the thread that writes it, and what a program can do with it.
+//! A running log: its writer thread and its handles.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -18,10 +18,10 @@ use crate::options::Options;
 use crate::queue::Queue;
 use crate::sink::Sink;
 
-/// How long a flush waits for a destination that does not take what it is given.
+/// Maximum time that a flush waits for a blocked destination.
 const FLUSH_LIMIT: Duration = Duration::from_secs(5);
 
-/// What has become of the records so far.
+/// Counts of written, dropped and failed records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Records given to the destination.
@@ -32,11 +32,11 @@ pub struct Stats {
     pub failed: u64,
 }
 
-/// A log that can be asked and changed while it runs. Cheap to clone.
+/// A handle to query and reconfigure a running log. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Handle(Arc<Shared>);
 
-/// What the threads that log and the one that writes share.
+/// State shared by the logging threads and the writer.
 #[derive(Debug)]
 struct Shared {
     queue: Queue,
@@ -49,8 +49,8 @@ struct Shared {
     failed: AtomicU64,
 }
 
-/// Keeps a log alive. When it is dropped, all that was logged before is written (unless the
-/// destination hangs for more than 5 seconds), and the thread that writes ends. A process that ends by [`std::process::exit`] must drop it before.
+/// Keeps a log alive. Dropping it flushes pending records (waiting at most 5 seconds) and stops the
+/// writer thread. Drop it before calling [`std::process::exit`].
 #[derive(Debug)]
 #[must_use = "the log ends when the guard is dropped"]
 pub struct Guard {
@@ -62,7 +62,7 @@ pub struct Guard {
 /// Starts a log that the macros do not use: for a program with more logs than one.
 ///
 /// # Errors
-/// What is wrong with the options, or that the destination cannot be opened.
+/// Fails if the options are invalid or the destination cannot be opened.
 pub fn start(options: Options) -> Result<(Logger, Guard)> {
     options.validate()?;
     let sink = Sink::open(options.destination)?;
@@ -85,7 +85,7 @@ pub fn start(options: Options) -> Result<(Logger, Guard)> {
 }
 
 impl Guard {
-    /// The log, to be asked and changed from elsewhere.
+    /// Returns the handle of the log.
     #[must_use]
     pub fn handle(&self) -> &Handle {
         &self.handle
@@ -102,14 +102,14 @@ impl Drop for Guard {
         self.handle.set_level_max(LevelMax::Off);
         let finished = self.handle.0.queue.close(FLUSH_LIMIT);
         if let Some(writer) = self.writer.take().filter(|_| finished) {
-            // It panics only if the destination's writer does; then there is nobody to tell.
+            // It panics only if the destination's writer does; then there is nowhere to report it.
             drop(writer.join());
         }
     }
 }
 
 impl Handle {
-    /// The filter that holds now.
+    /// Returns the current filter.
     #[must_use]
     pub fn filter(&self) -> Filter {
         Filter::clone(&self.0.filter.load())
@@ -122,7 +122,7 @@ impl Handle {
         self.set_level_max(level_max);
     }
 
-    /// What has become of the records so far.
+    /// Returns the record counts so far.
     #[must_use]
     pub fn stats(&self) -> Stats {
         Stats {
@@ -132,8 +132,7 @@ impl Handle {
         }
     }
 
-    /// Waits until all that was logged before is written, or lost. Gives up after 5 seconds, as
-    /// a destination may hang.
+    /// Waits until all earlier records are written or lost. Times out after 5 seconds, as a destination may hang.
     pub fn flush(&self) {
         self.0.queue.flush(FLUSH_LIMIT);
     }
@@ -143,7 +142,7 @@ impl Handle {
         self.0.is_global.store(true, Ordering::Relaxed);
     }
 
-    /// Lets the macros look closer at records up to this level, if they log here.
+    /// Sets the level for the macros' fast path, if this is the global log.
     pub(crate) fn set_level_max(&self, level_max: LevelMax) {
         if self.0.is_global.load(Ordering::Relaxed) {
             level_max::set(level_max);
@@ -167,7 +166,7 @@ impl Drain for Handle {
         inherited: &OwnedKVList,
     ) -> std::result::Result<(), slog::Never> {
         thread_local! {
-            /// Used again and again, so that a record costs no allocation for its line.
+            /// Reused, so that formatting a line does not allocate.
             static LINE: RefCell<String> = const { RefCell::new(String::new()) };
         }
         if !self.allows(record.level(), record.module()) {
@@ -189,7 +188,7 @@ impl Drain for Handle {
     }
 }
 
-/// Tells those who wait for the writer that it has ended, even when the destination panicked.
+/// Notifies waiters that the writer has exited, even if the destination panicked.
 struct Finish<'a>(&'a Queue);
 
 impl Drop for Finish<'_> {

@@ -1,5 +1,4 @@
-//! The first look of the macros: the highest level that any module logs, so that most records cost
-//! one load.
+//! The macros' fast path: the highest level that any module logs, so that most records cost one load.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

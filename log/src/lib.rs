@@ -25,7 +25,7 @@
 //! is dropped is written; a record is one line (of JSON, or of text whose further lines are
 //! marked), so that no user's key can forge one. Builds in release mode have no `trace`.
 //!
-//! Left out: reopening on a signal (the file rotates by itself), and syslog.
+//! Left out: reopening on a signal (rotation is built in), and syslog.
 
 mod error;
 mod filter;

@@ -1,4 +1,4 @@
-//! What a program chooses about its log. Free of serde: the program maps its configuration.
+//! Logging options. Free of serde: the program maps its configuration.
 
 use std::fmt;
 use std::io::Write;
@@ -8,17 +8,16 @@ use std::time::Duration;
 use crate::error::{Error, Result};
 use crate::filter::Filter;
 
-/// How to log.
+/// Logging options.
 #[derive(Debug)]
 pub struct Options {
-    /// Which records.
+    /// The record filter.
     pub filter: Filter,
-    /// In which form.
+    /// The output format.
     pub format: Format,
-    /// Where to.
+    /// The output destination.
     pub destination: Destination,
-    /// How many bytes of records may wait to be written, at least 4 KiB. A record for which there
-    /// is no room is dropped and counted; the log says later how many.
+    /// Queue capacity in bytes, at least 4 KiB. Records that do not fit are dropped, and their number is logged later.
     pub queue_bytes_max: usize,
     /// Whether a panic in any thread is logged, instead of written to stderr as plain text.
     pub panic_hook: bool,
@@ -88,11 +87,11 @@ impl fmt::Debug for Destination {
 pub struct FileOptions {
     /// The file that is written. Its folder is made if it does not exist.
     pub path: PathBuf,
-    /// A file is full before a record would make it larger, in bytes; none: it may grow.
+    /// Size in bytes that a file is rotated before exceeding; `None` means no limit.
     pub bytes_max: Option<u64>,
-    /// A file is full so long after it was begun; none: it may grow old.
+    /// Age at which a file is rotated; `None` means no limit.
     pub age_max: Option<Duration>,
-    /// How many full files are kept beside the one that is written; the oldest goes first.
+    /// Number of rotated files kept besides the current one; the oldest is removed first.
     pub files_kept: usize,
 }
 
@@ -104,7 +103,7 @@ impl FileOptions {
         FileOptions { path, bytes_max: Some(100 << 20), age_max: None, files_kept: 10 }
     }
 
-    /// Checks what cannot be right.
+    /// Rejects invalid values.
     fn validate(&self) -> Result<()> {
         let wrong = |option, reason| Err(Error::Option { option, reason });
         if self.path.file_name().is_none() {
@@ -121,7 +120,7 @@ impl FileOptions {
 }
 
 impl Options {
-    /// Checks what cannot be right.
+    /// Rejects invalid values.
     ///
     /// # Errors
     /// [`Error::Option`] names the option and what to do.

@@ -1,12 +1,11 @@
 //! The queue between the threads that log and the one that writes.
 //!
-//! Lines lie one behind the other in one buffer, which the writer takes whole: an append is a
-//! copy under a lock that is never held for longer, and many records cost one write. Bounded in
-//! bytes; what does not fit is dropped and counted.
+//! Lines are concatenated in one buffer, which the writer takes whole: an append holds the lock only for a
+//! copy, and many records cost one write. The queue is bounded in bytes; overflow is dropped and counted.
 //!
-//! `slog-async` is not used: it bounds its queue in records, whose memory has no bound; nobody can
-//! wait until a record is written, as the panic hook must, or read how many were dropped; and its
-//! guard waits for ever for a destination that hangs.
+//! `slog-async` is not used: it bounds its queue in records, whose memory has no bound; callers
+//! cannot wait until a record is written, as the panic hook must, or read how many were dropped;
+//! and its guard waits for ever for a destination that hangs.
 
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -18,7 +17,7 @@ pub(crate) struct Queue {
     state: Mutex<State>,
     /// The writer waits here for lines.
     filled: Condvar,
-    /// Those who flush wait here for the writer.
+    /// Flushing threads wait here for the writer.
     written: Condvar,
 }
 
@@ -31,7 +30,7 @@ struct State {
     dropped: u64,
     /// No more lines will come.
     closed: bool,
-    /// The writer waits on `filled`: somebody has to wake it.
+    /// The writer is waiting on `filled` and must be woken.
     idle: bool,
     /// Batches that the writer took.
     taken: u64,
@@ -41,19 +40,19 @@ struct State {
     finished: bool,
 }
 
-/// What the writer takes at once.
+/// The lines that the writer takes at once.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
     /// Whole lines.
     pub(crate) lines: Vec<u8>,
-    /// How many records they are.
+    /// Number of records in `lines`.
     pub(crate) records: u64,
-    /// How many records were dropped since the last batch.
+    /// Number of records dropped since the last batch.
     pub(crate) dropped: u64,
 }
 
 impl Queue {
-    /// Makes a queue of at most so many bytes.
+    /// Creates a queue of at most `bytes_max` bytes.
     pub(crate) fn new(bytes_max: usize) -> Queue {
         Queue {
             bytes_max,
@@ -63,7 +62,7 @@ impl Queue {
         }
     }
 
-    /// Appends a line, if there is room. Says whether there was.
+    /// Appends a line. Returns false if the queue is full or closed.
     pub(crate) fn push(&self, line: &str) -> bool {
         let mut state = self.lock();
         if state.closed || line.len() > self.bytes_max - state.lines.len() {
@@ -78,8 +77,8 @@ impl Queue {
         true
     }
 
-    /// Reports the last batch as written and waits for the next; none once the queue is closed
-    /// and empty. `spare` is a buffer to be used again.
+    /// Marks the last batch as written and waits for the next; `None` once the queue is closed and
+    /// empty. `spare` is a buffer to reuse.
     pub(crate) fn next(&self, mut spare: Vec<u8>) -> Option<Batch> {
         let mut state = self.lock();
         state.done = state.taken;
@@ -103,7 +102,7 @@ impl Queue {
     /// Waits until all that was pushed before is written, but at most `limit`.
     pub(crate) fn flush(&self, limit: Duration) {
         let state = self.lock();
-        // What waits now is in the batch after those taken.
+        // The lines queued now go into the next batch.
         let goal = state.taken + u64::from(!state.lines.is_empty() || state.dropped > 0);
         let wait = self
             .written
@@ -111,8 +110,8 @@ impl Queue {
         drop(wait.unwrap_or_else(PoisonError::into_inner));
     }
 
-    /// Ends the queue: what waits is still written, what comes is dropped. Waits for that, but
-    /// at most `limit`; says whether the writer has finished.
+    /// Closes the queue: queued lines are still written, new ones are dropped. Waits at most
+    /// `limit` for the writer, and returns whether it finished.
     pub(crate) fn close(&self, limit: Duration) -> bool {
         let mut state = self.lock();
         state.closed = true;
@@ -129,7 +128,7 @@ impl Queue {
         self.written.notify_all();
     }
 
-    /// The state. A panic cannot leave it halfway: no code of others runs under the lock.
+    /// Locks the state. A panic cannot leave it inconsistent: no foreign code runs under the lock.
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }

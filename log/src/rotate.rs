@@ -1,7 +1,7 @@
-//! A log file that begins anew when it is full: by size, by age, or both.
+//! Log file rotation by size, by age, or both.
 //!
-//! Knows no clock: the caller says what time it is. Lines are never split over two files. When a
-//! rotation fails, writing goes on in the same file: a log that grows is better than none.
+//! The caller supplies the time. Lines are never split over two files. When a rotation fails,
+//! writing goes on in the same file: a log that grows is better than none.
 //!
 //! Crates for this lack one or the other: `file-rotate` limits the size or the age, splits lines at
 //! the size, and drops what is written after a rotation that failed; `rolling-file` looks at the
@@ -53,8 +53,7 @@ impl RotatingFile {
     /// Appends whole lines at the time `now`; begins new files where needed.
     ///
     /// # Errors
-    /// What could not be written is lost. A rotation that failed is an error too, but nothing is
-    /// lost then.
+    /// Lines that could not be written are lost. A failed rotation is an error too, but loses nothing.
     pub fn write_lines(&mut self, now: SystemTime, mut lines: &[u8]) -> io::Result<()> {
         let mut result = Ok(());
         while !lines.is_empty() {
@@ -79,7 +78,7 @@ impl RotatingFile {
         self.bytes > 0 && (too_big || too_old)
     }
 
-    /// How many bytes of `lines` fit the file: whole lines, at least one.
+    /// Returns the length of the prefix of `lines` that fits the file: whole lines, at least one.
     fn fitting(&self, lines: &[u8]) -> usize {
         let Some(max) = self.options.bytes_max else { return lines.len() };
         let room = max.saturating_sub(self.bytes);

@@ -1,4 +1,4 @@
-//! The place that lines go to.
+//! The output destination.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::SystemTime;
@@ -25,7 +25,7 @@ impl Sink {
         })
     }
 
-    /// How lines look here.
+    /// Resolves the format for this destination.
     pub(crate) fn style(&self, format: Format) -> Style {
         match format {
             Format::Json => Style::Json,
@@ -48,7 +48,7 @@ impl Sink {
         }
     }
 
-    /// Whether a person looks at it, one who did not forbid colours (<https://no-color.org>).
+    /// Whether the output is a terminal and colours are not disabled (<https://no-color.org>).
     fn takes_colours(&self) -> bool {
         matches!(self, Sink::Stderr)
             && io::stderr().is_terminal()

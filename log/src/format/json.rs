@@ -1,4 +1,4 @@
-//! Lines for programs.
+//! The JSON line format.
 //!
 //! ```text
 //! {"time":"2024-02-29T23:59:59.999Z","level":"WARN","module":"engine::merge","message":"..","segments":12}
@@ -41,7 +41,7 @@ pub(super) fn append(line: &Line<'_>, out: &mut String) {
     out.push_str("}\n");
 }
 
-/// Appends a text as JSON has it.
+/// Appends a JSON string.
 fn append_text(text: &str, out: &mut String) {
     out.push_str(&serde_json::to_string(text).expect("a text is always JSON"));
 }

@@ -1,11 +1,11 @@
-//! Lines for people.
+//! The human-readable line format.
 //!
 //! ```text
 //! 2024-02-29T23:59:59.999Z WARN  engine::merge   merge is behind segments=12 cf="my cf"
 //! ```
 //!
-//! What a user wrote must not look like a record of ours: control characters are escaped, and a
-//! message's further lines are marked with `  | `.
+//! User input must not be able to forge a record: control characters are escaped, and a message's
+//! continuation lines are marked with `  | `.
 
 use std::fmt::Write;
 
@@ -59,7 +59,7 @@ fn append_message(message: &str, out: &mut String) {
     }
 }
 
-/// Appends a value; in quotes if one could not see where it ends.
+/// Appends a value, quoted if its end would be ambiguous.
 fn append_value(value: &str, out: &mut String) {
     let bare = |c: char| !c.is_control() && !c.is_whitespace() && !matches!(c, '"' | '=' | '\\');
     if !value.is_empty() && value.chars().all(bare) {

@@ -1,4 +1,4 @@
-//! Points in time as text.
+//! Timestamp formatting.
 
 use std::fmt::Write;
 use std::time::{SystemTime, UNIX_EPOCH};

@@ -1,5 +1,4 @@
-//! What reaches the destination: formats, order, drops, flushing, and a log that is changed while
-//! it runs.
+//! Log output: formats, order, drops, flushing, and reconfiguration at run time.
 
 use std::io::{self, Write};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -8,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use slog::Logger;
 use tinykv_log::{Colour, Destination, Error, Filter, Format, Guard, Options, slog, start};
 
-/// Where the test sees what was written.
+/// A destination that captures the output.
 #[derive(Clone, Default)]
 struct Memory(Arc<Mutex<Vec<u8>>>);
 
@@ -64,7 +63,7 @@ fn log_to(writer: impl Write + Send + 'static, format: Format) -> (Logger, Guard
     start(options).unwrap()
 }
 
-/// What a log wrote of the records that `write` made.
+/// Returns the output for the records that `write` logs.
 fn written(format: Format, write: impl FnOnce(&Logger)) -> String {
     let memory = Memory::default();
     let (logger, guard) = log_to(memory.clone(), format);
