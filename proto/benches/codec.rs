@@ -1,4 +1,4 @@
-//! What the codecs cost: pipelines of commands, replies both ways, and frames.
+//! Codec benchmarks: pipelines of commands, replies both ways, and frames.
 //!
 //! Bytes are copied into the buffer within the measurement, as a socket would do it. The last
 //! group is a floor: only that copy.

@@ -79,8 +79,8 @@ pub enum Request {
     CheckConsistency {
         /// The region.
         region: u64,
-        /// Index of the comparison that is under way; 0 begins one. So does the index of one that was lost by a
-        /// change of the leader or of the region's range.
+        /// Index of the comparison in progress. A new one starts for 0, or if that comparison was
+        /// lost to a change of the leader or of the region's range.
         index: u64,
     },
     /// A step of a backup, in every mode. Answered by [`Response::Backup`].

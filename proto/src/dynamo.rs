@@ -214,7 +214,7 @@ pub enum Role {
     Joining,
     /// It is a member.
     Member,
-    /// It gives its partitions away with the next plan, and is removed once it has no data.
+    /// It hands off its partitions with the next plan, and is removed once it has no data.
     Leaving,
     /// As [`Role::Leaving`], and this store gets its partitions.
     ReplacedBy(StoreId),

@@ -151,7 +151,7 @@ impl Error {
         Error { code, message: message.into(), action, region: None }
     }
 
-    /// Creates an error after which the client gives up.
+    /// Creates an error that the client should not retry.
     #[must_use]
     pub fn reject(code: ErrorCode, message: impl Into<String>) -> Error {
         Error::new(code, message, Action::Reject)

@@ -188,7 +188,7 @@ pub enum PeerBody {
         /// The first chunk that it lacks.
         next: u32,
     },
-    /// Refusal of a snapshot. The sender gives the transfer up.
+    /// Refusal of a snapshot. The sender aborts the transfer.
     SnapshotRefused {
         /// Id of the snapshot.
         snapshot: u64,
@@ -231,7 +231,7 @@ pub enum PeerBody {
     WakeUp,
     /// Checksum of the sender's data, for the leader that compares those of all peers.
     Checksum {
-        /// Entry of the comparison, the last one that the data contains.
+        /// Index of the comparison's entry: the last entry applied to the data.
         index: raft::Index,
         /// The checksum.
         checksum: u32,

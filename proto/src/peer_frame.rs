@@ -207,7 +207,7 @@ pub fn encode_messages<M>(
             let start = out.len();
             out.put_u32(0);
             write(message, out);
-            // One that is beyond four bytes is beyond the frame's limit too, which fails.
+            // A length that overflows four bytes also exceeds the frame's limit, so encoding fails.
             let length = u32::try_from(out.len() - start - 4).unwrap_or(u32::MAX);
             out[start..start + 4].copy_from_slice(&length.to_be_bytes());
         }

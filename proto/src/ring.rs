@@ -120,13 +120,13 @@ pub enum Seen {
 /// Change of the membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Change {
-    /// The store gives its partitions away, and leaves once the others have its data.
+    /// The store hands off its partitions, and leaves once the others have its data.
     #[serde(rename = "leave")]
     Leave {
         /// The store.
         store: u64,
     },
-    /// The store stays, although it was to leave or to be replaced.
+    /// Cancels the store's pending departure or replacement.
     #[serde(rename = "stay")]
     Stay {
         /// The store.
@@ -234,7 +234,7 @@ pub struct Plan {
     pub committed: bool,
     /// Number of partitions that each store gets, by store.
     pub gains: Vec<(u64, u64)>,
-    /// Number of partitions that each store gives away, by store.
+    /// Number of partitions that each store hands off, by store.
     pub losses: Vec<(u64, u64)>,
 }
 

@@ -34,8 +34,8 @@ pub use overview::{
 pub use timestamp::Timestamp;
 pub use wait::WaitFor;
 
-/// Request to the scheduler. One that does not lead the others answers with
-/// [`ErrorCode::NotLeader`](crate::ErrorCode) and the address of the one that does.
+/// Request to the scheduler. A non-leader answers with [`ErrorCode::NotLeader`](crate::ErrorCode)
+/// and the leader's address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Request {
     /// Registration of a store that starts. Answered by [`Response::Registered`].
@@ -343,8 +343,8 @@ pub struct Heard {
     pub ids: u32,
 }
 
-/// A step of an operator, for the leader of a region. A leader that knows the region with another epoch
-/// ignores it; one that has taken it already does nothing.
+/// A step of an operator, for the leader of a region. The leader ignores it if the epoch differs or
+/// the step is already done.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
     /// The region.

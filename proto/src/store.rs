@@ -10,8 +10,8 @@
 //!                         <------------------ Located --------  regions and their leaders
 //! ```
 //!
-//! A message may be lost; the sender of a question gives up at its deadline. An answer travels over the
-//! connection that the answering store made.
+//! A message may be lost; the sender of a question times out at its deadline. An answer travels
+//! over the connection that the answering store made.
 //!
 //! Decoding does not panic on any input, and allocates nothing for lengths that are only announced.
 

@@ -1,5 +1,5 @@
-//! What is announced and does not come costs no memory, in any codec. One test, since it counts
-//! the allocations of the whole process.
+//! No codec allocates for a declared length before the data arrives. One test, since it counts the
+//! allocations of the whole process.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::sync::atomic::{AtomicUsize, Ordering};

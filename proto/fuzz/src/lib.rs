@@ -1,5 +1,5 @@
-//! What every byte stream must satisfy: the bodies of the fuzz targets, which the tests of the
-//! crate run too (`tests/suite/streams.rs`), on seeds and on streams from proptest.
+//! Properties that every byte stream must satisfy: the bodies of the fuzz targets, which the tests
+//! of the crate run too (`tests/suite/streams.rs`), on seeds and on streams from proptest.
 //!
 //! The first byte of an input picks the limits, the second how the rest is split.
 
@@ -15,10 +15,10 @@ use tinykv_proto::resp::{
 /// Sizes of pieces that a stream is fed in, again and again; the first is all at once.
 const SPLITS: [&[usize]; 6] = [&[usize::MAX], &[1], &[2], &[3, 1], &[7, 1, 2], &[64, 5]];
 
-/// What a decoder made of a stream: what it gave out, and the error that ended it.
+/// The items decoded from a stream, and the error that ended it.
 type Outcome<T, E> = (Vec<T>, Option<E>);
 
-/// Feeds `stream` in pieces and collects what `decode` gives out, until an error.
+/// Feeds `stream` in pieces and collects the output of `decode`, until an error.
 fn feed<T, E>(
     stream: &[u8],
     pieces: &[usize],

@@ -13,7 +13,7 @@ enum Stop {
     Wrong(ProtocolError),
 }
 
-/// What is left of the stream.
+/// The unread rest of the stream.
 struct Input<'a> {
     rest: &'a [u8],
     limits: &'a Limits,
@@ -54,7 +54,7 @@ impl<'a> Input<'a> {
         Ok(())
     }
 
-    /// Takes so many bytes and a CRLF.
+    /// Takes `length` bytes and a CRLF.
     fn body(&mut self, length: usize) -> Result<&'a [u8], Stop> {
         if length > self.rest.len() {
             return Err(Stop::Incomplete);

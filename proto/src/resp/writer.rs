@@ -126,9 +126,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Begins facts about the next value: if it gives true, `len` times a key and a value must
-    /// follow, and then the value; if false, the connection cannot carry them and just the value
-    /// must follow.
+    /// Begins the attributes of the next value. If it returns true, `len` key-value pairs must follow, and
+    /// then the value; if false, the connection does not support attributes and only the value must follow.
     #[must_use]
     pub fn attribute(&mut self, len: usize) -> bool {
         if self.version == Version::V3 {

@@ -1,4 +1,4 @@
-//! What the scheduler knows of the cluster, for people and programs.
+//! The scheduler's overview of the cluster, for users and tools.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -137,10 +137,10 @@ impl ServiceSafePoint {
     pub const COLLECTOR: &str = "gc";
 }
 
-/// What may be collected as garbage.
+/// Safe points for garbage collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SafePoints {
-    /// Versions that were overwritten before this are needed by nobody. It never falls.
+    /// Versions overwritten before this timestamp are no longer needed. It never decreases.
     pub safe_point: Timestamp,
     /// The services that hold it back, by name.
     pub services: Vec<ServiceSafePoint>,

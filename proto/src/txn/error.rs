@@ -77,7 +77,7 @@ pub enum KeyError {
         #[serde(rename = "s")]
         start_ts: Timestamp,
     },
-    /// Somebody has read the key at `commit_ts` or later, without the transaction: commit at a new timestamp.
+    /// The key was read at `commit_ts` or later without seeing the transaction: commit at a new timestamp.
     #[error(
         "transaction {start_ts} must be committed at {min_commit_ts} or later, not at {commit_ts}"
     )]
@@ -92,7 +92,7 @@ pub enum KeyError {
         /// The timestamp that was requested.
         #[serde(rename = "c")]
         commit_ts: Timestamp,
-        /// The earliest one that is possible.
+        /// The earliest allowed commit timestamp.
         #[serde(rename = "m")]
         min_commit_ts: Timestamp,
     },
@@ -175,7 +175,7 @@ pub enum ConflictReason {
     #[error("it was changed after the transaction read it")]
     #[serde(rename = "p")]
     Pessimistic,
-    /// Somebody rolled the transaction back: begin a new one.
+    /// The transaction was rolled back: begin a new one.
     #[error("the transaction was rolled back")]
     #[serde(rename = "r")]
     RolledBack,

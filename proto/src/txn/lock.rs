@@ -14,7 +14,7 @@ pub enum LockKind {
     /// The transaction will remove the key.
     #[serde(rename = "d")]
     Delete,
-    /// The transaction will not change the key, and nobody else may until it is committed.
+    /// The transaction will not change the key, and no other may until it is committed.
     #[serde(rename = "l")]
     Lock,
     /// The transaction has not begun to commit: others may read the key, and not write it.

@@ -108,8 +108,8 @@ pub enum Write {
         #[serde(rename = "f")]
         for_update_ts: Timestamp,
     },
-    /// Finds out whether an asynchronous commit has locked all its keys; one that has not cannot any more.
-    /// Answered by [`Response::Secondaries`](super::Response::Secondaries).
+    /// Checks whether an asynchronous commit has locked all its keys; if not, prevents it from
+    /// doing so. Answered by [`Response::Secondaries`](super::Response::Secondaries).
     #[serde(rename = "cs")]
     CheckSecondaryLocks {
         /// The keys beside the primary one.
@@ -119,7 +119,7 @@ pub enum Write {
         #[serde(rename = "s")]
         start_ts: Timestamp,
     },
-    /// Removes versions that nobody can read any more, a part at a time. Locks of transactions that began
+    /// Removes versions that are no longer readable, a part at a time. Locks of transactions that began
     /// before the safe point must be resolved first. Answered by [`Response::Next`](super::Response::Next).
     #[serde(rename = "gc")]
     CollectGarbage {
@@ -132,7 +132,7 @@ pub enum Write {
         /// Approximate number of versions that are looked at, at least 1.
         #[serde(rename = "n")]
         limit: u32,
-        /// Nobody reads at an earlier timestamp, and no transaction that began earlier goes on.
+        /// No read uses an earlier timestamp, and no transaction that began earlier continues.
         #[serde(rename = "sp")]
         safe_point: Timestamp,
     },

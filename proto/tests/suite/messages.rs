@@ -98,7 +98,7 @@ fn keys_and_values_cost_their_bytes() {
     assert_eq!(wire.len() - 1000, 46, "what a put of a 3-byte key costs beside its value");
 }
 
-/// What `raw::Request::Delete` would be after somebody added a field and an option to it.
+/// A future version of `raw::Request::Delete`, with an added field and option.
 #[derive(Serialize, Deserialize)]
 enum NewerRaw {
     #[serde(rename = "del")]

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use tinykv_proto::resp::{Limits, ProtocolError, ReplyDecoder, Value, Version, Writer};
 
-/// What a writer makes in both versions.
+/// Returns a writer's output in both protocol versions.
 fn written(write: impl Fn(&mut Writer<'_>)) -> [String; 2] {
     [Version::V2, Version::V3].map(|version| {
         let mut out = BytesMut::new();
