@@ -1,7 +1,6 @@
-//! Coverage marks: which rare branches a test came through.
+//! Coverage marks: a record of the rare branches that a test reached.
 //!
-//! A search by seeds can find bugs only where it comes. A branch that few runs take, and in which a
-//! bug would hurt, leaves a mark:
+//! A seeded search finds bugs only in code that it reaches. A rare branch in which a bug would hurt leaves a mark:
 //!
 //! ```text
 //! mark!("an entry is overtaken");
@@ -12,15 +11,14 @@
 //! left in the program. `kv/sim` switches the feature on, and its campaigns tell which marks no seed
 //! left.
 //!
-//! A mark is also a place where something can be done to the program: a simulator [`arm`]s one, and
-//! the power fails just there.
+//! A mark is also a fault injection point: a simulator [`arm`]s one to cut the power exactly there.
 //!
-//! Everything is of one thread, since what leaves marks is single-threaded.
+//! All state is thread-local, since the code that leaves marks is single-threaded.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-/// Leaves a mark, if the crate that asks is built with its feature `marks`.
+/// Leaves a mark if the calling crate is built with its feature `marks`.
 #[macro_export]
 macro_rules! mark {
     ($name:literal) => {
@@ -35,13 +33,13 @@ thread_local! {
     static ARMED: RefCell<Option<Armed>> = const { RefCell::new(None) };
 }
 
-/// What is done when a mark is left.
+/// A hook that runs when a mark is reached.
 struct Armed {
     name: &'static str,
     hook: Box<dyn FnOnce()>,
 }
 
-/// Leaves a mark. Use [`mark!`], which is nothing in a normal build.
+/// Leaves a mark. Use [`mark!`], which compiles to nothing in a normal build.
 pub fn leave(name: &'static str) {
     LEFT.with_borrow_mut(|left| left.insert(name));
     let armed = ARMED.with_borrow_mut(|armed| armed.take_if(|it| it.name == name));
@@ -61,7 +59,7 @@ pub fn arm(name: &'static str, hook: impl FnOnce() + 'static) {
     ARMED.set(Some(Armed { name, hook: Box::new(hook) }));
 }
 
-/// Forgets the hook. Says whether it was still waiting.
+/// Removes the hook. Returns whether one was still armed.
 pub fn disarm() -> bool {
     ARMED.take().is_some()
 }
