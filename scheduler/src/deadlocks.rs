@@ -6,9 +6,9 @@
 //!      10 ---a---> 20 ---b---> 30 ---c---> 10                    a cycle: 30 is the victim
 //! ```
 //!
-//! The locks of a cycle may be in any regions, so the scheduler is told of all waits. Whoever waits repeats it. A wait
-//! that ended is forgotten after its time: until then it does no harm, since the transaction that was waited for has
-//! ended, and waits for nobody. A new leader is told anew.
+//! The locks of a cycle may be in any regions, so all waits are reported to the scheduler, and waiters repeat
+//! their reports. A finished wait expires; until then it is harmless, since the awaited transaction has ended
+//! and waits for no other. A new leader learns the waits from the repeated reports.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -81,7 +81,7 @@ mod tests {
         assert_eq!(waits.add(wait(50, 10, "c"), 0), None);
         let cycle = vec![wait(10, 20, "a"), wait(20, 30, "b")];
         assert_eq!(waits.add(wait(30, 10, "c"), 0), Some(cycle));
-        // The victim does not wait, so nobody else is in a cycle.
+        // The victim does not wait, so no other transaction is in a cycle.
         assert_eq!(waits.add(wait(40, 30, "d"), 0), None);
     }
 

@@ -14,7 +14,7 @@ pub enum Error {
     /// Something that the request needs is not there yet: repeat it later.
     #[error("{reason}; try again later")]
     NotYet {
-        /// What is missing.
+        /// The unmet precondition.
         reason: String,
     },
     /// The folder of the store belongs to another cluster.
@@ -51,7 +51,7 @@ pub enum Error {
     /// The request makes no sense, and never will.
     #[error("{reason}")]
     Invalid {
-        /// What is wrong, and what to do.
+        /// The problem and how to fix it.
         reason: String,
     },
 }

@@ -36,7 +36,7 @@ use crate::timestamps::{self, Timestamps};
 /// must not take them for dead.
 const TICK_MS_MAX: u64 = 10_000;
 
-/// What a leader of the schedulers knows.
+/// The state of the leading scheduler.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     /// Time since the leadership began.

@@ -40,9 +40,8 @@ pub struct Collect {
 
 /// A value to save: the whole durable state of the scheduler.
 ///
-/// It replaces `before` atomically, and only that. If the stored value is another one, somebody else leads.
-/// No two saves have the same `after`, so a shell that did not learn the outcome can read the value and
-/// compare, or repeat the save.
+/// It is a compare-and-swap against `before`. If the stored value differs, another scheduler leads. No two saves have
+/// the same `after`, so a shell that did not learn the outcome can read the value and compare, or retry the save.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Save {
     /// Number for the report.

@@ -1,8 +1,8 @@
-//! What happened not long ago.
+//! Tracking of recent events.
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// Things, each with the time when it happened last. The oldest are forgotten first.
+/// Items with the time of their last occurrence. The oldest are evicted first.
 #[derive(Debug)]
 pub(crate) struct Recent<T> {
     last_ms: BTreeMap<T, u64>,

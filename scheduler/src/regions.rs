@@ -192,8 +192,7 @@ impl Regions {
         self.from(key).next().filter(|known| known.region().contains(key))
     }
 
-    /// Returns the regions in the order of their keys, beginning with the one that contains `key` or, without
-    /// one, the next.
+    /// Returns the regions in key order, starting at the region that contains `key`, or else at the next.
     pub(crate) fn from(&self, key: &[u8]) -> impl Iterator<Item = &Known> {
         let at = (Bound::Unbounded, Bound::Included(key));
         let before = self.by_start.range::<[u8], _>(at).next_back();

@@ -3,9 +3,9 @@
 //! Each service that reads old versions names the oldest that it needs. Garbage may be collected up to the oldest
 //! of all. A service that is not heard of within its time to live is forgotten.
 //!
-//! Invariants: the safe point never falls, and is durable before anybody is told. So a service whose safe point is
-//! accepted finds all versions since. A new leader gives each service its whole time again, since it does not know
-//! when the last one heard of it; no wall clock is asked.
+//! Invariants: the safe point never decreases, and is durable before it is reported. So a service whose safe
+//! point is accepted finds all versions since. A new leader restarts each service's time to live, since it
+//! does not know when the previous leader last heard from it; no wall clock is used.
 
 use std::collections::BTreeMap;
 

@@ -7,9 +7,8 @@
 //!     leave with its report   leave after save 8
 //! ```
 //!
-//! At most one save is in flight; what changes meanwhile goes into the next one. An answer leaves only after
-//! the save that holds everything that had changed when it was given. So nobody is told something that the
-//! next leader does not know.
+//! At most one save is in flight; changes made meanwhile go into the next. An answer is sent only once all
+//! changes that preceded it are saved. So clients never see state that the next leader lacks.
 
 use std::collections::VecDeque;
 
@@ -31,11 +30,11 @@ pub(crate) struct Saving {
     is_due: bool,
     /// Number of changes on which answers depend.
     changes: u64,
-    /// How many of them are durable.
+    /// Number of those changes that are durable.
     saved: u64,
     /// Answers with the number of changes that they wait for, ascending.
     waiting: VecDeque<(u64, Answer)>,
-    /// Answers that can leave.
+    /// Answers that are ready to send.
     answers: Vec<Answer>,
 }
 

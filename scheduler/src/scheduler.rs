@@ -45,9 +45,9 @@ impl Scheduler {
         }
     }
 
-    /// Begins to lead. `stored` is the value that is saved now; `None` if nothing has ever been saved. Call
-    /// [`Scheduler::set_time`] before. The first save is that of a new generation, and no request is answered
-    /// before it is done. One that leads already resigns first.
+    /// Begins to lead. `stored` is the value that is saved now; `None` if nothing has ever been
+    /// saved. Call [`Scheduler::set_time`] before. The first save is that of a new generation, and
+    /// no request is answered before it is done. If it already leads, it resigns first.
     ///
     /// # Errors
     /// The value cannot be read. The scheduler stays idle.
@@ -71,7 +71,7 @@ impl Scheduler {
         }
     }
 
-    /// Whether it leads: from [`Scheduler::lead`] until it resigns, or learns that somebody else leads.
+    /// Whether it leads: from [`Scheduler::lead`] until it resigns, or learns that another scheduler leads.
     #[must_use]
     pub fn is_leading(&self) -> bool {
         self.leadership.is_some()
@@ -101,8 +101,8 @@ impl Scheduler {
         }
     }
 
-    /// Reports the result of [`Ready::save`]: whether the value is stored now, or somebody else has saved
-    /// another one since, who leads now. A save whose outcome is unknown is repeated, or the value is read.
+    /// Reports the result of [`Ready::save`]: whether the value is stored, or a new leader has
+    /// saved another one since. If the outcome is unknown, retry the save or read the value.
     pub fn saved(&mut self, number: u64, is_ours: bool) {
         match &mut self.leadership {
             Some(leadership) if is_ours => leadership.saved(number),
@@ -137,7 +137,7 @@ impl Scheduler {
         ready
     }
 
-    /// Resigns if a report that somebody else leads is about the present leadership, and not an earlier one.
+    /// Resigns if a report that another scheduler leads is about the present leadership, and not an earlier one.
     fn lose(&mut self, number: u64) {
         if self.leadership.as_ref().is_some_and(|it| it.has_asked(number)) {
             self.resign();

@@ -134,7 +134,7 @@ impl State {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<State, DecodeError> {
-        /// What every version begins with.
+        /// The prefix common to all format versions.
         #[derive(Deserialize)]
         struct Head {
             format: u32,

@@ -1,4 +1,4 @@
-//! What the stores say of themselves in their heartbeats, and since when they are silent.
+//! Store statistics from heartbeats, and the time each store was last heard from.
 
 use std::collections::BTreeMap;
 

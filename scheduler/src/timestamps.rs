@@ -6,9 +6,9 @@
 //!                       next                     end
 //! ```
 //!
-//! A timestamp is a number; its upper bits follow the clock. The leader counts up from `next`, never below the
-//! present time, and reserves the timestamps up to `end` by saving `end` before it gives them out. So one save
-//! serves all requests of some seconds, and nothing is saved while nobody asks.
+//! A timestamp is a number; its upper bits follow the clock. The leader counts up from `next`,
+//! never below the present time, and reserves the timestamps up to `end` by saving `end` before it
+//! issues them. So one save serves several seconds of requests, and nothing is saved while idle.
 //!
 //! # Why they never repeat or fall
 //!
@@ -127,8 +127,7 @@ impl Timestamps {
         !self.new.is_empty() && self.asked.is_none()
     }
 
-    /// Returns the number of a new question whether this process still leads, if somebody waits and no other
-    /// question is in flight.
+    /// Starts a leadership check and returns its number, if requests are waiting and no check is in flight.
     pub(crate) fn ask(&mut self, numbers: &mut u64) -> Option<u64> {
         if !self.has_work() {
             return None;

@@ -33,7 +33,7 @@ fn seed() -> u64 {
     std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0)
 }
 
-/// A scheduler with so many stores, whose ids are 1, 2 and so on.
+/// A scheduler with the given number of stores, whose ids are 1, 2 and so on.
 fn shell(stores: u64, config: Config) -> Shell {
     let mut shell = Shell::new(Options { config }, seed());
     for store in 1..=stores {

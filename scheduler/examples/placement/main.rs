@@ -5,8 +5,8 @@
 //! cargo run --release -p tinykv-scheduler --example placement -- --stores 100 --seed 7
 //! ```
 //!
-//! Each line is a cluster of equal stores to which one thing happens. It runs until nothing has moved for ten
-//! minutes. `fewest` is the number of moves that nobody can do without.
+//! Each line is a cluster of equal stores to which one thing happens. It runs until nothing has
+//! moved for ten minutes. `fewest` is the minimum number of moves required.
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 mod rate;

@@ -1,4 +1,4 @@
-//! How much a scheduler does in a second of CPU time.
+//! Scheduler throughput per second of CPU time.
 
 use std::fmt;
 
@@ -19,7 +19,7 @@ const BATCH: u64 = 1000;
 /// Changed regions in a heartbeat.
 const REPORTS: usize = 10;
 
-/// What was measured.
+/// The measured results.
 #[derive(Debug)]
 pub(crate) struct Rate {
     /// Heartbeats in a second, with reports and without.
@@ -52,7 +52,7 @@ pub(crate) fn measure(stores: usize, regions: usize, seed: u64) -> Rate {
     Rate { busy, idle, timestamps: timestamps(&mut world), planning }
 }
 
-/// Returns the number of heartbeats in a second, each with so many reports.
+/// Returns heartbeats per second, with `reports` reports in each.
 fn heartbeats(world: &mut World, reports: usize) -> f64 {
     let ids: Vec<StoreId> = world.stores.keys().copied().collect();
     let mut led = world.regions.values().fold(vec![Vec::new(); ids.len()], |mut led, it| {

@@ -24,7 +24,7 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 const QUIET_MS: u64 = 10 * MINUTE_MS;
 const TIME_MAX_MS: u64 = 12 * HOUR_MS;
 
-/// What happens.
+/// The event that a scenario simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
     Nothing,
@@ -51,7 +51,7 @@ impl fmt::Display for Event {
     }
 }
 
-/// What came of it.
+/// The result of a scenario.
 #[derive(Debug)]
 pub(crate) struct Outcome {
     /// When the difference between the fullest and the emptiest store was below 5 % of the mean.
@@ -101,7 +101,7 @@ pub(crate) fn build(stores: usize, regions: usize, seed: u64) -> World {
             }
         }
         if place.len() < REPLICAS {
-            // What is left is in too few racks: put it back, and deal more.
+            // The remaining stores span too few racks: put them back, and deal more.
             let mut more = ids.clone();
             more.shuffle(&mut rng);
             deal.extend(place.into_iter().chain(more));

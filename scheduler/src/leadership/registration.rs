@@ -86,7 +86,7 @@ impl Leadership {
         Ok(Response::Done)
     }
 
-    /// Returns the id of a new store. One that repeats its request gets the same id again.
+    /// Returns the id of a new store. A retried request gets the same id.
     fn join(&mut self, record: StoreRecord) -> Result<StoreId, Error> {
         let state = self.saving.state();
         let known = state.stores.iter().find(|(_, known)| known.nonce == record.nonce);

@@ -24,7 +24,7 @@ const KEPT_BYTES_MAX: u64 = 4 << 30;
 pub(crate) struct Row {
     pub(crate) store: StoreId,
     pub(crate) state: StoreState,
-    /// Whether it has reported lately. One that is drained may be silent.
+    /// Whether it has reported recently. A draining store may be silent.
     pub(crate) is_heard: bool,
     pub(crate) evicts_leaders: bool,
     place: Place,
@@ -48,7 +48,7 @@ impl Row {
         self.state == StoreState::Up && self.is_heard && !self.evicts_leaders
     }
 
-    /// Whether it may get a peer with so many bytes.
+    /// Whether it can accept a peer of size `bytes`.
     fn takes_peer(&self, bytes: u64) -> bool {
         self.state == StoreState::Up && self.is_heard && bytes < self.room_bytes
     }
@@ -83,7 +83,7 @@ pub(crate) struct Cluster<'a> {
     operators: &'a Operators,
     /// All stores by id.
     rows: Vec<Row>,
-    /// What is planned so far, the most urgent first, and the regions of that.
+    /// Plans so far, most urgent first, and their regions.
     plans: Vec<Plan>,
     planned: BTreeSet<RegionId>,
 }

@@ -50,7 +50,7 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns, hot: u64) {
         let region = known.region().id;
         cluster.is_settled(region) && known.flow.at(cluster.now_ms) < hot
     };
-    // The fullest stores look for somebody to take a leader.
+    // Move leaders away from the stores that have the most.
     for (_, source) in stores.iter().take_while(|(leaders, _)| leaders - least > tolerance) {
         let Some(load) = cluster.regions.load(*source) else { continue };
         for region in turns.leaders(*source, load) {
@@ -75,7 +75,8 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns, hot: u64) {
     }
 }
 
-/// Whether the leader's store leads so many more regions than another that it still leads more afterwards.
+/// Whether the leader's store leads more regions than the store of `to`, by more than `tolerance`, so that a
+/// transfer does not reverse the imbalance.
 fn is_worth_it(cluster: &Cluster<'_>, known: &Known, to: Peer, tolerance: i64) -> bool {
     let leaders = |store| cluster.row(store).map(|row: &Row| row.leaders);
     match (leaders(known.report.leader.store), leaders(to.store)) {

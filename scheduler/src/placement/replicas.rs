@@ -10,7 +10,7 @@ use crate::regions::Known;
 
 /// Plans what a region lacks, if it lacks something and there is a store for it.
 pub(super) fn check(cluster: &mut Cluster<'_>, known: &Known) {
-    // Nobody takes the steps while the leader is silent.
+    // Steps cannot run while the leader is silent.
     let is_led = cluster.row(known.report.leader.store).is_some_and(|row| row.is_heard);
     if is_led
         && cluster.is_free(known.region().id)

@@ -17,7 +17,7 @@ fn done(world: &mut World, request: Request) {
     assert_eq!(world.shell.ask(request), Ok(Response::Done));
 }
 
-/// A cluster with so many stores and 30 regions.
+/// A cluster with the given number of stores and 30 regions.
 fn cluster(stores: usize, config: Config) -> (World, Vec<StoreId>) {
     let mut world = World::new(config, 1);
     let ids: Vec<StoreId> = (0..stores).map(|_| world.add_store(&[])).collect();

@@ -32,7 +32,7 @@ fn the_oldest_service_decides() {
     assert_eq!(hold(&mut shell, "collector", 100, u64::MAX), Ok(100));
     assert_eq!(hold(&mut shell, "backup", 150, 60_000), Ok(100));
     assert_eq!(hold(&mut shell, "collector", 200, u64::MAX), Ok(150));
-    // What was before 150 may be gone.
+    // Versions before 150 may be gone.
     assert!(matches!(hold(&mut shell, "late", 149, 60_000), Err(Error::Invalid { .. })));
     assert_eq!(hold(&mut shell, "late", 160, 60_000), Ok(150));
     assert_eq!(hold(&mut shell, "backup", 0, 0), Ok(160), "a service that ends holds nothing");

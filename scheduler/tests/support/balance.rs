@@ -11,10 +11,10 @@ use proto::scheduler::{
 use crate::shell::Shell;
 use crate::{MIB, regions, shell};
 
-/// What a unit of load is here.
+/// The unit of load, in bytes.
 const UNIT: u64 = 100 * MIB;
 
-/// A cluster in which every store has an exact load, and nobody takes any steps.
+/// A cluster in which every store has an exact load, and no steps are executed.
 pub(crate) struct Balance {
     pub(crate) shell: Shell,
     replicas: u64,

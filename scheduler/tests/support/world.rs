@@ -51,7 +51,7 @@ pub(crate) struct SimStore {
 /// A region.
 #[derive(Debug)]
 pub(crate) struct SimRegion {
-    /// What its leader would report now.
+    /// The report that its leader would send now.
     pub(crate) report: RegionReport,
     /// Peers without all data, and when they will have it.
     copying: BTreeMap<u64, u64>,
