@@ -1,7 +1,7 @@
-//! The way out of a lost majority: the newest copy of each range in the folders of stopped stores.
+//! Recovery from a lost majority: the newest copy of each range in the folders of stopped stores.
 //!
-//! An acknowledged write is in the logs of a majority. So nothing of a region is lost if at least half of its
-//! voters survive. With fewer, the last writes may be missing, and nobody can tell whether there were any.
+//! An acknowledged write is in the logs of a majority. So nothing of a region is lost if at least half of its voters
+//! survive. With fewer, the last writes may be missing, and there is no way to tell whether there were any.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub struct Finding {
 pub enum Loss {
     /// None.
     Nothing,
-    /// Those after the last one that a survivor has, at this time in milliseconds since the Unix epoch.
+    /// Writes after the last surviving one, whose time this is, in milliseconds since the Unix epoch.
     After(u64),
     /// All: no survivor has a copy.
     Everything,

@@ -1,4 +1,4 @@
-//! What is left after the loss of a majority, and what is said to be missing.
+//! Recovery after the loss of a majority: the surviving data and the reported losses.
 
 use std::collections::BTreeMap;
 use std::path::Path;
