@@ -19,9 +19,8 @@ pub struct Record {
     pub start_ts: Timestamp,
     /// The value, if it is short.
     pub short_value: Option<Bytes>,
-    /// Whether the transaction that began at the timestamp of this record, another one, was rolled back.
-    /// Commit timestamps that are not from the scheduler can be the start timestamp of somebody else, and
-    /// there is room for one record only.
+    /// Whether another transaction, which started at this record's timestamp, was rolled back. A commit timestamp that
+    /// is not from the scheduler can equal another's start timestamp, and there is only one record per timestamp.
     pub has_rollback: bool,
 }
 

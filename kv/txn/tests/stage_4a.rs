@@ -75,7 +75,7 @@ fn put_value() {
         assert_eq!(txn.put_value(b"key", &b("short")), Some(b("short")));
         assert_eq!(txn.put_value(b"key", &b(&long)), None);
     });
-    // The value is there, and nobody sees it before the record.
+    // The value is stored, but invisible until its record is written.
     assert_eq!(get(&store, "key", 100), None);
     store.write("key", 40, 50, Some(&long));
     assert_eq!(get(&store, "key", 100), Some(long));

@@ -124,7 +124,7 @@ fn prewrite_locked() {
 fn prewrite_written() {
     let mut store = Store::new();
     store.write("key", 90, 101, Some("v"));
-    // What was only locked was read by somebody who relies on it.
+    // A key that was only locked conflicts too: its transaction relies on the value it read.
     store.must(prewrite(102, vec![mutation("locked", Op::Lock)]));
     store.must(commit(102, 103, &["locked"]));
     for (key, commit_ts) in [("key", 101), ("locked", 103)] {

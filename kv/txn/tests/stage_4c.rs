@@ -339,7 +339,7 @@ fn locks_of_old_transactions_are_found() {
     };
     assert_eq!(find("", 2), (vec![100, 110], Some(b("d"))));
     assert_eq!(find("d", 2), (vec![120], None));
-    // Who waits for them tries to resolve them first.
+    // A blocked transaction first tries to resolve the locks.
     let cleanup = |now| Write::Cleanup { key: b("a"), start_ts: ts(100), current_ts: now };
     assert!(matches!(store.error(cleanup(Timestamp::of_ms(1000))), KeyError::Locked(_)));
     store.must(cleanup(Timestamp::of_ms(1001)));

@@ -21,7 +21,7 @@ pub(super) fn commit_keys<'a>(
     Ok(Response::Done)
 }
 
-/// Commits a key of the transaction. One that is committed already stays as it is.
+/// Commits a key of the transaction. Does nothing if it is already committed.
 pub(super) fn commit(txn: &mut MvccTxn<'_>, key: &Bytes, commit_ts: Timestamp) -> Result<()> {
     // stage 4b
     let (start_ts, key) = (txn.start_ts, key.clone());

@@ -103,7 +103,7 @@ fn check_key(txn: &MvccTxn<'_>, mutation: &Mutation) -> Result<Found> {
     };
     match own {
         Some(lock) if lock.kind != LockKind::Pessimistic => return Ok(Found::Prewritten(lock)),
-        // Nobody has changed the key since it was locked.
+        // The key cannot have changed since it was locked.
         Some(_) => {}
         None if *is_locked => {
             let (key, start_ts) = (key.clone(), txn.start_ts);

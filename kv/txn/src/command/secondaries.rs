@@ -6,8 +6,7 @@ use proto::txn::{LockKind, RecordKind, Response, SecondaryStatus};
 use crate::error::Result;
 use crate::mvcc::MvccTxn;
 
-/// Finds out whether all keys are locked. The first one that is not gets a rollback record, so that the
-/// answer stays true.
+/// Checks whether all keys are locked. The first unlocked key gets a rollback record, so that the answer stays true.
 pub(super) fn check_secondary_locks<'a>(
     txn: &mut MvccTxn<'_>,
     keys: impl Iterator<Item = &'a Bytes>,

@@ -6,7 +6,7 @@
 //!
 //! - a transaction has changed all its keys at one timestamp or none, as its client was told;
 //! - every read saw exactly what was committed at its timestamp or before;
-//! - nobody changed a key that another transaction had changed since he saw it.
+//! - no transaction wrote a key that another had changed since it read the key.
 //!
 //! `SEED=7` runs one seed, `SEEDS=10000` the first ones.
 
@@ -490,7 +490,7 @@ impl World {
         }
     }
 
-    /// Removes versions that nobody reads, as a garbage collector does.
+    /// Removes obsolete versions, as a garbage collector does.
     fn collect_garbage(&mut self) {
         let oldest = self.clients.iter().map(|client| client.start_ts).min();
         let safe_point = oldest.unwrap_or(self.now).min(self.past(20));

@@ -66,7 +66,7 @@ pub(crate) fn rollback(start_ts: u64, names: &[&str]) -> Write {
     Write::Rollback { keys: keys(names), start_ts: ts(start_ts) }
 }
 
-/// A question for the status of a transaction at a time in milliseconds, by somebody who does not read.
+/// Builds a transaction status check at `now_ms`, from a caller that is not a reader.
 pub(crate) fn status(primary: &str, start_ts: Timestamp, now_ms: u64) -> CheckTxnStatus {
     CheckTxnStatus {
         primary: b(primary),
