@@ -47,7 +47,7 @@ pub(crate) fn digest(state: &State) -> u64 {
     hash(&rmp_serde::to_vec(state).expect("writing to memory does not fail"))
 }
 
-/// Whether a store is believed to answer. One that is suspected still may.
+/// Whether a store is considered reachable. A suspected store still counts.
 pub(crate) fn is_alive(state: &State, store: StoreId) -> bool {
     let member = state.members.get(&store);
     member.is_some_and(|it| it.health != Health::Dead && it.role != Role::Removed)

@@ -155,7 +155,7 @@ impl Object {
         values
     }
 
-    /// Returns the value of the key, or of a field of a hash: of siblings the one that was written last.
+    /// Returns the value of the key, or of a field of a hash: among siblings, the last write wins.
     #[must_use]
     pub fn value(&self, field: Option<&Bytes>) -> Option<Bytes> {
         let of = self.entries.iter().filter(|(_, entry)| entry.item.is_of(field));
@@ -229,7 +229,7 @@ impl Object {
         }
     }
 
-    /// Encodes it: equal objects have equal bytes, and one that has never been written has none.
+    /// Encodes the object. Equal objects have equal bytes; an object that was never written encodes as empty.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         if self.seen.is_empty() {

@@ -12,8 +12,8 @@ pub struct Options {
     pub rack: String,
     /// The `HOST:PORT` where other stores reach it.
     pub address: String,
-    /// Seed of all randomness. It must be another one at each start, since new writes get their names from
-    /// it: the driver takes it from the system.
+    /// Seed of all randomness. It must differ at each start, since the dots of new writes derive
+    /// from it: the driver takes it from the system.
     pub seed: u64,
     /// Beginning of a store whose disk is empty.
     pub start: Start,

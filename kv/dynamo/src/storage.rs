@@ -6,8 +6,8 @@
 //! | `Expiry` | time (`u64`, big-endian), place | nothing: a tombstone of that time is there |
 //! | `Raft` | `dynamo` | [`Local`] |
 //!
-//! Writes are gathered into batches, which the driver makes durable. Until then the machine sees them here,
-//! and nobody else does: whatever is sent to others is read from the engine, and so is durable.
+//! Writes are gathered into batches, which the driver makes durable. Until then only the state
+//! machine sees them: data sent to others is read from the engine, and so is durable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,7 +25,7 @@ const LOCAL_KEY: &[u8] = b"dynamo";
 /// Length of the epoch in front of an object.
 const EPOCH_BYTES: usize = 8;
 
-/// Knowledge of a store that survives a restart.
+/// The persistent state of a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Local {
     pub(crate) state: State,

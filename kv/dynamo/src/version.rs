@@ -1,8 +1,8 @@
 //! Causality: [`Actor`], [`Dot`], [`VersionVector`].
 //!
-//! Each write of a key is an event with a name of its own, its dot. A version vector says which events
-//! somebody has seen: for each actor all up to a counter. A value whose dot the other side has seen and
-//! does not have any more was overwritten; one whose dot the other side has not seen is concurrent.
+//! Each write of a key is an event with a name of its own, its dot. A version vector says which events its
+//! holder has seen: for each actor all up to a counter. A value whose dot the other side has seen and does
+//! not have any more was overwritten; one whose dot the other side has not seen is concurrent.
 //!
 //! Dots beside the vector are what plain version vectors lack (Preguiça et al., "Dotted version vectors",
 //! 2010): two clients that write through the same store with the same context get two siblings, and not an

@@ -47,7 +47,7 @@ fn replicas(steps: &[Step], last_write_wins: bool) -> [Object; 3] {
                 let seen = if *has_seen { object.seen.clone() } else { VersionVector::default() };
                 // Clocks differ.
                 let event = Event { actor, time: time / 3, seen: &seen };
-                // What does not fit the type is refused.
+                // An update of the wrong type is rejected.
                 let _ = match last_write_wins {
                     true => update.apply_last(object, &event),
                     false => update.apply(object, &event),

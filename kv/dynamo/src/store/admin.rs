@@ -16,7 +16,7 @@ pub struct Plan {
     pub ring: Ring,
     /// Partitions that each store gets.
     pub gains: BTreeMap<StoreId, Vec<u16>>,
-    /// Partitions that each store gives away.
+    /// Partitions that each store hands off.
     pub losses: BTreeMap<StoreId, Vec<u16>>,
 }
 
@@ -32,13 +32,13 @@ pub enum Refusal {
     /// The store does not know the ring yet: ask another one.
     #[error("this store does not know the cluster yet")]
     NoRing,
-    /// Nobody would be left.
+    /// No store would remain.
     #[error("the cluster would have no stores")]
     Empty,
 }
 
 impl Store {
-    /// Has a store give its partitions away with the next plan, and leave once others have its data.
+    /// Marks a store as leaving: it hands off its partitions with the next plan, and leaves once others have its data.
     ///
     /// # Errors
     /// [`Refusal::NotMember`]
@@ -46,7 +46,7 @@ impl Store {
         self.set_role(store, Role::Leaving)
     }
 
-    /// Has a store leave, and gives its partitions to another one, with the next plan.
+    /// Marks `old` as leaving; the next plan assigns its partitions to `new`.
     ///
     /// # Errors
     /// [`Refusal::NotMember`] for either.
@@ -55,7 +55,7 @@ impl Store {
         self.set_role(old, Role::ReplacedBy(new))
     }
 
-    /// Has a store stay that was to leave or to be replaced.
+    /// Cancels a store's pending departure or replacement.
     ///
     /// # Errors
     /// [`Refusal::NotMember`], also if it has left already.

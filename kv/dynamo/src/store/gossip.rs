@@ -148,7 +148,7 @@ impl Store {
             let id = self.options.store;
             let replicas = &self.local.state.ring.replicas;
             let owns = |it: &u16| replicas[usize::from(*it)].contains(&id);
-            // Data that this store gives away may be old by the time it gets the partition back.
+            // Data that this store hands off may be old by the time it gets the partition back.
             self.local.complete.retain(owns);
             self.fills.clear();
         }

@@ -119,8 +119,8 @@ impl Store {
         self.reads.insert(id, read);
     }
 
-    /// Whether the replicas that are meant are enough. One that lacks data of the partition says nothing by not
-    /// having the object, so it counts only if others cannot be asked, and never as a primary.
+    /// Whether the replicas selected by `is_meant` form a quorum. A miss on a replica with an incomplete
+    /// partition proves nothing, so it counts only if others cannot be asked, and never as a primary.
     fn has_quorum(&self, read: &Read, is_meant: impl Fn(&Replica) -> bool) -> bool {
         // stage 5b
         let replicas = self.replicas(read.job.partition);

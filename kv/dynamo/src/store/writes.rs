@@ -171,7 +171,7 @@ impl Store {
         }
     }
 
-    /// Sends a write to the next store clockwise as a fallback for one that does not confirm it.
+    /// Sends a write to the next store clockwise as a fallback for an unresponsive replica.
     fn replace(&mut self, id: u64, silent: StoreId) {
         // before 5c: let _ = (id, silent);
         let Some(write) = self.writes.get_mut(&id) else { return };
