@@ -1,4 +1,4 @@
-//! How long a start takes with and without hint files.
+//! Startup time with and without hint files.
 //!
 //! `cargo run --release -p tinykv-engine --example restart -- [GIB] [VALUE_BYTES]`
 //!
@@ -41,7 +41,7 @@ fn fill(path: &Path, bytes: u64, value_bytes: usize) -> Outcome<u64> {
     Ok(keys)
 }
 
-/// Has the system forget what it cached of files. Gives whether it did.
+/// Drops the OS page cache. Returns whether it succeeded.
 fn drop_cache() -> bool {
     std::fs::write("/proc/sys/vm/drop_caches", "1").is_ok()
 }

@@ -95,7 +95,7 @@ struct Counters {
     merges: AtomicU64,
 }
 
-/// What all threads of a bitcask share.
+/// State shared by all threads of a bitcask.
 struct Shared {
     folder: Folder,
     options: Options,
@@ -209,7 +209,7 @@ impl Bitcask {
 impl Drop for Bitcask {
     fn drop(&mut self) {
         self.threads.stop(&self.shared);
-        // A clean end is durable, and the next start can tell that it was.
+        // A clean shutdown is durable, and the next start can detect it.
         if let Err(error) = self.shared.close() {
             ::log::warn!("the bitcask was not closed cleanly"; "error" => error.to_string());
         }
@@ -256,7 +256,7 @@ impl Shared {
         self.read_with(key, find, Some(&self.cache))
     }
 
-    /// Notes that a record of a segment is damaged, and has the background look after it.
+    /// Records that a segment has a damaged record, for the background work to handle.
     fn found_damaged(&self, segment: &Segment, error: &Error) {
         if matches!(error, Error::Corrupt { .. })
             && !segment.is_unreadable.swap(true, Ordering::Relaxed)
@@ -315,7 +315,7 @@ impl Shared {
                 self.cache.insert(location, &value);
                 Ok(Lookup::Ready(Some(value)))
             }
-            // Whatever it is, a read that may wait finds out.
+            // A blocking read will report the error, if it is a real one.
             Err(Error::Io { .. }) => Ok(Lookup::MayBlock),
             Err(error) => Err(error),
         }

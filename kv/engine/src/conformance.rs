@@ -1,8 +1,8 @@
 //! One suite that every engine must pass, behind the feature `conformance`.
 //!
-//! It knows an engine by the traits [`Engine`] and [`View`](crate::View) alone, so that an adapter
-//! in another crate runs it on rocksdb or sled as our own tests run it on memory and bitcask: a
-//! test calls [`run`] with what makes a new engine, or [`run_reopen`] where an engine keeps a folder.
+//! It knows an engine by the traits [`Engine`] and [`View`](crate::View) alone, so that an adapter in another crate
+//! runs it on rocksdb or sled as our own tests run it on memory and bitcask: a test calls [`run`] with an engine
+//! factory, or [`run_reopen`] where an engine keeps a folder.
 //!
 //! A case fails by a panic that says what was expected. [`run`] and [`run_reopen`] go through all
 //! cases before they panic with the names of those that failed.
@@ -26,7 +26,7 @@ use crate::{Batch, Cf, Direction, Durability, Engine, Range, View};
 /// Makes a new, empty engine.
 pub type New<'a> = &'a dyn Fn() -> Arc<dyn Engine>;
 
-/// Opens the engine of one data folder; the one that it gave before is closed then.
+/// Opens the engine of one data folder; the previous instance must be closed by then.
 pub type Open = Box<dyn Fn() -> Arc<dyn Engine>>;
 
 /// A case: it gets a new, empty engine.
@@ -87,8 +87,8 @@ pub fn run(new: New<'_>) {
     each(CASES, |case| case(&new()));
 }
 
-/// Runs all cases on engines that keep their data, and those that close and open them. `new` makes
-/// an empty data folder and gives what opens it.
+/// Runs all cases on engines that keep their data, and those that close and open them. `new` creates an empty data
+/// folder and returns a function that opens it.
 ///
 /// # Panics
 /// If a case fails.
@@ -123,7 +123,7 @@ fn each<C: Copy>(cases: &[(&'static str, C)], run: impl Fn(C)) {
     assert!(failed.is_empty(), "failed cases: {}", failed.join(", "));
 }
 
-/// What an engine should hold.
+/// The expected contents of an engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Model {
     cfs: [BTreeMap<Bytes, Bytes>; Cf::ALL.len()],
@@ -247,7 +247,7 @@ fn get(engine: &Arc<dyn Engine>, key: &[u8]) -> Option<Bytes> {
     engine.get(Cf::Default, key).unwrap()
 }
 
-/// Numbers that look random and are always the same (xorshift64*).
+/// A deterministic pseudo-random generator (xorshift64*).
 struct Random(u64);
 
 impl Random {

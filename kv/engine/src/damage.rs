@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// What damage means.
+/// The severity of the damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
     /// Data was lost that had been acknowledged as durable, or it cannot be told that it was not.
@@ -22,8 +22,8 @@ pub struct Damage {
     pub file: PathBuf,
     /// Where in the file the damage starts, in bytes.
     pub offset: u64,
-    /// What is wrong.
+    /// A description of the damage.
     pub reason: String,
-    /// What it means.
+    /// The severity of the damage.
     pub severity: Severity,
 }

@@ -1,4 +1,4 @@
-//! The traits [`Engine`] and [`View`], and the small types they speak in.
+//! The traits [`Engine`] and [`View`], and their supporting types.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ pub enum Durability {
     Always,
     /// At most one second after the call returned.
     Interval,
-    /// When the operating system likes, or at the next [`Engine::flush`].
+    /// At the operating system's discretion, or at the next [`Engine::flush`].
     Never,
 }
 
@@ -33,7 +33,7 @@ pub enum Direction {
 pub enum Lookup {
     /// The answer, found in memory.
     Ready(Option<Bytes>),
-    /// The disk has to be asked: call `get` where waiting is allowed.
+    /// The read may need the disk: call `get` where blocking is allowed.
     MayBlock,
 }
 
@@ -58,7 +58,7 @@ pub struct CfStats {
 /// Sizes and counters of an engine, since it was opened where they count events.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// One place a column family, by [`Cf::index`].
+    /// One entry per column family, indexed by [`Cf::index`].
     pub cfs: [CfStats; Cf::ALL.len()],
     /// Bytes on disk.
     pub disk_bytes: u64,
@@ -70,7 +70,7 @@ pub struct Stats {
     pub batches: u64,
     /// Bytes written to disk, merges included.
     pub written_bytes: u64,
-    /// Further counters, by name, as the engine likes.
+    /// Engine-specific counters, by name.
     pub extra: Vec<(&'static str, u64)>,
 }
 
@@ -122,8 +122,7 @@ pub trait Engine: Debug + Send + Sync + 'static {
     /// A failed sync poisons the engine.
     fn flush(&self) -> Result<()>;
 
-    /// Frees the space of overwritten and removed data, now and completely; engines also do that
-    /// by themselves.
+    /// Frees the space of overwritten and removed data, now and completely; engines also do that automatically.
     ///
     /// # Errors
     /// `Io` or `Corrupt`; the data is as before.

@@ -1,4 +1,4 @@
-//! What can go wrong in an engine.
+//! Engine errors.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,8 +6,8 @@ use std::path::PathBuf;
 /// The result of an engine's operation.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// An engine's error. What a caller can do: give up on `Corrupt`, `Poisoned` and `Format`, ask the
-/// user on `Locked` and `WrongEngine`, retry after space was freed on `DiskFull`.
+/// An engine error. Callers should give up on `Corrupt`, `Poisoned` and `Format`, ask the user on `Locked` and
+/// `WrongEngine`, retry after space was freed on `DiskFull`.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -18,17 +18,17 @@ pub enum Error {
         file: PathBuf,
         /// Where in the file the damaged record starts, in bytes.
         offset: u64,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// The file system failed.
     #[error("{}: cannot {action}", file.display())]
     Io {
-        /// What was tried, as a verb.
+        /// The attempted action, as a verb phrase.
         action: &'static str,
-        /// On which file or folder.
+        /// The affected file or folder.
         file: PathBuf,
-        /// What the system said.
+        /// The underlying OS error.
         source: io::Error,
     },
     /// The disk is full, or no file can be opened any more. Reads and deletes go on; writes work again
@@ -37,7 +37,7 @@ pub enum Error {
     DiskFull {
         /// The file that could not grow.
         file: PathBuf,
-        /// What the system said.
+        /// The underlying OS error.
         source: io::Error,
     },
     /// An earlier write or sync failed, so that what is on disk is not known. Restart the store.
@@ -64,15 +64,15 @@ pub enum Error {
     Format {
         /// The data folder.
         folder: PathBuf,
-        /// What is not understood, and what to do.
+        /// A description of the problem and its remedy.
         reason: String,
     },
-    /// The caller asked for something out of the limits.
+    /// An argument is out of bounds.
     #[error("{0}")]
     Invalid(String),
 }
 
-/// Returns what is used up.
+/// Describes the exhausted resource.
 fn shortage(source: &io::Error) -> String {
     match source.kind() {
         io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => "the disk is full".to_owned(),
@@ -88,7 +88,7 @@ impl Error {
         matches!(self, Error::Corrupt { .. } | Error::Io { .. })
     }
 
-    /// The same error once more, for another writer of a group that failed.
+    /// Duplicates the error for another writer of a failed group.
     pub(crate) fn copy(&self) -> Error {
         match self {
             Error::DiskFull { file, source } => {

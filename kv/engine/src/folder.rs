@@ -24,7 +24,7 @@ use wal::{DirLock, File, Fs, OpenMode};
 
 use crate::{Error, Result};
 
-/// Most bytes in a file of lines.
+/// Maximum number of bytes in a file of lines.
 const TEXT_BYTES_MAX: u64 = 64 << 20;
 
 /// The data folder of an engine.
@@ -82,7 +82,7 @@ impl Folder {
         }
     }
 
-    /// Writes a file under its name at once and durably: never a half of it is there.
+    /// Replaces a file atomically and durably.
     pub(crate) fn replace(&self, path: &Path, bytes: &[u8]) -> Result<()> {
         let temporary = self.stage(path, bytes)?;
         self.promote(&temporary, path)
@@ -104,7 +104,7 @@ impl Folder {
         Ok(temporary)
     }
 
-    /// The second half: gives the file its name. If that fails, it may have it or not.
+    /// The second half: renames the file into place. After an error, the rename may or may not have happened.
     pub(crate) fn promote(&self, temporary: &Path, path: &Path) -> Result<()> {
         self.fs.rename(temporary, path).map_err(|e| failed("rename the file to", path, e))?;
         self.sync()
@@ -177,7 +177,7 @@ impl Folder {
         uid.map(Some).map_err(|_| corrupt(&path, 0, "the uid is not a number"))
     }
 
-    /// Refuses a folder without a marker that holds files of somebody else.
+    /// Refuses a folder that has foreign files and no marker.
     fn check_empty(&self) -> Result<()> {
         let names = self.list()?;
         let ours = |name: &PathBuf| {

@@ -6,10 +6,9 @@
 //!       leaf        up to 40 keys with their versions, in three flat arrays; never changed
 //! ```
 //!
-//! Each arrow is an atomic pointer. A write copies one leaf and swaps the pointer to it; where a
-//! leaf grows too large, new places for its parts go into a copy of the chunk's page, and where a
-//! chunk does, new chunks go into a copy of the root. Readers follow the pointers and wait for
-//! nobody. One thread at a time writes, under [`Index::write`].
+//! Each arrow is an atomic pointer. A write copies one leaf and swaps the pointer to it; where a leaf grows too large,
+//! new places for its parts go into a copy of the chunk's page, and where a chunk does, new chunks go into a copy of
+//! the root. Readers follow the pointers and never block. One thread at a time writes, under [`Index::write`].
 //!
 //! Every version carries the sequence number of its write. `visible` is the newest one that
 //! readers may see. It is raised after all leaves of a write are in place: this is what makes a
@@ -38,7 +37,7 @@
 //! that. All pages that it may meet, split ones included, were current after the registration,
 //! and hold the versions that it needs. A cursor may therefore keep pages for any time.
 //!
-//! # When versions go
+//! # When versions are dropped
 //!
 //! Only when a leaf is copied anyway. A version stays if it is above `visible`, or if it is the
 //! newest one for some registered view or for `visible`. A removal with nothing older goes too.
@@ -110,8 +109,7 @@ impl<V: Clone> Index<V> {
         })
     }
 
-    /// Whether somebody at the horizon or later may see the version of a key that the write `seq`
-    /// made, and that has a value that `is` accepts.
+    /// Whether a reader at or after the horizon may see the key's version `seq`, and `is` accepts its value.
     pub(crate) fn is_needed(
         &self,
         cf: Cf,
@@ -142,7 +140,7 @@ impl<V: Clone> Index<V> {
         Pin { index: Arc::clone(self), place, seq }
     }
 
-    /// What readers can see now.
+    /// Returns the current horizon of readers.
     pub(crate) fn horizon(&self) -> Horizon {
         self.registry.horizon(self.visible())
     }
@@ -169,7 +167,7 @@ impl<V> Drop for Pin<V> {
     }
 }
 
-/// The right to write to an index.
+/// Exclusive write access to an index.
 #[derive(Debug)]
 pub(crate) struct Writer<'a, V> {
     index: &'a Index<V>,

@@ -15,14 +15,14 @@
 //! - [`manifest`] names the files, [`frame`] draws a log, [`table`] a table and [`block`] its blocks.
 //! - [`mod@replay`] decides after a crash which batches of the logs count.
 //! - [`rewrite`] decides which versions go when tables are written, [`mod@pick`] which are merged.
-//! - [`space`] gives space back on a disk that is nearly full.
+//! - [`space`] reclaims space on a disk that is nearly full.
 //! - [`version`] is what a reader takes. Readers take no lock that a writer or a job holds.
 //!
 //! # Why a point read is linearizable
 //!
-//! It loads the version, and then the newest published sequence number. All that was published when
-//! the version was loaded is in it. A table in memory that was replaced since has all that was
-//! published until then, which is the moment at which the read takes effect.
+//! It loads the version, and then the newest published sequence number. All that was published when the version was
+//! loaded is in it. A memtable that was replaced since has all that was published until then, which is the moment at
+//! which the read takes effect.
 //!
 //! # Why a view is stable
 //!
@@ -30,7 +30,7 @@
 //! keeps what registered views need, and what is newest; so every later version of the engine has
 //! it.
 //!
-//! Left out: values apart from their keys; files that are closed while they are not used.
+//! Not implemented: key-value separation; closing idle files.
 
 mod arena;
 mod background;
@@ -131,7 +131,7 @@ struct Counters {
     moves: AtomicU64,
 }
 
-/// What all threads of an engine share.
+/// State shared by all threads of an engine.
 struct Shared {
     folder: Folder,
     options: Options,
@@ -145,7 +145,7 @@ struct Shared {
     log: OnceLock<Mutex<Log>>,
     /// Logs of an earlier start that hold nothing. They are removed when the new log begins.
     empty_logs: Mutex<Vec<u64>>,
-    /// Bytes of the newest log: [`Log::end`], for who must not wait for the log.
+    /// Bytes of the newest log: [`Log::end`], readable without the log's lock.
     log_bytes: AtomicU64,
     /// Held while logs are synced.
     syncing: Mutex<()>,
@@ -156,7 +156,7 @@ struct Shared {
     /// The next log, made ahead of time.
     spare: Mutex<Option<Arc<LogFile>>>,
     running: Mutex<Running>,
-    /// The job that is done by hand.
+    /// The job being stepped manually.
     hand: Mutex<Option<Job>>,
     failures: Mutex<Failures>,
     signal: Signal,
@@ -189,7 +189,7 @@ impl Lsm {
         let Recovered { mut files, trees, mems, empty_logs, last_seq } = recovered;
         let used = files.tables.iter().map(|table| table.id);
         let used = used.chain(files.logs.iter().chain(&empty_logs).copied()).max();
-        // 0 is the number of no file.
+        // File number 0 is never used.
         let number = files.next.max(used.map_or(1, |id| id + 1));
         files.next = number + 1;
         let mem = Arc::new(Memtable::new(number, options.memtable_bytes));
@@ -227,9 +227,8 @@ impl Lsm {
         Ok(Lsm { shared, threads })
     }
 
-    /// Does a bounded piece of the work that is due: a slice of a table in memory that is written to
-    /// disk, or of a merge. Returns whether there may be more. Threads do this in the background,
-    /// unless they are turned off.
+    /// Does a bounded piece of the work that is due: a slice of a memtable that is written to disk, or of a merge.
+    /// Returns whether there may be more. Threads do this in the background, unless they are turned off.
     ///
     /// # Errors
     /// `Corrupt` where a table to merge is damaged: it stays as it is. `DiskFull`, `Io`: the work
@@ -247,8 +246,7 @@ impl Lsm {
         self.shared.sync_due(now)
     }
 
-    /// Begins a new table in memory, so that the one before is written to disk: the next thing that
-    /// [`Lsm::step`], or a thread, does.
+    /// Starts a new memtable. [`Lsm::step`], or a background thread, flushes the previous one next.
     ///
     /// # Errors
     /// `DiskFull` if there is no space for its log, and as [`Engine::write`].
@@ -265,11 +263,11 @@ impl Lsm {
     }
 }
 
-/// The answer of a read that was not allowed to wait.
+/// Converts the result of a non-blocking read.
 fn lookup(found: Result<Option<Bytes>>) -> Result<Lookup> {
     match found {
         Ok(value) => Ok(Lookup::Ready(value)),
-        // Whatever it is, a read that may wait finds out.
+        // A blocking read will report the error, if it is a real one.
         Err(Error::Io { .. }) => Ok(Lookup::MayBlock),
         Err(error) => Err(error),
     }
@@ -282,7 +280,7 @@ impl Drop for Lsm {
             let closing = Error::Invalid("the engine is being closed".to_owned());
             let _ = self.shared.end_job(job, Err(closing));
         }
-        // A clean end is durable, and the next start can tell that it was.
+        // A clean shutdown is durable, and the next start can detect it.
         if let Err(error) = self.shared.close() {
             ::log::warn!("the engine was not closed cleanly"; "error" => error.to_string());
         }
@@ -357,7 +355,7 @@ impl Shared {
                 tables += 1;
                 level0 += u64::from(level == 0);
                 pinned += table.pinned_bytes();
-                // What is not in the last level overwrites or removes what is there, at most.
+                // Upper bound: all data above the deepest level overwrites or deletes data in it.
                 if Some(level) != deepest {
                     stats.dead_bytes += table.len;
                 }

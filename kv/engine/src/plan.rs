@@ -1,16 +1,16 @@
-//! What a batch comes to: its writes in the order in which an index takes them.
+//! A normalized batch: its writes in the order in which an index applies them.
 
 use bytes::Bytes;
 
 use crate::{Batch, Cf, Error, Range, Result, Write};
 
-/// Most bytes in a key.
+/// Maximum number of bytes in a key.
 pub const KEY_BYTES_MAX: usize = u16::MAX as usize;
 
-/// Most bytes in a value: 512 MiB, and the heads that others put before them.
+/// Maximum number of bytes in a value: 512 MiB, and the heads that others put before them.
 pub const VALUE_BYTES_MAX: usize = (512 << 20) + 64;
 
-/// Most bytes of keys and values in a batch.
+/// Maximum number of bytes of keys and values in a batch.
 pub const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// The last write of a key in a batch.

@@ -1,8 +1,8 @@
 //! Brings the concurrent writers of an engine together into groups.
 //!
-//! A writer puts its request into the queue. If nobody leads, it becomes the leader, or else it
-//! waits. The leader takes requests from the front of the queue, has them committed as one group,
-//! wakes their writers, and hands the lead to the writer at the front, if there is one.
+//! A writer enqueues its request. If there is no leader it becomes the leader; otherwise it waits. The leader takes
+//! requests from the front of the queue, commits them as one group, wakes their writers, and hands the lead to the
+//! writer at the front, if there is one.
 //!
 //! # When a leader waits
 //!
@@ -41,7 +41,7 @@ pub(crate) struct Request<D> {
 }
 
 impl<D> Request<D> {
-    /// Says how it went; the writer goes on once the group is released.
+    /// Records a failure; the writer resumes once the group is released.
     pub(crate) fn fail(&self, error: Error) {
         *self.result.lock() = Some(error);
     }
@@ -62,11 +62,11 @@ impl<D> Request<D> {
 struct Waiting<D> {
     requests: VecDeque<Arc<Request<D>>>,
     led: bool,
-    /// How many writers there were at once lately.
+    /// Recent number of concurrent writers.
     writers: usize,
-    /// How many requests the leader waits for; 0 if it does not wait.
+    /// Number of requests that the leader waits for; 0 if it is not waiting.
     wanted: usize,
-    /// How long a group with a sync took lately.
+    /// Moving average of the time that a synced group takes.
     sync_time: Duration,
 }
 
@@ -95,8 +95,8 @@ impl<D> Default for Queue<D> {
 }
 
 impl<D> Queue<D> {
-    /// Has a batch committed, by this thread or another, in a group that `commit` writes. A group
-    /// has no more than `group_bytes` bytes, unless it is a single batch.
+    /// Commits a batch, on this thread or another, in a group that `commit` writes. A group has no more than
+    /// `group_bytes` bytes, unless it is a single batch.
     pub(crate) fn write(
         &self,
         draft: Option<D>,
@@ -172,7 +172,7 @@ impl<D> Queue<D> {
         waiting.wanted = 0;
     }
 
-    /// Lets the next writer lead, after a group of so many that took so long if it was synced.
+    /// Hands the lead to the next writer. `group` is the size of the last group, `sync_time` its duration if synced.
     fn hand_over(&self, group: usize, sync_time: Option<Duration>) {
         let mut waiting = self.waiting.lock();
         let writers = group + waiting.requests.len();

@@ -9,9 +9,8 @@
 //!   second.
 //! - `never`: the write reaches the operating system at once.
 //!
-//! What RocksDB does better than this wrapper knows stays RocksDB's: it locks its folder itself,
-//! stops by itself after a failed write or sync, resumes if the disk was full and has room again, and keeps its
-//! own format version.
+//! The wrapper leaves the rest to RocksDB, which locks its folder, stops after a failed write or sync, resumes once a
+//! full disk has room again, and keeps its own format version.
 
 mod options;
 mod reserve;
@@ -45,7 +44,7 @@ use view::Snapshot;
 /// The version of the way in which column families and options are laid out.
 const VERSION: &str = "1";
 
-/// How often the log is synced at [`Durability::Interval`]: half of the second that it promises.
+/// Interval between log syncs at [`Durability::Interval`]: half of the promised second.
 const SYNC_INTERVAL: Duration = Duration::from_millis(500);
 
 /// An open RocksDB.
@@ -57,7 +56,7 @@ pub struct RocksDb {
     syncer: Option<JoinHandle<()>>,
 }
 
-/// What the engine, its views and its syncing thread hold together.
+/// State shared by the engine, its views and its sync thread.
 pub(crate) struct Shared {
     db: DB,
     statistics: ::rocksdb::Options,
@@ -209,8 +208,8 @@ impl Shared {
         Ok(out)
     }
 
-    /// The smallest key behind all keys of a column family, with `earlier` writes applied; none if
-    /// it is empty. RocksDB's range delete needs an end.
+    /// The smallest key behind all keys of a column family, with `earlier` writes applied; `None` if it is empty.
+    /// RocksDB's range delete needs an end.
     fn after_last_key(&self, cf: Cf, earlier: &[Write]) -> Result<Option<Bytes>> {
         let stored = {
             let mut iter = self.db.raw_iterator_cf(self.family(cf));
@@ -348,7 +347,7 @@ fn family_name(cf: Cf) -> &'static str {
     cf.name()
 }
 
-/// The words of RocksDB's status, as an error that tells the caller what to do.
+/// Converts a RocksDB status into an engine error.
 fn from_rocksdb(path: &Path, action: &'static str, error: ::rocksdb::Error) -> Error {
     let text = error.to_string();
     let file = path.to_owned();

@@ -157,7 +157,7 @@ fn a_merge_bounds_the_folder() {
     check_round(&open(folder.path()), 99);
 }
 
-/// Removed keys go too, and so does what says that they were removed, which fills segments of its own.
+/// Removed keys are dropped too, and so are their tombstones, which fill segments of their own.
 #[test]
 fn a_merge_forgets_removed_keys() {
     let (folder, engine) = new();
@@ -177,8 +177,8 @@ fn a_merge_forgets_removed_keys() {
     assert_eq!(get(&open(folder.path()), &name(3, 3)), None);
 }
 
-/// Nobody has to ask for a merge: while a writer goes on, its files come to hold less than it wrote.
-/// However the threads are scheduled, that is so after the first merge.
+/// Merges start automatically: while a writer runs, its files end up smaller than the data it wrote. This holds after
+/// the first merge, however the threads are scheduled.
 #[test]
 fn merges_come_by_themselves() {
     let fs = MemFs::new();

@@ -51,7 +51,7 @@ impl Store {
         self.engine.write(batch.clone(), Durability::Never).unwrap();
     }
 
-    /// Gives keys values that none had before.
+    /// Sets the keys to new, unique values.
     fn put(&mut self, numbers: impl IntoIterator<Item = u64>) {
         for number in numbers {
             self.puts += 1;

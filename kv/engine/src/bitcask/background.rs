@@ -11,7 +11,7 @@ use super::Shared;
 use crate::Result;
 use crate::folder::failed;
 
-/// How often the merge thread looks whether there is work.
+/// Interval between the merge thread's checks for work.
 const MERGE_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -19,13 +19,13 @@ struct State {
     stop: bool,
     /// Whether a segment was sealed since the merge thread looked last.
     merge: bool,
-    /// When the oldest batch was written that waits for its sync.
+    /// Write time of the oldest batch awaiting a sync.
     sync: Option<Instant>,
-    /// Whether much is not synced.
+    /// Whether enough unsynced data has built up for an early sync.
     sync_ahead: bool,
 }
 
-/// What the threads wait for.
+/// Wake-up signals for the background threads.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     state: Mutex<State>,
@@ -34,19 +34,19 @@ pub(super) struct Signal {
 }
 
 impl Signal {
-    /// Says that there may be something to merge.
+    /// Signals that there may be something to merge.
     pub(super) fn merge(&self) {
         self.state.lock().merge = true;
         self.merge.notify_one();
     }
 
-    /// Says that a batch waits for its sync since `now`.
+    /// Signals that a batch has been awaiting a sync since `now`.
     pub(super) fn sync(&self, now: Instant) {
         self.state.lock().sync.get_or_insert(now);
         self.sync.notify_one();
     }
 
-    /// Says that much is not synced.
+    /// Requests an early sync because unsynced data has built up.
     pub(super) fn sync_ahead(&self) {
         self.state.lock().sync_ahead = true;
         self.sync.notify_one();

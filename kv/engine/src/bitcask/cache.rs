@@ -1,4 +1,4 @@
-//! Values that were read lately.
+//! A cache of recently read values.
 //!
 //! A value is known by its place on disk, which is never written twice: nothing has to be taken
 //! out when a key changes. Readers share the locks of the cache among themselves; neither writers
@@ -18,11 +18,11 @@ const ENTRY_BYTES: u64 = 80;
 /// Values above this part of the cache are not kept.
 const LARGE_PART: u64 = 32;
 
-/// Of a full cache: one in so many values that were read from disk is kept.
+/// Once the cache is full, one in this many values read from disk is admitted.
 const INSERT_EVERY: u32 = 4;
 
-/// Values up to this size are copied out of the cache, in bytes: that costs less than to fetch the
-/// count of who shares them, which lies elsewhere in memory.
+/// Values up to this size are copied out of the cache, in bytes: that is cheaper than fetching the reference count,
+/// which lies elsewhere in memory.
 const COPY_BYTES_MAX: usize = 256;
 
 /// A value in the cache; a clone of it is what a reader gets.
@@ -53,7 +53,7 @@ impl Weighter<Location, Kept> for Weigh {
     }
 }
 
-/// A cache of values; of none if its size is 0.
+/// A value cache; disabled if its size is 0.
 #[derive(Debug)]
 pub(super) struct Cache {
     values: Option<quick_cache::sync::Cache<Location, Kept, Weigh>>,
@@ -76,8 +76,8 @@ impl Cache {
         self.values.as_ref()?.get(&location).map(|kept| kept.0)
     }
 
-    /// Keeps a value that was read from disk while there is room, and one in [`INSERT_EVERY`] after
-    /// that: what is read often gets in soon, and the rest pushes little out and costs little.
+    /// Keeps a value that was read from disk while there is room, and one in [`INSERT_EVERY`] after that: hot values
+    /// are admitted soon, while cold ones evict little and cost little.
     pub(super) fn insert(&self, location: Location, value: &Bytes) {
         let Some(values) = &self.values else { return };
         let is_full = self.filled.load(Ordering::Relaxed) >= self.bytes_max;
@@ -92,7 +92,7 @@ impl Cache {
     }
 }
 
-/// Whether this is one of every so many calls on this thread.
+/// Returns `true` once per `every` calls on this thread.
 fn one_in(every: u32) -> bool {
     thread_local! {
         static CALLS: Cell<u32> = const { Cell::new(0) };

@@ -9,16 +9,16 @@ use super::survey::Survey;
 use crate::Result;
 use crate::damage::{Damage, Severity};
 
-/// What [`check`] found.
+/// The result of [`check`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Segments that were read.
     pub segments: u64,
-    /// Bytes in them that belong to right frames.
+    /// Bytes in them that belong to valid frames.
     pub bytes: u64,
     /// The newest batch that was read.
     pub last_seq: u64,
-    /// What is wrong, by file and offset.
+    /// The damage found, sorted by file and offset.
     pub damage: Vec<Damage>,
 }
 

@@ -18,9 +18,9 @@
 //!        12  key, value       of a range: its start; 0, or 1 and its end
 //! ```
 //!
-//! A mask depends on the salt of the segment, so that bytes of another file, or of another place
-//! in this one, never look right. A frame is right if its head, all of its records, and the CRC of
-//! their CRCs are; a single record can be checked without the rest of its frame.
+//! A mask depends on the salt of the segment, so that bytes of another file, or of another place in this one, never
+//! look valid. A frame is right if its head, all of its records, and the CRC of their CRCs are; a single record can be
+//! checked without the rest of its frame.
 
 use bytes::Bytes;
 
@@ -36,13 +36,13 @@ pub(super) const RECORD_HEAD: usize = 12;
 /// Frames start at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
 
-/// Most bytes in a frame, so that offsets in a segment fit into 32 bits.
+/// Maximum number of bytes in a frame, so that offsets in a segment fit into 32 bits.
 const FRAME_BYTES_MAX: usize = 3 << 29;
 
 /// The `body_len` of the frame that ends a sealed segment.
 const SEAL: u32 = u32::MAX;
 
-/// What a record does.
+/// The type of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Kind {
@@ -57,7 +57,7 @@ impl Kind {
     }
 }
 
-/// What tells the CRCs of one segment from those of all others.
+/// A salt that makes CRCs specific to one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Salt(u64);
 
@@ -111,7 +111,7 @@ pub(super) fn record_len(key: usize, value: u32) -> u64 {
     (RECORD_HEAD + key) as u64 + u64::from(value)
 }
 
-/// A batch as a frame, complete but for what is known only when it is written.
+/// A batch encoded as a frame, except for the fields known only at write time.
 #[derive(Debug)]
 pub(super) struct Draft {
     bytes: Vec<u8>,
@@ -213,7 +213,7 @@ fn push_record(out: &mut Vec<u8>, kind: Kind, cf: Cf, key: &[u8], value: &[&[u8]
     out[start..start + 4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// What completes a frame when it is written.
+/// The frame fields known only at write time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal {
     pub(super) salt: Salt,
@@ -268,7 +268,7 @@ impl Seal {
     }
 }
 
-/// The head of a frame that was read, with a right CRC.
+/// The head of a frame that was read, with a valid CRC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     /// Bytes of the records; `None` if this frame ends a sealed segment.
@@ -327,7 +327,7 @@ impl Head {
     }
 }
 
-/// A record that was read, with a right CRC.
+/// A record that was read, with a valid CRC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Record<'a> {
     pub(super) kind: Kind,
@@ -339,7 +339,7 @@ pub(super) struct Record<'a> {
 }
 
 impl<'a> Record<'a> {
-    /// How long the record at the start of `bytes` says it is.
+    /// Returns the length declared by the record at the start of `bytes`.
     pub(super) fn claimed_len(bytes: &[u8]) -> u64 {
         match bytes.first_chunk::<RECORD_HEAD>() {
             Some(head) => {

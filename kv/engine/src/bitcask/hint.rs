@@ -20,8 +20,8 @@
 //!       20  key; of a range also the value
 //! ```
 //!
-//! A hint is a copy: a missing or damaged one costs time, nothing else. It is believed if its CRC
-//! is right and the segment ends with the very frame that it names.
+//! A hint is a copy: a missing or damaged one costs time, nothing else. It is trusted if its CRC is right and the
+//! segment ends with the very frame that it names.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -72,7 +72,7 @@ pub(super) fn write(folder: &Folder, segment: &Segment, run: &Run) -> Result<()>
     Ok(())
 }
 
-/// Reads the hint of a segment; `None` if there is none that can be believed.
+/// Reads the hint of a segment; `None` if it is missing or invalid.
 pub(super) fn read(folder: &Folder, segment: &Segment) -> Option<(Scan, Run)> {
     let path = folder.hint(segment.id);
     let file = folder.fs.open(&path, OpenMode::Read).ok()?;

@@ -23,7 +23,7 @@ struct Next<'a> {
     run: &'a Run,
     segment: NonZeroU32,
     at: usize,
-    /// How many bytes the keys of each column family have in common.
+    /// Length in bytes of the common key prefix of each column family.
     common: &'a [usize; Cf::ALL.len()],
     /// The eight bytes of the item's key after these, as a number that sorts as they do.
     head: u64,
@@ -34,7 +34,7 @@ impl Next<'_> {
         &self.run.items[self.at]
     }
 
-    /// Goes on to the item at `at`.
+    /// Advances to the item at `at`.
     fn at(mut self, at: usize) -> Self {
         self.set(at);
         self
@@ -80,7 +80,7 @@ impl Ord for Next<'_> {
 
 /// The removed ranges, met in the order of their starts.
 struct Ranges {
-    /// Ascending; taken from the end.
+    /// Descending, so that popping yields them in ascending order.
     ahead: Vec<Removed>,
     /// Those that have started; the newest first. Ended ones stay until they are the newest.
     here: BinaryHeap<(u64, Option<Bytes>)>,
@@ -117,8 +117,7 @@ impl Ranges {
     }
 }
 
-/// How many bytes all keys of each column family have in common: as many as the first and the last
-/// ones of all runs.
+/// Returns the length of each column family's common key prefix, from the first and last keys of all runs.
 fn common_prefixes(runs: &[(NonZeroU32, Run)]) -> [usize; Cf::ALL.len()] {
     Cf::ALL.map(|cf| {
         let ends = runs.iter().flat_map(|(_, run)| {

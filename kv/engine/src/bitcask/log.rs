@@ -19,21 +19,21 @@ use crate::index::Change;
 use crate::queue::Request;
 use crate::{Durability, Error, Result};
 
-/// The end of the newest segment; held by whoever writes to it.
+/// The tail of the newest segment; locked by the current writer.
 #[derive(Debug)]
 pub(super) struct Log {
     pub(super) segment: Arc<Segment>,
     /// Where the next frame goes.
     pub(super) end: u64,
-    /// Up to where the file has disk space.
+    /// End offset of the allocated disk space.
     pub(super) allocated: u64,
     /// The sequence number of the newest batch.
     pub(super) last_seq: u64,
     /// The newest batch that is durable.
     pub(super) durable: u64,
-    /// Up to where a sync of the segment was begun at least.
+    /// Offset up to which a sync of the segment has at least been started.
     sync_begun: u64,
-    /// When the oldest batch was written that the level `interval` still has to sync.
+    /// Write time of the oldest unsynced batch at the level `interval`.
     pub(super) waiting_since: Option<Instant>,
     buffer: Vec<u8>,
 }
@@ -42,7 +42,7 @@ pub(super) struct Log {
 /// that the writer that has to seal it does not wait for all of it.
 const SYNC_AHEAD_BYTES: u64 = 8 << 20;
 
-/// Most bytes of the write buffer that are kept between groups.
+/// Maximum number of bytes of the write buffer that are kept between groups.
 const BUFFER_BYTES_KEPT: usize = 8 << 20;
 
 impl Log {
@@ -78,7 +78,7 @@ impl Log {
 }
 
 impl Shared {
-    /// Writes a group, and tells each request how it went.
+    /// Writes a group and reports the result to each request.
     pub(super) fn commit(&self, group: &[Arc<Request<Draft>>]) {
         let committed = self.commit_group(&mut self.log.lock(), group);
         match committed {
@@ -185,7 +185,7 @@ impl Shared {
         unreachable!("the last length is the one that is needed")
     }
 
-    /// Bytes that are free on the disk; where the system does not tell, a failing write does.
+    /// Returns the free disk space in bytes; `u64::MAX` if unknown, so that a failed write reveals a full disk.
     pub(super) fn free_bytes(&self) -> u64 {
         self.folder.fs.room(&self.folder.path).map_or(u64::MAX, |room| room.free)
     }
@@ -208,7 +208,7 @@ impl Shared {
         };
         let error = segment.failed("write to the segment", error);
         if matches!(error, Error::DiskFull { .. }) {
-            // What was written of it must not look like batches after a crash.
+            // The partial write must not be mistaken for batches after a crash.
             let _syncing = self.syncing.lock();
             self.check_poison()?;
             let cut = segment.file.set_len(*end).and_then(|()| segment.file.sync_data());
@@ -233,8 +233,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Syncs a segment, one sync at a time: of two at once the system may tell only one that the
-    /// bytes of both are lost.
+    /// Syncs a segment, one sync at a time: with two concurrent syncs, the OS may report the loss of both writes to
+    /// only one.
     fn sync_segment(&self, segment: &Segment) -> Result<()> {
         // stage 1a
         let _syncing = self.syncing.lock();
@@ -244,7 +244,7 @@ impl Shared {
         synced.map_err(|e| self.poison(segment.sync_failed("sync the segment", e)))
     }
 
-    /// Sees to it that the newest batches are synced in time.
+    /// Schedules a sync of the newest batches.
     fn await_sync(&self, log: &mut Log) {
         if log.waiting_since.is_none() {
             let now = Instant::now();
@@ -341,7 +341,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Takes the seal back after an error, so that the segment goes on; gives the error to return.
+    /// Undoes the seal after an error, so that the segment stays writable. Returns the error to report.
     fn unseal(&self, log: &mut Log, error: Error) -> Error {
         let cut = log.segment.file.set_len(log.end);
         match cut.and_then(|()| log.segment.file.sync_data()) {
@@ -410,7 +410,7 @@ impl Shared {
         writer.publish(seq);
     }
 
-    /// Counts a record that does not live any more.
+    /// Accounts for a record that is no longer live.
     fn superseded(&self, key: usize, before: Option<&Location>) {
         let Some(location) = before else { return };
         if let Some(segment) = self.segments.load().get(location.segment) {

@@ -40,7 +40,7 @@ impl Folder {
         self.path.join("MANIFEST")
     }
 
-    /// The segments that count, oldest first; none if the folder is new.
+    /// Returns the live segments, oldest first; empty if the folder is new.
     pub(super) fn read_manifest(&self) -> Result<Vec<Listed>> {
         let path = self.manifest();
         let Some(lines) = self.read_text(&path)? else {

@@ -5,25 +5,23 @@
 //! 1. *Copy*: reads the old segments from their first frame to their last, and writes what is
 //!    still needed to a new segment, with its old sequence numbers. No lock is taken.
 //! 2. *Seal*: the new segment and its hint become durable.
-//! 3. *Relocate*: the index is changed to point into the new segment, wherever it still points to
-//!    the record that was copied; a later write wins. The right to write is held for one slice.
+//! 3. *Relocate*: the index is changed to point into the new segment, wherever it still points to the record that was
+//!    copied; a later write wins. The write lock is held for one slice.
 //! 4. *Commit*: the manifest names the new segment instead of the old ones, and is made durable.
 //! 5. *Remove*: the old files go. Readers that hold one open go on reading it; others find the
 //!    segment gone, and ask the index again.
 //!
 //! A crash before phase 4 leaves the old segments, one after it the new one.
 //!
-//! # What is needed
+//! # Which records are kept
 //!
-//! A put is, if somebody can see it: a view, or a reader of now or later, "now" being a moment up
-//! to which everything is durable. (If a batch that is not durable yet were trusted to overwrite a
-//! record, a crash might take both.)
+//! A put is kept if it is visible to a view, or to a reader now or later, where "now" is a point up to which everything
+//! is durable. (If a batch that is not yet durable were trusted to overwrite a record, a crash could lose both.)
 //!
-//! A removal is, while an older put of the same key may be in some segment, the new one included:
-//! a view may need it there. No put
-//! overwritten or removed by batches up to `clean_seq` is in a segment, and none of batches before
-//! `first_seq`: so a removal at `seq` may go if each other segment has a `first_seq` above it, or a
-//! `clean_seq` that is not below it.
+//! A removal is kept while an older put of the same key may be in some segment, the new one included: a view may need
+//! it there. No put overwritten or removed by batches up to `clean_seq` is in a segment, and none of batches before
+//! `first_seq`: so a removal at `seq` may go if each other segment has a `first_seq` above it, or a `clean_seq` that is
+//! not below it.
 
 mod damage;
 
@@ -44,7 +42,7 @@ use crate::index::{Horizon, Move};
 use crate::{Cf, Error, Result};
 use damage::Damaged;
 
-/// Most versions that are relocated while the right to write is held.
+/// Maximum number of versions that are relocated while the write lock is held.
 const RELOCATIONS_MAX: usize = 512;
 
 /// Bytes after which the new segment is synced, so that no sync takes long.
@@ -58,7 +56,7 @@ const SMALL_SEGMENTS: usize = 8;
 /// Part of a segment that must be dead for a merge on a disk that is short of space.
 const SHORT_RATIO: f64 = 1.0 / 32.0;
 
-/// Most dead segments that are removed at once.
+/// Maximum number of dead segments that are removed at once.
 const DROPPED_MAX: usize = 12;
 
 /// A merge that is under way.
@@ -81,7 +79,7 @@ enum Phase {
     Commit,
 }
 
-/// What was copied: the items of the new segment, and where each put was before.
+/// The copied records: the items of the new segment, and the old location of each put.
 #[derive(Debug, Default)]
 struct Moved {
     run: Run,
@@ -180,8 +178,7 @@ impl Shared {
         Ok(is_worth)
     }
 
-    /// Removes sealed segments of which nobody needs anything, without reading them. Returns whether
-    /// there were any.
+    /// Removes sealed segments that hold no needed records, without reading them. Returns whether there were any.
     fn drop_dead(&self) -> Result<bool> {
         let is_dead = |s: &Arc<Segment>| s.live() == 0 && !s.is_left_alone();
         let sealed = self.sealed();
@@ -189,7 +186,7 @@ impl Shared {
         if dead.is_empty() {
             return Ok(false);
         }
-        // What superseded them is counted before it is visible and durable: now it is both.
+        // Superseding writes are counted before they are visible and durable; after this sync they are both.
         self.sync_all()?;
         let visible = self.index.visible();
         if self.index.horizon().oldest() < visible {
@@ -206,8 +203,7 @@ impl Shared {
         Ok(!gone.is_empty())
     }
 
-    /// Those of dead segments that can go together: what a removal hides in a segment that stays must
-    /// stay hidden.
+    /// Returns the dead segments that can be dropped together without resurrecting a key in a remaining segment.
     fn droppable(&self, mut dead: Vec<Arc<Segment>>) -> Vec<Arc<Segment>> {
         let all = self.segments.load();
         loop {
@@ -285,7 +281,7 @@ impl Shared {
         let visible = self.index.visible();
         let segments = self.segments.load();
         let sealed: Vec<_> = segments.iter().filter(|s| s.id != newest).cloned().collect();
-        // What is dead is counted before it is visible: where nothing is, nothing was overwritten.
+        // Dead bytes are counted before a write is visible, so zero means that nothing was overwritten.
         for segment in sealed.iter().filter(|segment| segment.dead() == 0) {
             segment.clean_seq.fetch_max(visible, Ordering::Relaxed);
         }
@@ -317,7 +313,7 @@ impl Shared {
     fn pick(&self, ratio_min: f64) -> Vec<Arc<Segment>> {
         let sealed = self.sealed();
         let oldest = self.index.horizon().oldest();
-        // What a view held back last time is not tried again before the view has gone.
+        // Records that a view pinned in the last merge are not retried until the view is dropped.
         let fresh = |s: &&Arc<Segment>| {
             let again = s.head.listed.origin == Origin::Merged && s.head.clean_seq >= oldest;
             !s.is_left_alone() && !again
@@ -423,8 +419,7 @@ impl Shared {
         match &mut merge.phase {
             Phase::Copy { .. } => self.copy_slice(merge)?,
             Phase::Seal { moved } => {
-                // What was left out must not come to life again, nor be lost with a later write
-                // that a crash may take.
+                // Dropped records must neither reappear nor be lost along with a later, unsynced write in a crash.
                 self.sync_all()?;
                 if moved.run.items.is_empty() && moved.run.ranges.is_empty() {
                     merge.phase = Phase::Commit;

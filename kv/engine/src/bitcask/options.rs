@@ -1,13 +1,13 @@
-//! What can be chosen about a bitcask.
+//! Bitcask options.
 
 use std::time::Duration;
 
 use crate::{Error, Result};
 
-/// What can be chosen about a bitcask. The defaults are for a server.
+/// Bitcask options. The defaults suit a server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// A random number that tells this folder from others; it is stored when the folder is made.
+    /// A random id for the folder, stored when the folder is created.
     pub uid: u64,
     /// A new segment is begun when the newest one would grow beyond this, in bytes. 4 KiB to
     /// 2 GiB. A batch that is larger has a segment of its own.
@@ -21,13 +21,13 @@ pub struct Options {
     pub free_bytes: u64,
     /// Free space on the disk, in bytes, below which segments are merged though little of them is dead.
     pub merge_below_bytes: u64,
-    /// Most bytes in a group of batches that are written and synced together.
+    /// Maximum number of bytes in a group of batches that are written and synced together.
     pub group_bytes: usize,
     /// Size of the cache of values in bytes; 0 turns it off.
     pub cache_bytes: u64,
     /// A sealed segment is merged once this part of it is dead; 0 to 1.
     pub merge_ratio: f64,
-    /// Most bytes that a merge reads between two looks at whether it should go on.
+    /// Maximum bytes that a merge reads before checking whether to continue.
     pub merge_slice_bytes: usize,
     /// At the level `interval`, the longest time from a write to its sync, in milliseconds.
     pub sync_interval_ms: u64,
@@ -82,7 +82,7 @@ impl Options {
         }
     }
 
-    /// How long a batch may wait before its sync is begun.
+    /// Maximum delay before the sync of a batch starts.
     pub(super) fn sync_delay(&self) -> Duration {
         Duration::from_millis(self.sync_interval_ms) / 2
     }

@@ -2,11 +2,10 @@
 //!
 //! # Which bytes may be cut
 //!
-//! After a crash, any part of what was not synced may be on disk: a frame may be torn while later
-//! ones are whole, even in the next segment. So "damage before a right frame" proves nothing. What
-//! proves something is that each frame tells up to which batch everything was durable when it was
-//! written. The decision, for the first place where the chain of frames breaks, at which the batch
-//! `next` was expected:
+//! After a crash, any part of what was not synced may be on disk: a frame may be torn while later ones are whole, even
+//! in the next segment. So "damage before a valid frame" proves nothing. Instead, each frame records the newest batch
+//! that was durable when it was written. The decision, for the first place where the chain of frames breaks, at which
+//! the batch `next` was expected:
 //!
 //! | what follows                                              | decision                         |
 //! |-----------------------------------------------------------|----------------------------------|
@@ -18,8 +17,8 @@
 //!
 //! A merged segment was synced before the manifest named it: it must be whole.
 //!
-//! What cannot be told: damage to the last frames of the newest segment that were synced, and that
-//! nothing later vouches for. They are cut, with a warning.
+//! Limitation: damage to the last synced frames of the newest segment looks like a torn write if nothing later vouches
+//! for them. They are truncated, with a warning.
 
 use std::collections::VecDeque;
 use std::num::NonZeroU32;
@@ -58,7 +57,7 @@ pub(super) struct Recovered {
     pub(super) last_seq: u64,
 }
 
-/// What to do about the log segments, from the scans of all of them.
+/// The recovery decision for the log segments, based on all their scans.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// All are whole.
@@ -79,7 +78,7 @@ pub(super) fn judge(scans: &[(u64, &Scan)], merged: u64) -> Verdict {
         let continued = later.first().is_some_and(|(first, _)| *first == next);
         let is_last = later.is_empty();
         let is_end = match scan.how {
-            // What follows a sealed segment may have been merged away.
+            // The successor of a sealed segment may have been merged away.
             End::Sealed => !is_last || merged < next,
             End::Open => is_last && merged < next || continued,
             End::Damaged(_) => false,
@@ -262,7 +261,7 @@ fn rewrite(log: &Log, mut at: u64) -> Result<()> {
         file.write_all_at(part, at).map_err(|e| segment.failed("write to the segment", e))?;
         at += part.len() as u64;
     }
-    // Another size, so that it is written too.
+    // Change the file size, so that it is synced too.
     let len = file.len().map_err(|e| segment.failed("read the segment", e))?;
     let other = if len == scan.end { len + ALIGNMENT as u64 } else { scan.end };
     file.set_len(other).map_err(|e| segment.failed("cut the segment", e))?;

@@ -1,4 +1,4 @@
-//! Rescues what can be rescued from a damaged folder.
+//! Salvages the intact data of a damaged folder.
 
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -18,7 +18,7 @@ use crate::{Batch, Cf, Direction, Durability, Engine, Error, Range, Result};
 /// Bytes that are copied in one batch.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What [`salvage`] rescued and lost.
+/// A summary of the data that [`salvage`] recovered and lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Salvaged {
     /// Keys that were copied.

@@ -21,17 +21,17 @@ pub(super) enum End {
     Damaged(&'static str),
 }
 
-/// What a scan found.
+/// The result of a scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Scan {
-    /// Where the last right frame ends. (A seal is not counted.)
+    /// Where the last valid frame ends. (A seal is not counted.)
     pub(super) end: u64,
-    /// The sequence number of the last right frame, or the one before the segment's first.
+    /// The sequence number of the last valid frame, or the one before the segment's first.
     pub(super) last_seq: u64,
-    /// The newest batch that was known to be durable, as any right frame or head here tells,
-    /// those after a damaged place included.
+    /// The newest batch that was known to be durable, as any valid frame or head here tells, those after a damaged
+    /// place included.
     pub(super) durable: u64,
-    /// Right frames after a damaged place.
+    /// Valid frames after a damaged place.
     pub(super) after: u64,
     pub(super) how: End,
 }
@@ -47,7 +47,7 @@ pub(super) struct Scanner {
     window_start: u64,
 }
 
-/// What stands at a place in a segment.
+/// The content at an offset in a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Found {
     Frame(Head),
@@ -182,7 +182,7 @@ impl Scanner {
         Ok(true)
     }
 
-    /// Searches right frames after a damaged place: they may tell that it was durable.
+    /// Searches valid frames after a damaged place: they may tell that it was durable.
     fn search(&mut self, scan: &mut Scan) -> Result<()> {
         let mut at = scan.end + ALIGNMENT as u64;
         while let Some(found) = self.find(at)? {
@@ -194,7 +194,7 @@ impl Scanner {
         Ok(())
     }
 
-    /// The next right frame or seal at or after a place.
+    /// The next valid frame or seal at or after a place.
     pub(super) fn find(&mut self, mut at: u64) -> Result<Option<(u64, Head)>> {
         while at < self.len {
             if let Found::Frame(head) | Found::Seal(head) = self.look(at, |_, _, _| {})? {

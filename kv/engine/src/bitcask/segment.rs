@@ -1,4 +1,4 @@
-//! A segment: a file of frames, and what is known about it.
+//! A segment: a file of frames, and its metadata.
 
 use std::num::NonZeroU32;
 use std::path::PathBuf;
@@ -31,7 +31,7 @@ pub(super) struct Segment {
     pub(super) puts: AtomicU64,
     /// Bytes of those of them that are the newest of their key.
     pub(super) live: AtomicU64,
-    /// Bytes of records that say what was removed.
+    /// Bytes of tombstone records.
     pub(super) removals: AtomicU64,
     /// Whether a hint file stands beside it.
     pub(super) hinted: AtomicBool,
@@ -112,7 +112,7 @@ impl Segment {
         failed(action, &self.path, source)
     }
 
-    /// The error for a failed sync. Even for want of space it is not one to try again after.
+    /// The error for a failed sync. It is never retryable, even if the cause is a full disk.
     pub(super) fn sync_failed(&self, action: &'static str, source: std::io::Error) -> Error {
         Error::Io { action, file: self.path.clone(), source }
     }

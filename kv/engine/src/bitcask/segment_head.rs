@@ -1,8 +1,8 @@
-//! The head of a segment: which segment it is, and how it came to be.
+//! The segment header: identity and origin.
 
 use std::num::NonZeroU32;
 
-/// How a segment came to be.
+/// The origin of a segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     /// Batches were appended to it in the order of their sequence numbers.

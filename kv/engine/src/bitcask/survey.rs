@@ -60,7 +60,7 @@ impl Survey {
         self.damage.push(Damage { file, offset, reason, severity });
     }
 
-    /// Takes damage for a finding; any other error stands.
+    /// Records corruption as a finding; propagates any other error.
     fn absorb<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Ok(value) => Ok(Some(value)),
@@ -210,9 +210,8 @@ fn later(surveyed: &Surveyed) -> Vec<(PathBuf, u64, String)> {
     found
 }
 
-/// Reads all right records of a segment, those after and in damaged frames included. Calls
-/// `record` with the place, the sequence number and the record, and `damage` with each place where
-/// the chain of frames breaks.
+/// Reads all valid records of a segment, those after and in damaged frames included. Calls `record` with the place, the
+/// sequence number and the record, and `damage` with each place where the chain of frames breaks.
 pub(super) fn rescue(
     segment: &Arc<Segment>,
     mut record: impl FnMut(u64, u64, Record<'_>),
@@ -243,8 +242,8 @@ pub(super) fn rescue(
     }
 }
 
-/// Reads the right records at the start of a damaged frame. If its head is lost, its sequence
-/// number is the one that follows, for in a log there are no gaps; the CRC of each record tells.
+/// Reads the valid records at the start of a damaged frame. If its head is lost, its sequence number is the one that
+/// follows, for in a log there are no gaps; the CRC of each record tells.
 fn rescue_frame(
     segment: &Segment,
     scanner: &mut Scanner,

@@ -1,4 +1,4 @@
-//! Many threads at once. What is checked holds in every interleaving.
+//! Concurrent access. The checked properties hold in every interleaving.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -9,12 +9,12 @@ use bytes::Bytes;
 use super::{batch, get, put};
 use crate::{Cf, Direction, Durability, Engine, Range};
 
-/// How many readers there are, how often each must have read, and how often the writer wrote.
+/// Number of readers, minimum reads per reader, and minimum write rounds.
 const READERS: u64 = 3;
 const READS: u64 = 300;
 const ROUNDS: u64 = 300;
 
-/// How far the readers are.
+/// The progress of a reader.
 #[derive(Default)]
 struct Progress {
     reads: AtomicU64,
@@ -22,7 +22,7 @@ struct Progress {
 }
 
 impl Progress {
-    /// Counts a read; the answer is whether there should be another one.
+    /// Counts a read; returns whether to continue.
     fn goes_on(&self) -> bool {
         self.reads.fetch_add(1, Ordering::Relaxed);
         !self.stop.load(Ordering::Acquire)

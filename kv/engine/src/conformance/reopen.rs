@@ -1,4 +1,4 @@
-//! What is there after closing and opening.
+//! Persistence across close and reopen.
 
 use super::{Checked, Open, Random, batch, deleting, deleting_range, get, putting};
 use crate::{Cf, Durability, Range};

@@ -1,5 +1,4 @@
-//! Which moments readers still look at: the registry of views, and what follows from it for old
-//! versions.
+//! The registry of open views, which determines the old versions that must be kept.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,11 +14,10 @@ const PENDING: u64 = u64::MAX - 1;
 
 /// The sequence numbers of all open views, in a list of blocks that only grows.
 ///
-/// A view takes a place by writing `PENDING` into it, reads the visible sequence number after
-/// that, and writes it into the place. A writer that collects the places either sees the view, or
-/// collected before the view read the number, so that the view's number is not below the
-/// writer's visible one. All of these operations are sequentially consistent, therefore "either
-/// or" holds. Nobody waits for anybody.
+/// A view takes a place by writing `PENDING` into it, reads the visible sequence number after that, and writes it into
+/// the place. A writer that collects the places either sees the view, or collected before the view read the number, so
+/// that the view's number is not below the writer's visible one. All of these operations are sequentially consistent,
+/// therefore "either or" holds. Neither side blocks.
 #[derive(Debug)]
 pub(crate) struct Registry {
     places: [AtomicU64; BLOCK],
@@ -52,7 +50,7 @@ impl Registry {
         self.more.get_or_init(|| Box::new(Registry::new())).take(base + BLOCK)
     }
 
-    /// Gives a place back.
+    /// Releases a place.
     pub(crate) fn release(&self, number: usize) {
         let mut block = self;
         for _ in 0..number / BLOCK {
@@ -61,7 +59,7 @@ impl Registry {
         block.places[number % BLOCK].store(FREE, Ordering::SeqCst);
     }
 
-    /// What readers can see while `visible` is the newest published write.
+    /// Returns the horizon of readers, given that `visible` is the newest published write.
     pub(crate) fn horizon(&self, visible: u64) -> Horizon {
         let mut seqs = vec![visible];
         let mut pending = false;
@@ -82,7 +80,7 @@ impl Registry {
     }
 }
 
-/// The sequence numbers at which somebody may read.
+/// The sequence numbers at which reads may occur.
 #[derive(Clone, Debug)]
 pub(crate) struct Horizon {
     /// Descending. The first is the newest published write at least: no reader of the future is
@@ -99,7 +97,7 @@ impl Horizon {
         Horizon { seqs: vec![seq], pending: false }
     }
 
-    /// The oldest moment at which somebody may read.
+    /// The oldest sequence number at which a read may occur.
     pub(crate) fn oldest(&self) -> u64 {
         if self.pending { 0 } else { self.seqs.last().copied().unwrap_or(0) }
     }
@@ -120,8 +118,7 @@ pub(crate) struct Needed<'a> {
 }
 
 impl Needed<'_> {
-    /// Whether somebody may see the version of this sequence number, which is below all that were
-    /// asked about before.
+    /// Whether a reader may see the version `seq`. Calls must be in descending order of `seq`.
     pub(crate) fn is_needed(&mut self, seq: u64) -> bool {
         if self.pending || self.newest.is_some_and(|newest| seq > newest) {
             return true;

@@ -14,13 +14,13 @@ pub(super) struct Keys {
     bytes: Vec<u8>,
     /// The heads of all keys, and then where each key ends in `bytes`; both ascending.
     table: Vec<u32>,
-    /// How many bytes all keys have in common.
+    /// Length in bytes of the prefix common to all keys.
     prefix: u32,
     /// The first of these bytes.
     begin: [u8; BEGIN],
 }
 
-/// How many of the common bytes are kept apart from the keys.
+/// Number of prefix bytes stored inline.
 const BEGIN: usize = 20;
 
 impl Keys {

@@ -6,15 +6,15 @@ use std::sync::Arc;
 use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
 
-/// Most keys in a leaf. A write copies one leaf, so that a larger one costs writes and memory
-/// traffic, and a smaller one costs memory for pointers. With this many keys of usual length the
-/// arrays of a leaf stay below 1 KiB, up to where glibc's malloc keeps what is freed at hand.
+/// Maximum number of keys in a leaf. A write copies one leaf, so that a larger one costs writes and memory traffic, and
+/// a smaller one costs memory for pointers. With this many keys of usual length the arrays of a leaf stay below 1 KiB,
+/// the size up to which glibc's malloc caches freed chunks.
 pub(super) const LEAF_KEYS_MAX: usize = 40;
 
-/// Most bytes of keys in a leaf that has more than one key.
+/// Maximum number of bytes of keys in a leaf that has more than one key.
 const LEAF_BYTES_MAX: usize = 16 << 10;
 
-/// What a key was set to by one write.
+/// The value of a key as set by one write.
 #[derive(Clone, Debug)]
 pub(crate) struct Version<V> {
     /// The sequence number of the write.
@@ -58,7 +58,7 @@ pub(super) struct Leaf<V> {
     newest: Vec<Version<V>>,
     /// The others: ascending by key, newest first. Most leaves have one or none.
     older: Vec<Older<V>>,
-    /// How many of `newest` are removals.
+    /// Number of tombstones in `newest`.
     removed: u32,
 }
 
@@ -108,9 +108,8 @@ impl<V: Clone> Leaf<V> {
         Some((version.seq, version.value.as_ref()?))
     }
 
-    /// A copy of this leaf with changes, ascending by key, all of the write `seq`. Versions that
-    /// nobody can see any more are left out. Calls `effect` with each key that was changed, its
-    /// newest value before, and whether it has one now.
+    /// A copy of this leaf with changes, ascending by key, all of the write `seq`. Versions that are no longer visible
+    /// are dropped. Calls `effect` with each key that was changed, its newest value before, and whether it has one now.
     pub(super) fn rewrite(
         &self,
         changes: &[Change<'_, V>],
@@ -187,12 +186,12 @@ impl<V: Clone> Leaf<V> {
         Leaf { keys: Arc::clone(&self.keys), newest, older, removed: 0 }
     }
 
-    /// Appends a range of `self.older`, as far as somebody may see it.
+    /// Appends the versions in a range of `self.older` that a reader may still see.
     fn copy_older(&self, range: Range<usize>, horizon: &Horizon, to: &mut Vec<Older<V>>) {
         for versions in self.older[range].chunk_by(|a, b| a.key == b.key) {
             let at = versions[0].key as usize;
             let mut needed = horizon.needed();
-            // The newest one always is.
+            // The newest version is always needed.
             needed.is_needed(self.newest[at].seq);
             let versions = versions.iter().map(|older| &older.version);
             let versions = versions.filter(|version| needed.is_needed(version.seq));
@@ -326,7 +325,7 @@ impl<V: Clone> LeafBuilder<V> {
         self.newest.len()
     }
 
-    /// Whether no more keys should be appended, if a leaf is to have at most so many.
+    /// Whether the leaf has reached `keys` keys or exceeds the byte limit.
     pub(super) fn is_full(&self, keys: usize) -> bool {
         self.len() >= keys || self.keys.bytes() > LEAF_BYTES_MAX
     }
@@ -342,7 +341,7 @@ impl<V: Clone> LeafBuilder<V> {
         self.newest.push(Version { seq, value: Some(value) });
     }
 
-    /// Appends a key with its versions, as far as somebody may see them.
+    /// Appends a key with the versions that a reader may still see.
     fn push<'v>(
         &mut self,
         key: &[u8],
@@ -367,7 +366,7 @@ impl<V: Clone> LeafBuilder<V> {
         self.keys.push(key);
     }
 
-    /// Appends keys of another leaf, as far as somebody may see them.
+    /// Appends keys of another leaf, with the versions that a reader may still see.
     fn copy(&mut self, from: &Leaf<V>, range: Range<usize>, horizon: &Horizon) {
         let mut start = range.start;
         while start < range.end {

@@ -1,4 +1,4 @@
-//! What only the index itself can show: splits, versions that go, frozen pages.
+//! Tests of index internals: splits, dropped versions, frozen pages.
 
 use std::collections::BTreeMap;
 

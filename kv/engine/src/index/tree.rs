@@ -9,7 +9,7 @@ use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
 use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
 
-/// Most leaves in a chunk.
+/// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 256;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
@@ -303,7 +303,7 @@ impl<V> Path<V> {
         self.high_ref().map(<[u8]>::to_vec)
     }
 
-    /// How many of the items, ascending by key, belong into this leaf.
+    /// Returns the number of items (ascending by key) that belong in this leaf.
     fn count<I>(&self, items: &[I], key: impl Fn(&I) -> &[u8]) -> usize {
         match self.high_ref() {
             _ if items.len() == 1 => 1,

@@ -1,4 +1,4 @@
-//! Memory for a table in memory: words that are taken one after the other and given back together.
+//! The memtable's arena: words are allocated sequentially and freed all at once.
 //!
 //! ```text
 //!   address  31 ........ 17 | 16 ........ 0
@@ -21,8 +21,8 @@ const CHUNK_WORDS: usize = 1 << WORD_BITS;
 /// Words of the first chunk; each one is twice as large as the one before, up to [`CHUNK_WORDS`].
 const FIRST_WORDS: usize = 512;
 
-/// Most chunks. One chunk holds more than half of its size, or is full: this is enough for a table
-/// of 1 GiB with a batch behind it of the largest size, 1.5 GiB.
+/// Maximum number of chunks. One chunk holds more than half of its size, or is full: this is enough for a table of 1
+/// GiB with a batch behind it of the largest size, 1.5 GiB.
 const CHUNKS_MAX: usize = 5_200;
 
 /// Chunks of words.
@@ -31,7 +31,7 @@ pub(super) struct Arena {
     chunks: Box<[OnceLock<Box<[AtomicU64]>>]>,
 }
 
-/// Where the next words are taken; held by the one that writes.
+/// The allocation position; held by the writer.
 #[derive(Debug, Default)]
 pub(super) struct Tail {
     /// Chunks that were made.

@@ -21,13 +21,13 @@ pub(super) const BLOCK_HEAD: usize = 16;
 /// Contents below this are not compressed, in bytes: there is little to gain.
 const COMPRESS_BYTES_MIN: usize = 256;
 
-/// How much smaller a content must get, in parts of it, to be kept compressed.
+/// Content is stored compressed only if that saves about 1/`GAIN_PART` of its size or more.
 const GAIN_PART: usize = 8;
 
-/// lz4 makes no more than that many bytes of one.
+/// The maximum expansion ratio of lz4 decompression.
 const EXPANSION_MAX: usize = 255;
 
-/// What a block holds.
+/// The type of a block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum BlockKind {
@@ -35,7 +35,7 @@ pub(super) enum BlockKind {
     Entries = 1,
     /// The filter and the index of a group of blocks.
     Group = 2,
-    /// What is known about the table.
+    /// Table metadata.
     Meta = 3,
 }
 
@@ -80,7 +80,7 @@ pub(super) fn write(
     block[..4].copy_from_slice(&crc.to_le_bytes());
 }
 
-/// How long the block says it is whose head this is, with its head; `None` if it is no head.
+/// Returns the block length declared by a header, header included; `None` if the header is invalid.
 pub(super) fn claimed_len(head: &[u8]) -> Option<u64> {
     let head: &[u8; BLOCK_HEAD] = head.first_chunk()?;
     let word = |at: usize| u32::from_le_bytes(head[at..at + 4].try_into().expect("4 bytes"));
@@ -89,7 +89,7 @@ pub(super) fn claimed_len(head: &[u8]) -> Option<u64> {
     fits.then(|| BLOCK_HEAD as u64 + u64::from(word(4)))
 }
 
-/// The kind and the column family of a block with a right head.
+/// The kind and the column family of a block with a valid head.
 pub(super) fn kind_of(head: &[u8]) -> Option<(BlockKind, Cf)> {
     let head: &[u8; BLOCK_HEAD] = head.first_chunk()?;
     let kinds = [BlockKind::Entries, BlockKind::Group, BlockKind::Meta];

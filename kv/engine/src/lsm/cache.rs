@@ -1,4 +1,4 @@
-//! Blocks that were read lately: entries, and the filters and indexes of groups.
+//! A cache of recently read blocks: entries, and the filters and indexes of groups.
 //!
 //! A block is known by its table and place, which never hold anything else: nothing has to be
 //! taken out when a key changes. The limit counts all that is kept, as it lies in memory.
@@ -36,14 +36,14 @@ impl Weighter<Key, Cached> for Weigh {
     }
 }
 
-/// A cache of blocks; of none if its size is 0.
+/// A block cache; disabled if its size is 0.
 #[derive(Debug)]
 pub(super) struct Cache {
     blocks: Option<quick_cache::sync::Cache<Key, Cached, Weigh>>,
 }
 
 impl Cache {
-    /// A cache of so many bytes, for blocks of about `block_bytes`.
+    /// Creates a cache with a capacity of `bytes`, for blocks of about `block_bytes`.
     pub(super) fn new(bytes: u64, block_bytes: usize) -> Cache {
         let items = bytes / (BLOCK_BYTES + block_bytes as u64);
         let blocks = (bytes > 0)
@@ -61,7 +61,7 @@ impl Cache {
         }
     }
 
-    /// Bytes of what it holds.
+    /// Bytes currently cached.
     pub(super) fn bytes(&self) -> u64 {
         self.blocks.as_ref().map_or(0, |blocks| blocks.weight())
     }

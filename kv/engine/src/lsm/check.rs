@@ -15,7 +15,7 @@ use crate::damage::{Damage, Severity};
 use crate::folder::{Folder, failed};
 use crate::{Cf, Error, Result};
 
-/// What [`check`] found.
+/// The result of [`check`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// Tables that were read.
@@ -26,7 +26,7 @@ pub struct Report {
     pub bytes: u64,
     /// The newest batch that was read.
     pub last_seq: u64,
-    /// What is wrong, by file and offset.
+    /// The damage found, by file and offset.
     pub damage: Vec<Damage>,
 }
 
@@ -46,7 +46,7 @@ impl Report {
         self.note(file.to_path_buf(), offset, reason.to_owned(), Severity::Data);
     }
 
-    /// Takes damage for a finding; any other error stands.
+    /// Records corruption as a finding; propagates any other error.
     pub(super) fn absorb<T>(&mut self, result: Result<T>) -> Result<Option<T>> {
         match result {
             Ok(value) => Ok(Some(value)),

@@ -24,7 +24,7 @@ use super::varint;
 /// Entries from one restart to the next.
 const INTERVAL: usize = 16;
 
-/// What is wrong with a content.
+/// The reason that a block's content is malformed.
 pub(super) type Flaw = &'static str;
 
 const FLAW: Flaw = "the entries of the block are malformed";
@@ -82,7 +82,7 @@ impl EntriesBuilder {
     }
 }
 
-/// How many bytes two keys have in common at their starts.
+/// Returns the length of the common prefix of two keys.
 pub(super) fn common(a: &[u8], b: &[u8]) -> usize {
     let mut len = 0;
     for (a, b) in a.chunks_exact(8).zip(b.chunks_exact(8)) {
@@ -184,9 +184,9 @@ impl Entries {
     pub(super) fn get(&self, key: &[u8], seq: u64) -> Result<Found, Flaw> {
         let interval = self.interval_of(key, seq)?;
         let mut at = self.restart(interval);
-        // How many bytes the entry before has in common with the key.
+        // Length of the prefix that the previous entry shares with the key.
         let mut same = 0;
-        // Whether its next byte is below the key's, or it has no more.
+        // The first entry of an interval must not share a prefix.
         let mut first = true;
         while at < self.end {
             let entry = self.entry(at)?;
@@ -215,7 +215,7 @@ impl Entries {
             }
             at = entry.end;
             if at == self.interval_end(interval) && interval + 1 < self.restarts {
-                // What is not before the key starts the next interval, if anything does.
+                // The first entry at or after the key, if any, starts the next interval.
                 return self.get_first(interval + 1, key, seq);
             }
         }
@@ -234,7 +234,7 @@ impl Entries {
     }
 }
 
-/// What [`Entries::get`] found.
+/// The result of [`Entries::get`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Found {
     /// The sequence number of the version, and its value; `None` if it is a removal.
@@ -340,7 +340,7 @@ impl EntriesCursor {
         Ok(())
     }
 
-    /// Goes on to the next interval at the end of one.
+    /// Advances to the next interval at the end of one.
     fn settle(&mut self) -> Result<(), Flaw> {
         if self.at == self.items.len() && self.interval + 1 < self.entries.restarts {
             self.load(self.interval + 1)?;
@@ -376,14 +376,14 @@ impl EntriesCursor {
         self.items[self.at].put
     }
 
-    /// The value, which shares its memory with the block; `None` if the version is a removal.
+    /// The value, which shares its memory with the block; `None` if the version is a tombstone.
     pub(super) fn value(&self) -> Option<Bytes> {
         let item = &self.items[self.at];
         let range = item.value_at as usize..item.value_end as usize;
         item.put.then(|| self.entries.bytes.slice(range))
     }
 
-    /// Goes on to the next entry; there is none if the cursor is not valid then.
+    /// Advances to the next entry; there is none if the cursor is not valid then.
     #[inline]
     pub(super) fn next(&mut self) -> Result<(), Flaw> {
         self.at += 1;

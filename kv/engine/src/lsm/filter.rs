@@ -20,7 +20,7 @@ use super::salt::mix;
 /// Bytes before the slots.
 const HEAD: usize = 8;
 
-/// How many seeds are tried. Each works with a probability above 0.9.
+/// Maximum number of seeds to try. Each succeeds with a probability above 0.9.
 const SEEDS_MAX: u32 = 64;
 
 /// The hash of a key, by which filters know it (multiplications folded as in wyhash).
@@ -124,7 +124,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// Reads a filter; `None` if these bytes are none.
+    /// Parses a filter; `None` if it is malformed.
     pub(super) fn parse(bytes: Bytes) -> Option<Filter> {
         let word = |at: usize| Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?));
         let (seed, third) = (word(0)?, word(4)?);
@@ -135,7 +135,7 @@ impl Filter {
         })
     }
 
-    /// Whether a key of this hash may be there. If not, it is not.
+    /// Whether a key of this hash may be there. There are no false negatives.
     #[inline]
     pub(super) fn may_hold(&self, hash: u64) -> bool {
         if self.third == 0 {

@@ -23,8 +23,8 @@
 //!         key, value        of a range: its start and its end
 //! ```
 //!
-//! A mask depends on the salt of the file, so that bytes of another log, or of another place in
-//! this one, never look right.
+//! A mask depends on the salt of the file, so that bytes of another log, or of another place in this one, never look
+//! valid.
 
 use bytes::Bytes;
 
@@ -42,10 +42,10 @@ pub(super) const FRAME_HEAD: usize = 24;
 /// Frames start at multiples of this.
 pub(super) const ALIGNMENT: usize = 8;
 
-/// Most bytes that a batch takes, on disk or in memory.
+/// Maximum number of bytes that a batch takes, on disk or in memory.
 const BATCH_BYTES_MAX: usize = 3 << 29;
 
-/// Bytes that a record takes in a table in memory, on average, besides those that it takes on disk.
+/// Bytes that a record takes in a memtable, on average, besides those that it takes on disk.
 pub(super) const NODE_BYTES: usize = 48;
 
 const MAGIC: [u8; 8] = *b"tkvlog\r\n";
@@ -96,7 +96,7 @@ fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// A batch, and its frame, complete but for what is known only when it is written.
+/// A batch and its frame, complete except for the fields known only at write time.
 #[derive(Debug)]
 pub(super) struct Draft {
     pub(super) plan: Plan,
@@ -156,7 +156,7 @@ impl Draft {
     }
 }
 
-/// Most bytes that the frame of a batch takes.
+/// Maximum number of bytes that the frame of a batch takes.
 fn frame_len_max(plan: &Plan) -> usize {
     const RECORD: usize = 12;
     let ranges = plan
@@ -170,7 +170,7 @@ fn frame_len_max(plan: &Plan) -> usize {
     FRAME_HEAD + ranges.sum::<usize>() + points.sum::<usize>()
 }
 
-/// What completes a frame when it is written.
+/// The frame fields known only at write time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamp {
     pub(super) salt: Salt,
@@ -201,7 +201,7 @@ impl Stamp {
     }
 }
 
-/// The head of a frame that was read, with a right CRC.
+/// The head of a frame that was read, with a valid CRC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Head {
     pub(super) body_len: u32,

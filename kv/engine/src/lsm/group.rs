@@ -6,9 +6,8 @@
 //!          index       the blocks
 //! ```
 //!
-//! Filter and index are one block, since who looks for a key needs first the one and then the other:
-//! they are read, checked and cached together, and nothing of a table that nobody asks for stays in
-//! memory but one key a group.
+//! Filter and index share a block because a lookup needs one after the other: they are read, checked and cached
+//! together. An unused table keeps only one key per group in memory.
 
 use bytes::Bytes;
 
@@ -25,7 +24,7 @@ pub(super) struct Group {
 }
 
 impl Group {
-    /// Reads a group; `None` if these bytes are none.
+    /// Parses a group; `None` if it is malformed.
     pub(super) fn parse(content: &Bytes) -> Option<Group> {
         let mut rest = &content[..];
         let filter = Filter::parse(content.slice_ref(varint::take_bytes(&mut rest)?))?;

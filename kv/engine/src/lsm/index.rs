@@ -3,7 +3,7 @@
 //! ```text
 //! content  count   varint
 //!          each    shared varint   bytes that the last key has in common with the one before
-//!                  rest   varint, and so many bytes of the key
+//!                  rest   varint, and that many bytes of the key
 //!                  offset varint   where the block starts in the file
 //!                  len    varint   of the block with its head
 //! ```

@@ -1,5 +1,4 @@
-//! Work that goes on beside reads and writes: tables in memory become tables on disk, and tables
-//! are merged into deeper levels.
+//! Background jobs: flushing memtables, and merging tables into deeper levels.
 //!
 //! ```text
 //!   begin     takes a version, a horizon of readers, and marks what it rewrites
@@ -25,10 +24,10 @@ use super::version::{LEVELS, Tree, Version};
 use super::{Options, Shared};
 use crate::{Cf, Error, Range, Result};
 
-/// What a job does.
+/// The work of a job.
 #[derive(Debug)]
 enum Task {
-    /// Writes a table in memory to level 0.
+    /// Writes a memtable to level 0.
     Flush(Arc<Memtable>),
     /// Merges tables of a column family into a level.
     Merge { cf: Cf, pick: Pick },
@@ -38,7 +37,7 @@ enum Task {
 #[derive(Debug)]
 pub(super) struct Job {
     task: Task,
-    /// What is written at the moment.
+    /// The rewrite in progress.
     rewrite: Option<Rewrite>,
     /// The column families that a flush still has to write.
     cfs: Vec<Cf>,
@@ -50,11 +49,11 @@ pub(super) struct Job {
 pub(super) struct Running {
     flushing: bool,
     merging: usize,
-    /// Whether somebody merges all, so that no other merge may begin.
+    /// Whether a manual merge is running, which excludes all other merges.
     exclusive: bool,
 }
 
-/// How the last job of each kind failed, if it did.
+/// The error of the last job of each kind, if it failed.
 #[derive(Debug, Default)]
 pub(super) struct Failures {
     pub(super) flush: Option<Error>,
@@ -67,7 +66,7 @@ impl Shared {
         self.next_number.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Begins to write the oldest table in memory that nobody writes to, if there is one.
+    /// Starts flushing the oldest immutable memtable, if there is one.
     pub(super) fn begin_flush(&self) -> Option<Job> {
         let mut running = self.running.lock();
         if running.flushing || self.poison.get().is_some() {
@@ -182,7 +181,7 @@ impl Shared {
         Rewrite::new(target, Inputs::Tables(series), ranges, self.horizon(), below)
     }
 
-    /// What readers may see.
+    /// Returns the current horizon of readers.
     fn horizon(&self) -> crate::index::Horizon {
         self.registry.horizon(self.visible.load(Ordering::SeqCst))
     }
@@ -201,7 +200,7 @@ impl Shared {
         }
         let Some(rewrite) = &mut job.rewrite else {
             if matches!(&job.task, Task::Merge { pick, .. } if !pick.moves) {
-                // What removed everything in the table must be durable before the table goes.
+                // The deletes that cover the table must be durable before it is dropped.
                 self.sync_all()?;
             }
             return Ok(false);
@@ -217,7 +216,7 @@ impl Shared {
         Ok(job.rewrite.is_some() || !job.cfs.is_empty())
     }
 
-    /// Ends a job all of which was done, or that failed so.
+    /// Ends a job with the result `done`.
     pub(super) fn end_job(&self, mut job: Job, done: Result<()>) -> Result<()> {
         let mut unsure = false;
         let mut result = done.and_then(|()| self.install(&mut job, &mut unsure));
@@ -272,7 +271,7 @@ impl Shared {
         }
     }
 
-    /// Makes what a job wrote count, durably.
+    /// Durably installs the output of a job.
     fn install(&self, job: &mut Job, unsure: &mut bool) -> Result<()> {
         if let Task::Merge { pick, .. } = &job.task
             && pick.moves
@@ -375,7 +374,7 @@ impl Shared {
         }
     }
 
-    /// Makes the log that the next table in memory will need, ahead of time. Returns whether it did.
+    /// Makes the log that the next memtable will need, ahead of time. Returns whether it did.
     pub(super) fn prepare_log(&self) -> Result<bool> {
         let is_soon = self.needs_log(&self.version.load().mems[0]);
         let mut spare = self.spare.lock();
@@ -411,7 +410,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Writes all tables in memory, and merges a range of each column family into the last level.
+    /// Writes all memtables, and merges a range of each column family into the last level.
     pub(super) fn merge_range(&self, range: &Range) -> Result<()> {
         self.check_poison()?;
         self.rotate_now()?;
@@ -439,7 +438,7 @@ impl Shared {
                 }
             }
             if waited && let Some(job) = self.hand.lock().take() {
-                // What it would do is a part of this.
+                // This merge supersedes the job.
                 let reason = "everything is merged now".to_owned();
                 let _ = self.end_job(job, Err(Error::Invalid(reason)));
                 continue;
@@ -452,7 +451,7 @@ impl Shared {
         }
     }
 
-    /// Flushes the tables in memory that nobody writes to now.
+    /// Flushes the memtables that are immutable at the time of the call.
     pub(super) fn flush_full(&self) -> Result<()> {
         let newest = self.version.load().mems[0].log;
         let is_done = || self.version.load().mems.last().is_none_or(|mem| mem.log >= newest);
@@ -462,7 +461,7 @@ impl Shared {
                 return Ok(());
             }
             self.check_poison()?;
-            // One that was begun by hand, and is left there, would never end.
+            // A manually started job would otherwise never finish.
             match self.begin_flush().or_else(|| self.hand.lock().take()) {
                 Some(job) => self.run_job(job)?,
                 None if self.signal.is_stopped() => {

@@ -1,12 +1,10 @@
-//! Writes groups of batches to the log and into the table in memory, and then shows them to readers.
+//! Writes groups of batches to the log and into the memtable, and then shows them to readers.
 //!
-//! The order for each group: write all frames with one call, sync if one of them asks for it, put
-//! them into the table in memory, publish. A reader never sees what is not as durable as it was
-//! asked to be.
+//! The order for each group: write all frames with one call, sync if one of them asks for it, put them into the
+//! memtable, publish. A reader never sees what is not as durable as it was asked to be.
 //!
-//! A log has the batches of one table in memory. When that is full, the next log and the next table
-//! begin. The old log is not synced then: it is synced before anything later is said to be durable,
-//! or goes when its table is on disk.
+//! A log has the batches of one memtable. When that is full, the next log and the next table begin. The old log is not
+//! synced then: it is synced before anything later is said to be durable, or goes when its table is on disk.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -21,20 +19,19 @@ use super::memtable::Memtable;
 use crate::queue::Request;
 use crate::{Durability, Error, Result};
 
-/// Most bytes of the write buffer that are kept between groups.
+/// Maximum number of bytes of the write buffer that are kept between groups.
 const BUFFER_BYTES_KEPT: usize = 8 << 20;
 
-/// Removals that the pieces of removed ranges have at most in a table in memory: all are copied for
-/// the next one.
+/// Removals that the pieces of removed ranges have at most in a memtable: all are copied for the next one.
 const REMOVALS_MAX: usize = 1_000;
 
-/// The end of the newest log; held by whoever writes to it.
+/// The tail of the newest log; locked by the current writer.
 #[derive(Debug)]
 pub(super) struct Log {
     pub(super) file: Arc<LogFile>,
     /// Where the next frame goes.
     pub(super) end: u64,
-    /// Up to where the file has disk space.
+    /// End offset of the allocated disk space.
     allocated: u64,
     /// The sequence number of the newest batch.
     pub(super) last_seq: u64,
@@ -44,14 +41,14 @@ pub(super) struct Log {
     told: bool,
     /// Earlier logs that are not synced, oldest first.
     older: Vec<Arc<LogFile>>,
-    /// When the oldest batch was written that the level `interval` still has to sync.
+    /// Write time of the oldest unsynced batch at the level `interval`.
     waiting_since: Option<Instant>,
     mem: Arc<Memtable>,
     buffer: Vec<u8>,
 }
 
 impl Log {
-    /// Appends to a log that was just made, for a table in memory.
+    /// Appends to a log that was just made, for a memtable.
     fn new(file: Arc<LogFile>, last_seq: u64, mem: Arc<Memtable>) -> Log {
         Log {
             file,
@@ -96,7 +93,7 @@ impl Shared {
         Ok(log)
     }
 
-    /// Writes a group, and tells each request how it went.
+    /// Writes a group and reports the result to each request.
     pub(super) fn commit(&self, group: &[Arc<Request<Draft>>]) {
         let mut group: Vec<&Request<Draft>> = group.iter().map(|request| &**request).collect();
         let is_putting = |request: &&Request<Draft>| {
@@ -176,7 +173,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Begins a new log if the table in memory is full, and takes disk space for `bytes`.
+    /// Begins a new log if the memtable is full, and takes disk space for `bytes`.
     fn make_room(&self, log: &mut Log, drafts: &[&Draft], bytes: u64) -> Result<()> {
         if drafts.is_empty() {
             return Ok(());
@@ -208,18 +205,18 @@ impl Shared {
         unreachable!("the last length is the one that is needed")
     }
 
-    /// Whether a table in memory takes no more batches.
+    /// Whether a memtable takes no more batches.
     pub(super) fn is_full(&self, mem: &Memtable) -> bool {
         let is_large = mem.bytes() >= self.options.memtable_bytes || mem.removals() >= REMOVALS_MAX;
         is_large && mem.last_seq() > 0
     }
 
-    /// Whether a table in memory will be full soon, so that the next log should be made.
+    /// Whether a memtable will be full soon, so that the next log should be made.
     pub(super) fn needs_log(&self, mem: &Memtable) -> bool {
         mem.bytes() >= self.options.memtable_bytes / 2
     }
 
-    /// Begins the next log and the next table in memory.
+    /// Begins the next log and the next memtable.
     fn rotate(&self, log: &mut Log) -> Result<()> {
         // Held until the log is there: a spare that a thread made meanwhile would be written to after this
         // one, with a number below it, and read before it.
@@ -252,7 +249,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Lets the table in memory be written to disk, if there is anything in it.
+    /// Lets the memtable be written to disk, if there is anything in it.
     pub(super) fn rotate_now(&self) -> Result<()> {
         let mut log = self.log()?.lock();
         self.check_poison()?;
@@ -276,7 +273,7 @@ impl Shared {
         };
         let error = file.failed("write to the log", error);
         if matches!(error, Error::DiskFull { .. }) {
-            // What was written of it must not look like batches after a crash.
+            // The partial write must not be mistaken for batches after a crash.
             let _syncing = self.syncing.lock();
             self.check_poison()?;
             let cut = file.file.set_len(*end).and_then(|()| file.file.sync_data());
@@ -301,8 +298,8 @@ impl Shared {
         Ok(())
     }
 
-    /// Syncs logs in order, one sync at a time: of two at once the system may tell only one that the
-    /// bytes of both are lost.
+    /// Syncs logs in order, one sync at a time: with two concurrent syncs, the OS may report the loss of both writes to
+    /// only one.
     fn sync_files(&self, files: &[Arc<LogFile>]) -> Result<()> {
         let _syncing = self.syncing.lock();
         self.check_poison()?;
@@ -314,7 +311,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Sees to it that the newest batches are synced in time.
+    /// Schedules a sync of the newest batches.
     fn await_sync(&self, log: &mut Log) {
         if log.waiting_since.is_none() {
             let now = Instant::now();
@@ -354,7 +351,7 @@ impl Shared {
         Ok(due)
     }
 
-    /// Removes the log of a table in memory that is on disk now.
+    /// Removes the log of a memtable that is on disk now.
     pub(super) fn forget_log(&self, mem: &Memtable) {
         if let Some(log) = self.log.get() {
             let mut log = log.lock();
@@ -395,7 +392,7 @@ mod tests {
     use crate::lsm::{Options, open};
     use crate::{Batch, Cf, Engine};
 
-    /// Whoever syncs holds the log: statistics are read beside that.
+    /// A sync holds the log's lock, so statistics must not need it.
     #[test]
     fn statistics_do_not_wait_for_the_log() {
         let options = Options { background: false, ..Options::default() };

@@ -70,13 +70,13 @@ impl LogFile {
         failed(action, &self.path, source)
     }
 
-    /// The error for a failed sync. Even for want of space it is not one to try again after.
+    /// The error for a failed sync. It is never retryable, even if the cause is a full disk.
     pub(super) fn sync_failed(&self, action: &'static str, source: std::io::Error) -> Error {
         Error::Io { action, file: self.path.clone(), source }
     }
 }
 
-/// What stands at a place in a log.
+/// The content at an offset in a log.
 #[derive(Debug)]
 pub(super) enum Found {
     Frame(Head, Plan),
@@ -149,7 +149,7 @@ impl<'a> Scanner<'a> {
         Ok(true)
     }
 
-    /// The next right frame at or after a place.
+    /// The next valid frame at or after a place.
     pub(super) fn find(&mut self, mut at: u64) -> Result<Option<(u64, Head, Plan)>> {
         while at < self.len {
             if let Found::Frame(head, plan) = self.look(at)? {

@@ -38,7 +38,7 @@ pub(super) struct Listed {
     pub(super) cf: Cf,
 }
 
-/// The files that count.
+/// The live files.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Manifest {
     /// No file that was ever made has this number or a higher one.
@@ -104,7 +104,7 @@ impl Folder {
         self.path.join("MANIFEST")
     }
 
-    /// The files that count; `None` if the folder is new.
+    /// Returns the live files; `None` if the folder is new.
     pub(super) fn read_files(&self) -> Result<Option<Manifest>> {
         let path = self.lsm_manifest();
         let Some(lines) = self.read_text(&path)? else {
@@ -132,7 +132,7 @@ impl Folder {
         }
     }
 
-    /// Replaces the manifest. `unsure` is told if it failed so that the new one may be in its place.
+    /// Replaces the manifest. Sets `unsure` on a failure after which the new one may be in place.
     pub(super) fn write_files(&self, manifest: &Manifest, unsure: &mut bool) -> Result<()> {
         let path = self.lsm_manifest();
         let staged = self.stage(&path, &manifest.encode())?;
@@ -142,8 +142,8 @@ impl Folder {
         Ok(())
     }
 
-    /// Removes what a crash left: files that are not named. Returns how many there were. New files
-    /// get higher numbers: bytes of an old file of the same number would look right in a new one.
+    /// Removes what a crash left: files that are not named. Returns how many there were. New files get higher numbers:
+    /// bytes of an old file of the same number would look valid in a new one.
     pub(super) fn sweep_files(&self, manifest: &mut Manifest) -> Result<usize> {
         let mut removed = 0;
         for name in self.list()? {

@@ -1,4 +1,4 @@
-//! The table in memory: what was written and is not in a table on disk yet.
+//! The memtable: writes that have not been flushed to a table yet.
 //!
 //! A skip list a column family (Pugh, "Skip Lists: A Probabilistic Alternative to Balanced Trees",
 //! 1990) in one [`Arena`]. One thread at a time writes, any number read meanwhile. A key is never
@@ -20,7 +20,7 @@
 //!
 //! - Nodes ascend by key, and of one key descend by sequence number.
 //! - A node is reachable only after all of it was written.
-//! - Whoever reads at a sequence number below the newest published one sees all nodes up to it.
+//! - A reader at a sequence number below the newest published one sees all nodes up to it.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -36,8 +36,8 @@ use super::ranges::Ranges;
 use crate::plan::Plan;
 use crate::{Cf, Direction};
 
-/// Most levels of a list. A node is in the next level with a probability of a quarter: this is
-/// enough for 4^12 nodes.
+/// Maximum number of levels of a list. A node is in the next level with a probability of a quarter: this is enough for
+/// 4^12 nodes.
 const HEIGHT_MAX: usize = 12;
 
 /// Bytes of a table for each word of its filter: 16 bits a key of 128 bytes with its value.
@@ -95,7 +95,7 @@ struct List {
     bytes: AtomicU64,
 }
 
-/// What the writer knows.
+/// The writer's state.
 #[derive(Debug)]
 struct Writing {
     tail: Tail,
@@ -114,7 +114,7 @@ pub(super) struct Counts {
     pub(super) bytes: u64,
 }
 
-/// A table in memory.
+/// A memtable.
 #[derive(Debug)]
 pub(super) struct Memtable {
     /// The log with the same batches.
@@ -124,14 +124,14 @@ pub(super) struct Memtable {
     filter: Box<[AtomicU64]>,
     writing: Mutex<Writing>,
     bytes: AtomicUsize,
-    /// Removals of the pieces of removed ranges.
+    /// Total number of removals across the pieces of its removed ranges.
     removals: AtomicUsize,
     /// The newest batch in it; 0 if there is none.
     last_seq: AtomicU64,
 }
 
 impl Memtable {
-    /// An empty one for the batches of a log, made for so many bytes.
+    /// Creates an empty memtable for the batches of a log, sized for `bytes`.
     pub(super) fn new(log: u64, bytes: usize) -> Memtable {
         let arena = Arena::new();
         let mut tail = Tail::default();
@@ -161,12 +161,12 @@ impl Memtable {
         }
     }
 
-    /// Bytes that it takes, about.
+    /// Approximate memory usage in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.load(Atomic::Relaxed)
     }
 
-    /// How many removals the pieces of its removed ranges have.
+    /// Total number of removals across the pieces of its removed ranges.
     pub(super) fn removals(&self) -> usize {
         self.removals.load(Atomic::Relaxed)
     }
@@ -203,7 +203,7 @@ impl Memtable {
         (&self.filter[word as usize], bits)
     }
 
-    /// Whether a key of this hash may be there, removed ranges aside. If not, it is not.
+    /// Whether a key of this hash may be there, removed ranges aside. There are no false negatives.
     pub(super) fn may_hold(&self, cf: Cf, hash: u64) -> bool {
         let (word, bits) = self.filter_bits(cf, hash);
         word.load(Atomic::Relaxed) & bits == bits
@@ -346,7 +346,7 @@ impl<'a> Node<'a> {
     }
 }
 
-/// Reads bytes out of words, instead of what is in `out`.
+/// Unpacks bytes from words, replacing the contents of `out`.
 fn read(words: &[AtomicU64], len: usize, out: &mut Vec<u8>) {
     out.clear();
     out.reserve_exact(len);
@@ -374,7 +374,7 @@ fn fill(words: &[AtomicU64], bytes: &[u8]) {
     }
 }
 
-/// The right to write to a [`Memtable`].
+/// Exclusive write access to a [`Memtable`].
 pub(super) struct Writer<'a> {
     table: &'a Memtable,
     writing: MutexGuard<'a, Writing>,
@@ -468,7 +468,7 @@ impl Writer<'_> {
         }
     }
 
-    /// How many levels the next node is in.
+    /// Returns a random height for the next node.
     fn height(&mut self) -> usize {
         let random = &mut self.writing.random;
         *random ^= *random << 13;
@@ -532,7 +532,7 @@ impl MemCursor {
         self.table.node(self.at).seq()
     }
 
-    /// The value; `None` if the version is a removal.
+    /// The value; `None` if the version is a tombstone.
     pub(super) fn value(&self) -> Option<Bytes> {
         self.table.node(self.at).value()
     }
@@ -541,7 +541,7 @@ impl MemCursor {
         self.table.node(self.at).is_put()
     }
 
-    /// Goes on by one node.
+    /// Advances by one node.
     pub(super) fn advance(&mut self) {
         match self.direction {
             Direction::Forward => self.at = self.table.node(self.at).link(0),

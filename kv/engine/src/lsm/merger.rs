@@ -81,12 +81,12 @@ impl Merger {
         self.heap[0].is_put()
     }
 
-    /// The value; `None` if the version is a removal.
+    /// The value; `None` if the version is a tombstone.
     pub(super) fn value(&self) -> Option<Bytes> {
         self.heap[0].value()
     }
 
-    /// Goes on by one version. After an error it must not be used any more: it lacks a source.
+    /// Advances by one version. After an error it must not be used any more: it lacks a source.
     #[inline]
     pub(super) fn advance(&mut self) -> Result<()> {
         // stage 1e

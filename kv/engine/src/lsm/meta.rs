@@ -1,4 +1,4 @@
-//! What is known about a table, and the foot of its file.
+//! Table metadata and the file footer.
 //!
 //! ```text
 //! meta   cf        u8
@@ -35,7 +35,7 @@ pub(super) const FOOT: usize = 48;
 const MAGIC: [u8; 8] = *b"tkvtab\r\n";
 const VERSION: u32 = 1;
 
-/// What is known about a table.
+/// Table metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Facts {
     pub(super) cf: Cf,
@@ -70,7 +70,7 @@ impl Facts {
         self.high.as_ref().is_none_or(|high| key < &high[..])
     }
 
-    /// Appends the facts. What follows is the index of the groups.
+    /// Appends the facts. The index of the groups follows them.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         out.push(self.cf as u8);
         varint::put_bytes(out, &self.low);

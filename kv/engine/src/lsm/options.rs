@@ -1,18 +1,18 @@
-//! What can be chosen about an LSM engine.
+//! LSM engine options.
 
 use std::time::Duration;
 
 use crate::{Error, Result};
 
-/// What can be chosen about an LSM engine. The defaults are for a server.
+/// LSM engine options. The defaults suit a server.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Options {
-    /// A random number that tells this folder from others; it is stored when the folder is made.
+    /// A random id for the folder, stored when the folder is created.
     pub uid: u64,
-    /// A table in memory is written to disk once it takes this many bytes. 4 KiB to 1 GiB.
+    /// A memtable is written to disk once it takes this many bytes. 4 KiB to 1 GiB.
     pub memtable_bytes: usize,
-    /// Most tables in memory, the one that is written to included; 2 or more. Writers wait while
-    /// there are as many, and the newest is full.
+    /// Maximum number of memtables, the active one included; 2 or more. At the limit, writers stall once the active one
+    /// is full.
     pub memtables_max: usize,
     /// A table on disk is ended once it has this many bytes.
     pub table_bytes: u64,
@@ -28,7 +28,7 @@ pub struct Options {
     pub level0_stop: usize,
     /// Bytes of the first level below level 0, at most.
     pub level_bytes: u64,
-    /// How many times larger each level is than the one above; 2 to 100.
+    /// Size ratio of each level to the one above; 2 to 100.
     pub level_ratio: u64,
     /// Disk space for the log is taken in steps of this, in bytes, so that syncs need not write the
     /// size.
@@ -39,11 +39,11 @@ pub struct Options {
     pub free_bytes: u64,
     /// With fewer free bytes than this, merges reclaim space before the sizes of the levels call for them.
     pub merge_below_bytes: u64,
-    /// Most bytes in a group of batches that are written and synced together.
+    /// Maximum number of bytes in a group of batches that are written and synced together.
     pub group_bytes: usize,
     /// Size of the cache of blocks in bytes, filters and indexes included; 0 turns it off.
     pub cache_bytes: u64,
-    /// Most bytes that a merge reads between two looks at whether it should go on.
+    /// Maximum bytes that a merge reads before checking whether to continue.
     pub slice_bytes: usize,
     /// At the level `interval`, the longest time from a write to its sync, in milliseconds.
     pub sync_interval_ms: u64,
@@ -108,7 +108,7 @@ impl Options {
         }
     }
 
-    /// How long a batch may wait before its sync is begun.
+    /// Maximum delay before the sync of a batch starts.
     pub(super) fn sync_delay(&self) -> Duration {
         Duration::from_millis(self.sync_interval_ms) / 2
     }

@@ -5,8 +5,8 @@
 //! directly into it (as RocksDB's dynamic level sizes). So about nine tenths of all bytes are in
 //! the last level, and hardly anything is there twice.
 //!
-//! A level that is too full gives the table to the one below that overlaps the least there, for
-//! its size, and that removes the most. A table that overlaps nothing moves down as it is.
+//! An oversized level merges down the table with the least overlap below, relative to its size, and the most
+//! tombstones. A table that overlaps nothing moves down as it is.
 //!
 //! On a disk that is short of space, removals go down at once ([`reclaim`]), in merges that fit ([`fit`]).
 
@@ -29,7 +29,7 @@ pub(super) struct Pick {
     pub(super) to: usize,
     /// Whether the inputs can move there as they are.
     pub(super) moves: bool,
-    /// How urgent it is; 1 or more.
+    /// The urgency; 1 or more.
     pub(super) score: f64,
     /// A key at which a new table must begin.
     pub(super) cut: Option<Bytes>,
@@ -146,7 +146,7 @@ pub(super) fn whole_range(tree: &Tree, range: &Range) -> Option<Pick> {
     (!is_merged).then(|| Pick::new(inputs, LEVELS - 1))
 }
 
-/// Whether a table is worth merging because of what it removes.
+/// Whether a table is worth merging because of its tombstones.
 fn removes_much(table: &Table) -> bool {
     let facts = &table.facts;
     !facts.ranges.is_empty() || facts.deletes * 2 > facts.puts + facts.deletes

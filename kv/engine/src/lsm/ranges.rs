@@ -94,7 +94,7 @@ impl Ranges {
         self.0.len()
     }
 
-    /// The sequence numbers of all pieces: what a copy costs.
+    /// Total count of sequence numbers in all pieces, which is the cost of a copy.
     pub(super) fn removals(&self) -> usize {
         self.0.iter().map(|piece| piece.seqs.len()).sum()
     }

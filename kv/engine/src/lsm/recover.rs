@@ -16,7 +16,7 @@ use crate::{Cf, Result};
 pub(super) struct Recovered {
     pub(super) files: Manifest,
     pub(super) trees: [Arc<Tree>; Cf::ALL.len()],
-    /// What the logs hold, oldest first; none of them is empty.
+    /// Memtables replayed from the logs, oldest first; none is empty.
     pub(super) mems: Vec<Arc<Memtable>>,
     /// The logs that hold nothing that counts.
     pub(super) empty_logs: Vec<u64>,
@@ -24,7 +24,7 @@ pub(super) struct Recovered {
     pub(super) last_seq: u64,
 }
 
-/// Reads a folder, whose lock is held. It changes nothing but to remove what nothing refers to.
+/// Reads a folder whose lock is held. Its only change is to remove unreferenced files.
 pub(super) fn recover(folder: &Folder, uid: u64, memtable_bytes: usize) -> Result<Recovered> {
     let mut files = folder.read_files()?.unwrap_or_default();
     let swept = folder.sweep_files(&mut files)?;

@@ -2,11 +2,10 @@
 //!
 //! # Which bytes may be left out
 //!
-//! After a crash, any part of what was not synced may be on disk: a frame may be torn while later
-//! ones are whole, even in the next log. So "damage before a right frame" proves nothing. What
-//! proves something is that each frame tells up to which batch everything was durable when it was
-//! written. Batches have numbers without gaps. The decision, for the first place where the chain of
-//! frames breaks, at which the batch `next` was expected:
+//! After a crash, any part of what was not synced may be on disk: a frame may be torn while later ones are whole, even
+//! in the next log. So "damage before a valid frame" proves nothing. Instead, each frame records the newest batch that
+//! was durable when it was written. Batches have numbers without gaps. The decision, for the first place where the
+//! chain of frames breaks, at which the batch `next` was expected:
 //!
 //! | what follows                                            | decision                         |
 //! |---------------------------------------------------------|----------------------------------|
@@ -17,8 +16,8 @@
 //! A log is never written to again after a start: what counts goes into tables, and the logs go. So
 //! a crash on the way changes nothing, and nothing depends on what a failed sync left behind.
 //!
-//! What cannot be told: damage to the last frames that were synced, and that nothing later vouches
-//! for. They are left out, with a warning.
+//! Limitation: damage to the last synced frames looks like a torn write if nothing later vouches for them. They are
+//! dropped, with a warning.
 
 use std::path::PathBuf;
 
@@ -36,7 +35,7 @@ pub(super) struct Break {
     pub(super) reason: String,
 }
 
-/// What is known of the logs that were read so far.
+/// Replay state for the logs read so far.
 #[derive(Debug)]
 pub(super) struct Replay {
     /// The batch that is expected.
@@ -46,7 +45,7 @@ pub(super) struct Replay {
     pub(super) broken: Option<Break>,
     /// Where the frames of the last log ended.
     end: Option<(PathBuf, u64)>,
-    /// Bytes of right frames.
+    /// Bytes of valid frames.
     pub(super) bytes: u64,
 }
 

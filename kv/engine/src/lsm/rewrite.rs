@@ -1,8 +1,8 @@
-//! Writes sorted versions into new tables, without those that nobody needs.
+//! Writes sorted versions into new tables, dropping obsolete ones.
 //!
-//! It is what a flush does with a table in memory, and a merge with tables of two levels.
+//! A flush rewrites a memtable; a merge rewrites tables of two levels.
 //!
-//! # What goes
+//! # Which versions are dropped
 //!
 //! - A version goes if no reader may see it: every open view, and the newest moment, sees a later
 //!   version of the key, or a removal of a range around it.
@@ -44,10 +44,10 @@ pub(super) struct Target {
     pub(super) cut: Option<Bytes>,
 }
 
-/// What a rewrite reads.
+/// The inputs of a rewrite.
 #[derive(Debug)]
 pub(super) enum Inputs {
-    /// A column family of a table in memory.
+    /// A column family of a memtable.
     Mem(Arc<Memtable>, Cf),
     /// Series of tables that do not overlap, each ascending.
     Tables(Vec<Vec<Arc<Table>>>),
@@ -70,7 +70,7 @@ impl Inputs {
     }
 }
 
-/// What may hold older versions than those that are rewritten: the tables of all levels from one on.
+/// The tables that may hold older versions than the inputs: those of `level` and deeper.
 #[derive(Clone, Debug)]
 pub(super) struct Below {
     pub(super) tree: Arc<Tree>,
@@ -103,7 +103,7 @@ impl Below {
 #[derive(Debug)]
 pub(super) struct Rewrite {
     target: Target,
-    /// What is read; taken when it is opened.
+    /// The inputs; `None` once opened.
     inputs: Option<Inputs>,
     merger: Merger,
     /// All removed ranges of what is rewritten, and those of them that stay.

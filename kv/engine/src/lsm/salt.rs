@@ -1,7 +1,7 @@
-//! What tells the checksums of one file, and of one place in it, from all others.
+//! Salts that make a checksum specific to one file and offset.
 
-/// The salt of a file. A checksum masked with it is wrong in any other file of any folder, and at
-/// any other place: bytes that a disk put into the wrong place never look right.
+/// The salt of a file. A checksum masked with it is wrong in any other file of any folder, and at any other place:
+/// bytes that a disk put into the wrong place never look valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Salt(u64);
 

@@ -1,4 +1,4 @@
-//! Rescues what can be rescued from a damaged folder.
+//! Salvages the intact data of a damaged folder.
 //!
 //! Every block of a table says itself what it is, and every frame of a log too. So all that is whole
 //! is found, whatever else of its file is lost. The sequence number of a version says whether it is the
@@ -34,7 +34,7 @@ use crate::{Batch, Cf, Direction, Durability, Engine, Error, Range, Result};
 /// Bytes that are copied in one batch.
 const BATCH_BYTES: usize = 1 << 20;
 
-/// What [`salvage`] rescued and lost.
+/// A summary of the data that [`salvage`] recovered and lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Salvaged {
     /// Versions of keys that were copied.
@@ -44,8 +44,8 @@ pub struct Salvaged {
     /// Whether the list of files was lost, so that all were read: keys that were removed long ago
     /// may be back.
     pub list_lost: bool,
-    /// The damaged places. What stood there is lost: keys have an older value or none, and keys that
-    /// were removed there may be back.
+    /// The damaged places. Their data is lost: keys have an older value or none, and keys that were removed there may
+    /// be back.
     pub damage: Vec<Damage>,
 }
 
@@ -149,7 +149,7 @@ struct Place {
     cf: Cf,
     key: Bytes,
     seq: Reverse<u64>,
-    /// Of two that have the number 0, that of the table counts which was written later.
+    /// Tie-breaker for sequence number 0: the table written later wins.
     walk: Reverse<usize>,
 }
 
@@ -255,7 +255,7 @@ impl Rescue {
 /// A series of versions.
 enum Walk {
     Log(Cf, MemCursor),
-    /// The whole blocks of a table, and the one that is read.
+    /// The intact blocks of a table, and the current one.
     Table(Blocks, Option<(Cf, EntriesCursor)>),
 }
 
@@ -318,7 +318,7 @@ impl Blocks {
         Ok(Some(Blocks { folder: folder.clone(), path, salt: Salt::new(uid, id), at: 0, end }))
     }
 
-    /// The next whole block. `damage` is told where bytes begin that are none.
+    /// Returns the next intact block. Calls `damage` with the offset at which invalid bytes begin.
     fn next(&mut self, mut damage: impl FnMut(u64)) -> Result<Option<Block>> {
         let file = self.folder.open(&self.path, OpenMode::Read)?;
         let mut sound = true;
@@ -352,7 +352,7 @@ impl Blocks {
         Ok(None)
     }
 
-    /// What the block of kind meta tells, where the foot that points to it is lost.
+    /// Searches for the meta block when the footer that points to it is lost.
     fn find_facts(mut self) -> Result<Option<Facts>> {
         while let Some(block) = self.next(|_| ())? {
             if block.kind == BlockKind::Meta

@@ -13,7 +13,7 @@ use super::table::TableCursor;
 use super::version::{LEVELS, Version};
 use crate::{Cf, Direction, Range, Result};
 
-/// A walk. After an error it ends: what it could not read may hide what it can.
+/// A range scan. It ends after an error, since unreadable data may shadow readable data.
 #[derive(Debug)]
 pub(super) struct Scan {
     merger: Merger,
@@ -88,7 +88,7 @@ impl Scan {
         Ok(Scan { merger, removed, range, direction, seq, skipped, ended })
     }
 
-    /// The next key that has a value, and what `take` makes of its version.
+    /// Returns the next live key, and the result of `take` for its version.
     pub(super) fn next<T>(&mut self, take: impl Fn(&Merger) -> T) -> Option<Result<(Bytes, T)>> {
         if self.ended {
             return None;
@@ -142,7 +142,7 @@ impl Scan {
             if key < self.range.start {
                 return Ok(None);
             }
-            // Versions come from old to new: the last one that is seen counts.
+            // Versions arrive oldest first: the last visible one wins.
             let removed = self.newest_removal(&key);
             let mut newest = None;
             while self.merger.is_valid() && self.merger.key() == &key[..] {

@@ -1,24 +1,24 @@
-//! What the threads of the engine, and writers that have to wait, wait for.
+//! Wake-up signals for background threads and stalled writers.
 
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// How often a thread looks whether there is work, and tries again what failed.
+/// Interval at which a thread checks for work and retries failed jobs.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 struct State {
     stop: bool,
-    /// How often there was new work: a thread that knows of all of it waits.
+    /// Number of work notifications; a thread waits once it has seen them all.
     work: u64,
-    /// When the oldest batch was written that waits for its sync.
+    /// Write time of the oldest batch awaiting a sync.
     sync: Option<Instant>,
-    /// How often a job ended.
+    /// Number of jobs that have ended.
     ended: u64,
 }
 
-/// What is waited for.
+/// The signalled state and its condition variables.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     state: Mutex<State>,
@@ -28,14 +28,14 @@ pub(super) struct Signal {
 }
 
 impl Signal {
-    /// Says that there may be something to do.
+    /// Signals that there may be something to do.
     pub(super) fn work(&self) {
         self.state.lock().work += 1;
         self.work.notify_all();
     }
 
-    /// Says that a job ended. One that was done may leave others to do. One that failed does not: it
-    /// is tried again when there is other work, or after [`LOOK_EVERY`].
+    /// Signals that a job ended. A successful job may create more work. A failed one is retried when there is other
+    /// work, or after [`LOOK_EVERY`].
     pub(super) fn ended(&self, done: bool) {
         let mut state = self.state.lock();
         state.ended += 1;
@@ -44,12 +44,12 @@ impl Signal {
         self.work.notify_all();
     }
 
-    /// How often a job ended so far.
+    /// Number of jobs that have ended.
     pub(super) fn count_ended(&self) -> u64 {
         self.state.lock().ended
     }
 
-    /// Waits until another job ended than the `known` ones, at most for a time.
+    /// Waits until more than `known` jobs have ended, for at most `most`.
     pub(super) fn wait_ended(&self, known: u64, most: Duration) {
         let mut state = self.state.lock();
         let until = Instant::now() + most;
@@ -60,7 +60,7 @@ impl Signal {
         }
     }
 
-    /// Says that a batch waits for its sync since `now`.
+    /// Signals that a batch has been awaiting a sync since `now`.
     pub(super) fn sync(&self, now: Instant) {
         self.state.lock().sync.get_or_insert(now);
         self.sync.notify_one();
@@ -113,7 +113,7 @@ impl Signal {
 mod tests {
     use super::*;
 
-    /// Were it work, a thread whose job fails would begin it again at once, for ever.
+    /// Otherwise a thread would retry a failing job in a busy loop.
     #[test]
     fn a_job_that_failed_is_no_work() {
         let signal = Signal::default();

@@ -1,5 +1,4 @@
-//! What versions are read from, in the order of one direction: a table in memory, a table on disk,
-//! or a level of them.
+//! Sources of versions, ordered in one direction: a memtable, a table, or a level.
 
 use std::sync::Arc;
 
@@ -62,7 +61,7 @@ impl Source {
         }
     }
 
-    /// The value; `None` if the version is a removal.
+    /// The value; `None` if the version is a tombstone.
     pub(super) fn value(&self) -> Option<Bytes> {
         match self {
             Source::Mem(cursor) => cursor.value(),
@@ -167,7 +166,7 @@ impl LevelCursor {
         (!is_behind).then(|| Arc::clone(table))
     }
 
-    /// Goes on to the next table where one ended.
+    /// Advances to the next table where one ended.
     fn settle(&mut self) -> Result<()> {
         while self.table.as_ref().is_some_and(|table| !table.is_valid()) {
             self.table = None;

@@ -12,7 +12,7 @@ use crate::folder::failed;
 use crate::{Cf, Result};
 
 impl Shared {
-    /// Returns the free bytes of the disk. Where the system does not tell, a failing write does.
+    /// Returns the free disk space in bytes; `u64::MAX` if unknown, so that a failed write reveals a full disk.
     fn free_bytes(&self) -> u64 {
         self.folder.fs.room(&self.folder.path).map_or(u64::MAX, |room| room.free)
     }

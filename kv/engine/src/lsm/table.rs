@@ -59,9 +59,9 @@ pub(super) struct Table {
 /// How a block is read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Access<'a> {
-    /// Where it is looked for first; `None` where it will not be asked for again.
+    /// The cache to consult first; `None` if the block will not be needed again.
     pub(super) cache: Option<&'a Cache>,
-    /// Whether the disk may be waited for. If not, `Io` with `WouldBlock` says that it would be.
+    /// Whether the read may block on the disk. If not, it fails with `Io` and `WouldBlock` instead.
     pub(super) may_wait: bool,
     /// Whether entries are read from the disk even if the cache has them, to check them.
     pub(super) verifies: bool,

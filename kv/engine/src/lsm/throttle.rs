@@ -1,8 +1,8 @@
-//! Lets writers wait where the work in the background does not keep up.
+//! Stalls writers when background work falls behind.
 //!
-//! Writers stop while the newest table in memory is full and too many wait to be written, or while
-//! level 0 has too many tables. Long before that, each group of writes waits a little, the longer
-//! the more tables there are in level 0: a stop that is spread over many writes is not noticed.
+//! Writers stop while the newest memtable is full and too many wait to be written, or while level 0 has too many
+//! tables. Long before that, each group of writes waits a little, the longer the more tables there are in level 0: a
+//! stop that is spread over many writes is not noticed.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use super::Shared;
 use super::pick::is_stuck;
 use crate::{Cf, Error, Result};
 
-/// How long a group waits for each table in level 0 above the first that slows down.
+/// Delay of a group per level 0 table at or beyond the slowdown threshold.
 const SLOW_STEP: Duration = Duration::from_micros(250);
 
 /// The longest wait before a writer looks again.
 pub(super) const WAIT: Duration = Duration::from_secs(1);
 
-/// What a writer has to do.
+/// The throttling state for writers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Pace {
     Free,
     Slow(Duration),
-    /// Too many tables are in memory.
+    /// There are too many memtables.
     StopMemory,
     /// Too many tables are in level 0.
     StopLevel0,
@@ -49,7 +49,7 @@ impl Shared {
         }
     }
 
-    /// Waits until a group may be written, or does what it would wait for where no threads do.
+    /// Waits until a group may be written; without background threads, does the pending work itself.
     pub(super) fn throttle(&self) -> Result<()> {
         while self.pace() != Pace::Free {
             let known = self.signal.count_ended();
@@ -86,8 +86,8 @@ impl Shared {
         Ok(())
     }
 
-    /// How the work failed that would end a stop, if it did. Flushes and merges fail apart: a damaged
-    /// table is no reason to stop writing as long as tables in memory become tables on disk.
+    /// Returns the error of the job that would end a stall, if it failed. Flushes and merges fail independently: a
+    /// damaged table need not stop writes as long as flushes succeed.
     fn failure(&self, pace: Pace) -> Option<Error> {
         let failures = self.failures.lock();
         let failure = if pace == Pace::StopMemory { &failures.flush } else { &failures.merge };

@@ -1,6 +1,6 @@
 //! Numbers in as few bytes as they need: seven bits a byte, the lowest first (LEB128).
 
-/// Most bytes of a number.
+/// Maximum number of bytes of a number.
 const BYTES_MAX: usize = 10;
 
 /// Appends a number.

@@ -1,4 +1,4 @@
-//! What the engine consists of at one moment: tables in memory, and tables on disk by level.
+//! The engine's state at one moment: memtables, and tables on disk by level.
 //!
 //! ```text
 //!   tables in memory    newest first; the first is written to
@@ -6,8 +6,8 @@
 //!   level 1 to 6        tables that do not overlap, ascending; each level is larger than the one above
 //! ```
 //!
-//! A version is never changed. Who reads takes one, and finds all in it that was published before:
-//! what is newer of a key stands above what is older, and is looked at first.
+//! A version is immutable, and holds everything published before a reader took it. Newer data for a key lies above
+//! older data, and is searched first.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use super::memtable::{Memtable, Probe};
 use super::table::{Access, Table};
 use crate::{Cf, Result};
 
-/// How many levels there are.
+/// Number of levels.
 pub(super) const LEVELS: usize = 7;
 
 /// The tables of one column family.
@@ -112,7 +112,7 @@ pub(super) struct Version {
     pub(super) trees: [Arc<Tree>; Cf::ALL.len()],
 }
 
-/// What is looked for.
+/// The target of a lookup.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Wanted<'a> {
     pub(super) cf: Cf,
@@ -130,7 +130,7 @@ impl Version {
     pub(super) fn get(&self, wanted: Wanted<'_>, access: Access<'_>) -> Result<Option<Bytes>> {
         // stage 1e
         let Wanted { cf, key, seq } = wanted;
-        // What a removed range hides stands in the same table as the removal, or below it.
+        // Data hidden by a range tombstone is in the same table as the tombstone, or below it.
         let judge = |removed: u64, found: Option<(u64, Option<Bytes>)>| match found {
             Some((seq, value)) => Some(value.filter(|_| seq >= removed)),
             None => (removed > 0).then_some(None),

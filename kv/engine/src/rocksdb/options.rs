@@ -1,4 +1,4 @@
-//! The options of RocksDB that a server's owner may want to turn, and the settings for the rest.
+//! The tunable options of RocksDB, and fixed settings for the rest.
 
 use ::rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, DBRecoveryMode,

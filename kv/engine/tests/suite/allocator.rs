@@ -44,7 +44,7 @@ unsafe impl GlobalAlloc for Watched {
 #[global_allocator]
 static ALLOCATOR: Watched = Watched;
 
-/// Forgets what this thread has asked for.
+/// Resets the largest recorded request of this thread.
 pub(crate) fn forget() {
     LARGEST.set(0);
 }

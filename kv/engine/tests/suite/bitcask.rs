@@ -1,4 +1,4 @@
-//! What bitcask promises when disks, processes and threads misbehave.
+//! Bitcask's guarantees when disks, processes and threads misbehave.
 //!
 //! Everything here goes through the public API, on the file systems of `wal` that crash and fail.
 //! `CRASH_STATES`, `FAULT_BITS`, `CASES` and `SEED` make the suites larger or different; each suite

@@ -1,4 +1,4 @@
-//! What an engine holds, read in several ways, and short names for what tests write.
+//! An engine's contents, read in several ways, and shorthands for test writes.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

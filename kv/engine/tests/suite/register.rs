@@ -20,7 +20,7 @@ pub(crate) struct Operation {
     pub(crate) value: u64,
 }
 
-/// What an operation does.
+/// The type of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     Write,
@@ -67,7 +67,7 @@ pub(crate) fn check(history: &[Operation]) -> Result<(), String> {
         }
     }
     for cluster in clusters.values().filter(|cluster| !cluster.is_forward()) {
-        // The zones do not overlap: the one that begins last before this one decides.
+        // The zones do not overlap: the zone that begins last before this one decides.
         let before = forward.partition_point(|other| other.first_end < cluster.last_start);
         if let Some(zone) = before.checked_sub(1).map(|at| forward[at])
             && cluster.first_end < zone.last_start
@@ -193,7 +193,7 @@ mod tests {
         go(&mut history.to_vec(), 0)
     }
 
-    /// All small random histories get the answer that trying every order gives.
+    /// On small random histories, the checker agrees with brute force.
     #[test]
     fn agrees_with_trying_every_order() {
         let mut state = 1_u64;

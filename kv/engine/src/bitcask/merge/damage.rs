@@ -1,9 +1,9 @@
 //! Copying past damaged frames of a segment.
 //!
-//! A merge reads a segment frame by frame, and a damaged frame breaks the chain. Its hint still names
-//! every record, so the merge goes on where nothing is lost: if all values of the damaged frames that
-//! somebody can see are readable, such as after the damaged ones were overwritten. The damaged file goes
-//! with the merge. A segment without a hint, or with a value that is lost, stays as it is.
+//! A merge reads a segment frame by frame, and a damaged frame breaks the chain. Its hint still names every record, so
+//! the merge goes on where nothing is lost: if all values of the damaged frames that a reader can see are readable,
+//! such as after the damaged ones were overwritten. The damaged file goes with the merge. A segment without a hint, or
+//! with a value that is lost, stays as it is.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

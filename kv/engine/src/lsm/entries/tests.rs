@@ -1,4 +1,4 @@
-//! Blocks of entries against a sorted list, and bytes that are none.
+//! Blocks of entries against a sorted list, and malformed input.
 
 use super::super::salt::mix;
 use super::*;
@@ -81,7 +81,7 @@ fn a_block_is_a_sorted_list() {
     }
 }
 
-/// Uses a content in every way; errors are right.
+/// Runs every operation on a block's content; errors are acceptable.
 fn use_it(bytes: &[u8]) {
     let Ok(entries) = Entries::new(Bytes::copy_from_slice(bytes)) else { return };
     for (key, seq) in [(&b""[..], 0), (b"abab", 5), (b"b", u64::MAX), (b"zz", 1)] {

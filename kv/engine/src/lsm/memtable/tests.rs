@@ -1,4 +1,4 @@
-//! The table in memory against a sorted list, and readers beside a writer.
+//! The memtable against a sorted list, and readers beside a writer.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
@@ -156,7 +156,7 @@ fn removals_of_one_range_add_up() {
     assert_eq!(table.removals(), 50);
 }
 
-/// Readers meet whole nodes in order, and never miss one that was there before.
+/// Readers see complete nodes in order, and never miss a published one.
 #[test]
 fn readers_beside_a_writer_see_all_that_was_published() {
     let table = Arc::new(Memtable::new(1, 1 << 16));

@@ -106,7 +106,7 @@ impl TableCursor {
         Ok(Spot { number, group, block, entries })
     }
 
-    /// Goes on to the next block where one ended.
+    /// Advances to the next block where one ended.
     fn settle(&mut self) -> Result<()> {
         let Some(spot) = &self.spot else { return Ok(()) };
         if spot.entries.is_valid() {
@@ -140,7 +140,7 @@ impl TableCursor {
         Ok(())
     }
 
-    /// Goes on by one version in its direction.
+    /// Advances by one version in its direction.
     #[inline]
     pub(in super::super) fn advance(&mut self) -> Result<()> {
         let Direction::Forward = self.direction else { return self.back() };

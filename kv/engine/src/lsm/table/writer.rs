@@ -19,7 +19,7 @@ use super::Table;
 use crate::folder::{Folder, failed};
 use crate::{Cf, Result};
 
-/// Most blocks in a group.
+/// Maximum number of blocks in a group.
 const GROUP_BLOCKS: usize = 64;
 
 /// Bytes that are written at once.
@@ -32,7 +32,7 @@ const SYNC_BYTES: u64 = 8 << 20;
 /// How a table is laid out.
 #[derive(Clone, Copy, Debug)]
 pub(in super::super) struct Layout {
-    /// A block is ended once its content has so many bytes.
+    /// A block is finished once its content reaches this many bytes.
     pub(in super::super) block_bytes: usize,
     /// Whether blocks are compressed.
     pub(in super::super) compress: bool,
@@ -48,7 +48,7 @@ pub(in super::super) struct TableWriter {
     file: Arc<dyn File>,
     salt: Salt,
     layout: Layout,
-    /// What is not written yet, and where it goes.
+    /// Buffered bytes, and their offset in the file.
     buffer: Vec<u8>,
     offset: u64,
     /// Up to where the file is synced.
@@ -207,7 +207,7 @@ impl TableWriter {
         let low = lows.into_iter().min().expect("a table has a key or a range");
         let mut ends: Vec<Option<Bytes>> = Vec::new();
         if let Some((_, last)) = &self.keys {
-            // The next key that there can be.
+            // The smallest key after the last one.
             let mut next = last.clone();
             next.push(0);
             ends.push(Some(Bytes::from(next)));
@@ -230,7 +230,7 @@ impl TableWriter {
         self.write()?;
         self.sync()?;
         let groups = Index::take(&mut &groups[..]).expect("the index was just made");
-        // What is read later is read through a handle that cannot write.
+        // Later reads use a read-only handle.
         let file = self.folder.open(&self.path, OpenMode::Read)?;
         self.finished = true;
         Ok(Table {

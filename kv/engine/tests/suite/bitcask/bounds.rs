@@ -1,4 +1,4 @@
-//! What one call costs, counted in bytes and operations of the disk, whatever there is to merge.
+//! Bounds on the cost of one call, in bytes and disk operations, regardless of the merge backlog.
 
 use std::sync::Arc;
 

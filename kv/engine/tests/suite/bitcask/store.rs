@@ -1,4 +1,4 @@
-//! A small bitcask, and what the suites that know no engine need to know of it.
+//! A small bitcask, and its adapter for the engine-independent suites.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ pub(crate) use crate::content::{Content, FOLDER, delete, file_of, noise, put, se
 /// Whether a walk over keys needs no file.
 pub(crate) const KEYS_IN_MEMORY: bool = true;
 
-/// Most keys that are lost with one damaged place.
+/// Maximum number of keys that are lost with one damaged place.
 pub(crate) const LOST_MAX: usize = 8;
 
 /// Files of a new folder.

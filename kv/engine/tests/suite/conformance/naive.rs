@@ -11,7 +11,7 @@ use tinykv_engine::{
     Write,
 };
 
-/// What a naive engine does wrong.
+/// A deliberate bug in the naive engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Bug {
     ColumnFamiliesMixed,
@@ -62,11 +62,11 @@ type Cfs = [BTreeMap<Bytes, Bytes>; Cf::ALL.len()];
 pub(crate) struct Naive {
     bug: Option<Bug>,
     now: Arc<RwLock<Arc<Cfs>>>,
-    /// What was there before the last write, and what was deleted last.
+    /// The state before the last write, and the last deleted key.
     before: RwLock<Arc<Cfs>>,
     deleted: RwLock<Option<(Cf, Bytes)>>,
     batches: RwLock<u64>,
-    /// How many views were taken.
+    /// Number of views taken.
     views: AtomicU64,
 }
 

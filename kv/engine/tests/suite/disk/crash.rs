@@ -6,7 +6,7 @@
 //!
 //! - the content is what it was after some number of the writes, in order, each batch whole: at
 //!   least all that were acknowledged as durable, at most all that were begun;
-//! - a crash at each operation of this recovery, recovered again, gives the same content;
+//! - a crash at each operation of this recovery, recovered again, yields the same content;
 //! - a crash right after it loses nothing either, and what is written next is durable.
 
 use std::collections::HashMap;
@@ -17,7 +17,7 @@ use wal::{CrashPoint, Fs, MemFs};
 use super::script::{Promise, Recording, Script};
 use super::store::{Content, open, put, scripts, setting, write};
 
-/// How much was tried.
+/// Coverage counters.
 #[derive(Default)]
 struct Counts {
     points: usize,
@@ -32,7 +32,7 @@ struct Check<'a> {
     script: &'a Script,
     contents: Vec<Content>,
     counts: Counts,
-    /// What recovery made of each disk that was tried, by fingerprint.
+    /// The recovered content of each disk state tried, by fingerprint.
     recovered: HashMap<u64, Content>,
 }
 

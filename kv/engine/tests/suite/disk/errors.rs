@@ -49,7 +49,7 @@ impl Run {
         }
     }
 
-    /// What may be found after opening again.
+    /// Returns the contents allowed after reopening.
     fn allowed(&self) -> Vec<Content> {
         let mut allowed = vec![self.acknowledged.clone()];
         if let Some(unknown) = &self.unknown {
@@ -125,7 +125,7 @@ impl Run {
                 assert!(!self.poisoned, "{}: the error of a poisoned store", self.what);
                 self.failed = true;
                 if let Some(batch) = batch {
-                    // One that failed for sure before may be followed by one that is unknown.
+                    // A definite failure may be followed by a write with an unknown outcome.
                     self.unknown = Some(batch.clone());
                 }
             }
@@ -159,7 +159,7 @@ impl Run {
     }
 }
 
-/// Every `EVERY`-th operation of every script fails so. The answer is how many failures there were.
+/// Every `EVERY`-th operation of every script fails with `failure`. Returns the number of failures.
 fn sweep(op: FsOp, failure: Failure, sticky: bool) -> u64 {
     let mut fired = 0;
     for script in scripts() {
@@ -226,7 +226,7 @@ fn no_space_for_good() {
     assert!(sweep(FsOp::AnyChange, Failure::NoSpace, true) > 50);
 }
 
-/// Short and interrupted operations are finished by trying again: nobody notices.
+/// Short and interrupted operations are retried transparently.
 #[test]
 fn short_and_interrupted_operations_are_no_failures() {
     for (op, failure) in [

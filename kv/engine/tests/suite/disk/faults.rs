@@ -1,10 +1,9 @@
 //! One fault of a file at rest, at every place: never wrong data, never silently missing data.
 //!
-//! The store was closed, or its process was killed, and every write was acknowledged as durable. Then
-//! each sector of each file gets
-//! each damage: flipped bits (`FAULT_BITS` a sector, places from `SEED`), zeros, each older content,
-//! the content of another sector, an end of the file there, a failing read; and each file goes
-//! missing, and is found twice. What may come of it:
+//! The store was closed, or its process was killed, and every write was acknowledged as durable. Then each sector of
+//! each file gets each damage: flipped bits (`FAULT_BITS` a sector, places from `SEED`), zeros, each older content, the
+//! content of another sector, an end of the file there, a failing read; and each file goes missing, and is found twice.
+//! The allowed outcomes:
 //!
 //! - the right data;
 //! - an error that names the damaged file, from `open` or from the reads that need the place, while
@@ -64,7 +63,7 @@ struct Target {
     contents: Vec<Content>,
     /// Where the frames of the last writes stand: number of the write, file, bytes.
     extents: Vec<(usize, PathBuf, std::ops::Range<u64>)>,
-    /// What each sector held before.
+    /// Earlier contents of each sector.
     older: BTreeMap<(PathBuf, u64), Vec<Vec<u8>>>,
 }
 
@@ -132,7 +131,7 @@ impl Target {
         names.into_iter().map(|name| Path::new(FOLDER).join(name)).collect()
     }
 
-    /// Whether a damage of these bytes may cut the store back to so many writes.
+    /// Whether damage to these bytes may truncate the store to `to` writes.
     fn may_cut(&self, to: usize, path: &Path, damaged: &std::ops::Range<u64>) -> bool {
         (to + 1..self.contents.len()).all(|write| {
             self.extents.iter().any(|(number, file, bytes)| {
@@ -180,7 +179,7 @@ impl Case<'_> {
         }
     }
 
-    /// Looks at all keys. The answer is the content if nothing failed; wrong answers are panics.
+    /// Reads all keys. Returns the content if no read failed; panics on a wrong answer.
     fn look(&self, engine: &dyn Engine) -> Option<Content> {
         let wanted = self.target.content();
         match Content::read(engine) {
@@ -291,7 +290,7 @@ impl Case<'_> {
         };
         if content == *self.target.content() {
             outcomes.right += 1;
-            // Nobody has read every byte: a merge must not believe what a read would not.
+            // Not every byte has been read: a merge must not accept data that a read would reject.
             if let Err(error) = engine.merge() {
                 self.check_error(&error);
             }

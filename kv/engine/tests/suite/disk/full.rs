@@ -1,4 +1,4 @@
-//! A full disk of any size gives its space back: whatever is removed from it, as much can be put again.
+//! A full disk of any size reclaims space: as much can be put again as was removed.
 
 use std::path::Path;
 use std::sync::Arc;

@@ -15,7 +15,7 @@ use super::script::Recording;
 use super::store::{Content, FIRST_FILES, FOLDER, maintain, open, put, scripts, setting};
 use crate::allocator;
 
-/// Most bytes that opening these small folders may ask for at once.
+/// Maximum number of bytes that opening these small folders may ask for at once.
 const ALLOCATION_MAX: usize = 16 << 20;
 
 fn replace(fs: &MemFs, path: &Path, bytes: &[u8]) {

@@ -118,7 +118,7 @@ fn run(fs: Arc<dyn Fs>, folder: &std::path::Path, options: Options) {
         merges = merger.join().unwrap();
     });
     drop(engine);
-    // What is read after opening again belongs to the history too.
+    // Reads after reopening belong to the history too.
     let engine = open_at(fs, folder, options).unwrap();
     for key in 0..KEYS {
         let start = clock.now();

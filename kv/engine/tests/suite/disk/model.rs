@@ -25,7 +25,7 @@ pub(crate) enum Op {
     Reopen,
     /// A power loss, and what it keeps.
     Crash(u64),
-    /// A power loss during an operation of the store: after so many operations of the disk.
+    /// A power loss during a store operation, after the given number of disk operations.
     CrashIn(u64, u64, Batch),
 }
 
@@ -112,7 +112,7 @@ impl ReferenceStateMachine for Any {
 pub(crate) struct Store {
     fs: MemFs,
     engine: Option<Opened>,
-    /// Every content since the one that is durable for sure, which is the first; the last is now.
+    /// Every content from the last one known to be durable to the current one.
     contents: Vec<Content>,
     views: Vec<(Arc<dyn View>, Content)>,
 }

@@ -57,13 +57,13 @@ impl Script {
         contents
     }
 
-    /// How many writes the script has.
+    /// Number of writes in the script.
     pub(crate) fn writes(&self) -> usize {
         self.steps.iter().filter(|step| matches!(step, Step::Write(..))).count()
     }
 }
 
-/// What a run of a script has promised, as numbers of writes.
+/// The guarantees of a script run, as numbers of writes.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Promise {
     /// Operations of the file system before.
@@ -74,8 +74,8 @@ pub(crate) struct Promise {
     pub(crate) durable: usize,
 }
 
-/// Runs the steps, each by `each`, which may fail; after and before each step, `promised` is told
-/// what holds then. Ends with the first failure.
+/// Runs the steps until the first failure. Before and after each step, calls `promised` with the numbers of begun and
+/// of durable writes.
 pub(crate) fn run(
     script: &Script,
     fs: &Arc<dyn Fs>,
@@ -134,7 +134,7 @@ impl Recording {
         Recording { points: fs.recorded(), promises, fs }
     }
 
-    /// What was promised when so many operations were done.
+    /// Returns the promise in force after `operations` operations.
     pub(crate) fn promise(&self, operations: u64) -> Promise {
         let mut held = self.promises.iter().filter(|promise| promise.operations <= operations);
         *held.next_back().expect("the first promise comes before the first operation")

@@ -11,7 +11,7 @@ fn shared(fs: &MemFs) -> Arc<dyn Fs> {
     Arc::new(fs.clone())
 }
 
-/// What a view keeps from being merged away is not there again after a start.
+/// Data that a view keeps from being merged away does not reappear after a restart.
 #[test]
 fn a_removed_key_that_a_view_needs_does_not_come_back() {
     let mut range = Batch::new();

@@ -9,7 +9,7 @@ use wal::{Damage, ErrFs, Failure, Fault, Fs, FsOp, MemFs};
 
 use super::store::{FOLDER, Opened, Options, maintain, noise, put, roomy, small, write};
 
-/// Options with which nothing but full tables in memory makes a writer wait.
+/// Options with which nothing but full memtables makes a writer wait.
 fn calm() -> Options {
     Options { level0_slow: 100, level0_stop: 100, ..roomy() }
 }
@@ -72,8 +72,7 @@ fn a_scrub_finds_damage_behind_the_cache() {
     assert!(found.iter().all(|it| matches!(it.error, Error::Corrupt { .. })), "{found:?}");
 }
 
-/// What replaces a damaged table's keys, such as a copy of another store, ends the damage: the table goes
-/// without being read.
+/// Replacing a damaged table's keys, as with a copy from another store, clears the damage: the table is dropped unread.
 #[test]
 fn a_damaged_table_goes_once_all_in_it_is_removed() {
     let fs = MemFs::new();
@@ -95,7 +94,7 @@ fn a_damaged_table_goes_once_all_in_it_is_removed() {
     assert_eq!(all().unwrap(), [("key 07".into(), "new".into())]);
 }
 
-/// A table that was written and cannot be opened, since too many files are, goes.
+/// A new table that cannot be opened because too many files are open is removed.
 #[test]
 fn a_table_that_cannot_be_opened_leaves_no_file() {
     let memory = MemFs::new();
@@ -114,8 +113,7 @@ fn a_table_that_cannot_be_opened_leaves_no_file() {
     assert_eq!(tables(&memory).len(), 1);
 }
 
-/// After a failed sync of the folder nobody knows which names are durable, and another sync would not
-/// tell.
+/// After a failed folder sync it is unknown which names are durable, and a retry would not tell.
 #[test]
 fn a_failed_sync_of_the_folder_is_not_tried_again() {
     for rotated in [false, true] {

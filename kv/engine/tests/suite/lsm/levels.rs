@@ -11,7 +11,7 @@ use super::crash::check_named;
 use super::script::{Script, Step, common, delete_range, large};
 use super::store::{Content, FOLDER, Options, delete, maintain, noise, open, open_at, put, small};
 
-/// Tables in memory fill, are written, and are merged, while writes go on.
+/// Memtables fill, are written, and are merged, while writes go on.
 fn flushes() -> Script {
     let mut script = Script::new("flushes");
     for round in 0..8 {

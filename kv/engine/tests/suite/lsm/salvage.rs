@@ -1,4 +1,4 @@
-//! What is rescued from a folder that lost its manifest, or the end of a table.
+//! Salvage of a folder that lost its manifest, or the end of a table.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -130,7 +130,7 @@ fn fill(engine: &Opened, keys: std::ops::Range<u64>) {
     }
 }
 
-/// What was removed, by keys or by a range, leaves nothing once all is merged.
+/// Point and range deletes leave nothing behind after a full merge.
 #[test]
 fn removed_keys_and_removals_leave_nothing() {
     for by_range in [false, true] {
@@ -242,8 +242,7 @@ fn removed_ranges_on_several_levels_and_views() {
     check(&*engine.view().unwrap(), &model, &mut state, "at last");
 }
 
-/// What is in memory is answered without the disk: tables in memory, cached blocks, and filters that say
-/// that a key is absent.
+/// Reads need no disk when served by memtables, cached blocks, or filters that rule the key out.
 #[test]
 fn reads_from_memory_do_not_wait() {
     let fs = MemFs::new();
@@ -372,7 +371,7 @@ fn a_clean_end_vouches_for_the_last_batch() {
     }
 }
 
-/// Filters tell that a key has nothing in a table in memory: a removal is something.
+/// A memtable's filter must include tombstones.
 #[test]
 fn a_removal_in_memory_hides_what_tables_hold() {
     let engine = open(shared(&MemFs::new())).unwrap();
@@ -401,7 +400,7 @@ fn versions_of_a_key_go_on_in_the_next_group() {
     }
 }
 
-/// Bytes of a file that a crash left would look right in a new file of the same number.
+/// Bytes of a file that a crash left would look valid in a new file of the same number.
 #[test]
 fn numbers_of_leftovers_are_not_given_again() {
     let fs = MemFs::new();
