@@ -1,5 +1,5 @@
-//! Single calls on every backend, as criterion measures them: one thread, a store that fits in the
-//! cache, writes that nobody waits for.
+//! Single calls on every backend, as criterion measures them: one thread, a store that fits in the cache, unsynced
+//! writes.
 //!
 //! `cargo bench --package tinykv-bench -- 'get hit'` compares one call; the keys and values are
 //! those of the bench.

@@ -22,7 +22,7 @@ mod redb;
 mod rocksdb;
 mod sled;
 
-/// What a backend is told when it is opened.
+/// Settings for opening a backend.
 #[derive(Clone, Copy, Debug)]
 pub struct Settings {
     /// The durability of the writes to come, for engines that must know it beforehand.
@@ -54,7 +54,7 @@ pub enum Matters {
 }
 
 impl Matters {
-    /// Whether it does where this is asked, at this level if writes are.
+    /// Whether the caveat applies to a question; `level` is `None` for reads.
     fn here(self, question: &str, level: Option<Level>) -> bool {
         match self {
             Matters::Always => true,
@@ -70,12 +70,12 @@ impl Matters {
 /// The question about space.
 pub const SPACE: &str = "space amplification";
 
-/// Something that a backend cannot promise of what the others do.
+/// A guarantee of the other backends that this one lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Caveat {
     /// Where it matters.
     pub matters: Matters,
-    /// What it is.
+    /// The description.
     pub text: &'static str,
 }
 
@@ -85,7 +85,7 @@ impl Caveat {
     }
 }
 
-/// What those cannot promise whose thread syncs twice a second what waits in the process.
+/// The caveat of backends that buffer writes in the process and sync twice a second.
 const HALF_A_SECOND: &str =
     "writes wait in the process: a kill loses those of the last half second";
 
@@ -96,7 +96,7 @@ pub struct Backend {
     pub name: &'static str,
     /// The structure that it keeps data in.
     pub family: &'static str,
-    /// What it cannot promise of what the others do; it stands beside its bars.
+    /// The guarantees that it lacks; shown beside its bars.
     pub caveats: &'static [Caveat],
     /// Whether its data survives the process.
     pub persistent: bool,
@@ -105,8 +105,7 @@ pub struct Backend {
 }
 
 impl Backend {
-    /// What it cannot promise that matters where a question is asked at a level; none is one of
-    /// reads.
+    /// Returns the caveats that apply to a question at a level; `None` means a question about reads.
     pub fn caveats_at(
         &self,
         question: &str,

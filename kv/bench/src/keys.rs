@@ -47,7 +47,7 @@ pub fn value(number: u64, version: u64, bytes: usize) -> Bytes {
     value.into()
 }
 
-/// Whether a value is one that was written to this key.
+/// Whether a value was written to this key.
 pub fn is_value_of(number: u64, value: &[u8], bytes: usize) -> bool {
     value.len() == bytes && value[..8] == number.to_be_bytes()
 }
@@ -93,7 +93,7 @@ impl Picker {
         }
     }
 
-    /// Whether something with this chance in a hundred happens.
+    /// Returns `true` with a probability of `percent` in 100.
     pub fn chance(&mut self, percent: u32) -> bool {
         self.rng.random_range(0..100) < percent
     }

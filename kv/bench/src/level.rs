@@ -34,7 +34,7 @@ impl Level {
         }
     }
 
-    /// What an engine is asked for.
+    /// The durability requested from the engine.
     pub fn durability(self) -> Durability {
         match self {
             Level::PerWrite | Level::PerBatch => Durability::Always,
@@ -43,7 +43,7 @@ impl Level {
         }
     }
 
-    /// How many keys one batch has.
+    /// Number of keys per batch.
     pub fn batch_keys(self) -> usize {
         match self {
             Level::PerBatch => 100,

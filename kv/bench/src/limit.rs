@@ -1,4 +1,4 @@
-//! What happens when the keys no longer fit in memory.
+//! Behaviour when the keys no longer fit in memory.
 //!
 //! For each backend a process with a limit of memory sets keys in random order, in synced batches. A second one opens
 //! the store under the same limit, reads and scans. Then acknowledged keys are checked without the limit.

@@ -1,4 +1,4 @@
-//! What one run of one question found.
+//! The result of one run of one question.
 
 use std::time::{Duration, Instant};
 
@@ -26,7 +26,7 @@ pub struct Measurement {
     pub figure: f64,
     /// Its unit.
     pub unit: Unit,
-    /// How long single operations took, where that was taken.
+    /// Latency of single operations, if measured.
     pub latency: Option<Latency>,
 }
 
@@ -60,9 +60,9 @@ impl Unit {
 pub struct Latency {
     /// The median.
     pub p50: f64,
-    /// Of a hundred, the slowest.
+    /// The 99th percentile.
     pub p99: f64,
-    /// Of a thousand, the slowest.
+    /// The 99.9th percentile.
     pub p999: f64,
     /// The slowest.
     pub max: f64,
@@ -98,7 +98,7 @@ impl Recorder {
         out
     }
 
-    /// How long it has run.
+    /// Time since the start.
     pub fn elapsed(&self) -> Duration {
         self.started.elapsed()
     }

@@ -1,4 +1,4 @@
-//! What the kernel counts of this process.
+//! Kernel counters for this process.
 
 use std::fs;
 use std::io::Result;

@@ -1,5 +1,5 @@
-//! What is running, and how long it will take: a bar on a terminal, and elsewhere, as in the log of a
-//! CI run, a line whenever another question begins.
+//! The current job and the remaining time: a bar on a terminal, and elsewhere, as in the log of a CI run, a line
+//! whenever another question begins.
 
 use std::io::{Write, stderr};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};
 
-/// How far a run is.
+/// The progress of a run.
 #[derive(Debug)]
 pub(crate) struct Progress {
     bar: ProgressBar,

@@ -20,10 +20,10 @@ use crate::scale::Scale;
 /// The backend that the others are compared with.
 const OURS: &str = "bitcask";
 
-/// All that a run found, and on what.
+/// All results of a run, and its environment.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Results {
-    /// How large it was.
+    /// The scale of the run.
     pub scale: Scale,
     /// The processor, cores and kernel.
     pub machine: String,
@@ -32,7 +32,7 @@ pub struct Results {
 }
 
 impl Results {
-    /// What was found on this machine.
+    /// Creates results labelled with this machine.
     pub fn new(scale: Scale, found: Vec<Measurement>) -> Results {
         Results { scale, machine: machine(), found }
     }
@@ -48,8 +48,7 @@ fn machine() -> String {
     format!("{cpu}, {cores} cores, Linux {}", read("/proc/sys/kernel/osrelease").trim())
 }
 
-/// One comparison: what may stand beside each other, that is one question at one level of
-/// durability with one size of values.
+/// A group of comparable figures: one question, one durability level, one value size.
 #[derive(Debug)]
 struct Group {
     question: String,
@@ -68,8 +67,7 @@ struct Group {
 struct Cell {
     figure: f64,
     latency: Option<Latency>,
-    /// How far bitcask is ahead: the median of the ratios of each round, since what disturbs a
-    /// round disturbs both.
+    /// Bitcask's lead: the median of the per-round ratios, since noise in a round affects both backends.
     ratio: Option<f64>,
     /// The same for the median call, which other loads of the machine disturb least.
     call_ratio: Option<f64>,
@@ -88,7 +86,7 @@ impl Group {
         name.replace(|c: char| !c.is_ascii_alphanumeric(), "-")
     }
 
-    /// What a backend cannot promise that matters here.
+    /// Returns the caveats of a backend that apply to this comparison.
     fn caveats(&self, name: &str) -> Vec<&'static str> {
         backend::named(name)
             .map_or_else(Vec::new, |it| it.caveats_at(&self.question, self.level).collect())
@@ -159,7 +157,7 @@ fn median(mut rounds: Vec<Measurement>) -> Cell {
     Cell { figure: middle.figure, latency: middle.latency, ratio: None, call_ratio: None }
 }
 
-/// How far ours is ahead of theirs, if neither has a zero.
+/// Returns the median ratio by which ours leads theirs, if neither figure is zero.
 fn median_ratio(
     ours: &[Measurement],
     theirs: &[Measurement],

@@ -123,7 +123,7 @@ impl Options {
 }
 
 impl Job {
-    /// What is compared, in words.
+    /// Describes the comparison.
     fn question(&self) -> String {
         format!("{} {} {} B", self.script_name(), self.level.name(), self.value_bytes)
     }

@@ -1,4 +1,4 @@
-//! How large the bench is.
+//! The scale of the bench.
 
 use std::time::Duration;
 
@@ -11,11 +11,11 @@ pub struct Scale {
     pub keys: u64,
     /// Writes of a fill in which each write is synced.
     pub synced_keys: u64,
-    /// How long a question without a natural end runs.
+    /// Duration of an open-ended measurement.
     pub duration: Duration,
     /// Bytes that an engine may cache, but for the question that is about a small cache.
     pub cache_bytes: usize,
-    /// How often everything runs; the figures are medians.
+    /// Number of rounds; the figures are medians.
     pub rounds: u32,
 }
 

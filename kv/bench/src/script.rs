@@ -1,4 +1,4 @@
-//! What one process measures on one store: each script answers a few questions of the bench.
+//! The measurements of one process on one store: each script answers a few questions of the bench.
 //!
 //! A script runs in a process of its own, so that memory and written bytes are its own, and so that
 //! a store can be killed. Every value that a script reads is checked.
@@ -63,7 +63,7 @@ pub enum Script {
     Memory,
 }
 
-/// What a script runs on.
+/// The environment of a script.
 #[derive(Debug)]
 pub struct Bench {
     /// The backend under test.
@@ -72,11 +72,11 @@ pub struct Bench {
     pub level: Level,
     /// Bytes of a value.
     pub value_bytes: usize,
-    /// How large everything is.
+    /// The scale of the run.
     pub scale: Scale,
     /// The folder of the store.
     pub path: PathBuf,
-    /// Which random numbers.
+    /// The random seed.
     pub seed: u64,
     found: Vec<Measurement>,
 }

@@ -19,14 +19,14 @@ use crate::backend::{self, Backend, Settings};
 use crate::keys;
 use crate::level::Level;
 
-/// How many writes (or batches) are counted.
+/// Number of writes (or batches) traced.
 pub const WRITES: u64 = 100;
 
 /// The calls that are looked at.
 const CALLS: [&str; 4] = ["fsync", "fdatasync", "msync", "sync_file_range"];
 
-/// What the process prints before its writes, after them, and after the time in which the level
-/// `interval` must have synced.
+/// Markers that the process prints before its writes, after them, and after the time in which the level `interval` must
+/// have synced.
 const MARKS: [&str; 3] = ["writes begin", "writes end", "a second is over"];
 
 /// Which backends.

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use tinykv_bench::backend::{self, Settings};
 use tinykv_bench::level::Level;
 
-/// An empty folder, and what opens a store in it.
+/// Creates an empty folder, and returns a function that opens a store in it.
 fn open(name: &str) -> Open {
     let backend = backend::named(name).unwrap();
     let folder = TempDir::new().unwrap();

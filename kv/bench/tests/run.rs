@@ -11,7 +11,7 @@ use serde_json::Value;
 use tempfile::TempDir;
 use tinykv_bench::backend;
 
-/// Runs the program in a folder, and gives the figures of its `results.json`.
+/// Runs the program in a folder, and returns the figures of its `results.json`.
 fn run(folder: &Path, flags: &[&str]) -> Vec<Value> {
     let output = Command::new(env!("CARGO_BIN_EXE_tinykv-bench"))
         .args(["run", "--keys=2000", "--duration-ms=1", "--value-bytes=100"])
@@ -95,7 +95,7 @@ fn the_report_is_there(report: &Path, all: &[backend::Backend]) {
     }
     let fill = std::fs::read_to_string(report.join("fill-100-per-write.svg")).unwrap();
     assert!(fill.contains("durability per-write"), "{fill}");
-    // What matters only for writes that nobody waits for does not stand beside those of others.
+    // Caveats about unsynced writes do not appear on charts of synced writes.
     assert!(!fill.contains("a kill loses"), "{fill}");
     let fill = std::fs::read_to_string(report.join("fill-100-interval.svg")).unwrap();
     assert!(fill.contains("a kill loses"), "{fill}");

@@ -1,8 +1,8 @@
-//! fjall: a log-structured merge tree. It does not sync by itself, so at the level `interval` a
-//! thread persists its journal twice a second.
+//! fjall: a log-structured merge tree. It does not sync automatically, so at the level `interval` a thread persists its
+//! journal twice a second.
 //!
-//! A write that nobody waits for is handed to the operating system before the call returns, as
-//! fjall does by itself for single writes, and as bitcask and RocksDB do.
+//! An unsynced write is handed to the operating system before the call returns, as fjall does by default for single
+//! writes, and as bitcask and RocksDB do.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -110,7 +110,7 @@ impl Engine for Fjall {
     fn write(&self, batch: Batch, durability: Durability) -> engine::Result<()> {
         let writes = without_range_deletes(batch, |cf, range| self.stored(cf, range))?;
         match (&writes[..], durability) {
-            // What fjall has for single writes is faster than a batch of one.
+            // fjall's single-write API is faster than a batch of one.
             ([write], Durability::Interval | Durability::Never) => self.write_one(write)?,
             (writes, _) => self.write_all(writes, durability)?,
         }

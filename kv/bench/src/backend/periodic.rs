@@ -1,4 +1,4 @@
-//! A thread that does something twice a second, for engines that do not sync by themselves.
+//! A thread that runs an action twice a second, for engines without a background sync.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;

@@ -158,7 +158,7 @@ impl Engine for Redb {
     }
 
     fn merge(&self) -> engine::Result<()> {
-        // `compact` needs the database for itself; a shared engine cannot give it.
+        // `compact` needs exclusive access to the database, which a shared engine cannot provide.
         Ok(())
     }
 

@@ -45,10 +45,10 @@ const FLUSH_MS: u64 = 500;
 fn open(path: &Path, settings: Settings) -> Result<Arc<dyn Engine>> {
     let flush = match settings.level {
         Level::Interval | Level::None => Some(FLUSH_MS),
-        // Every write flushes by itself.
+        // Every write flushes explicitly.
         Level::PerWrite | Level::PerBatch => None,
     };
-    // What sled calls the file of its log.
+    // sled's log file.
     let log = path.join("db");
     // A store that was just closed may still hold its lock, until a thread of sled's has ended
     // (spacejam/sled#1289); `open` would not wait.
@@ -143,7 +143,7 @@ impl Engine for Sled {
     }
 
     fn merge(&self) -> engine::Result<()> {
-        // sled cleans its log by itself, and offers no call for it.
+        // sled cleans its log automatically, and has no API to trigger it.
         Ok(())
     }
 

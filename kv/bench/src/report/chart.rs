@@ -99,7 +99,7 @@ fn longest(mut figures: Vec<f64>) -> f64 {
     figures.get(last).copied().unwrap_or(0.0).max(f64::MIN_POSITIVE)
 }
 
-/// Bars that are more than so many times as long as the next one are cut.
+/// A bar is cut if it exceeds the next one by more than this factor.
 const CUT_ABOVE: f64 = 3.0;
 
 /// The gap in a bar that is cut.
@@ -112,7 +112,7 @@ fn gap(y: f64) -> String {
 /// A note, and the backends that it is about.
 type Note = (Vec<&'static str>, &'static str);
 
-/// What the backends of a chart cannot promise, each note once.
+/// Returns the caveats of a chart's backends, without duplicates.
 fn notes(group: &Group) -> Vec<Note> {
     let mut notes: Vec<Note> = Vec::new();
     for &name in &group.backends {

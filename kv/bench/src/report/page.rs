@@ -61,7 +61,7 @@ td+td{{text-align:center;width:11%;border:1px solid #fff}}</style>
     out
 }
 
-/// What a question asks, for those who see its chart.
+/// Explains a question to readers of its chart.
 fn explain(question: &str) -> &'static str {
     match question {
         "fill" => {

@@ -90,7 +90,7 @@ fn write_all(
     Ok(recorder)
 }
 
-/// Reads a sample of the keys: a fill that loses some is none.
+/// Reads a sample of the keys to check that the fill did not lose them.
 fn verify(bench: &Bench, engine: &dyn Engine, keys: u64) -> Result<()> {
     (0..keys).step_by((keys / 1_000).max(1) as usize).try_for_each(|n| bench.read(engine, n))
 }

@@ -1,8 +1,7 @@
-//! What a killed process loses: it wrote at a level of durability, and was killed right after.
+//! Writes lost at each durability level when the process is killed right after writing.
 //!
-//! This is no power loss: what the operating system has, it keeps. Nothing may be lost where each
-//! write, or batch, is synced; at the other levels the figure tells which engines keep writes in
-//! their own memory.
+//! This is not a power loss: the page cache survives. Nothing may be lost where each write, or batch, is synced; at the
+//! other levels the figure tells which engines keep writes in their own memory.
 
 use anyhow::{Result, ensure};
 use engine::Cf;

@@ -10,7 +10,7 @@ use engine::{Batch, Cf};
 use super::Bench;
 use crate::keys;
 
-/// What the maker prints once the store is as asked for.
+/// The line that the maker prints once the store is ready.
 const MADE: &str = "made";
 
 /// What the maker does.
@@ -56,7 +56,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Has a second process make the store of this bench, and waits for its end.
+    /// Creates this bench's store in a second process, and waits for it to exit.
     pub(super) fn have_made(&self, what: Make) -> Result<()> {
         let what_name = what.to_possible_value().expect("none is skipped");
         let mut maker = Command::new(std::env::current_exe()?)

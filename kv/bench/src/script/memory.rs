@@ -13,7 +13,7 @@ use crate::process;
 /// Bytes of the cache.
 const CACHE_BYTES: usize = 8 << 20;
 
-/// How many keys are read.
+/// Number of keys to read.
 const READS: u64 = 20_000;
 
 pub(super) fn run(bench: &mut Bench) -> Result<()> {

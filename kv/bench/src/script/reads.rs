@@ -8,7 +8,7 @@ use super::writers::{THREADS, on_threads, threads_text};
 use crate::keys::{self, KEY_BYTES, Picker, Popularity};
 use crate::measurement::{Latency, Recorder};
 
-/// In the question about a small cache, the data is so many times larger.
+/// Ratio of data size to cache size in the small-cache question.
 const TIMES_CACHE: u64 = 8;
 
 /// The least that every engine takes as a cache.
@@ -46,8 +46,7 @@ pub(super) fn small_cache(bench: &mut Bench) -> Result<()> {
     points(bench, &*engine, "point reads, cache an eighth of the data")
 }
 
-/// Reads every key once: what an engine caches when it reads is as warm then as what others cache
-/// when they write.
+/// Reads every key once, so that engines that cache on read are as warm as those that cache on write.
 fn warm_up(bench: &Bench, engine: &dyn Engine) -> Result<()> {
     keys::shuffled(bench.scale.keys, bench.seed).try_for_each(|number| bench.read(engine, number))
 }

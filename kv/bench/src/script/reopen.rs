@@ -1,4 +1,4 @@
-//! How long a store takes to open, after it was closed and after its process was killed.
+//! Time to open a store, after a clean close and after a kill.
 
 use std::time::Instant;
 

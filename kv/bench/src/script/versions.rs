@@ -7,7 +7,7 @@ use super::Bench;
 use crate::keys::{self, KEY_BYTES};
 use crate::measurement::Recorder;
 
-/// Versions of each key, and the one that is read.
+/// Number of versions per key, and the version to read.
 const VERSIONS: u64 = 8;
 const VISIBLE: u64 = 5;
 
