@@ -21,7 +21,7 @@ const TABLE: &str = "docs/course/arrows.toml";
 
 type Lists = BTreeMap<String, Vec<String>>;
 
-/// What `arrows.toml` holds; the comments there say what each part means.
+/// The contents of `arrows.toml`; its comments explain each part.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 struct Table {
@@ -145,7 +145,7 @@ fn compare(table: &Table, order: &[&str], arrows: &[Arrow]) -> Vec<Finding> {
     findings
 }
 
-/// Lines about arrows that the table allows and nobody uses.
+/// Returns a message for each arrow that is allowed but unused.
 fn unused(table: &Table, arrows: &[Arrow]) -> Vec<String> {
     let used: BTreeSet<(&str, &str)> =
         arrows.iter().map(|arrow| (arrow.from.as_str(), arrow.to.as_str())).collect();

@@ -59,7 +59,7 @@ pub(crate) fn run(metadata: &Metadata) -> Result<bool> {
     Ok(crate::report("docs", &findings))
 }
 
-/// Runs the blocks of a page; returns how many commands that were, and what is not as it says.
+/// Runs the blocks of a page; returns the number of commands and the mismatches.
 fn run_page(metadata: &Metadata, file: &Path, page: &Page) -> Result<(usize, Vec<Finding>)> {
     let mut session = Session::new(&metadata.target_directory)?;
     let mut findings = Vec::new();

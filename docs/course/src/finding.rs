@@ -1,4 +1,4 @@
-//! What a check found: where, what is wrong, and what to do instead.
+//! A finding of a check: location, problem and remedy.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -10,7 +10,7 @@ pub(crate) struct Finding {
     pub(crate) file: PathBuf,
     /// The line, from 1; 0 if the finding is about the whole file.
     pub(crate) line: usize,
-    /// What is wrong, and what to do instead.
+    /// The problem and its remedy.
     pub(crate) what: String,
 }
 

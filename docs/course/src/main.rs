@@ -97,12 +97,12 @@ fn main() -> Result<ExitCode> {
     Ok(if good { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// What only tells something has nothing to find wrong.
+/// Informational tasks have no findings, so they always pass.
 fn done((): ()) -> bool {
     true
 }
 
-/// Prints what was found; true if that is nothing.
+/// Prints the findings; returns `true` if there are none.
 fn report(task: &str, findings: &[Finding]) -> bool {
     for finding in findings {
         println!("{finding}");

@@ -5,10 +5,9 @@
 //! into a copy of the workspace, all at once, each behind a switch that the environment variable
 //! `TINYKV_MUTANT` turns on; so one build serves all of them.
 //!
-//! The suites run without a bug, which must be green. Then they run once a bug, the quickest program
-//! first, until the first test fails. A bug with a stage must be noticed by the suite of that stage,
-//! which is what a learner has. A bug that no test notices makes the whole run fail, and so does one
-//! that makes a test hang: a time limit is not a verdict.
+//! The suites run without a bug, which must be green. Then they run once a bug, the quickest program first, until the
+//! first test fails. A bug with a stage must be noticed by the suite of that stage, which is what a learner has. A bug
+//! that no test notices makes the whole run fail, as does a bug that makes a test hang: a time limit is not a verdict.
 //!
 //! In a learner's tree the bugs are woven into the packed solution, and the learner's own tests are tried on
 //! them beside the suite of the stage.
@@ -80,7 +79,7 @@ struct Chosen<'a> {
     bugs: Vec<(&'a str, &'a Bug)>,
 }
 
-/// A bug, and what came of it.
+/// A bug and its verdict.
 struct Tried {
     /// The short name of its package.
     package: String,
@@ -305,7 +304,7 @@ fn try_bug<'a>(name: &str, programs: impl Iterator<Item = &'a (f64, Program)>) -
     Ok(Verdict::Passed)
 }
 
-/// Runs all programs with one bug on, and returns what each that notices says.
+/// Runs all programs with one bug enabled, and returns the verdict of each that catches it.
 fn noticing<'a>(name: &str, programs: impl Iterator<Item = &'a (f64, Program)>) -> Result<String> {
     let mut verdicts = Vec::new();
     for (seconds, program) in programs {

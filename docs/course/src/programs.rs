@@ -1,4 +1,4 @@
-//! Test programs: what `cargo test` builds, found in what it says about that.
+//! Test programs built by `cargo test`, located through its messages.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -21,7 +21,7 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    /// Finds the test programs among what cargo says that it built in the tree at `root`.
+    /// Finds the test programs in cargo's build messages for the tree at `root`.
     pub(crate) fn find(
         messages: &[Value],
         metadata: &Metadata,

@@ -79,7 +79,7 @@ pub(crate) fn diff(metadata: &Metadata, stage: &str) -> Result<()> {
     Ok(())
 }
 
-/// What known bugs are woven into.
+/// The tree into which known bugs are woven.
 pub(crate) struct Tested {
     pub(crate) tree: Files,
     /// The tree with the lists of bugs.

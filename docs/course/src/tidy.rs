@@ -1,7 +1,7 @@
-//! The rules of the house that a look at the text can check.
+//! Project rules that can be checked on the source text.
 //!
-//! What clippy can check (functions of at most 70 lines, no `unwrap`, no `dbg!`, no sleep) it
-//! checks; see `clippy.toml` and the lints in the root manifest.
+//! Clippy checks the rules that it can (functions of at most 70 lines, no `unwrap`, no `dbg!`, no sleep); see
+//! `clippy.toml` and the lints in the root manifest.
 
 mod links;
 mod manifests;

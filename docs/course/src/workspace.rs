@@ -1,4 +1,4 @@
-//! What cargo and git know about the workspace.
+//! Workspace metadata from cargo.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -21,7 +21,7 @@ use anyhow::Result;
 use crate::Finding;
 use modules::Modules;
 
-/// Which file names what of which other file, in one crate: the arrows of [`Modules`].
+/// The names that each file of a crate uses from each other file: the arrows of [`Modules`].
 type Ties = BTreeMap<(usize, usize), BTreeSet<String>>;
 
 /// The text of a file, given its path below the root of the workspace.

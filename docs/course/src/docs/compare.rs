@@ -1,11 +1,11 @@
-//! Whether what was printed is what the page shows.
+//! Compares actual output with the output shown on the page.
 
-/// What is different, if anything is: the first line that does not fit.
+/// Describes the first mismatching line, if any.
 pub(super) fn difference(expected: &[String], printed: &[String]) -> Option<String> {
     if fits(expected, printed) {
         return None;
     }
-    // The longest beginning that still fits tells where the two part.
+    // The longest matching prefix shows where the two diverge.
     let most = (0..=expected.len()).rev().find(|&count| {
         (0..=printed.len()).any(|lines| fits(&expected[..count], &printed[..lines]))
     });

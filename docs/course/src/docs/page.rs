@@ -11,7 +11,7 @@ pub(super) struct Page {
 pub(super) struct Block {
     /// The line of the opening fence, from 1.
     pub(super) line: usize,
-    /// What the comments before it say.
+    /// Directives from the preceding comments.
     pub(super) directives: Vec<Directive>,
     pub(super) steps: Vec<Step>,
 }
@@ -25,7 +25,7 @@ pub(super) struct Step {
     pub(super) output: Vec<String>,
 }
 
-/// What a comment `<!-- course: .. -->` says about the block below it.
+/// A directive `<!-- course: .. -->` for the block below it.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Directive {
     /// Its last command starts a server.

@@ -19,7 +19,7 @@ const MARK: &str = "\u{1}";
 /// Seconds that a block, or the start of a server, may take before it counts as hanging.
 const SECONDS_MAX: u64 = 600;
 
-/// What the blocks of a page share.
+/// State shared by the blocks of a page.
 #[derive(Debug)]
 pub(super) struct Session {
     folder: tempfile::TempDir,

@@ -23,7 +23,7 @@ use serde::Deserialize;
 /// The name of the file.
 pub(crate) const FILE: &str = "mutants.toml";
 
-/// What a `mutants.toml` holds.
+/// The contents of a `mutants.toml`.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct List {
@@ -34,11 +34,11 @@ pub(crate) struct List {
     pub(crate) designs: BTreeMap<String, Bug>,
 }
 
-/// A bug on purpose.
+/// A deliberate bug.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "Table")]
 pub(crate) struct Bug {
-    /// What is wrong when it is on, in one sentence.
+    /// A one-sentence description of the bug.
     pub(crate) story: String,
     /// The stage of the course whose suite must notice; `None` if any test may.
     pub(crate) stage: Option<String>,
@@ -46,7 +46,7 @@ pub(crate) struct Bug {
     pub(crate) suites: Vec<String>,
     /// The feature without which the code is not built; the suites are built with it too.
     pub(crate) with: Option<String>,
-    /// What it replaces; empty for a bug that still is a switch in the source.
+    /// Its edits; empty for a bug that is still a switch in the source.
     pub(crate) edits: Vec<Edit>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct Edit {
     pub(crate) file: PathBuf,
     /// A text that occurs exactly once in the file.
     pub(crate) old: String,
-    /// What stands there when the bug is on.
+    /// The replacement text when the bug is enabled.
     pub(crate) new: String,
 }
 

@@ -12,7 +12,7 @@ use crate::workspace::Metadata;
 /// The page.
 const PAGE: &str = "docs/book/src/known-bugs.md";
 
-/// What stands before the tables.
+/// The text before the tables.
 const HEAD: &str = "\
 # What the suites catch
 

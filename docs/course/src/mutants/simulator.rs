@@ -80,7 +80,7 @@ fn first_failing(program: &Path, bug: &str, seeds: u64) -> Result<Option<(u64, S
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;
     let lines = BufReader::new(child.stdout.take().context("no output to read")?).lines();
     let found = lines.map_while(Result::ok).find_map(|line| failing(&line));
-    // What the simulator still does is to shrink the failure, which nobody is going to look at.
+    // The simulator would go on to shrink the failure, which is not needed here.
     child.kill()?;
     let status = child.wait()?;
     anyhow::ensure!(

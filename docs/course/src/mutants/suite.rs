@@ -14,20 +14,20 @@ use super::woven::Woven;
 use crate::programs::{Program, kill};
 use crate::workspace::Metadata;
 
-/// How the verdict on a bug begins that no test has noticed.
+/// Prefix of the verdict on a bug that no test caught.
 pub(crate) const NOT_CAUGHT: &str = "NOT CAUGHT";
 
 /// The suites of stages, as cargo names several test programs.
 pub(crate) const OF_STAGES: &str = "stage_*";
 
-/// What a run of a program, or of many, came to.
+/// The result of running one or more programs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// All tests passed: a bug that was on was not noticed.
     Passed,
     /// This test failed.
     Failed { program: String, test: String },
-    /// Nothing more happened for too long, which proves nothing.
+    /// The run timed out, which proves nothing.
     Hung { program: String },
 }
 
@@ -74,13 +74,13 @@ impl Program {
         Ok((verdict, start.elapsed().as_secs_f64()))
     }
 
-    /// Reads what a running program prints until it fails or ends, and ends it.
+    /// Reads a program's output until it fails or exits, then stops it.
     fn watch(&self, child: &mut Child, deadline: Instant) -> Result<Verdict> {
         let stdout = child.stdout.take().context("no output to read")?;
         let (sender, lines) = mpsc::channel();
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                // Nobody listens any more once a test has failed.
+                // The receiver is gone once a test has failed.
                 let _ = sender.send(line);
             }
         });
@@ -113,7 +113,7 @@ impl Program {
     }
 }
 
-/// How long a run may take: a bug may slow it down, but not without end.
+/// Returns the time limit of a run, allowing for a bug that slows it down.
 fn limit(seconds: Option<f64>) -> Duration {
     Duration::from_secs_f64(seconds.map_or(1200.0, |seconds| 60.0 + 20.0 * seconds))
 }
@@ -131,9 +131,9 @@ mod tests {
     use super::{Verdict, failed};
     use crate::programs::Program;
 
-    /// A program that the shell stands in for, as its tests are those of a script. Another process
-    /// writes it: were it open for writing here, a child of a test that runs beside would have it open
-    /// too until it becomes another program, and who starts it then is told "Text file busy".
+    /// Creates a shell script that acts as a test program. Another process writes it: if it were open for writing here,
+    /// a child forked by a concurrent test would hold it open until exec, and running it would fail with "Text file
+    /// busy".
     fn program(folder: &Path, script: &str) -> Program {
         let file = folder.join("program");
         let written = Command::new("sh")

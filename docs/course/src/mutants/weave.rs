@@ -39,7 +39,7 @@ pub(crate) struct Replacement<'a> {
 pub(crate) struct Fault {
     /// The name of the bug.
     pub(crate) bug: String,
-    /// What is wrong, and what to do instead.
+    /// The problem and its remedy.
     pub(crate) what: String,
 }
 

@@ -30,7 +30,7 @@ pub(crate) struct Misfit {
     pub(crate) list: PathBuf,
     /// The name of the bug.
     pub(crate) bug: String,
-    /// What is wrong, and what to do instead.
+    /// The problem and its remedy.
     pub(crate) what: String,
 }
 
@@ -58,7 +58,7 @@ impl Lists {
         Ok(Lists { all, folders })
     }
 
-    /// Weaves all bugs in: the files that hold some, as they are with them; or what does not fit.
+    /// Weaves in all bugs. Returns the changed files, or the bugs that do not fit.
     pub(crate) fn weave(&self, tree: &Files) -> Result<BTreeMap<PathBuf, String>, Vec<Misfit>> {
         let mut misfits = Vec::new();
         let mut of_files: BTreeMap<PathBuf, Vec<Replacement<'_>>> = BTreeMap::new();
@@ -120,7 +120,7 @@ impl Woven {
         &self.root
     }
 
-    /// A cargo that builds the copy. Warnings about woven code help nobody.
+    /// Returns a cargo command that builds the copy, with lints silenced: they are useless on woven code.
     pub(crate) fn cargo(&self, task: &str) -> Command {
         let mut command = Command::new(cargo());
         command.arg(task).arg("--target-dir").arg(&self.built).current_dir(&self.root);
@@ -128,7 +128,7 @@ impl Woven {
         command
     }
 
-    /// Builds programs, and returns what cargo says of each thing that it built.
+    /// Builds programs, and returns cargo's JSON messages.
     pub(crate) fn build(&self, command: &mut Command) -> Result<Vec<serde_json::Value>> {
         command.args(["--message-format", "json-render-diagnostics"]);
         let output = command.stderr(std::process::Stdio::inherit()).output();

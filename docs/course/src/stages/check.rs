@@ -68,7 +68,7 @@ fn give_back_tests(solution: &Solution, tree: &mut Files) -> Vec<PathBuf> {
     let mut changed = Vec::new();
     for (file, given) in &solution.files {
         let is_test = !is_source(file) && suites.iter().any(|folder| file.starts_with(folder));
-        // What a learner never had cannot be changed.
+        // A file that the learner does not have cannot have been changed.
         let is_changed = tree.get(file).is_some_and(|own| own != given);
         if is_test && is_changed {
             tree.insert(file.clone(), given.clone());

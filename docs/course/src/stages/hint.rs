@@ -33,7 +33,7 @@ pub(crate) struct HintOptions {
 /// The hints by stage, and by subject.
 type Hints = BTreeMap<String, BTreeMap<String, Hint>>;
 
-/// What there is to say about a subject.
+/// The hints for one subject.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Hint {

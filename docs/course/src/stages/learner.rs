@@ -26,7 +26,7 @@ const LEFT_OUT: [&str; 10] = [
     OVERLAY,
 ];
 
-/// What code with stubs in it cannot satisfy.
+/// Allows the lints that code with stubs cannot satisfy.
 const STUB_LINTS: &str = "\
 # Stubs use neither their arguments nor each other. Remove these lines when nothing is left to write.
 dead_code = \"allow\"

@@ -138,7 +138,7 @@ impl<'a> Marked<'a> {
         self.parts.iter().map(|part| &*part.stage)
     }
 
-    /// What later stages add to a stub, in comments: so nobody writes it too early, or forgets it.
+    /// Returns comments on later stages' additions to a stub, so they are neither written early nor forgotten.
     fn later(&self, stub: &Part) -> impl Iterator<Item = String> {
         let is_inside = |it: &&Part| {
             let is_in = |line| stub.lines.contains(line);
@@ -221,7 +221,7 @@ impl<'a> Marked<'a> {
         let mut text = String::new();
         let mut last = "";
         for line in &out {
-            // What went leaves no gap.
+            // Removed code leaves no extra blank lines.
             let is_gap = line.is_empty() && (last.is_empty() || last.ends_with('{'));
             if !is_gap {
                 text.push_str(line);

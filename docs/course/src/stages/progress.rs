@@ -1,4 +1,4 @@
-//! How far a learner is: from the results of the suites alone, so there is no state that can be lost.
+//! A learner's progress, derived from suite results alone, so there is no state to lose.
 
 use std::fmt;
 use std::path::Path;
@@ -9,7 +9,7 @@ use super::solution::{Solution, Stage};
 use super::suite::{self, Outcome, Place, Test};
 use crate::workspace::Metadata;
 
-/// Seeds that tell a test that sometimes passes from one that never does.
+/// Seeds used to distinguish a flaky test from a consistently failing one.
 const SEEDS: [&str; 4] = ["101", "102", "103", "104"];
 
 /// Where a stage stands.
@@ -19,7 +19,7 @@ enum State {
     /// A stub was reached.
     Todo,
     Fail,
-    /// What fails passes with some seeds.
+    /// The failing tests pass with some seeds.
     Flaky,
     /// A test had not ended in time.
     Timeout,

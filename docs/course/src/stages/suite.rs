@@ -1,7 +1,7 @@
-//! The suites of stages: built in some tree, run, and what came of each test.
+//! Builds and runs the suites of stages, and collects each test's result.
 //!
-//! A test that reaches a stub is told apart from one that fails: the stub panics with
-//! `not yet implemented: 2ab: Raft::propose`, which names what is left to write.
+//! A test that reaches a stub is told apart from a failing one: the stub panics with `not yet implemented: 2ab:
+//! Raft::propose`, which names what is left to write.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,7 +17,7 @@ use super::solution::Stage;
 use crate::programs::{Program, kill};
 use crate::workspace::{Metadata, cargo};
 
-/// How long a suite may take, and then each test that it left undone.
+/// Time limits for a suite, and then for each test that it left unfinished.
 const LIMIT: Duration = Duration::from_secs(300);
 const TEST_LIMIT: Duration = Duration::from_secs(60);
 
@@ -60,7 +60,7 @@ pub(crate) struct Place<'a> {
     pub(crate) built: &'a Path,
 }
 
-/// What cargo says of a tree.
+/// The result of building a tree.
 #[derive(Debug)]
 pub(crate) struct Built {
     pub(crate) programs: Vec<Program>,
@@ -112,7 +112,7 @@ impl Place<'_> {
 
 /// Runs all tests of a program, with these variables in its environment.
 ///
-/// A test may end the whole program, or never end: what it left undone is run one by one.
+/// A test may abort the whole program, or hang; the unfinished tests are then run one by one.
 pub(crate) fn run(program: &Program, variables: &[(&str, &str)]) -> Result<Vec<Test>> {
     let (_, list) = run_program(program, &["--list", "--format", "terse"], &[], TEST_LIMIT)?;
     let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
@@ -163,7 +163,7 @@ fn run_program(
         (child, status)
     });
     let is_late = ended.recv_timeout(deadline.saturating_duration_since(Instant::now())).is_err();
-    // Also if it has ended: what it started may not have.
+    // Even if it has exited, its children may still be running.
     kill(id)?;
     let (_, status) =
         waiting.join().map_err(|_| anyhow::anyhow!("a thread that waits panicked"))?;

@@ -60,7 +60,7 @@ pub(crate) fn run(metadata: &Metadata, stage: Option<&str>) -> Result<()> {
                 seen = now;
                 report = try_stage(metadata, &solution, &solution.stages[at])?;
             }
-            // Nobody types any more.
+            // Standard input was closed.
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
         }
         println!("\n{KEYS}");

@@ -25,13 +25,13 @@ pub(super) fn check<'a>(
     Ok(findings)
 }
 
-/// What is wrong with a link, if anything is.
+/// Returns the reason that a link is broken, if it is.
 fn broken(root: &Path, file: &Path, text: &str, target: &str) -> Result<Option<String>> {
     if target.contains("://") || target.starts_with("mailto:") {
         return Ok(None);
     }
     let (path, heading) = target.split_once('#').unwrap_or((target, ""));
-    // What is laid over a learner's tree is read there, from its root.
+    // Overlay files are read in the learner's tree, relative to its root.
     let place = file.strip_prefix(OVERLAY).unwrap_or(file);
     let linked = if path.is_empty() {
         file.to_path_buf()

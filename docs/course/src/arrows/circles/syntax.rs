@@ -1,4 +1,4 @@
-//! What a module defines, imports and mentions, as its syntax tells.
+//! The definitions, imports and paths of a module, extracted from its syntax.
 //!
 //! Paths in the arguments of macros are found too, by their tokens. Not found are paths in strings,
 //! such as those in attributes of derive macros, and methods, which are called by their name alone.
@@ -16,11 +16,11 @@ pub(super) type Names = Vec<String>;
 /// The content of a module, without its tests and its child modules.
 #[derive(Default)]
 pub(super) struct Content {
-    /// What is defined here.
+    /// Names defined here.
     pub(super) items: BTreeSet<String>,
-    /// What is imported, by the name that it has here.
+    /// Imports, by local name.
     pub(super) imports: BTreeMap<String, Vec<Names>>,
-    /// The modules of which all is imported.
+    /// Modules imported by glob.
     pub(super) globs: Vec<Names>,
     /// The paths in the code.
     mentions: BTreeSet<Names>,
@@ -68,7 +68,7 @@ impl Content {
                 if rename.ident != "self" {
                     prefix.push(plain(&rename.ident));
                 }
-                // What is imported as `_` has no name here, but still is a dependency.
+                // An import as `_` has no local name, but is still a dependency.
                 self.imports.entry(plain(&rename.rename)).or_default().push(prefix);
             }
             UseTree::Glob(_) => self.globs.push(prefix),

@@ -1,14 +1,13 @@
 //! Tracing a name to the module that defines it.
 //!
-//! A name that is handed on, by `use` or `pub use`, is traced through to its definition: a module
-//! that only hands a name on is no dependency of whoever takes it there. A path to a module is none
-//! either; the names that are taken from it are.
+//! A name re-exported by `use` or `pub use` is traced to its definition, so the re-exporting module is not a
+//! dependency. Nor is a path to a module; only the names taken from it count.
 
 use std::collections::BTreeSet;
 
 use super::Modules;
 
-/// What a path leads to.
+/// The target of a path.
 enum Target {
     Module(usize),
     Item { module: usize, name: String },
@@ -46,7 +45,7 @@ impl Modules {
         found.or_else(|| explicit.then(|| self.by_macro(module, rest)).flatten())
     }
 
-    /// Finds what a path means whose first name is one of a module.
+    /// Resolves a path whose first segment is a name in `module`.
     fn look_up(&self, module: usize, path: &[String], seen: &mut Seen) -> Option<Target> {
         let [name, rest @ ..] = path else { return Some(Target::Module(module)) };
         let here = &self.modules[module];
