@@ -20,7 +20,7 @@ use crate::membership::Membership;
 use crate::quorum::Majority;
 use crate::types::NodeId;
 
-/// What happens to one node.
+/// A change to one node.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Step {
     /// It becomes a voter, new or promoted.
@@ -29,17 +29,17 @@ pub enum Step {
     AddLearner(NodeId),
     /// It leaves the group.
     Remove(NodeId),
-    /// Nothing; the entry carries news for the application.
+    /// No membership change; the entry carries data for the application.
     Update(NodeId),
 }
 
 /// How the group gets to its new membership.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub enum Transition {
-    /// In one step if there is one change, else by a joint configuration that is left by itself.
+    /// Directly for a single step, otherwise through a joint configuration that is left automatically.
     #[default]
     Auto,
-    /// By a joint configuration that the leader leaves by itself.
+    /// Through a joint configuration that the leader leaves automatically.
     JointImplicit,
     /// By a joint configuration that is left by an empty change.
     JointExplicit,
@@ -48,15 +48,15 @@ pub enum Transition {
 /// An entry that changes the membership.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Change {
-    /// How to get there.
+    /// The kind of transition.
     pub transition: Transition,
-    /// What changes, in order. Empty with [`Transition::Auto`] leaves a joint configuration.
+    /// The steps, in order. Empty with [`Transition::Auto`] leaves a joint configuration.
     pub steps: Vec<Step>,
-    /// Whatever the application wants to know when the change is applied.
+    /// Opaque application data, available when the change is applied.
     pub context: Bytes,
 }
 
-/// What a change does to the set of members, for whoever keeps data about each.
+/// The members that a change adds and removes, for callers that keep per-member state.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Diff {
     /// Members that are new, or that were removed and added again within the change.
@@ -66,12 +66,12 @@ pub struct Diff {
 }
 
 impl Change {
-    /// Makes a change of one step.
+    /// Creates a change of one step.
     pub fn simple(step: Step) -> Change {
         Change { steps: vec![step], ..Change::default() }
     }
 
-    /// Makes the change that leaves a joint configuration.
+    /// Creates the change that leaves a joint configuration.
     pub fn leave_joint() -> Change {
         Change::default()
     }
@@ -81,8 +81,7 @@ impl Change {
         self.transition == Transition::Auto && self.steps.is_empty()
     }
 
-    /// Returns whether the change enters a joint configuration, and then whether it is left by
-    /// itself.
+    /// Returns `Some(auto_leave)` if the change enters a joint configuration.
     pub fn enters_joint(&self) -> Option<bool> {
         match self.transition {
             Transition::Auto if self.steps.len() > 1 => Some(true),
@@ -111,7 +110,7 @@ impl Change {
 /// after share a node (thesis 4.1).
 ///
 /// # Errors
-/// If more than one voter would change, nobody would be left, or the configuration is joint.
+/// If more than one voter would change, no voter would remain, or the configuration is joint.
 pub fn simple(from: &Membership, steps: &[Step]) -> Result<(Membership, Diff), ChangeError> {
     // stage 3a
     if from.voters.is_joint() {
@@ -130,7 +129,7 @@ pub fn simple(from: &Membership, steps: &[Step]) -> Result<(Membership, Diff), C
 /// carried out on a copy of them, the incoming half.
 ///
 /// # Errors
-/// If the configuration is joint already, or nobody would be left.
+/// If the configuration is joint already, or no voter would remain.
 pub fn enter_joint(
     from: &Membership,
     auto_leave: bool,

@@ -1,4 +1,4 @@
-//! What can be chosen about a node.
+//! Node configuration.
 
 use crate::error::ConfigError;
 use crate::types::{Index, NodeId};
@@ -14,21 +14,21 @@ pub struct Config {
     pub election_ticks: u32,
     /// Time between two heartbeats, in ticks. At least 1.
     pub heartbeat_ticks: u32,
-    /// Up to where the state machine is applied already, when a node restarts. Zero for a new one.
+    /// The state machine's applied index on restart. Zero for a new node.
     pub applied: Index,
-    /// Ask before campaigning, so that a node that was cut off does not disturb (thesis 9.6).
+    /// Run a pre-vote before campaigning, so that a partitioned node does not disrupt the group (thesis 9.6).
     pub pre_vote: bool,
     /// A leader that hears no majority for an election timeout steps down, and followers that hear
     /// a leader do not vote (thesis 6.2, 4.2.3).
     pub check_quorum: bool,
-    /// Writing a vote may take longer than an election timeout. So no campaign begins while this node
-    /// writes one, and a candidate that nobody has refused asks again in its term: in a new term each
-    /// voter would have to write another vote. Pre-votes do not wait for the disk. Without it, each timeout
-    /// begins a new campaign.
+    /// Tolerate vote writes that outlast an election timeout. No campaign starts while this node is
+    /// persisting a vote, and a candidate with no rejections retries in the same term, since a new term
+    /// would make every voter persist another vote. Pre-votes do not wait for the disk. If off, every
+    /// timeout starts a new campaign.
     pub slow_disks: bool,
     /// How linearizable reads are confirmed.
     pub reads: ReadMode,
-    /// When appends leave.
+    /// The policy for sending appends.
     pub send: SendPolicy,
     /// Forward proposals to the leader instead of refusing them.
     pub forward_proposals: bool,
@@ -37,20 +37,20 @@ pub struct Config {
     pub validate_changes: bool,
     /// A leader that is no longer a voter steps down as soon as the change is applied.
     pub step_down_on_removal: bool,
-    /// The most bytes of entries in one append message; one entry always fits.
+    /// Maximum bytes of entries in one append message; one entry always fits.
     pub message_bytes_max: u64,
-    /// The most append messages on the way to one follower. At least 1.
+    /// Maximum number of in-flight append messages per follower. At least 1.
     pub inflight_messages_max: usize,
-    /// The most bytes of entries on the way to one follower.
+    /// Maximum bytes of in-flight entries per follower.
     pub inflight_bytes_max: u64,
-    /// The most bytes of commands proposed and not yet applied; a first one always fits.
+    /// Maximum bytes of commands proposed and not yet applied; a first one always fits.
     pub uncommitted_bytes_max: u64,
-    /// The most bytes of committed entries handed out and not yet applied; one entry always fits.
+    /// Maximum bytes of committed entries handed out and not yet applied; one entry always fits.
     pub applying_bytes_max: u64,
-    /// How long a snapshot may take to reach a follower, in ticks; then the leader asks again where
-    /// their logs match. The snapshot or its acknowledgement may be lost without a report.
+    /// Timeout in ticks for a snapshot to reach a follower, after which the leader probes again. The
+    /// snapshot or its acknowledgement may be lost without a report.
     pub snapshot_ticks: u32,
-    /// The most reads that wait for confirmation.
+    /// Maximum number of reads awaiting confirmation.
     pub reads_max: usize,
     /// Entries are handed out as committed only when they are durable on this node. With `false` a
     /// single [`crate::Ready`] may carry an entry as new and as committed; the caller must then
@@ -68,7 +68,7 @@ pub enum ReadMode {
     Lease,
 }
 
-/// When appends leave.
+/// The policy for sending appends.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum SendPolicy {
     /// Gather all that was proposed until [`crate::Node::ready`] and send each follower one message.
@@ -108,7 +108,7 @@ impl Config {
     /// Checks that the options can work together.
     ///
     /// # Errors
-    /// The first option that cannot stand, and what it must be.
+    /// The first invalid option, with the rule that it violates.
     pub fn validate(&self) -> Result<(), ConfigError> {
         let rule = |ok: bool, option, rule| match ok {
             true => Ok(()),

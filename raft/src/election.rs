@@ -13,8 +13,8 @@ impl<S: Storage> Raft<S> {
     pub(crate) fn campaign_by_request(&mut self) -> Result<(), CampaignError> {
         let state = &self.state;
         let leads = matches!(self.role, Role::Leader(_));
-        // A leader may read by this node's answer, and this node's vote for itself would break what
-        // it promised, be it with pre-vote or without.
+        // A leader's lease may depend on this node's response. Voting for itself would break that promise,
+        // with or without pre-vote.
         if !leads && state.owes_lease() {
             let ticks = state.config.election_ticks - state.leader_unheard;
             return Err(CampaignError::OwesLease { ticks });
@@ -56,7 +56,7 @@ impl<S: Storage> Raft<S> {
             if to_self && is_own_counted {
                 continue;
             }
-            // The own vote takes the same way as a peer's: it counts when it is durable.
+            // The node's own vote is treated like a peer's: it counts once it is durable.
             let body = match (campaign, to_self) {
                 (Campaign::PreVote, true) => Body::PreVoteResponse(Vote::GRANTED),
                 (Campaign::PreVote, false) => Body::RequestPreVote { last },
@@ -71,12 +71,12 @@ impl<S: Storage> Raft<S> {
         Ok(())
     }
 
-    /// Asks those again who have not answered this candidate, in the same term. Returns whether that is
-    /// better than a new campaign: a refusal stands for ever, but silence may be a disk that is busy
-    /// with the vote, or a lost message.
+    /// Resends vote requests, in the same term, to voters that have not responded. Returns `false` if a new
+    /// campaign is needed instead: a rejection is final, but silence may mean a slow vote write or a lost
+    /// message.
     pub(crate) fn ask_again(&mut self) -> bool {
         let (Role::Candidate(votes), state) = (&self.role, &mut self.state) else { return false };
-        // A membership change of which a voter has told is learned by a new campaign.
+        // A committed membership change that a voter reported is only picked up by a new campaign.
         let is_open = !votes.has_refusal() && votes.committed().index <= state.log.committed();
         if !state.config.slow_disks || !is_open {
             return false;
@@ -93,8 +93,8 @@ impl<S: Storage> Raft<S> {
     }
 
     fn become_pre_candidate(&mut self) {
-        // A pre-candidate asks because it misses its leader, so it no longer believes in one. Did
-        // it, it would refuse the pre-votes of others in the same situation.
+        // The leader timed out, so forget it. Otherwise this node would reject the pre-votes of others in
+        // the same situation.
         self.state.set_leader(None);
         self.leave_role();
         self.role = Role::PreCandidate(Votes::default());
@@ -111,9 +111,8 @@ impl<S: Storage> Raft<S> {
     /// Answers a request for a vote or for a pre-vote. The term gate has let it pass: its term is
     /// ours, or it is a pre-vote for a later one.
     ///
-    /// A vote is given, once a term, to a log that is at least as up-to-date as this one. It starts the
-    /// election clock anew. `transfer` says that the leader wishes the election, so that no lease stands
-    /// against it.
+    /// A vote is granted at most once per term, to a log at least as up-to-date as this one, and resets the
+    /// election timer. `transfer` means that the leader requested the election, which overrides any lease.
     pub(crate) fn on_vote_request(&mut self, message: &Message, last: EntryId, transfer: bool) {
         // stage 2aa
         let state = &mut self.state;
@@ -148,12 +147,11 @@ impl<S: Storage> Raft<S> {
         state.send_in(term, candidate, body);
     }
 
-    /// Counts an answer to our own candidacy: a majority of votes makes this node the leader, and one that
-    /// has become impossible makes it a follower.
+    /// Counts a vote response. The node becomes leader on a majority, and follower once a majority is impossible.
     ///
-    /// This node's own vote must be in that majority, and comes here when it is durable. Else a crash
-    /// could take back the term of a leader, which would then be elected in it a second time, by voters who
-    /// repeat their answers, and give an index to another entry.
+    /// The majority must include this node's own vote, which arrives here once it is durable. Otherwise a
+    /// leader could lose its term in a crash, win the same term again from voters that repeat their
+    /// responses, and reuse an index for a different entry.
     pub(crate) fn on_vote_response(&mut self, voter: NodeId, vote: Vote, pre_vote: bool) {
         // stage 2aa
         let votes = match (&mut self.role, pre_vote) {
@@ -176,7 +174,7 @@ impl<S: Storage> Raft<S> {
         match (result, pre_vote) {
             (VoteResult::Won, true) => {
                 *votes = Votes::default();
-                // If a change applied meanwhile stands against it, this node waits like before.
+                // If a change applied in the meantime prevents the campaign, this node keeps waiting.
                 let _ = self.campaign(Campaign::Election);
             }
             (VoteResult::Won, false) => self.become_leader(),
@@ -208,7 +206,7 @@ impl<S: Storage> Raft<S> {
             && !matches!(self.role, Role::Leader(_));
         if news {
             log.commit_to(committed.index);
-            // Who holds a committed, unapplied change does not campaign.
+            // A node with a committed but unapplied change does not campaign.
             if !matches!(self.role, Role::Follower) {
                 self.become_follower(self.state.term, None);
             }

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use crate::confchange::Change;
 use crate::types::{EntryId, Index, Term};
 
-/// The most entries one batch may hold; longer runs are several batches.
+/// Maximum number of entries in a batch; longer runs are several batches.
 pub const BATCH_ENTRIES_MAX: usize = u16::MAX as usize;
 
-/// What an entry costs beside its payload, in bytes, when sizes are limited.
+/// Per-entry overhead in bytes, counted toward size limits in addition to the payload.
 pub(crate) const ENTRY_OVERHEAD_BYTES: u64 = 16;
 
 /// One entry of the raft log.
@@ -27,11 +27,11 @@ pub struct Entry {
     pub term: Term,
     /// The entry's position.
     pub index: Index,
-    /// What it says.
+    /// The entry's content.
     pub payload: Payload,
 }
 
-/// What an entry says.
+/// The content of an entry.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Payload {
     /// A command for the state machine. Empty is the no-op that a new leader appends (section 8).
@@ -48,15 +48,15 @@ pub enum Payload {
 #[serde(from = "Vec<Entry>", into = "Vec<Entry>")]
 pub struct Entries {
     batch: Option<Arc<Batch>>,
-    /// Where the view begins in the batch.
+    /// Offset of the view in the batch.
     start: u32,
-    /// How many entries it shows.
+    /// Number of entries in the view.
     len: u16,
     /// Whether the batch (not only the view) has a membership change.
     has_change: bool,
 }
 
-/// What is shared. Under light load most batches are a single entry, which then needs no vector.
+/// The shared storage. Under light load most batches are a single entry, which then needs no vector.
 #[derive(Debug)]
 enum Batch {
     One([Entry; 1]),
@@ -73,7 +73,7 @@ impl Batch {
 }
 
 impl Entry {
-    /// Returns the entry's name.
+    /// Returns the entry's id.
     pub fn id(&self) -> EntryId {
         EntryId { term: self.term, index: self.index }
     }
@@ -82,7 +82,7 @@ impl Entry {
         matches!(self.payload, Payload::Change(_))
     }
 
-    /// Returns what the entry costs against a size limit, in bytes.
+    /// Returns the entry's size in bytes, as counted toward size limits.
     pub fn size_bytes(&self) -> u64 {
         ENTRY_OVERHEAD_BYTES + self.payload.len_bytes()
     }
@@ -103,7 +103,7 @@ impl Payload {
 }
 
 impl Entries {
-    /// Makes a batch of entries with consecutive indexes.
+    /// Creates a batch of entries with consecutive indexes.
     ///
     /// # Panics
     /// If there are more than [`BATCH_ENTRIES_MAX`].
@@ -120,7 +120,7 @@ impl Entries {
         }
     }
 
-    /// Makes a batch of one entry.
+    /// Creates a batch of one entry.
     pub(crate) fn one(entry: Entry) -> Entries {
         let has_change = entry.is_change();
         Entries { batch: Some(Arc::new(Batch::One([entry]))), start: 0, len: 1, has_change }
@@ -138,13 +138,13 @@ impl Entries {
         }
     }
 
-    /// Returns how many entries the view shows.
+    /// Returns the number of entries in the view.
     #[inline]
     pub fn len(&self) -> usize {
         self.len as usize
     }
 
-    /// Returns whether the view shows nothing.
+    /// Returns whether the view is empty.
     #[inline]
     pub fn is_empty(&self) -> bool {
         self.len == 0
@@ -156,7 +156,7 @@ impl Entries {
         self.as_slice().first().map_or(Index(0), |entry| entry.index)
     }
 
-    /// Returns the last entry's name, or zeroes for an empty view.
+    /// Returns the last entry's id, or zeroes for an empty view.
     #[inline]
     pub fn last_id(&self) -> EntryId {
         self.as_slice().last().map_or(EntryId::default(), Entry::id)
@@ -189,7 +189,7 @@ impl Entries {
         }
     }
 
-    /// Does the same with a view that is not needed any more.
+    /// Like `limited`, but consumes the view.
     pub(crate) fn into_limited(self, max_bytes: u64) -> Entries {
         match prefix_within(self.as_slice(), max_bytes) {
             count if count == self.len() => self,
@@ -257,8 +257,7 @@ impl<'a> IntoIterator for &'a Entries {
 }
 
 impl From<Vec<Entry>> for Entries {
-    /// Cuts what does not fit into one batch: a peer that sends more is answered as if it had sent
-    /// the beginning, and sends the rest later.
+    /// Truncates to one batch: a peer that sends more is acknowledged for the prefix and sends the rest later.
     fn from(mut entries: Vec<Entry>) -> Entries {
         entries.truncate(BATCH_ENTRIES_MAX);
         Entries::new(entries)

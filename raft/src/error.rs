@@ -1,14 +1,14 @@
-//! What can go wrong, by what the caller can do about it.
+//! Errors, grouped by how the caller can respond.
 
 use crate::types::{EntryId, Index, NodeId, Term};
 
-/// A proposal was not taken. Nothing was appended.
+/// A proposal was rejected. Nothing was appended.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ProposeError {
     /// Send it to `leader`.
     #[error("not the leader; the leader is {leader}")]
     NotLeader {
-        /// Who leads.
+        /// The current leader.
         leader: NodeId,
     },
     /// Try again when there is a leader.
@@ -17,7 +17,7 @@ pub enum ProposeError {
     /// Send it to `target` soon: leadership is being handed over.
     #[error("leadership is being transferred to {target}")]
     Transferring {
-        /// Who will lead.
+        /// The transfer target.
         target: NodeId,
     },
     /// Try again when entries have been applied.
@@ -34,7 +34,7 @@ pub enum ProposeError {
     /// More payloads than a batch can hold; propose fewer at a time.
     #[error("a proposal holds between 1 and {max} payloads")]
     BatchSize {
-        /// The most payloads in one call.
+        /// Maximum number of payloads per call.
         max: usize,
     },
     /// A membership change was refused.
@@ -48,7 +48,7 @@ pub enum ChangeError {
     /// Try again when the log is applied up to `index`: a change there may not have taken effect.
     #[error("a membership change at index {index} is not applied yet")]
     PendingAt {
-        /// Where the latest change stands (or may stand, for a new leader).
+        /// Index of the latest change (an upper bound, on a new leader).
         index: Index,
     },
     /// Leave the joint configuration first.
@@ -63,7 +63,7 @@ pub enum ChangeError {
     /// A joint configuration needs voters to start from.
     #[error("can't make a zero-voter config joint")]
     NoVoters,
-    /// Nobody could vote any more.
+    /// No voter would remain.
     #[error("removed all voters")]
     RemovesAllVoters,
     /// Two majorities could be disjoint; use a joint change.
@@ -74,7 +74,7 @@ pub enum ChangeError {
 /// A campaign was not started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum CampaignError {
-    /// There is nothing to win.
+    /// This node is already the leader.
     #[error("already the leader")]
     AlreadyLeader,
     /// Only voters may lead.
@@ -86,7 +86,7 @@ pub enum CampaignError {
     /// Apply committed entries first: one changes the membership, so the quorum is not known.
     #[error("a committed membership change after index {applied} is not applied yet")]
     UnappliedChange {
-        /// Up to where entries are applied.
+        /// The applied index.
         applied: Index,
     },
     /// The log has a damaged entry, which a leader could not send to anybody.
@@ -95,11 +95,11 @@ pub enum CampaignError {
         /// The first damaged entry.
         index: Index,
     },
-    /// Try again after so many ticks, or transfer the leadership: a leader was heard, and may read by
-    /// this node's promise to elect nobody else so soon.
+    /// Retry after `ticks`, or transfer leadership instead: a recently heard leader may be serving lease
+    /// reads that rely on this node not electing another.
     #[error("a leader's lease may stand for {ticks} more ticks")]
     OwesLease {
-        /// When the promise ends, if the leader is not heard again.
+        /// Ticks until the promise expires, unless the leader is heard again.
         ticks: u32,
     },
     /// Terms are used up.
@@ -113,19 +113,19 @@ pub enum CampaignError {
 /// A transfer of leadership was not started.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum TransferError {
-    /// Nobody could be asked.
+    /// No leader is known to forward the request to.
     #[error("no leader is known")]
     NoLeader,
     /// Only voters may lead.
     #[error("{target} is not a voter of the group")]
     NotVoter {
-        /// Who was to lead.
+        /// The transfer target.
         target: NodeId,
     },
     /// Such a transfer is under way.
     #[error("leadership is already being transferred to {target}")]
     InProgress {
-        /// Who will lead.
+        /// The transfer target.
         target: NodeId,
     },
 }
@@ -133,7 +133,7 @@ pub enum TransferError {
 /// A linearizable read cannot be served. Ask again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Nobody could be asked.
+    /// No leader is known to forward the request to.
     #[error("no leader is known")]
     NoLeader,
     /// The node lost its leadership or its leader before the read was confirmed.
@@ -147,13 +147,13 @@ pub enum ReadError {
     },
 }
 
-/// A message from a peer was not taken; the node is unchanged by it, but for its term.
+/// A message from a peer was rejected; only the node's term may have changed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum StepError {
-    /// Drop it: it is for somebody else.
+    /// Drop it: it is addressed to another node.
     #[error("the message is for node {to}")]
     NotForUs {
-        /// To whom it is addressed.
+        /// The intended recipient.
         to: NodeId,
     },
     /// Drop it: an answer from a node that is not in the membership.
@@ -174,15 +174,15 @@ pub enum StepError {
     /// has forgotten what it promised, and votes too, so it must not go on under its id.
     #[error("entries up to {acknowledged} were acknowledged from here, and the log ends at {last}")]
     Forgotten {
-        /// Up to where the leader relies on this node.
+        /// The index that the leader considers acknowledged by this node.
         acknowledged: Index,
         /// The last entry that is here.
         last: Index,
     },
-    /// A forwarded proposal was not taken.
+    /// A forwarded proposal was rejected.
     #[error("raft proposal dropped: {0}")]
     Propose(#[from] ProposeError),
-    /// A forwarded read was not taken.
+    /// A forwarded read was rejected.
     #[error(transparent)]
     Read(#[from] ReadError),
     /// The node's own storage failed.
@@ -208,7 +208,7 @@ pub enum StorageError {
     /// The entry is known to be damaged. It must be fetched again from a leader.
     #[error("the entry at index {index} is damaged")]
     Faulty {
-        /// Where.
+        /// Index of the damaged entry.
         index: Index,
     },
     /// Try again later: a snapshot is being made.
@@ -230,7 +230,7 @@ pub enum ConfigError {
     Option {
         /// The field of [`crate::Config`].
         option: &'static str,
-        /// What it must be.
+        /// The constraint that it must satisfy.
         rule: &'static str,
     },
     /// The stored state contradicts itself.

@@ -1,4 +1,4 @@
-//! The window of append messages on their way to one follower.
+//! The window of in-flight append messages to one follower.
 //!
 //! Invariant: the last indexes of the messages ascend, and `bytes` is the sum over the messages.
 
@@ -16,7 +16,7 @@ pub struct Inflights {
 }
 
 impl Inflights {
-    /// Returns how many messages are on their way.
+    /// Returns the number of in-flight messages.
     pub fn count(&self) -> usize {
         self.messages.len()
     }

@@ -1,4 +1,4 @@
-//! What only a leader has: "volatile state on leaders" of figure 2, and its clock.
+//! Leader-only state ("volatile state on leaders" in figure 2) and timers.
 //!
 //! Invariant: `progress` has exactly the members, ascending by id, so that messages leave in the same
 //! order in every run.
@@ -18,12 +18,11 @@ pub(crate) struct Leader {
     /// A membership change may stand at or below this index and be unapplied. A new leader does not
     /// know what its log's tail holds, so it begins with the end of its log.
     pub(crate) pending_change: Index,
-    /// The no-op of this term. What is committed up to here is known to be all there was.
+    /// Index of this term's no-op. Once it commits, the commit index covers everything that earlier leaders committed.
     pub(crate) opened: Index,
-    /// Who shall lead next.
+    /// The target of the leadership transfer in progress.
     pub(crate) transferee: Option<NodeId>,
-    /// Somebody was told to campaign at once, whatever leases say; the message may arrive at any
-    /// time, so this leader has no lease any more.
+    /// A `TimeoutNow` was sent. It overrides leases and may arrive at any time, so this leader no longer has a lease.
     pub(crate) lease_given_up: bool,
     /// Bytes of commands proposed and not applied.
     pub(crate) uncommitted_bytes: u64,
@@ -78,12 +77,12 @@ impl Leader {
         self.place(id).map(|place| &self.progress[place])
     }
 
-    /// Returns where `id` stands in `progress`.
+    /// Returns the position of `id` in `progress`.
     pub(crate) fn place(&self, id: NodeId) -> Option<usize> {
         self.progress.iter().position(|progress| progress.id == id)
     }
 
-    /// Lets a unit of time pass; returns whether this node still leads.
+    /// Advances time by one tick; returns whether this node is still the leader.
     pub(crate) fn tick<S: Storage>(&mut self, state: &mut State<S>) -> bool {
         // stage 2aa
         self.heartbeat_elapsed += 1;
@@ -127,7 +126,7 @@ impl Leader {
             && !state.membership.voters.is_joint()
     }
 
-    /// Asks again where the logs match, where a snapshot has been on its way for too long.
+    /// Goes back to probing followers whose snapshot has been in flight for too long.
     fn doubt_snapshots(&mut self, patience: u32) {
         // stage 2c
         for progress in &mut self.progress {
@@ -161,7 +160,7 @@ impl Leader {
         }
     }
 
-    /// Notes that a member was heard, in which round.
+    /// Records a member's response to a heartbeat round.
     pub(crate) fn on_heartbeat_response<S: Storage>(
         &mut self,
         state: &mut State<S>,

@@ -19,9 +19,9 @@
 //! | `read_index` | linearizable reads without a log entry | thesis 6.4 |
 //! | `node`, `ready` | the interface | |
 //!
-//! Nothing in here knows a clock, a disk, a network, a thread, a logger or the system's randomness:
-//! time comes in as [`Node::tick`], chance as a seeded generator, and everything else goes out as a
-//! [`Ready`]. So a run can be repeated exactly, which the simulator in `examples/sim` lives from.
+//! This crate never uses a clock, a disk, a network, a thread, a logger or the system's randomness: time
+//! comes in as [`Node::tick`], randomness as a seeded generator, and everything else goes out as a
+//! [`Ready`]. So a run can be repeated exactly, which the simulator in `examples/sim` relies on.
 //!
 //! # Example
 //!

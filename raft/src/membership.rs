@@ -1,4 +1,4 @@
-//! Who belongs to the group, at one point of the log.
+//! Group membership at one point in the log.
 //!
 //! Invariants, kept by [`crate::confchange`]:
 //! - a learner is not a voter of either half;
@@ -16,19 +16,19 @@ use crate::types::NodeId;
 /// The members and what they may do.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct Membership {
-    /// Who votes.
+    /// The voting members.
     pub voters: Joint,
-    /// Who only receives entries.
+    /// Members that receive entries but do not vote.
     pub learners: Majority,
     /// Voters of the outgoing half that become learners when the joint configuration is left. They
     /// cannot be learners yet, because they still vote.
     pub learners_next: Majority,
-    /// The leader leaves the joint configuration by itself once it has applied it.
+    /// The leader leaves the joint configuration automatically once it has applied it.
     pub auto_leave: bool,
 }
 
 impl Membership {
-    /// Makes a membership of voters.
+    /// Creates a membership of voters.
     pub fn of_voters(ids: impl IntoIterator<Item = u64>) -> Membership {
         let incoming = ids.into_iter().map(NodeId).collect();
         Membership {
@@ -37,7 +37,7 @@ impl Membership {
         }
     }
 
-    /// Makes a membership of voters and learners.
+    /// Creates a membership of voters and learners.
     pub fn with_learners(mut self, ids: impl IntoIterator<Item = u64>) -> Membership {
         self.learners = ids.into_iter().map(NodeId).collect();
         self

@@ -1,7 +1,7 @@
-//! What members say to each other.
+//! Messages between members.
 //!
-//! Plain Rust types that derive serde; a wire format is the transport's business. A message is
-//! small (64 bytes) because it is moved several times; what is large stands behind one pointer.
+//! Plain Rust types that derive serde; a wire format is the transport's business. A message is small (64
+//! bytes) because it is moved several times; large payloads are behind one pointer.
 //!
 //! Anything may arrive: late, twice, in any order, or never. Nothing that a peer sends can make
 //! [`crate::Node::step`] panic.
@@ -26,11 +26,11 @@ pub struct Message {
     /// [`Body::ReadIndex`], [`Body::RequestEntries`] and its answer. A [`Body::RequestPreVote`] and a granted [`Body::PreVoteResponse`] carry the term
     /// that the election would have.
     pub term: Term,
-    /// What is said.
+    /// The content.
     pub body: Body,
 }
 
-/// What a message says.
+/// The type and content of a message.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Body {
     /// "Would you vote for me?" (thesis 9.6). Changes nothing at the receiver.
@@ -74,7 +74,7 @@ pub enum Body {
         /// it no longer holds.
         damaged: bool,
     },
-    /// The leader lives (section 5.2).
+    /// The leader is alive (section 5.2).
     Heartbeat {
         /// The commit index, but no more than what the receiver is known to match.
         commit: Index,
@@ -98,22 +98,22 @@ pub enum Body {
     TimeoutNow,
     /// A member asks the leader to hand leadership over to `target`.
     TransferLeader {
-        /// Who shall lead.
+        /// The transfer target.
         target: NodeId,
     },
     /// Proposals forwarded to the leader.
     Propose {
-        /// What is proposed, in order.
+        /// The proposed payloads, in order.
         payloads: Vec<Payload>,
     },
     /// A read forwarded to the leader.
     ReadIndex {
-        /// The asking node's own name for the read.
+        /// The requester's id for the read.
         token: u64,
     },
     /// The answer to [`Body::ReadIndex`].
     ReadIndexResponse {
-        /// The name that the asking node gave.
+        /// The token from the request.
         token: u64,
         /// The read may be served once this index is applied.
         index: Index,
@@ -132,7 +132,7 @@ pub enum Body {
     },
 }
 
-/// In few words, for traces: `vote? log ends at 5/7`.
+/// A short form for traces: `vote? log ends at 5/7`.
 impl fmt::Display for Body {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let yes = |granted: bool| if granted { "yes" } else { "no" };
@@ -174,7 +174,7 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// A vote of somebody who knows of nothing committed.
+    /// A granted vote that reports no committed entry.
     pub const GRANTED: Vote = Vote { granted: true, committed: EntryId::new(0, 0) };
 }
 
@@ -190,7 +190,7 @@ pub struct Snapshot {
 }
 
 impl Body {
-    /// Returns whether this answers a message of ours, so that a stranger has no reason to send it.
+    /// Returns whether this is a response, which a non-member has no reason to send.
     pub fn is_response(&self) -> bool {
         matches!(
             self,

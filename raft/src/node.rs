@@ -42,45 +42,45 @@ use crate::types::{EntryId, HardState, Index, NodeId, RoleKind, SoftState, Term}
 ///               then applied(index)
 /// ```
 ///
-/// Writing and applying may go on while further portions are taken, but portions are written in
-/// order and applied in order. [`Node::advance`] makes both reports at once, for a caller that does
-/// all work of a portion before it takes the next.
+/// Further `Ready`s may be taken while earlier ones are being written and applied, but they must be written
+/// in order and applied in order. [`Node::advance`] reports both at once, for a caller that finishes each
+/// `Ready` before taking the next.
 #[derive(Debug)]
 pub struct Node<S> {
     raft: Raft<S>,
-    /// What the caller was told last.
+    /// The states last reported to the caller.
     told_soft: SoftState,
     told_hard: HardState,
-    /// The portion with the term and the vote that the caller was told last.
+    /// Number of the `Ready` that carried the last reported term and vote.
     vote_number: u64,
-    /// The number of the last portion.
+    /// The number of the last `Ready`.
     number: u64,
-    /// Portions that are being written, oldest first.
+    /// `Ready`s being written, oldest first.
     writing: VecDeque<Writing>,
     /// Something was written since buffers were released.
     buffers_used: bool,
-    /// [`Node::has_ready`] found nothing, and no input came since. Drivers ask after each input of any
-    /// node, so mostly in vain.
+    /// [`Node::has_ready`] found nothing, and no input came since. Drivers poll after every input to any
+    /// node, so most polls find nothing.
     quiet: AtomicBool,
 }
 
-/// A portion that is being written and whose report means something.
+/// A `Ready` being written that needs follow-up once it is durable.
 #[derive(Debug)]
 struct Writing {
     number: u64,
     report: Option<WriteReport>,
     /// A leader's own acknowledgement and its term. It counts when it is durable, like a peer's.
     own: Option<(Term, Index)>,
-    /// What is rare.
+    /// Rarely needed fields.
     rest: Option<Box<Rest>>,
 }
 
-/// What few portions have.
+/// Follow-up work that few `Ready`s have.
 #[derive(Debug)]
 struct Rest {
     /// This node's own votes; and its acknowledgements, if it sends at once.
     own: Vec<Message>,
-    /// The places of damaged entries that got fresh copies.
+    /// The indexes of damaged entries that got fresh copies.
     repaired: Vec<Index>,
 }
 
@@ -114,13 +114,13 @@ impl<S: Storage> Node<S> {
 
     // Inputs.
 
-    /// Returns what takes an input; afterwards there may be something to do.
+    /// Returns the core to feed it an input, clearing `quiet` because the input may produce work.
     fn input(&mut self) -> &mut Raft<S> {
         *self.quiet.get_mut() = false;
         &mut self.raft
     }
 
-    /// Lets one unit of time pass.
+    /// Advances time by one tick.
     pub fn tick(&mut self) {
         self.input().tick();
         // Most groups are idle most of the time, and a tick of those should touch little memory.
@@ -130,15 +130,14 @@ impl<S: Storage> Node<S> {
         }
     }
 
-    /// Lets time pass without ticks, for a group that hibernated: leases and the promises on which they
-    /// rest end as if there had been as many ticks. Neither an election nor a check of the quorum is
-    /// due by that: others get a whole election timeout to be heard.
+    /// Accounts for ticks that a hibernating group skipped: leases and their promises expire as if the
+    /// ticks had occurred. Triggers neither an election nor a quorum check: peers get a full election
+    /// timeout to be heard.
     pub fn skip_ticks(&mut self, ticks: u32) {
         self.input().skip_ticks(ticks);
     }
 
-    /// Frees what is empty and only needed for proposals. There may be many groups, of which few have
-    /// any between two ticks.
+    /// Frees empty proposal buffers. There may be many groups, and few of them see a proposal between two ticks.
     fn release_buffers(&mut self) {
         self.writing = VecDeque::new();
         let state = &mut self.raft.state;
@@ -151,10 +150,10 @@ impl<S: Storage> Node<S> {
         }
     }
 
-    /// Takes a message from a peer.
+    /// Handles a message from a peer.
     ///
     /// # Errors
-    /// Why the message was not taken. Nothing that a peer sends can make this panic.
+    /// Why the message was rejected. Nothing that a peer sends can make this panic.
     pub fn step(&mut self, message: Message) -> Result<(), StepError> {
         self.raft.validate(&message)?;
         self.input().step(message)
@@ -173,15 +172,15 @@ impl<S: Storage> Node<S> {
     /// Proposes a command.
     ///
     /// # Errors
-    /// Why it was not taken.
+    /// Why it was rejected.
     pub fn propose(&mut self, data: Bytes) -> Result<Proposed, ProposeError> {
         self.input().propose([Payload::Normal(data)])
     }
 
-    /// Proposes commands that stand together in the log, all or none.
+    /// Proposes commands as consecutive entries, all or none.
     ///
     /// # Errors
-    /// Why none was taken.
+    /// Why the batch was rejected.
     pub fn propose_batch(
         &mut self,
         batch: impl IntoIterator<Item = Bytes>,
@@ -189,11 +188,10 @@ impl<S: Storage> Node<S> {
         self.input().propose(batch.into_iter().map(Payload::Normal))
     }
 
-    /// Proposes a membership change. Only a leader takes one, since only it knows whether another is
-    /// on the way.
+    /// Proposes a membership change. Only the leader accepts one, since only it knows whether another is pending.
     ///
     /// # Errors
-    /// Why it was not taken; a change is never dropped silently.
+    /// Why it was rejected; a change is never dropped silently.
     pub fn propose_change(&mut self, change: Change) -> Result<EntryId, ProposeError> {
         self.input().propose_change(change)
     }
@@ -213,11 +211,11 @@ impl<S: Storage> Node<S> {
     /// Asks for a linearizable read. The outcome comes in [`Ready::reads`] under `token`, which
     /// should be unique among the reads of this node.
     ///
-    /// On a follower the read is forwarded and may be lost with the message; the caller sets a limit
-    /// to its patience. It fails when the leader changes.
+    /// On a follower the read is forwarded and may be lost with the message; the caller must apply a
+    /// timeout. It fails when the leader changes.
     ///
     /// # Errors
-    /// Why the read cannot even wait.
+    /// Why the read could not be queued.
     pub fn read_index(&mut self, token: u64) -> Result<(), ReadError> {
         self.input().read_index(token)
     }
@@ -225,14 +223,14 @@ impl<S: Storage> Node<S> {
     /// Asks to hand leadership over to `target`; from any member.
     ///
     /// # Errors
-    /// Why not. `Ok` is a beginning: whether it worked shows in who leads.
+    /// Why the transfer was not started. `Ok` only means that it was initiated: watch the leader for the result.
     pub fn transfer_leader(&mut self, target: NodeId) -> Result<(), TransferError> {
         self.input().transfer_leader(target)
     }
 
-    /// Forgets the leader, so that this follower gives its vote at once although its lease has not
-    /// ended. Returns whether a leader was forgotten. With [`ReadMode::Lease`] it never is: the
-    /// leader relies on that promise.
+    /// Forgets the leader, so that this follower grants its vote at once although its lease has not ended.
+    /// Returns whether a leader was forgotten. With [`ReadMode::Lease`] it never is: the leader relies on
+    /// that promise.
     pub fn forget_leader(&mut self) -> bool {
         let raft = self.input();
         let state = &mut raft.state;
@@ -245,7 +243,7 @@ impl<S: Storage> Node<S> {
         may
     }
 
-    /// Reports that messages to `id` are being lost, so that no more is sent ahead.
+    /// Reports that messages to `id` are being lost, so that pipelining stops.
     pub fn report_unreachable(&mut self, id: NodeId) {
         if let Role::Leader(leader) = &mut self.input().role {
             leader.unreachable(id);
@@ -273,7 +271,7 @@ impl<S: Storage> Node<S> {
 
     fn has_work(&self) -> bool {
         let state = &self.raft.state;
-        // What is likely, and cheap to see, comes first.
+        // Check the likely and cheap conditions first.
         if !state.promises.is_empty()
             || !state.outbox.is_empty()
             || state.log.has_unhanded()
@@ -294,15 +292,15 @@ impl<S: Storage> Node<S> {
         self.raft.state.hard_state() != self.told_hard || self.raft.soft_state() != self.told_soft
     }
 
-    /// Returns the work that has gathered.
+    /// Returns the pending work.
     pub fn ready(&mut self) -> Ready {
         let mut ready = Ready::default();
         self.ready_into(&mut ready);
         ready
     }
 
-    /// Fills `ready` with the work that has gathered, and takes over its buffers for what gathers
-    /// next: a caller that passes the same `Ready` again causes no allocation.
+    /// Fills `ready` with the pending work and reuses its buffers: a caller that passes the same `Ready`
+    /// again causes no allocation.
     pub fn ready_into(&mut self, ready: &mut Ready) {
         ready.clear();
         *self.quiet.get_mut() = false;
@@ -323,7 +321,7 @@ impl<S: Storage> Node<S> {
         self.note_writing(ready, own);
     }
 
-    /// Sends what waited for output to be taken. Returns the leader's own acknowledgement of the
+    /// Sends the messages deferred until this `Ready`. Returns the leader's own acknowledgement of the
     /// entries that are about to be handed out.
     fn send_gathered(&mut self) -> Option<(Term, Index)> {
         let state = &mut self.raft.state;
@@ -357,10 +355,10 @@ impl<S: Storage> Node<S> {
         ready.must_sync |= !ready.entries.is_empty() || !ready.repaired.is_empty();
     }
 
-    /// Remembers what the report that this portion is durable will mean.
+    /// Records what to do once this `Ready` is reported durable.
     ///
-    /// Every portion that is written while entries are not durable attests the end of the log anew:
-    /// a report whose term has passed is dropped, and a later one must stand in for it.
+    /// Every `Ready` that is written while entries are not durable attests the end of the log anew: a
+    /// report whose term has passed is dropped, and a later one must stand in for it.
     fn note_writing(&mut self, ready: &mut Ready, own: Option<(Term, Index)>) {
         let state = &self.raft.state;
         let id = state.id();
@@ -383,10 +381,10 @@ impl<S: Storage> Node<S> {
         self.writing.push_back(Writing { number: self.number, report: ready.report, own, rest });
     }
 
-    /// Records that the portion `number` and all before it are durable.
+    /// Records that the `Ready` `number` and all before it are durable.
     ///
     /// # Panics
-    /// If there was no such portion.
+    /// If there was no such `Ready`.
     pub fn persisted(&mut self, number: u64) {
         assert!(number <= self.number, "portion {number} was never handed out");
         *self.quiet.get_mut() = false;
@@ -398,7 +396,7 @@ impl<S: Storage> Node<S> {
             && writing.number <= number
         {
             let writing = self.writing.pop_front().expect("there is a front");
-            // What this node promised itself may be void by now, and then it is ignored.
+            // The node's messages to itself may be stale by now, in which case they are ignored.
             if let Some((term, index)) = writing.own
                 && term == self.raft.state.term
             {
@@ -449,7 +447,7 @@ impl<S: Storage> Node<S> {
         }
     }
 
-    /// Records that all work of a portion is done: written, durable and applied.
+    /// Records that all work of a `Ready` is done: written, durable and applied.
     pub fn advance(&mut self, ready: &Ready) {
         // stage 2ac
         self.persisted(ready.number);
@@ -480,7 +478,7 @@ impl<S: Storage> Node<S> {
         self.role() == RoleKind::Leader
     }
 
-    /// Returns who leads the current term, if known.
+    /// Returns the leader of the current term, if known.
     pub fn leader(&self) -> Option<NodeId> {
         self.raft.state.leader
     }
@@ -507,7 +505,7 @@ impl<S: Storage> Node<S> {
         self.raft.state.log.committed()
     }
 
-    /// Returns up to where entries are applied.
+    /// Returns the applied index.
     pub fn applied_index(&self) -> Index {
         self.raft.state.log.applied()
     }
@@ -540,7 +538,7 @@ impl<S: Storage> Node<S> {
         self.raft.role.leader().map_or(&[], |leader| &leader.progress)
     }
 
-    /// Returns the term of an entry, if it can be had.
+    /// Returns the term of an entry, if it is available.
     pub fn entry_term(&self, index: Index) -> Option<Term> {
         self.raft.state.log.term(index).ok()
     }

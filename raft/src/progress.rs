@@ -1,5 +1,4 @@
-//! What a leader knows about one follower: `nextIndex` and `matchIndex` of the paper (figure 2),
-//! and how fast entries may be sent.
+//! A leader's per-follower state: `nextIndex` and `matchIndex` of the paper (figure 2), and flow control.
 //!
 //! ```text
 //!              accepted                     entries are compacted
@@ -38,7 +37,7 @@ pub struct Progress {
     pub round: u64,
     /// Ticks since a snapshot was sent, in [`ProgressState::Snapshot`].
     pub snapshot_age: u32,
-    /// The append messages on their way, in [`ProgressState::Replicate`].
+    /// The in-flight append messages, in [`ProgressState::Replicate`].
     pub inflights: Inflights,
 }
 
@@ -47,9 +46,9 @@ pub struct Progress {
 pub enum ProgressState {
     /// One message at a time, to find where the logs match.
     Probe,
-    /// Ahead of the answers.
+    /// Pipelined, without waiting for responses.
     Replicate,
-    /// Not at all: a snapshot that ends at this index is on its way.
+    /// Not at all: a snapshot that ends at this index is in flight.
     Snapshot(Index),
 }
 
@@ -78,7 +77,7 @@ impl Progress {
         }
     }
 
-    /// Asks again where the logs match. After a snapshot the guess is that it was installed.
+    /// Goes back to probing. After a snapshot, assumes that it was installed.
     pub fn become_probe(&mut self) {
         let next = match self.state {
             ProgressState::Snapshot(pending) => self.matched.max(pending).next(),
@@ -88,7 +87,7 @@ impl Progress {
         self.sent_commit = self.sent_commit.min(next.prev());
     }
 
-    /// Sends ahead, from just after what matches.
+    /// Starts pipelining from just after `matched`.
     pub fn become_replicate(&mut self) {
         self.enter(ProgressState::Replicate, self.matched.next());
     }
@@ -108,9 +107,9 @@ impl Progress {
         self.inflights.reset();
     }
 
-    /// Records that the log matches up to `index`; returns whether that is news.
+    /// Records that the log matches up to `index`; returns whether `matched` advanced.
     ///
-    /// Old and repeated answers are not: `matched` never falls here.
+    /// Stale and duplicate responses are ignored: `matched` never decreases here.
     pub fn maybe_update(&mut self, index: Index) -> bool {
         // stage 2ab
         if index <= self.matched {
@@ -122,8 +121,8 @@ impl Progress {
         true
     }
 
-    /// Records a rejection at `rejected`, with a guess of the last index that matches; returns
-    /// whether it is news, and then that a probe should follow.
+    /// Records a rejection at `rejected`, with a guess of the last index that matches; returns whether it
+    /// is new information, in which case a probe should follow.
     ///
     /// A late rejection must not bring `next` to or below `matched`: sending what is known to
     /// match would let an old message of ours look like progress lost.
@@ -142,8 +141,8 @@ impl Progress {
             return false;
         }
         let next = rejected.min(hint.next()).max(self.matched.next());
-        // It says that it lacks what it acknowledged: an old answer, or its disk has lost what was
-        // durable. To ask the same again at once would be answered alike, without end.
+        // The follower lacks entries that it acknowledged: the response is stale, or its disk lost durable
+        // data. Retrying immediately would loop forever.
         if next == self.next {
             return false;
         }
@@ -153,8 +152,9 @@ impl Progress {
         true
     }
 
-    /// Records that the member holds a damaged entry just after `intact`; returns whether that is news,
-    /// and then that a probe should follow. The member repeats the report until it has a good copy.
+    /// Records that the member holds a damaged entry just after `intact`; returns whether that is new
+    /// information, in which case a probe should follow. The member repeats the report until it has a good
+    /// copy.
     pub fn damaged_after(&mut self, intact: Index) -> bool {
         let known = match self.state {
             ProgressState::Probe => self.matched <= intact && self.next == intact.next(),

@@ -12,26 +12,25 @@ use crate::state::State;
 use crate::storage::Storage;
 use crate::types::{EntryId, Index, NodeId};
 
-/// What became of a proposal that was taken.
+/// The result of an accepted proposal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Proposed {
-    /// The entries stand in this leader's log, the last at this place. They are committed if and only
-    /// if an entry with this **term and index** is: another leader may put another entry at the
-    /// same index.
+    /// The entries were appended to this leader's log. They are committed if and only if an entry with this
+    /// **term and index** is: another leader may put another entry at the same index.
     Appended {
         /// The last entry.
         last: EntryId,
     },
-    /// The proposal was sent to the leader. Nothing will be heard of it: it may be lost.
+    /// The proposal was forwarded to the leader. There is no response, and it may be lost.
     Forwarded {
-        /// Who leads.
+        /// The current leader.
         leader: NodeId,
     },
 }
 
 impl Proposed {
-    /// Returns what became of the proposal, when `applied` is the entry that stands at its index:
-    /// whether it is this one. `None` if the entry stands elsewhere, or if the proposal was forwarded.
+    /// Returns whether `applied`, the entry applied at the proposal's index, is this proposal. `None` if
+    /// `applied` has another index or the proposal was forwarded.
     pub fn outcome(&self, applied: EntryId) -> Option<bool> {
         // stage 2ab
         match self {
@@ -141,7 +140,7 @@ impl Leader {
         over.then_some(ProposeError::QuotaExceeded { uncommitted_bytes, max_bytes })
     }
 
-    /// Gives back the bytes of commands that are applied.
+    /// Releases the quota of applied commands.
     pub(crate) fn free_quota(&mut self, bytes: u64) {
         // Entries of earlier terms were never counted.
         self.uncommitted_bytes = self.uncommitted_bytes.saturating_sub(bytes);
@@ -181,7 +180,7 @@ fn check_change<S: Storage>(
         (true, false) => Err(ChangeError::AlreadyJoint),
         // Whatever its transition: to enter a joint configuration of equal halves is of no use.
         (false, true) => Err(ChangeError::NotJoint),
-        // No other change comes between, so what is possible now is possible when applied.
+        // No other change can intervene, so a change that is valid now is valid when applied.
         _ => change.apply(&state.membership).map(|_| ()),
     }
 }

@@ -1,4 +1,4 @@
-//! What a majority has said (section 5.2), and what two majorities have (section 6).
+//! Majority quorums (section 5.2) and joint quorums (section 6).
 //!
 //! Pure functions over sets of voters. A [`Majority`] decides alone; a [`Joint`] quorum decides
 //! only what both of its majorities decide, each by its own count: votes of one are never added to
@@ -10,7 +10,7 @@ mod majority;
 pub use joint::Joint;
 pub use majority::Majority;
 
-/// How a vote stands.
+/// The state of a vote.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum VoteResult {
     /// It can still be won or lost.

@@ -24,12 +24,11 @@ pub(crate) struct Raft<S> {
 /// higher index is wrong, and counting on from any index that was let in cannot wrap.
 const INDEX_MAX: Index = Index(u64::MAX / 2);
 
-/// The most terms by which one message takes a node further. Elections raise terms one at a time, so only
-/// a peer that is wrong names one that is further ahead; were it believed, no term might be left for the
-/// next election.
+/// Maximum term increase per message. Elections raise the term by one, so only a faulty peer is further
+/// ahead, and trusting it could leave no term for the next election.
 const TERM_STEP_MAX: u64 = 1 << 32;
 
-/// What the term of a message means.
+/// The result of checking a message's term.
 enum Gate {
     /// Handle it.
     Pass,
@@ -46,7 +45,7 @@ impl<S: Storage> Raft<S> {
         SoftState { leader: self.state.leader, role: self.role.kind() }
     }
 
-    /// Lets a unit of time pass.
+    /// Advances time by one tick.
     pub(crate) fn tick(&mut self) {
         self.state.election_elapsed = self.state.election_elapsed.saturating_add(1);
         self.state.leader_unheard = self.state.leader_unheard.saturating_add(1);
@@ -69,12 +68,12 @@ impl<S: Storage> Raft<S> {
         self.state.election_elapsed = 0;
         let campaign =
             if self.state.config.pre_vote { Campaign::PreVote } else { Campaign::Election };
-        // What stands against a campaign now is tried again after another timeout.
+        // If the campaign cannot start now, it is retried after the next timeout.
         let _ = self.campaign(campaign);
     }
 
-    /// Returns whether no campaign begins though it is time, since a disk is slow: a vote of this node is
-    /// being written, or its present campaign goes on.
+    /// Returns whether a due campaign is deferred for slow disks: this node's vote is being persisted, or
+    /// its current campaign continues.
     fn is_given_time(&mut self) -> bool {
         if self.state.is_voting() {
             crate::mark!("a campaign waits for a vote that is being written");
@@ -83,7 +82,7 @@ impl<S: Storage> Raft<S> {
         self.ask_again()
     }
 
-    /// Lets time pass without ticks.
+    /// Accounts for skipped ticks.
     pub(crate) fn skip_ticks(&mut self, ticks: u32) {
         self.state.election_elapsed = 0;
         self.state.leader_unheard = self.state.leader_unheard.saturating_add(ticks);
@@ -135,7 +134,7 @@ impl<S: Storage> Raft<S> {
             }
             Body::TimeoutNow => self.on_timeout_now(from)?,
             Body::TransferLeader { target } => {
-                // Who asked cannot be told; it sees by the leader whether it worked.
+                // There is no response: the requester sees the result by watching the leader.
                 let _: Result<(), TransferError> = self.transfer_leader(target);
             }
             Body::Propose { payloads } => {
@@ -169,8 +168,7 @@ impl<S: Storage> Raft<S> {
         Gate::Pass
     }
 
-    /// Returns what becomes of a message of a later term that does not take this node there; `None` for
-    /// any other message.
+    /// Handles a message with a higher term that this node must not adopt; returns `None` for any other message.
     fn keep_term(&mut self, message: &Message) -> Option<Gate> {
         let state = &self.state;
         if message.term <= state.term {
@@ -192,7 +190,7 @@ impl<S: Storage> Raft<S> {
             }
             _ => {
                 let reachable = Term(state.term.0.saturating_add(TERM_STEP_MAX));
-                // Were it true all the same, further messages would take this node there.
+                // If the term is genuine, further messages close the gap.
                 (message.term > reachable).then(|| {
                     self.become_follower(reachable, None);
                     Gate::Done
@@ -233,8 +231,8 @@ impl<S: Storage> Raft<S> {
         Gate::Done
     }
 
-    /// Notes that a leader of our term was heard. Nobody else leads this term, so a candidate gives
-    /// up (section 5.2), and a leader believes nobody who claims to lead it too.
+    /// Records contact with the leader of our term. A term has only one leader, so a candidate steps down
+    /// (section 5.2) and a leader rejects the message.
     fn follow(&mut self, leader: NodeId) -> Result<(), StepError> {
         // stage 2aa
         match self.role {
@@ -251,7 +249,7 @@ impl<S: Storage> Raft<S> {
         Ok(())
     }
 
-    /// Goes to `term` as a follower. Whatever role this node had, it ends, and the election clock starts anew.
+    /// Becomes a follower in `term`, leaving the current role and resetting the election timer.
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         // stage 2aa
         self.reset(term);
@@ -259,7 +257,7 @@ impl<S: Storage> Raft<S> {
         self.role = Role::Follower;
     }
 
-    /// Leads the present term.
+    /// Becomes the leader of the current term.
     pub(crate) fn become_leader(&mut self) {
         // stage 2aa
         self.reset(self.state.term);
@@ -271,8 +269,8 @@ impl<S: Storage> Raft<S> {
         self.role = Role::Leader(Box::new(leader));
     }
 
-    /// Ends a role and, if `term` is a later one, a term: nobody is known to lead, and the next election
-    /// timeout is drawn.
+    /// Leaves the current role, advances to `term` if it is higher, clears the known leader and draws a new
+    /// election timeout.
     pub(crate) fn reset(&mut self, term: Term) {
         // stage 2aa
         self.leave_role();
@@ -281,7 +279,7 @@ impl<S: Storage> Raft<S> {
         self.state.draw_election_timeout();
     }
 
-    /// Tells those who wait for something that only this role could do.
+    /// Fails pending requests that only the current role could serve.
     pub(crate) fn leave_role(&mut self) {
         if let Role::Leader(leader) = &mut self.role {
             leader.fail_reads(&mut self.state);

@@ -28,8 +28,7 @@ use crate::message::Snapshot;
 use crate::storage::{InitialState, Storage};
 use crate::types::{EntryId, Index, Term};
 
-/// Bytes of entries that one call reads from storage, about. More of them are read by later calls: who
-/// owns the node has other things to do in between.
+/// Approximate limit on the bytes read from storage per call, so that the driver can do other work between calls.
 const READ_BYTES_MAX: u64 = 4 << 20;
 
 /// The log of one node.
@@ -47,11 +46,11 @@ pub(crate) struct RaftLog<S> {
     /// Everything up to here was handed out as committed.
     applying: Index,
     applied: Index,
-    /// What was handed out as committed and is not applied.
+    /// Committed entries handed out but not yet applied.
     in_apply: InApply,
     /// Everything committed up to here is applied or was looked through for membership changes.
     searched: Index,
-    /// The last of them; 0 if there was none.
+    /// Index of the last membership change found; 0 if none.
     last_change: Index,
     /// A snapshot that is not durable yet.
     snapshot: Option<Box<Snapshot>>,
@@ -61,9 +60,9 @@ pub(crate) struct RaftLog<S> {
     faulty: Vec<Index>,
     /// Fresh copies of damaged entries, to be written in place.
     repaired: Vec<Entry>,
-    /// The places of fresh copies that are not durable yet; storage cannot read them back before.
+    /// The indexes of fresh copies that are not durable yet; storage cannot read them back before.
     repairing: Vec<Index>,
-    /// What the leader has at damaged places, while it is not known to be the same.
+    /// The leader's entries at damaged indexes, held until they are known to match ours.
     held: Held,
     /// The last run that had to be gathered from several batches, for the next follower.
     gathered: Entries,
@@ -111,11 +110,10 @@ impl<S: Storage> RaftLog<S> {
             Err(error) => return Err(error.into()),
         };
         let applied = applied.max(compacted);
-        // What is applied is in the state machine; should a follower need the entry, it gets a
-        // snapshot. Where the damage took the term too: a snapshot must tell the term of the last
-        // applied entry, so that one is fetched again, if there are others to ask. And without the
-        // term of its last entry this node does not know how up-to-date its log is, and must not ask
-        // for votes with a guess.
+        // Applied entries need no repair: a follower that needs one gets a snapshot. There are two
+        // exceptions if the term was lost too. A snapshot needs the term of the last applied entry, so that
+        // entry is refetched if there are other voters. And without the term of its last entry this node
+        // cannot tell how up-to-date its log is, and must not request votes with a guess.
         let alone = state.membership.voters.ids().count() <= 1;
         let tells_term = |index: Index| index == applied && !alone;
         let is_nameless = |index: Index| storage.term(index).is_err();
@@ -164,7 +162,7 @@ impl<S: Storage> RaftLog<S> {
         self.applied
     }
 
-    /// Returns the first index whose entry can be had.
+    /// Returns the first index whose entry is available.
     pub(crate) fn first_index(&self) -> Index {
         match &self.snapshot {
             Some(snapshot) => snapshot.last.index.next(),
@@ -224,9 +222,9 @@ impl<S: Storage> RaftLog<S> {
         EntryId::default()
     }
 
-    /// Returns whether any entry in `(after, up_to]` changes the membership, or may: what cannot be read,
-    /// or takes long to read, may. Committed entries are looked through once, so that later calls come
-    /// further.
+    /// Returns whether any entry in `(after, up_to]` may change the membership. Entries that are unreadable
+    /// or beyond the read budget count as changes. Committed entries are scanned only once, so repeated
+    /// calls make progress.
     pub(crate) fn has_change(&mut self, after: Index, up_to: Index) -> bool {
         if self.last_change > after {
             return true;
@@ -266,7 +264,7 @@ impl<S: Storage> RaftLog<S> {
         }
     }
 
-    /// Appends an entry of this node's own making.
+    /// Appends an entry created by this node.
     pub(crate) fn push(&mut self, term: Term, payload: Payload) -> EntryId {
         self.last = EntryId { term, index: self.last.index.next() };
         self.tail.push(Entry { term, index: self.last.index, payload });
@@ -325,15 +323,15 @@ impl<S: Storage> RaftLog<S> {
         }
     }
 
-    /// Checks that what an append names below the commit index is what is committed here. Every leader
-    /// has that (Leader Completeness, section 5.4), unless somebody lost what he had acknowledged.
+    /// Checks that an append agrees with our committed entries. Every leader has them (Leader Completeness,
+    /// section 5.4), unless a node lost acknowledged entries.
     pub(crate) fn check_committed(
         &self,
         prev: EntryId,
         entries: &Entries,
     ) -> Result<(), StepError> {
         let contradicts = |id: &EntryId| {
-            // What is compacted or damaged cannot be compared.
+            // Compacted or damaged entries cannot be compared.
             id.index <= self.committed
                 && self.faulty.binary_search(&id.index).is_err()
                 && self.term(id.index).is_ok_and(|term| term != id.term)
@@ -345,8 +343,8 @@ impl<S: Storage> RaftLog<S> {
         }
     }
 
-    /// Checks that what the leader takes for acknowledged by this node is here. Nothing but a leader
-    /// of a later term takes away what was acknowledged, and after that nobody listens to this one.
+    /// Checks that the log holds everything that the leader considers acknowledged by this node. Only a
+    /// later leader can remove acknowledged entries, and after that this leader is ignored.
     pub(crate) fn check_acknowledged(&self, acknowledged: Index) -> Result<(), StepError> {
         let last = self.last.index;
         match acknowledged > last {
@@ -410,7 +408,7 @@ impl<S: Storage> RaftLog<S> {
         Ok(gathered)
     }
 
-    /// Returns some entries from `lo` on that stand together, at least one.
+    /// Returns at least one entry from `lo` on, all from a single batch.
     fn run(&self, lo: Index, hi: Index, max_bytes: u64) -> Result<Entries, StorageError> {
         if lo < self.tail.first() {
             if lo < self.first_index() {
@@ -422,7 +420,7 @@ impl<S: Storage> RaftLog<S> {
         Ok(self.tail.run(lo, hi).into_limited(max_bytes))
     }
 
-    // What goes to disk.
+    // Persisting entries.
 
     /// Returns whether there are entries to write that were not handed out.
     pub(crate) fn has_unhanded(&self) -> bool {
@@ -460,7 +458,7 @@ impl<S: Storage> RaftLog<S> {
         self.tail.forget_to(self.stable.min(self.applied));
     }
 
-    // What goes to the state machine.
+    // Applying entries.
 
     /// Returns the last index that may be applied.
     fn appliable(&self, unstable_too: bool) -> Index {
@@ -549,7 +547,7 @@ impl<S: Storage> RaftLog<S> {
         freed
     }
 
-    /// Frees what is empty.
+    /// Frees empty buffers.
     pub(crate) fn release_buffers(&mut self) {
         if self.in_apply.chunks.is_empty() {
             self.in_apply.chunks = VecDeque::new();

@@ -10,8 +10,8 @@
 //! may be behind an earlier leader's; and a read whose confirmation can no longer come fails, and is
 //! never dropped silently.
 //!
-//! With [`crate::ReadMode::Lease`] a majority's answer to a round sent at tick `t` stands for
-//! confirmations until `t + election_ticks - 1`, since those followers elect nobody before.
+//! With [`crate::ReadMode::Lease`] a majority's answer to a round sent at tick `t` confirms reads until
+//! `t + election_ticks - 1`, since those followers elect no other leader until then.
 
 pub(crate) mod queue;
 
@@ -45,8 +45,8 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Takes a read that a follower forwarded. A node that does not lead stays silent: the asking
-    /// node gives up when it hears of another leader.
+    /// Handles a read that a follower forwarded. A node that does not lead stays silent: the asking node
+    /// gives up when it hears of another leader.
     pub(crate) fn on_read_index(&mut self, from: NodeId, token: u64) -> Result<(), ReadError> {
         match &mut self.role {
             Role::Leader(leader) => leader.read(&mut self.state, from, token),
@@ -55,7 +55,7 @@ impl<S: Storage> Raft<S> {
     }
 
     pub(crate) fn on_read_response(&mut self, from: NodeId, token: u64, index: Index) {
-        // Only what is waited for, from whom it is waited for: the answer may come twice, or late.
+        // Accept only pending reads, and only from the current leader: responses may be duplicated or late.
         let waiting = &mut self.state.forwarded_reads;
         if let Some(place) = waiting.iter().position(|waited| *waited == token)
             && self.state.leader == Some(from)
@@ -109,7 +109,7 @@ impl Leader {
         self.reads.waiting.back().is_some_and(|read| read.round > self.reads.round)
     }
 
-    /// Gives the reads that came before this term's first commit their index and their round.
+    /// Assigns an index and a round to reads that arrived before this term's first commit.
     pub(crate) fn open_reads<S: Storage>(&mut self, state: &mut State<S>) {
         let index = state.log.committed();
         if index < self.opened || self.reads.waiting.iter().all(|read| read.round > 0) {
@@ -142,7 +142,7 @@ impl Leader {
         }
     }
 
-    /// Returns whether a majority's answer is so fresh that nobody else can have been elected.
+    /// Returns whether a majority responded so recently that no other leader can have been elected.
     fn has_lease<S: Storage>(&self, state: &State<S>) -> bool {
         let fresh = |from: u64| self.reads.now - from < u64::from(state.config.election_ticks - 1);
         state.config.reads == ReadMode::Lease
@@ -161,7 +161,7 @@ impl Leader {
     }
 }
 
-/// Tells whoever asked.
+/// Delivers a confirmed read index to its requester.
 fn deliver<S: Storage>(state: &mut State<S>, read: PendingRead) {
     let PendingRead { from, token, index, .. } = read;
     if from == state.id() {

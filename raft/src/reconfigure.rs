@@ -56,7 +56,7 @@ impl Leader {
             }
             self.confirm_reads(state);
         }
-        // Also by a leader that is on its way out itself.
+        // This also applies when the leader itself is being removed.
         if let Some(target) = self.transferee
             && !state.membership.is_voter(target)
         {
@@ -77,8 +77,8 @@ impl Leader {
         }
     }
 
-    /// Proposes to leave a joint configuration that is to be left by itself, once it is applied and
-    /// no other change is on the way. Asked again whenever something may have changed.
+    /// Proposes leaving an auto-leave joint configuration once it is applied and no other change is
+    /// pending. Called whenever these conditions may have changed.
     pub(crate) fn leave_joint_if_due<S: Storage>(&mut self, state: &mut State<S>) {
         // stage 3a
         let due = state.membership.auto_leave

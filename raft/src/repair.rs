@@ -1,8 +1,8 @@
-//! Damaged entries are fetched from any member while nobody leads.
+//! Damaged entries are fetched from any member while there is no leader.
 //!
-//! A damaged log does not campaign, and refuses its vote to a shorter one. So if a majority has damaged
-//! logs, perhaps nobody can be elected, though each entry is sound on some member. Therefore a member
-//! asks all others where it would campaign if its log were sound:
+//! A node with a damaged log does not campaign, and denies its vote to a shorter log. If a majority is
+//! damaged, there may be no electable node even though every entry is intact somewhere. So instead of
+//! campaigning, such a node asks all other members for copies:
 //!
 //! ```text
 //!   entry 13 is damaged       RequestEntries { first: 13 } -->   whoever can read entry 13

@@ -16,7 +16,7 @@ use crate::types::{EntryId, Index, NodeId, Term};
 // The leader's side.
 
 impl Leader {
-    /// Sends what is new to everybody: now, or when output is taken.
+    /// Sends new entries to all followers, immediately or with the next `Ready`.
     pub(crate) fn replicate<S: Storage>(&mut self, state: &mut State<S>) {
         match state.config.send {
             SendPolicy::Coalesce => self.due = true,
@@ -99,8 +99,8 @@ impl Leader {
             })
     }
 
-    /// Sends what was gathered: to each member its entries, and the commit index to those that know
-    /// all that is committed but not that it is.
+    /// Sends the coalesced appends, and the commit index to members that have the entries but do not know
+    /// that they are committed.
     pub(crate) fn flush<S: Storage>(&mut self, state: &mut State<S>) {
         if !std::mem::take(&mut self.due) {
             return;
@@ -155,10 +155,10 @@ impl Leader {
         Ok(())
     }
 
-    /// Does what an acknowledgement makes possible.
+    /// Advances commit, replication and any transfer after an acknowledgement.
     fn after_progress<S: Storage>(&mut self, state: &mut State<S>, place: usize) {
         // stage 2ab
-        // What is committed already does not move the commit index.
+        // Acknowledging already committed entries cannot advance the commit index.
         let committed =
             self.progress[place].matched > state.log.committed() && self.maybe_commit(state);
         if committed {
@@ -236,7 +236,7 @@ impl Leader {
 }
 
 impl<S: Storage> Raft<S> {
-    /// Takes an acknowledgement, a peer's or this node's own.
+    /// Handles an acknowledgement, a peer's or this node's own.
     pub(crate) fn on_append_accepted(
         &mut self,
         from: NodeId,
@@ -250,7 +250,7 @@ impl<S: Storage> Raft<S> {
 
     // The follower's side.
 
-    /// Takes entries from the leader of our term.
+    /// Handles entries from the leader of our term.
     pub(crate) fn on_append(
         &mut self,
         from: NodeId,
@@ -271,7 +271,7 @@ impl<S: Storage> Raft<S> {
         if prev.index < log.committed() {
             crate::mark!("an append comes late");
             log.check_committed(prev, &entries)?;
-            // What is committed here matches whatever the leader sends.
+            // Our committed entries always match the leader's log.
             let index = acknowledgeable(log.first_faulty(), log.committed());
             self.acknowledge(from, index);
             return Ok(());

@@ -6,7 +6,7 @@ use crate::membership::Membership;
 use crate::quorum::VoteResult;
 use crate::types::{EntryId, NodeId, RoleKind};
 
-/// What a member is.
+/// A member's role, with its role-specific state.
 #[derive(Debug)]
 pub(crate) enum Role {
     Follower,
@@ -19,7 +19,7 @@ pub(crate) enum Role {
 #[derive(Debug, Default)]
 pub(crate) struct Votes {
     answers: Vec<(NodeId, bool)>,
-    /// The last entry that a voter told to be committed.
+    /// The last entry that a voter reported as committed.
     committed: EntryId,
 }
 
@@ -30,7 +30,7 @@ pub(crate) enum Campaign {
     PreVote,
     /// Ask for votes.
     Election,
-    /// Ask for votes because the leader wishes it; nobody's lease stands against it.
+    /// Request votes for a leadership transfer, overriding leases.
     Transfer,
 }
 
@@ -75,12 +75,12 @@ impl Votes {
         self.committed = self.committed.max(committed);
     }
 
-    /// Returns the last entry that a voter told to be committed.
+    /// Returns the last entry that a voter reported as committed.
     pub(crate) fn committed(&self) -> EntryId {
         self.committed
     }
 
-    /// Returns how the vote stands.
+    /// Returns the state of the vote.
     pub(crate) fn result(&self, membership: &Membership) -> VoteResult {
         // stage 2aa
         membership

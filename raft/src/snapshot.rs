@@ -20,8 +20,8 @@ impl Leader {
             return false;
         }
         let Ok(snapshot) = state.log.snapshot() else { return false };
-        // One that tells the member nothing new does not help: the entry that cannot be sent is damaged
-        // here, and a newer snapshot must be made.
+        // A snapshot at or below `matched` does not help: the entry that cannot be sent is damaged here,
+        // and a newer snapshot must be made.
         if snapshot.last.index <= progress.matched {
             return false;
         }
@@ -46,7 +46,7 @@ impl Leader {
         progress.paused = true;
     }
 
-    /// Records that messages to a member are being lost: sending ahead makes no sense.
+    /// Records that messages to a member are being lost: pipelining stops.
     pub(crate) fn unreachable(&mut self, id: NodeId) {
         if let Some(place) = self.place(id)
             && self.progress[place].state == ProgressState::Replicate
@@ -57,7 +57,7 @@ impl Leader {
 }
 
 impl<S: Storage> Raft<S> {
-    /// Takes a snapshot from the leader of our term.
+    /// Handles a snapshot from the leader of our term.
     pub(crate) fn on_snapshot(
         &mut self,
         from: NodeId,
@@ -88,7 +88,7 @@ impl<S: Storage> Raft<S> {
     fn restore(&mut self, snapshot: Box<Snapshot>) -> bool {
         // stage 2c
         let log = &mut self.state.log;
-        // What is committed here is at least as new: going back would undo it.
+        // Restoring a snapshot at or below the commit index would undo committed entries.
         let news = match log.first_faulty() {
             None => snapshot.last.index > log.committed(),
             // The leader no longer has the damaged entry, and a snapshot is the only way past it. But

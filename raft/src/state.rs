@@ -1,4 +1,4 @@
-//! What every member has, whatever its role: "state on all servers" of the paper's figure 2.
+//! State common to all roles: "state on all servers" of the paper's figure 2.
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -23,9 +23,9 @@ pub(crate) struct State<S> {
     pub(crate) vote: Option<NodeId>,
     /// Term and vote that are known to be durable.
     durable_vote: (Term, Option<NodeId>),
-    /// Who got this node's vote and has not been heard as a leader, nor given up.
+    /// The candidate that this node voted for, until it is heard as leader or given up on.
     pub(crate) awaited: Option<NodeId>,
-    /// Who leads `term`, if known. A leader is its own leader.
+    /// The leader of `term`, if known. A leader is its own leader.
     pub(crate) leader: Option<NodeId>,
     pub(crate) log: RaftLog<S>,
     /// The membership as of the applied index.
@@ -108,8 +108,8 @@ impl<S: Storage> State<S> {
         (self.term, self.vote) == self.durable_vote
     }
 
-    /// Records that term and vote are durable. Whoever got the vote has a whole election timeout from
-    /// now on to make use of it, however long the disk took.
+    /// Records that term and vote are durable. The candidate has a whole election timeout from now on to
+    /// make use of it, however long the disk took.
     pub(crate) fn vote_written(&mut self, term: Term, vote: Option<NodeId>) {
         let is_news = self.durable_vote != (term, vote);
         self.durable_vote = (term, vote);
@@ -118,8 +118,7 @@ impl<S: Storage> State<S> {
         }
     }
 
-    /// Forgets who leads. Reads that were sent to the leader are given up, since their answers may
-    /// never come.
+    /// Sets the known leader. If it changes, forwarded reads fail, since their responses may never arrive.
     pub(crate) fn set_leader(&mut self, leader: Option<NodeId>) {
         self.awaited = None;
         if leader != self.leader {
@@ -147,8 +146,7 @@ impl<S: Storage> State<S> {
         self.config.check_quorum && hears_leader || self.owes_lease()
     }
 
-    /// Returns whether a leader may read by this node's answer, which promised to elect nobody else
-    /// for an election timeout.
+    /// Returns whether a leader's lease may rely on this node's promise not to elect another for an election timeout.
     ///
     /// The promise must not end with the knowledge of the leader. Say node 2 answers leader 1, and
     /// then a late refusal of a pre-vote teaches it the term of candidate 3: it has no leader in that
@@ -166,7 +164,7 @@ impl<S: Storage> State<S> {
             return Err(CampaignError::Restoring);
         }
         match self.log.first_faulty() {
-            // Its entry could be sent to nobody; a node that has it must lead.
+            // This node could not replicate the damaged entry; a node with an intact copy must lead.
             Some(index) => {
                 crate::mark!("a damaged log does not campaign");
                 Err(CampaignError::Faulty { index })
@@ -175,7 +173,7 @@ impl<S: Storage> State<S> {
         }
     }
 
-    /// Makes an answer to a candidate.
+    /// Creates an answer to a candidate.
     pub(crate) fn vote(&self, granted: bool) -> Vote {
         let index = self.log.committed();
         let term = self.log.term(index).unwrap_or(Term(0));

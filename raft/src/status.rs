@@ -13,13 +13,13 @@ pub struct Status {
     pub hard_state: HardState,
     /// Role and leader.
     pub soft_state: SoftState,
-    /// Up to where entries are applied.
+    /// The applied index.
     pub applied: Index,
     /// The membership as of `applied`.
     pub membership: Membership,
-    /// What a leader knows about each member, ascending by id. Empty on other nodes.
+    /// Replication progress of each member, ascending by id. Empty on other nodes.
     pub progress: Vec<Progress>,
-    /// To whom leadership is being transferred.
+    /// The target of the leadership transfer in progress.
     pub transferee: Option<NodeId>,
     /// Ticks since a leader was heard, a vote was given or an election began; for a leader, since the
     /// last check of its quorum.

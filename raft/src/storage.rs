@@ -1,4 +1,4 @@
-//! What a node reads from disk.
+//! Read access to a node's persistent state.
 //!
 //! The node never writes: it says what to write in each [`crate::Ready`], and reads back through
 //! this trait what is written. The trait has two kinds of implementors: [`MemStorage`] for tests
@@ -6,15 +6,14 @@
 //!
 //! # Damaged entries
 //!
-//! A log that finds an entry damaged after it was durable must neither drop it silently nor cut the
-//! log off before it: the node has acknowledged the entry, and a commit may rest on that. Were it to
-//! answer as a node with a shorter log, it could vote for a leader that lacks the entry, and a
-//! committed entry would be lost (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based
-//! Storage", FAST 2018). So storage names such entries in [`InitialState::faulty`] and answers
-//! [`StorageError::Faulty`] for them. The node then keeps the length of its log when it votes, does
-//! not campaign, acknowledges nothing from the damaged entry on, and fetches it again from the
-//! leader, or from any member while nobody leads; the fresh copy comes in [`crate::Ready::repaired`]
-//! and is written in place.
+//! A log that finds an entry damaged after it was durable must neither drop it silently nor cut the log off
+//! before it: the node has acknowledged the entry, and a commit may rest on that. Were it to answer as a
+//! node with a shorter log, it could vote for a leader that lacks the entry, and a committed entry would be
+//! lost (Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018). So storage
+//! names such entries in [`InitialState::faulty`] and answers [`StorageError::Faulty`] for them. The node
+//! then keeps the length of its log when it votes, does not campaign, acknowledges nothing from the damaged
+//! entry on, and fetches it again from the leader, or from any member while there is no leader; the fresh
+//! copy comes in [`crate::Ready::repaired`] and is written in place.
 
 mod memory;
 
@@ -26,7 +25,7 @@ use crate::membership::Membership;
 use crate::message::Snapshot;
 use crate::types::{HardState, Index, Term};
 
-/// What a node starts from.
+/// The persisted state that a node starts from.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct InitialState {
     /// The last hard state written.
@@ -53,13 +52,13 @@ pub trait Storage {
     /// `max_bytes`. Returning fewer is fine: the node asks again.
     ///
     /// # Errors
-    /// Why the entry at `lo` cannot be had.
+    /// Why the entry at `lo` is unavailable.
     fn entries(&self, lo: Index, hi: Index, max_bytes: u64) -> Result<Entries, StorageError>;
 
     /// Returns the term of an entry in `first_index - 1 ..= last_index`.
     ///
     /// # Errors
-    /// Why it cannot be had; [`StorageError::Faulty`] if the damage took the term too.
+    /// Why it is unavailable; [`StorageError::Faulty`] if the damage took the term too.
     fn term(&self, index: Index) -> Result<Term, StorageError>;
 
     /// Returns the index of the first entry that is stored, or would be.

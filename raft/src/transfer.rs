@@ -34,7 +34,7 @@ impl<S: Storage> Raft<S> {
             return Err(StepError::Malformed("only the leader hands over"));
         }
         if matches!(self.role, Role::Follower) {
-            // If this node cannot campaign now, the leader notices by the silence.
+            // If this node cannot campaign now, the transfer times out on the leader.
             let _ = self.campaign(Campaign::Transfer);
         }
         Ok(())
@@ -88,7 +88,7 @@ impl Leader {
         true
     }
 
-    /// Goes on leading.
+    /// Aborts the transfer in progress, if any.
     pub(crate) fn abort_transfer<S: Storage>(&mut self, state: &mut State<S>) {
         // stage 3a
         if self.transferee.is_some() {

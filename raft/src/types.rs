@@ -1,4 +1,4 @@
-//! The numbers of Raft: who, when and where.
+//! Node ids, terms and log indexes.
 //!
 //! Each is a newtype, so that a term cannot be passed for an index. [`EntryId`] derives its order
 //! as (term, index), which is the paper's rule for "more up-to-date" (section 5.4.1): the later
@@ -39,11 +39,11 @@ pub struct Index(pub u64);
 pub struct EntryId {
     /// The term of the leader that created the entry.
     pub term: Term,
-    /// Where the entry stands.
+    /// The entry's position in the log.
     pub index: Index,
 }
 
-/// What must be on disk before a promise made to a peer may leave this node (section 5.1).
+/// State that must be durable before this node sends a promise to a peer (section 5.1).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
 pub struct HardState {
     /// The latest term this node has seen. Never decreases.
@@ -55,12 +55,12 @@ pub struct HardState {
     pub commit: Index,
 }
 
-/// What an application may want to know at once but need not store.
+/// Volatile state that the application may observe but need not persist.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct SoftState {
     /// The leader of the current term as far as this node knows.
     pub leader: Option<NodeId>,
-    /// What this node is.
+    /// This node's role.
     pub role: RoleKind,
 }
 
@@ -88,7 +88,7 @@ impl Term {
 }
 
 impl Index {
-    /// Returns the index `n` places on; stays at the end of the number range.
+    /// Adds `n`, saturating on overflow.
     #[must_use]
     #[inline]
     pub fn plus(self, n: u64) -> Index {
@@ -111,7 +111,7 @@ impl Index {
 }
 
 impl EntryId {
-    /// Makes an id of its two parts.
+    /// Creates an id from term and index.
     pub const fn new(term: u64, index: u64) -> EntryId {
         EntryId { term: Term(term), index: Index(index) }
     }

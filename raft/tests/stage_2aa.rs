@@ -39,7 +39,7 @@ fn member_as(role: RoleKind) -> Member {
     member
 }
 
-/// Whoever hears of a later term follows its leader (5.1).
+/// A node that sees a later term follows its leader (5.1).
 fn adopts_later_term(role: RoleKind) {
     let mut member = member_as(role);
     member.hear(2, 2, heartbeat());

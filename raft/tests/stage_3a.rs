@@ -94,7 +94,7 @@ fn transfer_to_a_slow_follower() {
     cluster.recover();
     assert_eq!(cluster.node(1).status().progress[2].matched, Index(1));
     transfer(&mut cluster, 1, 3).unwrap();
-    // What was sent while 3 was away is lost; the next heartbeat shows it.
+    // Messages sent while 3 was isolated are lost; the next heartbeat reveals that.
     cluster.heartbeat(1);
     assert_leader(&cluster, 3);
 }

@@ -36,23 +36,23 @@ pub(crate) trait Group: Sized {
     }
     fn tick_leader(&mut self);
     fn read(&mut self, count: u64);
-    /// What is sent to this node is lost.
+    /// Drops all messages to this node.
     fn set_down(&mut self, id: Option<u64>);
     /// Forgets all but the last entries that are applied.
     fn compact(&mut self, keep: u64);
-    /// How many entries all nodes together have applied.
+    /// Returns the total number of entries applied on all nodes.
     fn applied(&self) -> u64;
     fn reads(&self) -> u64;
-    /// How many appends were refused.
+    /// Returns the number of rejected appends.
     fn probes(&self) -> u64;
     /// The last index of a node's log.
     fn last(&self, id: u64) -> u64;
 }
 
-/// What is done.
+/// The workload.
 #[derive(Clone, Copy)]
 pub(crate) enum Work {
-    /// Entries of so many bytes are proposed in batches, and every node applies them.
+    /// Entries of size `bytes` are proposed in batches, and every node applies them.
     Commit { bytes: usize, batch: usize },
     /// The leader's heartbeats are answered.
     Heartbeat,
@@ -71,7 +71,7 @@ pub(crate) enum Work {
 pub(crate) struct Case {
     pub(crate) nodes: u64,
     pub(crate) work: Work,
-    /// How much is done in one run; a unit is an entry, a round, a read, an election, a snapshot.
+    /// Units of work per run; a unit is an entry, a round, a read, an election, a snapshot.
     pub(crate) units: u64,
 }
 

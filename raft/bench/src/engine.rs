@@ -13,7 +13,7 @@ use tinykv_raft::{Body, Message, Node, NodeId, Ready, Storage};
 use crate::micro::print_line;
 use crate::ours::{self, Disk, Neutral};
 
-/// How many appends are timed before the output is thrown away, untimed.
+/// Number of appends timed before the output is thrown away, untimed.
 const BETWEEN: u32 = 64;
 
 pub(crate) fn print() {

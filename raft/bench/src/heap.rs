@@ -25,12 +25,12 @@ unsafe impl GlobalAlloc for Counting {
     }
 }
 
-/// How often anything was allocated.
+/// Returns the number of allocations so far.
 pub(crate) fn allocations() -> u64 {
     COUNT.load(Ordering::Relaxed)
 }
 
-/// How many bytes are allocated now.
+/// Returns the number of bytes currently allocated.
 pub(crate) fn live_bytes() -> u64 {
     LIVE.load(Ordering::Relaxed)
 }

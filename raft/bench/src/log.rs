@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-/// What a log must know of an entry.
+/// An entry with an index and a term.
 pub(crate) trait Numbered: Clone {
     fn index(&self) -> u64;
     fn term(&self) -> u64;

@@ -56,7 +56,7 @@ fn compare(case: &Case, runs: usize) {
     let mut batched = Rival::<true>::new(case.nodes);
     let mut default = Rival::<false>::new(case.nodes);
     let mut costs: [Vec<Cost>; 4] = Default::default();
-    // MemStorage answers with the snapshot that it was given last; the bench gives it none.
+    // MemStorage returns the last snapshot that was set, and the bench sets none.
     let on_own_log = !matches!(case.work, cases::Work::Snapshot);
     for _ in 0..runs {
         costs[0].push(case.run(&mut ours, case.units));

@@ -65,7 +65,7 @@ impl Storage for Neutral {
         if lo < self.first_index() {
             return Err(StorageError::Compacted { up_to: self.first_index().prev() });
         }
-        // A message holds so many of these entries at most.
+        // Upper bound on the number of these entries in one message.
         let hi = hi.0.min(lo.0 + 4096);
         Ok(Entries::new(self.log.range(lo.0, hi)).limited(max_bytes))
     }
@@ -216,7 +216,7 @@ impl<D: Disk> Group for Ours<D> {
         self.reads += self.ready.reads.len() as u64;
         node.advance(&self.ready);
         self.queue.append(&mut self.ready.messages);
-        // What a node promises itself goes no further: `advance` has delivered it.
+        // Drop the node's messages to itself: `advance` has delivered them.
         let id = node.id();
         self.ready.promises.retain(|message| message.to != id);
         self.queue.append(&mut self.ready.promises);

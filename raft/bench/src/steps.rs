@@ -189,8 +189,8 @@ fn append_rival(node: &mut raft::RawNode<rival::Neutral>, count: u64) -> f64 {
     per_message(spent)
 }
 
-/// Counts the appends that a follower refuses, whose log parted from the leader's after entry 1. On
-/// both sides so many entries follow, of so many terms: even ones there, odd ones here.
+/// Counts the appends rejected by a follower whose log diverges from the leader's after entry 1. Both logs
+/// continue with `entries` entries over `terms` terms: even terms on the follower, odd on the leader.
 fn probes<G: Group>(entries: u64, terms: u64) -> u64 {
     let tail = |odd: u64| {
         let term = move |n: u64| 2 + 2 * (n * terms / entries) + odd;

@@ -34,7 +34,7 @@ pub(crate) struct Cluster {
     output: Output,
 }
 
-/// What a directive printed.
+/// The output of a directive.
 #[derive(Default)]
 struct Output {
     text: String,
@@ -83,7 +83,7 @@ impl Cluster {
             "_breakpoint" => Ok(()),
             "add-nodes" => self.add_nodes(directive),
             "campaign" => {
-                // What stands against a campaign is a log line elsewhere, and so is its beginning.
+                // The reference implementation logs both a refused campaign and a started one.
                 let level = match self.member(directive.first_id()?)?.node.campaign() {
                     Ok(()) => INFO,
                     Err(CampaignError::AlreadyLeader) => DEBUG,
@@ -537,7 +537,7 @@ impl Cluster {
     }
 }
 
-/// What is said of any proposal that was not taken.
+/// Returns the message for any rejected proposal.
 fn dropped(_: ProposeError) -> String {
     "raft proposal dropped".to_owned()
 }

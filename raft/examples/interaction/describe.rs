@@ -195,7 +195,7 @@ pub(crate) fn message(message: &Message) -> String {
         }
         _ => {}
     }
-    // Elsewhere this message comes from the node that shall lead.
+    // In the reference implementation this message comes from the transfer target.
     let from = match message.body {
         Body::TransferLeader { target } => target,
         _ => message.from,

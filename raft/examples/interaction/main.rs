@@ -50,7 +50,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Runs the script `text` and returns it with the output that this crate gives.
+/// Runs the script `text` and returns it with the output that this crate produces.
 fn transcript(mode: &str, text: &str) -> Result<String, String> {
     let mut cluster = cluster::Cluster::default();
     let mut changes = confchange::Group::default();

@@ -79,7 +79,7 @@ fn committed(voters: &Joint, joint: bool, said: &BTreeMap<NodeId, &str>) -> Resu
         check(alone(&voters.incoming), "zero-joint quorum");
         check(ask(&twice), "self-joint quorum");
         for (id, value) in &reached {
-            // What is below the answer does not matter to it.
+            // Lowering an index that is below the result must not change the result.
             if *value < answer {
                 for lower in [value.prev(), Index(0)] {
                     let other = voters.incoming.committed_index(|voter| {

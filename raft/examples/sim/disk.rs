@@ -26,13 +26,13 @@ pub(crate) struct Machine {
     pub(crate) membership: Membership,
 }
 
-/// What survives a crash, and what may not.
+/// A member's durable state and its unsynced writes.
 #[derive(Debug, Default)]
 pub(crate) struct Disk {
-    /// What is synced.
+    /// The synced state.
     pub(crate) durable: MemStorage,
     pub(crate) machine: Machine,
-    /// What is written and not synced: the number of the portion, and the write.
+    /// Unsynced writes, each with the number of its `Ready`.
     unsynced: Vec<(u64, Write)>,
 }
 

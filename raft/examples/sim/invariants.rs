@@ -1,4 +1,4 @@
-//! What must hold after every step. One guarantee a file; each sees what it needs of what happens.
+//! Invariants checked after every step. One per file; each observes only the events that it needs.
 
 mod acknowledged_is_durable;
 mod answers_are_true;

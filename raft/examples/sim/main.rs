@@ -25,7 +25,7 @@ use std::time::Instant;
 /// Of how many seeds one is run twice, to see that it repeats itself.
 const TWICE: u64 = 50;
 
-/// What the command line asked for.
+/// Command-line arguments.
 #[derive(Default)]
 struct Arguments {
     seeds: u64,

@@ -1,10 +1,10 @@
-//! What a seed decides before anything happens.
+//! The parameters of a run, derived from its seed.
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
 use tinykv_raft::{Config, NodeId, ReadMode, SendPolicy};
 
-/// How many nodes there are; at first some of them are no members.
+/// Number of nodes; some are not members initially.
 pub(crate) const NODES: u64 = 6;
 
 /// Time units between two ticks.
@@ -30,7 +30,7 @@ pub(crate) struct Options {
     pub(crate) churn: bool,
     /// A node finds entries damaged when it restarts.
     pub(crate) damaged: Option<u64>,
-    /// How long faults go on, in time units.
+    /// Duration of the fault phase, in time units.
     pub(crate) duration: u64,
 }
 

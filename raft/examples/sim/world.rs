@@ -1,7 +1,7 @@
 //! Virtual time, a network that loses, repeats, delays and reorders, and the nodes in it.
 //!
-//! Everything happens in one queue, ordered by time and then by the order of scheduling; the only
-//! source of chance is the seed. So a seed always gives the same run, which the trace hash shows.
+//! Everything happens in one queue, ordered by time and then by the order of scheduling; the only source of
+//! randomness is the seed. So a seed always produces the same run, which the trace hash shows.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
@@ -24,10 +24,10 @@ mod liveness;
 /// The most that may happen in a run; most take some thousand steps.
 const STEPS_MAX: u64 = 1_000_000;
 
-/// What a run was like.
+/// The summary of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// The same seed gives the same hash.
+    /// Identical for every run of the same seed.
     pub(crate) trace_hash: u64,
     pub(crate) steps: u64,
     pub(crate) committed: u64,
@@ -462,7 +462,7 @@ impl World {
         self.rng.random_range(1..=longest)
     }
 
-    /// Returns true in so many of 1000 cases, but never after faults have ended.
+    /// Returns true with probability `of_1000` / 1000, but never after faults have ended.
     fn chance(&mut self, of_1000: u32) -> bool {
         !self.healed && self.rng.random_range(0..1000) < of_1000
     }

@@ -53,7 +53,7 @@ impl Joint {
         incoming.min(self.outgoing.committed_index(&reached))
     }
 
-    /// Returns how a vote stands: won if both halves are won, lost if either is lost.
+    /// Returns the state of a vote: won if both halves are won, lost if either is lost.
     pub fn vote_result(&self, vote: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         // before 3a: self.incoming.vote_result(vote)
         match (self.incoming.vote_result(&vote), self.outgoing.vote_result(&vote)) {

@@ -78,7 +78,7 @@ impl Majority {
             *slot = reached(*voter).unwrap_or(Index(0));
         }
         if let [a, b, c] = *indexes {
-            // Mostly there are three, of which the middle one is wanted.
+            // Fast path for the common case: the median of three.
             return a.min(b).max(a.max(b).min(c));
         }
         indexes.sort_unstable();
@@ -87,7 +87,7 @@ impl Majority {
         indexes[(count - 1) / 2]
     }
 
-    /// Returns how a vote stands. `vote` is `None` for a voter that has not answered.
+    /// Returns the state of a vote. `vote` is `None` for a voter that has not answered.
     pub fn vote_result(&self, vote: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         // stage 2aa
         if self.voters.is_empty() {

@@ -1,18 +1,17 @@
 //! Damaged entries, and how they are fetched again.
 //!
-//! Another member's entry at a damaged place is a copy of what stood there if both members know that
-//! index to be committed, if the term is known and the same, or if the neighbours leave no other term.
-//! All before an entry that two logs have in common are copies, too (Log Matching, section 5.3).
+//! Another member's entry at a damaged index is a copy of the original if both members know that index to
+//! be committed, if the term is known and the same, or if the neighbours leave no other term. All before an
+//! entry that two logs have in common are copies, too (Log Matching, section 5.3).
 //!
 //! If nothing is known of the log from the damaged place to its end, not even terms, it is enough that the
 //! other member knows the entry to be committed. If another one stood there, a leader would replace it by
 //! this one, and nothing that followed it is left.
 //!
-//! What stands after a damaged entry may be acknowledged, so it must stay unless the leader's log is
-//! another one. The next sound entry tells. Until the leader has sent so far, its entries are held in
-//! memory, and it is told that the log is intact up to the last of them, so that it goes on after that.
-//! That says nothing new of what this node has: a report of damage never raises what a leader takes for
-//! matching.
+//! Entries after a damaged one may have been acknowledged, so they must be kept unless the leader's log
+//! diverges. The next intact entry decides that. Until the leader has sent that far, its entries are held
+//! in memory and the log is reported intact up to the last of them, so that the leader continues from
+//! there. This acknowledges nothing: a damage report never raises the leader's match index.
 
 use super::RaftLog;
 use crate::entry::{Entries, Entry};
@@ -27,10 +26,10 @@ pub(super) struct Held {
     entries: Vec<Entry>,
 }
 
-/// What is to be done with an append to a log with damaged entries.
+/// The action to take on an append to a log with damaged entries.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Fetched {
-    /// It can be taken: these entries after this one, which are the append's or more.
+    /// Proceed with this previous entry and these entries, which may include held ones.
     Ready(EntryId, Entries),
     /// It cannot be taken yet; the leader should go on after this entry.
     Asks(EntryId),
@@ -42,7 +41,7 @@ impl<S: Storage> RaftLog<S> {
         let Some(first) = self.first_faulty() else { return Fetched::Ready(prev, entries) };
         let held = self.held(term);
         if prev.index >= first {
-            // It may go on where what is held ends.
+            // The append may continue the held entries.
             if held.last().is_none_or(|last| last.id() != prev) {
                 return Fetched::Asks(self.intact(term));
             }
@@ -63,7 +62,7 @@ impl<S: Storage> RaftLog<S> {
         }
     }
 
-    /// What is held of the leader of `term`.
+    /// Returns the entries held from the leader of `term`.
     fn held(&self, term: Term) -> &[Entry] {
         let held = &self.held.entries[..];
         match held.first().map(|entry| entry.index) == self.first_faulty() && self.held.term == term
@@ -73,10 +72,10 @@ impl<S: Storage> RaftLog<S> {
         }
     }
 
-    /// Repairs what is known to be the same, and holds what may be.
+    /// Repairs entries known to match, and holds those that may.
     fn judge(&mut self, term: Term, prev: EntryId, entries: Entries) -> Fetched {
         if prev.index < self.committed {
-            // What goes beyond is not looked at: it may not follow what is here.
+            // Ignore entries past the commit index: they may not extend our log.
             let known = entries.between(Index(0), self.committed.next());
             self.repair(&known, self.committed);
             return Fetched::Ready(prev, entries);
@@ -118,7 +117,7 @@ impl<S: Storage> RaftLog<S> {
         self.last
     }
 
-    /// Returns whether the leader's entry stands here. A damaged one that was not repaired does not.
+    /// Returns whether the log holds the leader's entry. An unrepaired damaged entry does not count.
     pub(super) fn is_ours(&self, entry: &Entry) -> bool {
         let is_damaged = self.faulty.binary_search(&entry.index).is_ok();
         !is_damaged && self.matches(entry.id()) || self.is_fetched(entry)
@@ -155,13 +154,13 @@ impl<S: Storage> RaftLog<S> {
     /// Returns whether another log's entry is known to be the one that stands here, damaged or not.
     fn is_same(&self, entry: &Entry) -> bool {
         let known = match self.faulty.binary_search(&entry.index) {
-            // Storage may know the name of what it cannot read.
+            // Storage may know the id of what it cannot read.
             Ok(_) => self.storage.term(entry.index),
             Err(_) => self.term(entry.index),
         };
         match known {
             Ok(known) => known == entry.term,
-            // Terms do not go back within a log, so between two entries of one term stands one of it.
+            // Terms never decrease within a log, so an entry between two of the same term has that term too.
             Err(_) => {
                 self.term(entry.index.prev()) == Ok(entry.term) && {
                     let next = self.sound_after(entry.index);

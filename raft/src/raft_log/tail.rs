@@ -15,7 +15,7 @@ use std::collections::VecDeque;
 use crate::entry::{BATCH_ENTRIES_MAX, Entries, Entry};
 use crate::types::{EntryId, Index, Term};
 
-/// A batch and where it stands: to look for an index touches no entries.
+/// A batch with its index range, so that lookups touch no entries.
 #[derive(Clone, Debug)]
 struct Sealed {
     first: Index,
@@ -57,7 +57,7 @@ impl Tail {
     pub(super) fn reserve(&mut self, count: usize) {
         match self.open.is_empty() {
             true => self.open.reserve_exact(count),
-            // Exactly would copy all again with each call between two outputs.
+            // Reserving exactly would reallocate on every call between two outputs.
             false => self.open.reserve(count),
         }
     }
@@ -112,7 +112,7 @@ impl Tail {
         }
     }
 
-    /// Frees what is empty.
+    /// Frees empty buffers.
     pub(super) fn release_buffers(&mut self) {
         if self.batches.is_empty() {
             self.batches = VecDeque::new();
@@ -155,13 +155,13 @@ impl Tail {
     #[inline]
     fn batch_of(&self, index: Index) -> &Sealed {
         match self.batches.back() {
-            // Mostly the end is wanted.
+            // Most lookups hit the last batch.
             Some(batch) if batch.first <= index => batch,
             _ => &self.batches[self.batches.partition_point(|batch| batch.end <= index)],
         }
     }
 
-    /// Returns the name of the last entry here.
+    /// Returns the id of the last entry here.
     pub(super) fn last_id(&self) -> Option<EntryId> {
         let sealed = || self.batches.back().map(|batch| batch.entries.last_id());
         self.open.last().map(Entry::id).or_else(sealed)

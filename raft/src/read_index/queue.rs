@@ -1,11 +1,11 @@
-//! The reads that wait at a leader, the rounds that confirm them, and what becomes of them.
+//! A leader's pending reads, the heartbeat rounds that confirm them, and their outcomes.
 
 use std::collections::VecDeque;
 
 use crate::error::ReadError;
 use crate::types::{Index, NodeId};
 
-/// What became of a read.
+/// The outcome of a read index request.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ReadOutcome {
     /// The caller's name for the read.
@@ -17,7 +17,7 @@ pub struct ReadOutcome {
 /// A read that waits at the leader.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PendingRead {
-    /// Who asked: a follower, or this node.
+    /// The requester: a follower, or this node.
     pub(super) from: NodeId,
     pub(super) token: u64,
     pub(super) index: Index,
@@ -56,7 +56,7 @@ impl ReadQueue {
     /// Numbers a new round of heartbeats.
     pub(crate) fn begin_round(&mut self) -> u64 {
         self.round += 1;
-        // Rounds that nobody answers must not pile up; the oldest is then taken as lost.
+        // Bound the unanswered rounds by treating the oldest as lost.
         if self.begun.len() >= 64 {
             self.begun.pop_front();
         }

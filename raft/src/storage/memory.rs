@@ -27,18 +27,18 @@ pub struct MemStorage {
 }
 
 impl MemStorage {
-    /// Makes an empty log of a node that is not in any group yet.
+    /// Creates an empty log of a node that is not in any group yet.
     pub fn new() -> MemStorage {
         MemStorage::default()
     }
 
-    /// Makes the empty log of a group's founding member.
+    /// Creates the empty log of a group's founding member.
     pub fn with_membership(membership: Membership) -> MemStorage {
         let snapshot = Snapshot { membership: membership.clone(), ..Snapshot::default() };
         MemStorage { membership, snapshot, ..MemStorage::default() }
     }
 
-    /// Makes a log that begins with a snapshot.
+    /// Creates a log that begins with a snapshot.
     pub fn with_snapshot(snapshot: Snapshot) -> MemStorage {
         let mut storage = MemStorage::new();
         storage.install_snapshot(snapshot);

@@ -26,8 +26,8 @@ fn a_damaged_entry_is_neither_forgotten_nor_led_with() {
     assert_eq!(member.node.storage().last_index(), Index(3));
 }
 
-/// What is applied is in the state machine. But to make a snapshot of that, the term of the last
-/// applied entry must be known: a leader without it could help nobody. (The simulator found this.)
+/// Applied entries are in the state machine, but a snapshot needs the term of the last one: a leader
+/// without it could not catch up any follower. (The simulator found this.)
 #[test]
 fn the_last_applied_entry_is_fetched_again() {
     let mut storage = storage_of(&[1, 2, 3], &[1, 1, 1], hard_state(1, None, 2));
@@ -86,13 +86,13 @@ fn one_that_lost_what_it_acknowledged_is_not_asked_without_end() {
     let rejected = || Body::AppendRejected { rejected: last.index, hint, damaged: false };
     let sent = leader.hear(2, last.term.0, rejected());
     assert!(sent.iter().all(|message| message.to != NodeId(2)), "{sent:?}");
-    // What comes with time is not without end.
+    // A heartbeat response triggers only one retry.
     let round = Body::HeartbeatResponse { round: 0 };
     let sent = leader.hear(2, last.term.0, round);
     assert_eq!(sent.iter().filter(|message| message.to == NodeId(2)).count(), 1, "{sent:?}");
 }
 
-/// Gives a follower a message of the leader of term 2, and returns what it says of it.
+/// Delivers a message from the leader of term 2 to a follower and returns the result.
 fn told(member: &mut Member, body: Body) -> Result<(), StepError> {
     let message = Message { from: NodeId(1), to: NodeId(2), term: Term(2), body };
     member.node.step(message)
@@ -139,10 +139,9 @@ fn an_append_that_contradicts_what_is_committed_is_noticed() {
     assert_eq!(hear(append(1, 1, &[1, 1])), Ok(()));
 }
 
-/// What stands after a damaged entry was acknowledged, and may be committed by that. A leader that sends
-/// one entry at a time does not tell at once whether its own at the damaged place is a copy, so it is
-/// held until the next one tells. Were the log cut off there, it would lack what it had acknowledged.
-/// (The simulator found this.)
+/// Entries after a damaged one were acknowledged and may be committed. If the leader sends one entry at a
+/// time, its entry at the damaged index is held until the next shows whether it is a copy. Truncating there
+/// would lose acknowledged entries. (The simulator found this.)
 #[test]
 fn a_damaged_entry_does_not_cut_off_what_follows() {
     let mut storage = storage_of(&[1, 2, 3], &[1, 1, 2], hard_state(2, None, 1));
@@ -235,7 +234,7 @@ fn damaged_logs_are_repaired_without_a_leader() {
     assert!((1..=3).all(|id| cluster.member(id).log()[..4] == log_of(&[1; 4])));
 }
 
-/// Who does not lead may have another log. So an index alone says nothing, even if it is committed here.
+/// A non-leader's log may diverge, so an index alone proves nothing, even if it is committed here.
 #[test]
 fn without_a_leader_only_copies_are_taken() {
     // The log is 1, 2, 3 with the second entry damaged. Returns its term after an answer.

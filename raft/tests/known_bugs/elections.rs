@@ -50,7 +50,7 @@ fn log_with(change: Change) -> Entries {
     Entries::new(vec![Entry { term: Term(1), index: Index(1), payload }])
 }
 
-/// Who has a committed change to apply does not know the quorum that it would ask.
+/// A node with a committed but unapplied change does not know its quorum.
 #[test]
 fn no_campaign_with_a_committed_change_unapplied() {
     let mut storage = storage_of(&[1, 2, 3], &[], hard_state(1, None, 1));
@@ -148,7 +148,7 @@ fn a_learner_at_a_later_term_comes_back() {
     assert_eq!(cluster.node(3).last(), cluster.node(1).last());
 }
 
-/// A candidate that waits for slow disks: it asks again in its term, which nobody has refused.
+/// A candidate that tolerates slow disks: it retries in the same term unless it was rejected.
 fn patient(voters: &[u64]) -> Member {
     let mut config = stage_config(1);
     (config.pre_vote, config.check_quorum, config.slow_disks) = (true, true, true);
@@ -172,7 +172,7 @@ fn a_candidate_keeps_its_term_while_votes_are_written() {
     assert_eq!((member.node.role(), member.node.term()), (Leader, Term(2)));
 }
 
-/// Who was refused, or has missed a later term, begins anew.
+/// A candidate that was rejected, or missed a later term, starts a new campaign.
 #[test]
 fn a_candidate_that_is_refused_begins_anew() {
     let mut member = patient(&[1, 2, 3, 4, 5]);
@@ -191,8 +191,8 @@ fn a_candidate_that_is_refused_begins_anew() {
     assert_eq!(sent.iter().map(|message| message.term).collect::<Vec<_>>(), [Term(5)]);
 }
 
-/// While a vote is being written, this node begins no campaign, and encourages nobody else's: the vote in a
-/// later term would be written after it.
+/// While a vote is being written, this node begins no campaign, and grants no pre-vote to others: the vote
+/// in a later term would be written after it.
 #[test]
 fn a_vote_that_is_being_written_has_its_time() {
     let mut member = patient(&[1, 2, 3]);
@@ -224,7 +224,7 @@ fn a_vote_that_is_being_written_has_its_time() {
     assert_eq!((member.node.role(), member.node.awaited_leader()), (PreCandidate, None));
 }
 
-/// One message of somebody who is wrong does not use up the terms; and who is far behind comes after.
+/// One message from a faulty peer cannot exhaust the terms, and a node that is far behind still catches up.
 #[test]
 fn a_term_that_is_too_far_ahead_is_not_believed() {
     for body in [

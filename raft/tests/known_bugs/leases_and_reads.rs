@@ -50,8 +50,8 @@ fn a_late_answer_does_not_confirm_a_later_read() {
     assert_eq!(leader.reads.len(), 1);
 }
 
-/// Node 2 promised leader 1 to elect nobody else for a while. It is asked to campaign: that would
-/// break the promise by its own vote.
+/// Node 2 promised leader 1 to elect no other leader for a while. It is asked to campaign: that would break
+/// the promise by its own vote.
 #[test]
 fn a_campaign_by_hand_waits_for_the_lease() {
     let mut member = follower_that_owes_a_lease();

@@ -15,7 +15,7 @@ fn an_old_acknowledgement_does_not_count() {
     assert_eq!(leader.node.committed(), Index(0));
 }
 
-/// What is applied no longer counts against the quota.
+/// Applied entries no longer count against the quota.
 #[test]
 fn the_quota_is_given_back() {
     let mut cluster = Cluster::configured(3, |config| config.uncommitted_bytes_max = 4);

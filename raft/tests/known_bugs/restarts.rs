@@ -1,4 +1,4 @@
-//! What a node finds when it starts again.
+//! A node's state after a restart.
 
 use std::cell::Cell;
 

@@ -67,7 +67,7 @@ fn any_snapshot_that_reaches_the_log_will_do() {
     assert_eq!(state_of_3(&cluster), ProgressState::Replicate);
 }
 
-/// The snapshot is lost, and nobody reports it.
+/// The snapshot is lost without a report.
 #[test]
 fn a_lost_snapshot_is_sent_again() {
     let mut cluster = leader_that_sent_a_snapshot(5);

@@ -19,8 +19,8 @@ fn with_lease() -> Cluster {
     cluster
 }
 
-/// Who was told to campaign may win at any time, whatever lease its voters gave. So the leader reads
-/// by its lease no more, even when the transfer has come to nothing.
+/// A node told to campaign may win at any time, regardless of leases. So the leader stops serving lease
+/// reads, even if the transfer is aborted.
 #[test]
 fn a_leader_that_hands_over_has_no_lease() {
     let mut cluster = with_lease();

@@ -22,7 +22,7 @@ use tinykv_raft::{
 /// A source of messages that no correct peer would send, and of some that one might.
 struct Hostile {
     rng: SmallRng,
-    /// What the node has, since most edges are near it.
+    /// The node's current values, since most edge cases are near them.
     term: u64,
     last: u64,
     committed: u64,

@@ -23,7 +23,7 @@ pub(crate) fn seed() -> u64 {
     std::env::var("SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(0)
 }
 
-/// Returns whether a message gives a vote, if it is an answer at all.
+/// Returns whether a vote response grants the vote; `None` for other messages.
 pub(crate) fn granted(body: &Body) -> Option<bool> {
     match body {
         Body::VoteResponse(vote) | Body::PreVoteResponse(vote) => Some(vote.granted),
@@ -209,7 +209,7 @@ pub(crate) struct Cluster {
     queue: VecDeque<Message>,
     /// Everything that was delivered or lost, for tests that count.
     pub(crate) seen: Vec<Message>,
-    /// The same, for whoever wants to know why a test failed.
+    /// The same, for the report of a failed test.
     said: Vec<Said>,
 }
 

@@ -1,4 +1,4 @@
-//! What members said before a test failed: as text, and as a picture with a line for each member.
+//! The messages sent before a test failed: as text, and as a picture with a line for each member.
 
 use std::fmt::Write as _;
 use std::path::Path;

@@ -27,7 +27,7 @@ pub(crate) struct Flight {
     pub(crate) delivery: Delivery,
 }
 
-/// What arrives.
+/// An input delivered to a member.
 pub(crate) enum Delivery {
     /// A message of another node.
     Message(Message),
@@ -65,8 +65,8 @@ pub(crate) struct Member {
     apply_work: VecDeque<ApplyWork>,
     /// Reads of this node's leader hold by a lease.
     pub(crate) lease: bool,
-    /// Who made the proposals that this node passes on and that have not left: elsewhere a message
-    /// passed on keeps its sender.
+    /// Original senders of the proposals waiting to be forwarded: the reference implementation keeps the
+    /// sender of a forwarded message.
     proposers: VecDeque<NodeId>,
     /// The membership of a snapshot that is not stored: elsewhere it is in force at once.
     restoring: Membership,

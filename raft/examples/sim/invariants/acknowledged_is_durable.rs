@@ -1,4 +1,4 @@
-//! What a node acknowledges is on its disk, and whole.
+//! Entries that a node acknowledges are durable and intact.
 
 use tinykv_raft::{Index, Storage, Term};
 
@@ -13,7 +13,7 @@ pub(super) fn check(member: &Member, term: Term, index: Index) -> Check {
     if state.hard_state.term > term {
         return Ok(());
     }
-    // What is damaged but applied is in the state machine.
+    // Damaged entries that were applied survive in the state machine.
     let needed = member.disk.machine.applied.next()..=index;
     if disk.last_index() < index || state.faulty.iter().any(|faulty| needed.contains(faulty)) {
         let last = disk.last_index();

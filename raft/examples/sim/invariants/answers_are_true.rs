@@ -35,7 +35,7 @@ impl Answers {
         }
     }
 
-    /// Who has crashed answers nobody.
+    /// Forgets the pending requests of a crashed node.
     pub(super) fn forget(&mut self, id: u64) {
         self.waiting.retain(|(node, _), _| *node != id);
     }

@@ -21,7 +21,7 @@ impl CampaignsAsAMember {
             return Ok(());
         }
         let (from, end) = (node.applied_index().next(), node.committed().next());
-        // What is not in storage yet, or damaged, cannot be seen from here.
+        // Unstored or damaged entries cannot be checked here.
         if from >= end || from < node.storage().first_index() {
             return Ok(());
         }

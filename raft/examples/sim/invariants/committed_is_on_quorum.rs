@@ -1,4 +1,4 @@
-//! What a leader commits is durable on a majority of each half of the membership (5.3, 6).
+//! Entries that a leader commits are durable on a majority of each half of the membership (5.3, 6).
 
 use std::collections::BTreeMap;
 
@@ -24,8 +24,8 @@ impl CommittedIsOnQuorum {
         let term = node.entry_term(index);
         let has = |id: NodeId| {
             let disk = &all[id.0 as usize - 1].disk.durable;
-            // Who is in a later term had the entry when it said so; since then that term's leader may
-            // have replaced it, if this commit is one that never was heard of.
+            // A node in a later term had the entry when it acknowledged it; that term's leader may have
+            // replaced it since, if this commit never became known.
             let later = disk.hard_state().term > node.term();
             later || disk.first_index() > index || disk.term(index).ok() == term
         };

@@ -1,4 +1,4 @@
-//! What a message may do to the node that gets it.
+//! The effects that a message may have on its receiver.
 
 use tinykv_raft::{Body, Index, MemStorage, Message, Node, RoleKind, Term};
 

@@ -14,7 +14,7 @@ pub(crate) struct Leadership {
     leaders: BTreeMap<u64, Watch>,
 }
 
-/// What is known of a leader. Time is counted in its own ticks.
+/// The tracked state of a leader. Time is counted in its own ticks.
 struct Watch {
     term: Term,
     now: u64,
@@ -90,7 +90,7 @@ impl Leadership {
             };
         }
         if watch.membership != *membership {
-            // Who is new is given time, and so is the leader if others decide now.
+            // New members get a grace period, as does the leader when its quorum changes.
             for id in membership.ids().into_iter().filter(|id| !watch.membership.contains(*id)) {
                 watch.heard.insert(id, watch.now);
             }

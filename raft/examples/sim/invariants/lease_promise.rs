@@ -1,5 +1,5 @@
-//! Who answered a leader that reads by a lease elects nobody else for an election timeout, unless the
-//! leader itself hands over (thesis 6.4).
+//! A node that responded to a leader using lease reads elects no other for an election timeout, unless that
+//! leader transfers leadership (thesis 6.4).
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use tinykv_raft::{Body, Config, MemStorage, Message, Node, NodeId, ReadMode, Ter
 
 use super::Check;
 
-/// What each node promised. Time is counted in its own ticks.
+/// Each node's lease promise. Time is counted in its own ticks.
 #[derive(Default)]
 pub(crate) struct LeasePromise {
     nodes: BTreeMap<u64, Promise>,

@@ -1,4 +1,4 @@
-//! What a leader takes for matching is on the member's disk, as the leader has it (figure 2).
+//! Up to its match index, a member's durable log equals the leader's (figure 2).
 
 use tinykv_raft::{MemStorage, Node, Storage};
 
@@ -10,7 +10,7 @@ pub(super) fn check(node: &Node<MemStorage>, all: &[Member]) -> Check {
         let (id, index) = (progress.id, progress.matched);
         let disk = &all[id.0 as usize - 1].disk.durable;
         let ours = node.entry_term(index);
-        // Who is in a later term may have followed another leader since. And a leader's own entries of
+        // A node in a later term may have followed another leader since. And a leader's own entries of
         // earlier terms may be on their way to its disk: it does not commit those by counting.
         let own = id == node.id() && ours != Some(node.term());
         let later = disk.hard_state().term > node.term();

@@ -24,7 +24,7 @@ impl Monotonic {
         }
     }
 
-    /// What was not durable may be gone; whether it mattered is what the other guarantees say.
+    /// Forgets a crashed node, which may lose unsynced state; other invariants check whether that mattered.
     pub(super) fn forget(&mut self, id: u64) {
         self.seen.remove(&id);
     }

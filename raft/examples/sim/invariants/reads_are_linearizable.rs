@@ -19,7 +19,7 @@ pub(crate) struct Reads {
 }
 
 struct Begun {
-    /// What was applied somewhere by then.
+    /// The highest index applied on any node when the read began.
     floor: Index,
     id: u64,
     leads: bool,
@@ -44,12 +44,12 @@ impl Reads {
         }
     }
 
-    /// Gives up a read that could not begin.
+    /// Discards a read that could not begin.
     pub(crate) fn refused(&mut self, token: u64) {
         self.begun.remove(&token);
     }
 
-    /// Gives up the reads of a node that is gone.
+    /// Discards the reads of a node that is gone.
     pub(super) fn forget(&mut self, id: u64) {
         self.begun.retain(|_, begun| begun.id != id);
     }

@@ -1,5 +1,4 @@
-//! What takes the place of a damaged entry is what stood there. Storage cannot read that, but a
-//! simulated one still has it.
+//! A repaired entry equals the original. The node cannot read the original, but simulated storage still has it.
 
 use super::super::member::Member;
 use super::Check;

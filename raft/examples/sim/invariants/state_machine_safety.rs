@@ -11,7 +11,7 @@ use super::{Check, entry_hash};
 
 #[derive(Default)]
 pub(super) struct StateMachineSafety {
-    /// What stands at each applied index, and the state machine's hash after it.
+    /// The entry at each applied index, and the state machine's hash after it.
     applied: BTreeMap<Index, (EntryId, u64, u64)>,
 }
 

@@ -1,4 +1,4 @@
-//! What clients want, and what goes wrong.
+//! Client requests and fault injection.
 
 use bytes::Bytes;
 use rand::RngExt;
@@ -29,7 +29,7 @@ pub(crate) fn client(world: &mut World) -> Check {
     world.drain(id)
 }
 
-/// Returns a node: mostly one that believes it leads.
+/// Picks a node, preferring those that consider themselves leader.
 fn someone(world: &mut World) -> u64 {
     let leaders: Vec<u64> = world
         .members

@@ -13,10 +13,10 @@ use super::super::options::{NODES, TICK};
 use super::World;
 use super::faults;
 
-/// How long the group may take, in time units: some tens of election timeouts.
+/// Time allowed for convergence, in time units: some tens of election timeouts.
 const PATIENCE: u64 = 1200 * TICK;
 
-/// How many entries a member may be behind while clients go on.
+/// Maximum lag of a member, in entries, while clients are active.
 const SLACK: u64 = 40;
 
 pub(crate) fn check(world: &mut World) -> Check {
@@ -62,7 +62,7 @@ pub(crate) fn check(world: &mut World) -> Check {
     Err(format!("liveness: no agreement within {PATIENCE} time units: {}", describe(world)))
 }
 
-/// Lets the group come together by itself; returns its leader.
+/// Waits for the group to converge; returns its leader.
 fn come_to_rest(world: &mut World) -> Result<u64, String> {
     let end = world.now + PATIENCE;
     while world.now < end {
@@ -90,7 +90,7 @@ fn serve(world: &mut World, leader: u64) -> Check {
     }
 }
 
-/// Whom the leader of a group at rest names leads soon.
+/// Checks that a leadership transfer in a settled group completes promptly.
 fn hand_over(world: &mut World) -> Check {
     let from = come_to_rest(world)?;
     let Some(node) = &mut world.member(from).node else { return Ok(()) };
@@ -137,7 +137,7 @@ fn staff(world: &mut World) -> Check {
 }
 
 /// Returns whether all members follow the leader and have applied what it has, but for `slack` entries;
-/// what it proposes is committed; and no joint membership is left that should be left by itself.
+/// what it proposes is committed; and no auto-leave joint configuration remains.
 fn caught_up(world: &World, leader: u64, slack: u64) -> bool {
     let Some(head) = &world.members[leader as usize - 1].node else { return false };
     let opened = head.entry_term(head.committed()) == Some(head.term());

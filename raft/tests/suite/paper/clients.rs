@@ -6,7 +6,7 @@ use tinykv_raft::{Entry, Index, NodeId, ProposeError, Proposed, ReadError};
 use super::{accepted, leader, member_with};
 use crate::cluster::{Cluster, Member};
 
-/// Who does not lead says who does; or forwards, if it is told to.
+/// A follower returns the leader's id, or forwards if configured to.
 #[test]
 fn a_follower_names_the_leader() {
     let mut cluster = Cluster::configured(3, |config| config.forward_proposals = false);
@@ -107,7 +107,7 @@ fn reads_leave_the_log_alone() {
     assert_eq!((leader.reads.len(), leader.node.last()), (100, last));
 }
 
-/// A group of one needs nobody's answer.
+/// A single-node group needs no confirmation from peers.
 #[test]
 fn a_group_of_one_reads_at_once() {
     let mut member = Member::of(1, &[1]);

@@ -91,7 +91,7 @@ fn a_candidate_gives_up_to_a_leader() {
     }
 }
 
-/// When nobody wins, each candidate times out and begins a new election in a further term.
+/// After a split vote, each candidate times out and begins a new election in a further term.
 #[test]
 fn a_split_vote_is_tried_again() {
     let mut cluster = Cluster::of(4);

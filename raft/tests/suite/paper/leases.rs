@@ -72,14 +72,14 @@ fn a_lease_lasts_less_than_an_election_timeout() {
     cluster.ticks(1, 1);
     assert_eq!(cluster.role(1), Leader);
     assert!(!read(&mut cluster, 99), "9 of 10 ticks have passed");
-    // The others elect nobody before.
+    // The others start no election before then.
     cluster.ticks(2, 9);
     cluster.ticks(3, 9);
     assert_eq!((cluster.role(2), cluster.role(3)), (Follower, Follower));
 }
 
-/// Ticks that are skipped end a lease and the promises on which it rests, as ticks do; but nobody has
-/// missed an answer meanwhile, so that the leader goes on.
+/// Skipped ticks expire a lease and its promises like real ticks, but do not count as missed responses, so
+/// the leader stays.
 #[test]
 fn skipped_ticks_end_a_lease_and_no_leadership() {
     for ticks in [8, 9, 1000] {

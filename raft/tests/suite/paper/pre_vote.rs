@@ -62,7 +62,7 @@ fn a_yes_needs_a_log_and_silence() {
     assert_eq!(answers(&member.hear(2, 5, ask(4, 1))), [Some(true)]);
 }
 
-/// A member that was cut off comes back without having raised its term, and deposes nobody.
+/// A member that was cut off comes back without having raised its term, and does not depose the leader.
 #[test]
 fn a_member_that_was_cut_off_does_not_disturb() {
     let mut cluster = Cluster::configured(3, asks_first);

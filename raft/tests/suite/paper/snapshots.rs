@@ -55,8 +55,7 @@ fn a_follower_that_is_far_behind_gets_a_snapshot() {
     assert_eq!(cluster.member(3).applied, ["y"]);
 }
 
-/// A snapshot with news replaces the whole log; of one that describes a prefix of the log, what
-/// follows it is kept.
+/// A snapshot with new information replaces the whole log; if it covers only a prefix, the following entries are kept.
 #[test]
 fn a_prefix_keeps_what_follows_it() {
     for (term, index, last) in

@@ -10,7 +10,7 @@ use tinykv_raft::Message;
 
 use crate::cluster::{Member, stage_config};
 
-/// How many runs, and how many steps in each.
+/// Number of runs, and of steps per run.
 const SEEDS: u64 = 120;
 const STEPS: u32 = 400;
 

@@ -66,6 +66,6 @@ fn three_candidates_in_every_order() {
             wins += leaders;
         }
     }
-    // Who is first with both voters has three votes.
+    // The first candidate to reach both voters has three votes.
     assert_eq!(wins, 12);
 }

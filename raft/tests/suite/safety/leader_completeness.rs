@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Member, hard_state, stage_config, storage_of};
 
 #[test]
 fn every_leader_has_what_was_committed_before_it() {
-    // What was committed at each index, and in which term of a leader that was first seen.
+    // The entry committed at each index, and the term of the leader on which that was first seen.
     type Committed = BTreeMap<Index, (Entry, Term)>;
     chaos::search(Committed::new, |committed, group| {
         for member in group.members.iter().filter(|member| member.node.is_leader()) {
