@@ -1,4 +1,4 @@
-//! What a client asks in one request: [`Ask`], and the calls of a history that this is.
+//! Client requests ([`Ask`]) and their mapping to calls in the history.
 //!
 //! ```text
 //!   get k0; delete k0 k1; get k2        a request over three regions
@@ -24,7 +24,7 @@ pub enum Ask {
     Commands {
         /// The commands.
         commands: Vec<Command>,
-        /// Whether they are executed at one moment, or refused, if their keys lie in several regions.
+        /// Whether they must execute atomically, or be refused, if their keys span several regions.
         is_atomic: bool,
     },
     /// A page of a range.
@@ -54,7 +54,7 @@ pub enum Command {
     DeleteRange {
         /// The first key.
         start: String,
-        /// The key after the last one; none: to the last there is.
+        /// The exclusive end key; `None` means unbounded.
         end: Option<String>,
     },
 }
@@ -64,17 +64,17 @@ pub enum Command {
 pub struct Scan {
     /// The first key.
     pub start: String,
-    /// The key after the last one; none: to the last there is.
+    /// The exclusive end key; `None` means unbounded.
     pub end: Option<String>,
     /// From large keys to small ones.
     pub is_backward: bool,
     /// Without values.
     pub keys_only: bool,
-    /// The most pairs.
+    /// Maximum number of pairs.
     pub limit: usize,
 }
 
-/// What a client is told.
+/// A reply to a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reply {
     /// The result of each command.
@@ -92,14 +92,14 @@ pub enum Reply {
     Response(Box<Result<Response, Error>>),
     /// It has no effect and never will; perhaps another store knows better.
     Refused {
-        /// Why.
+        /// The reason.
         why: String,
-        /// Who may lead.
+        /// A leader hint.
         leader: Option<Place>,
     },
     /// It may have an effect.
     Unknown {
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
@@ -111,20 +111,20 @@ pub enum Told {
     Answer(Answer),
     /// It has no effect and never will.
     Refused {
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// It may have an effect.
     Unknown {
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
 
-/// A call of the history that a part of a request is.
+/// The part of a request that forms one call in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// What is asked for.
+    /// The requested operation.
     pub op: Op,
     /// Where each operation in it comes from.
     from: Vec<Origin>,
@@ -168,7 +168,7 @@ impl Ask {
         }
     }
 
-    /// The calls of the history, where these are all keys that there can be.
+    /// Splits the request into history calls; `all` lists every possible key.
     #[must_use]
     pub fn parts(&self, all: &[String]) -> Vec<Part> {
         let mut parts: Vec<(String, Vec<Op>, Vec<Origin>)> = Vec::new();
@@ -191,7 +191,7 @@ impl Ask {
         parts.into_iter().map(part).collect()
     }
 
-    /// The pieces of each command, each on what is always changed at one moment.
+    /// Splits each command into its atomic pieces.
     fn pieces(&self, all: &[String]) -> Vec<Vec<Op>> {
         match self {
             Ask::Commands { commands, .. } => {
@@ -208,10 +208,10 @@ impl Ask {
         }
     }
 
-    /// How the calls end.
+    /// Returns the completion event of each call.
     ///
     /// # Errors
-    /// What is wrong with the reply.
+    /// If the reply is inconsistent with the request.
     pub fn ends(&self, parts: &[Part], reply: &Reply) -> Result<Vec<Kind>, String> {
         Ok(match (self, reply) {
             (_, Reply::Refused { why, .. }) => {
@@ -241,7 +241,7 @@ impl Ask {
         })
     }
 
-    /// Few words for pictures.
+    /// Returns a short label for diagrams.
     #[must_use]
     pub fn short(&self) -> String {
         match self {
@@ -262,7 +262,7 @@ impl Ask {
 }
 
 impl Command {
-    /// Whether it is on several keys at one moment.
+    /// Whether it accesses several keys atomically.
     #[must_use]
     pub fn is_together(&self) -> bool {
         matches!(self, Command::One(op) if op.keys().any(|key| cell(key) != key))
@@ -290,7 +290,7 @@ impl Command {
         }
     }
 
-    /// What is known of each piece.
+    /// Returns the result of each piece.
     fn told(&self, told: &Told) -> Result<Vec<Told>, String> {
         let count = match self {
             Command::One(op) if is_in_one_cell(op) => 1,
@@ -314,7 +314,7 @@ impl Command {
                     (sum, _) if sum == count as u64 => answers(Answer::Count(1)),
                     (sum, _) if sum > count as u64 => return wrong(),
                     (_, Command::DeleteMany { .. }) => answers(Answer::Done),
-                    // Nobody knows which.
+                    // The count does not say which keys exist.
                     _ => vec![Told::Unknown { why: format!("{sum} of {count} exist") }; count],
                 }
             }
@@ -336,7 +336,7 @@ impl Command {
 }
 
 impl Part {
-    /// How it ends, given what is known of the pieces of each command.
+    /// Returns the call's completion event, given the results of each command's pieces.
     fn end(&self, told: &[Vec<Told>]) -> Result<Kind, String> {
         let told: Vec<&Told> =
             self.from.iter().map(|(command, place)| &told[*command][*place]).collect();
@@ -409,7 +409,7 @@ impl Reply {
     }
 }
 
-/// What is always changed at one moment with a key: the key, or one of the keys that are set together.
+/// Returns the key's unit of atomicity: the key itself, or the group of keys that are set together.
 fn cell(key: &str) -> &str {
     if key.starts_with('m') { "m" } else { key }
 }
@@ -471,7 +471,7 @@ mod tests {
                 (key("get m0 m1"), values),
             ]
         );
-        // Which of the two was there, nobody says.
+        // The reply does not say which of the two existed.
         let unsure = answers(told(1), commands.clone()).unwrap();
         assert_eq!(unsure[1].1, Kind::Ok { answer: Answer::Done });
         assert!(answers(told(3), commands).is_err());

@@ -12,7 +12,7 @@ use crate::queue::{MILLI, Micros};
 use crate::random::stream;
 use crate::scenario::Clients;
 
-/// Keys whose values are gone after a while.
+/// Keys whose values expire.
 const EXPIRING: [&str; 2] = ["k1t", "t0"];
 
 /// Keys that are read and set together, whether they are in one region or not.
@@ -39,32 +39,32 @@ pub struct Client {
     pub place: Place,
     /// The call it waits for.
     pub waits: Option<Asked>,
-    /// Chance for all it does.
+    /// The client's source of randomness.
     pub rng: SmallRng,
     /// The group whose key it asks for.
     group: u64,
     /// The store that it asks first, by group.
     favourites: BTreeMap<u64, Place>,
-    /// Whom it asks first of all.
+    /// The store to try when a group has no favourite yet.
     first: Place,
-    /// In the end: the keys it has still to read.
+    /// Keys still to read in the final phase.
     pub left: Vec<String>,
-    /// In the end: whom it asks.
+    /// The store to query in the final phase.
     pub pinned: Option<Place>,
-    /// How many values it has made.
+    /// Number of values generated.
     values: u64,
 }
 
 /// A call that a client waits for.
 #[derive(Clone, Debug)]
 pub struct Asked {
-    /// Its name.
+    /// The call id.
     pub call: u64,
-    /// What is asked for.
+    /// The request.
     pub ask: Ask,
-    /// The calls of the history that it is.
+    /// Its calls in the history.
     pub parts: Vec<Part>,
-    /// The name of the first of them.
+    /// The id of the first of them.
     pub first: u64,
 }
 
@@ -140,7 +140,7 @@ impl Client {
         }
     }
 
-    /// An operation on a key whose values are gone after a while.
+    /// Draws an operation on an expiring key.
     fn draw_expiring(&mut self, now: Micros) -> Op {
         let key = EXPIRING[self.rng.random_range(0..EXPIRING.len())].to_owned();
         match self.rng.random_range(0..8) {
@@ -183,7 +183,7 @@ impl Client {
             _ => match self.rng.random_range(0..4) {
                 0 => Ask::Count,
                 1 => {
-                    // No leader takes it.
+                    // Too large for any leader to accept.
                     let (key, value) = ("k0".to_owned(), format!("{:x>3000}", self.value()));
                     Ask::one(Op::Put { key, value })
                 }
@@ -203,7 +203,7 @@ impl Client {
             0..9 => Command::One(self.draw_op(clients, now)),
             9..12 => Command::One(Op::GetMany { keys: self.draw_keys(clients) }),
             12 | 13 => Command::ExistsMany { keys: self.draw_keys(clients) },
-            // Removals of unknown fate have many orders with all that is appended.
+            // Deletes with unknown outcomes have many interleavings with appends.
             14 => Command::DeleteMany { keys: self.draw_keys(clients) },
             _ => {
                 let (start, end) = self.draw_range(clients);
@@ -230,7 +230,7 @@ impl Client {
         let mut pick = || ends[self.rng.random_range(0..ends.len())].clone();
         let (one, other) = (pick(), pick());
         match self.rng.random_bool(0.3) {
-            // Each region does its part of a range by itself.
+            // Each region executes its part of a range independently.
             _ if clients.many > 0 => {
                 let end = || BEFORE_TOGETHER.to_owned();
                 (one.clone().min(other.clone()).min(end()), Some(one.max(other).min(end())))
@@ -263,13 +263,13 @@ impl Client {
         }
     }
 
-    /// A value that nobody else writes.
+    /// Returns a unique value.
     fn value(&mut self) -> String {
         self.values += 1;
         format!("c{}.{}", self.place - FIRST_CLIENT, self.values)
     }
 
-    /// Whom it asks for a key of a group.
+    /// Chooses the store to contact for a key in `group`.
     pub fn choose(&mut self, group: u64, clients: &Clients, stores: u64) -> Place {
         self.group = group;
         if let Some(pinned) = self.pinned {

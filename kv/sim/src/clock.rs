@@ -1,18 +1,17 @@
-//! The clocks of a store: they start at another time than others, run at another speed, are set, and
-//! stand still.
+//! A store's clocks, with offset, drift, jumps and pauses.
 
 use crate::queue::Micros;
 
 /// The clocks of a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Clock {
-    /// What they show at time 0.
+    /// The wall clock reading at time 0.
     pub offset: Micros,
-    /// How much faster they run than time, in millionths. May be negative.
+    /// Drift in parts per million; negative means slow.
     pub drift_ppm: i64,
-    /// By how much the wall clock was set, in all.
+    /// Sum of all wall clock adjustments.
     pub set_by: i64,
-    /// How long all clocks stood still, as those of a virtual machine that was paused.
+    /// Total time for which all clocks were stopped, as in a paused virtual machine.
     pub stood: Micros,
 }
 
@@ -21,12 +20,12 @@ pub struct Clock {
 pub struct Shown {
     /// The wall clock, which can be set.
     pub wall: Micros,
-    /// The time since some moment, which nobody sets.
+    /// The monotonic clock.
     pub running: Micros,
 }
 
 impl Clock {
-    /// What they show.
+    /// Reads the clocks.
     #[must_use]
     pub fn read(self, now: Micros) -> Shown {
         let running = self.scale(now, self.drift_ppm).saturating_sub(self.stood);
@@ -34,7 +33,7 @@ impl Clock {
         Shown { wall, running }
     }
 
-    /// How long in time something takes that takes this long by the clock.
+    /// Converts a duration on this clock to simulated time.
     #[must_use]
     pub fn lasts(self, by_clock: Micros) -> Micros {
         self.scale(by_clock, -self.drift_ppm).max(1)

@@ -16,23 +16,23 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Kept {
     /// The seed.
     pub seed: u64,
-    /// What its run leaves.
+    /// The marks that its run hits.
     pub marks: Vec<String>,
 }
 
-/// What is known of a seed that could be kept.
+/// A candidate seed for the corpus.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// Events of its run: what it costs.
+    /// Cost of its run, in events.
     pub steps: u64,
-    /// What its run leaves.
+    /// The marks that its run hits.
     pub marks: BTreeSet<&'static str>,
 }
 
 /// Reads a corpus.
 ///
 /// # Errors
-/// The line that is none.
+/// The first malformed line.
 pub fn parse(text: &str) -> Result<Vec<Kept>, String> {
     let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
     let kept = |line: &str| {
@@ -50,12 +50,11 @@ pub fn format(corpus: &[Kept]) -> String {
     corpus.iter().map(line).collect()
 }
 
-/// How many seeds leave each mark, where so many do: a change that turns some of them into other runs
-/// may spare the others.
+/// Number of seeds kept per mark, if available: a change that perturbs some of their runs may spare the others.
 const TIMES: usize = 2;
 
-/// Chooses seeds that together leave every mark that any of them leaves: for the rarest mark first,
-/// and of those that leave it the one that leaves most that is missing, for the fewest events.
+/// Greedily chooses seeds that cover all marks hit: rarest mark first, preferring the seed that covers the
+/// most missing marks for the fewest events.
 #[must_use]
 pub fn choose(candidates: &BTreeMap<u64, Candidate>) -> Vec<Kept> {
     let mut left: BTreeMap<u64, &Candidate> = candidates.iter().map(|(id, it)| (*id, it)).collect();

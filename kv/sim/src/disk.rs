@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use wal::{Damage, ErrFs, Failure, Fault, Fs, FsOp, MemFs, OpenMode, Seeded};
 
-/// What disks lose at once.
+/// The unit in which a disk loses data.
 const SECTOR_BYTES: u64 = 512;
 
 /// A disk. What its user holds becomes useless with [`Disk::crash`].
@@ -19,11 +19,11 @@ pub struct Disk {
     failing: ErrFs,
     /// The count of changing operations at which the power fails.
     power_fails_at: Rc<Cell<Option<u64>>>,
-    /// How many bytes fit.
+    /// Capacity in bytes.
     capacity: Rc<Cell<Option<u64>>>,
 }
 
-/// How much room a disk has.
+/// A gauge of a disk's free space.
 #[derive(Clone, Debug)]
 pub struct Gauge {
     memory: MemFs,
@@ -31,7 +31,7 @@ pub struct Gauge {
 }
 
 impl Gauge {
-    /// The bytes that still fit; none: any number.
+    /// Returns the free bytes; `None` means unlimited.
     #[must_use]
     pub fn free(&self) -> Option<u64> {
         Some(self.capacity.get()?.saturating_sub(self.memory.used()))
@@ -43,7 +43,7 @@ impl Gauge {
 pub struct Rot {
     /// The file.
     pub path: PathBuf,
-    /// What was in it.
+    /// Its content before the damage.
     before: Vec<u8>,
 }
 
@@ -63,27 +63,27 @@ impl Disk {
         }
     }
 
-    /// The file system for whoever runs on this disk until the next crash.
+    /// Returns the file system, valid until the next crash.
     #[must_use]
     pub fn fs(&self) -> ErrFs {
         self.failing.clone()
     }
 
-    /// How much room there is, for whoever runs on this disk until the next crash.
+    /// Returns a free-space gauge, valid until the next crash.
     #[must_use]
     pub fn gauge(&self) -> Gauge {
         Gauge { memory: self.memory.clone(), capacity: Rc::clone(&self.capacity) }
     }
 
-    /// Lets the power fail in the middle of the work to come: after so many more operations.
+    /// Schedules a power failure after `operations` more operations.
     pub fn fail_power_after(&mut self, operations: u64) {
         let at = self.memory.operations() + operations;
         self.memory.set_crash_after(at);
         self.power_fails_at.set(Some(at));
     }
 
-    /// Lets the power fail so many operations after this thread leaves a mark, if it does before
-    /// [`mark::disarm`].
+    /// Schedules a power failure `operations` operations after this thread hits `mark`, if it does so
+    /// before [`mark::disarm`].
     pub fn fail_power_at(&self, mark: &'static str, operations: u64) {
         let (memory, fails_at) = (self.memory.clone(), Rc::clone(&self.power_fails_at));
         mark::arm(mark, move || {
@@ -113,7 +113,7 @@ impl Disk {
         self.limit(capacity);
     }
 
-    /// Changing operations so far.
+    /// Returns the number of mutating operations so far.
     #[must_use]
     pub fn operations(&self) -> u64 {
         self.memory.operations()
@@ -135,7 +135,7 @@ impl Disk {
         self.failing.inject(Fault::nth(op, after, failure));
     }
 
-    /// Leaves room for so many bytes more; none: for any number.
+    /// Limits free space to `room` bytes; `None` means unlimited.
     pub fn fill(&mut self, room: Option<u64>) {
         self.limit(room.map(|room| self.memory.used() + room));
     }
@@ -155,7 +155,7 @@ impl Disk {
     /// there is nothing to damage.
     ///
     /// # Errors
-    /// Those of the files.
+    /// Any I/O error.
     pub fn rot(&mut self, rng: &mut SmallRng, folder: &Path) -> io::Result<Option<Rot>> {
         if !self.memory.exists(folder)? {
             return Ok(None);
@@ -176,8 +176,7 @@ impl Disk {
         let file = self.memory.open(&path, OpenMode::Read)?;
         let mut before = vec![0; usize::try_from(file.len()?).map_err(io::Error::other)?];
         file.read_exact_at(&mut before, 0)?;
-        // Much of a file is still empty, and nobody misses what is there. What was written last is
-        // what is needed next.
+        // Much of a file is still empty, where damage is harmless. Prefer recent writes, which are needed next.
         let written: Vec<usize> = (0..before.len()).filter(|at| before[*at] != 0).collect();
         let recent = [written.len(), 2_000, 500][rng.random_range(0..3)].min(written.len());
         let sectors = rng.random_bool(0.5);
@@ -195,10 +194,10 @@ impl Disk {
         Ok(Some(Rot { path, before }))
     }
 
-    /// All is as it was before it rotted.
+    /// Restores a damaged file.
     ///
     /// # Errors
-    /// Those of the file.
+    /// Any I/O error.
     pub fn undo(&self, rot: &Rot) -> io::Result<()> {
         let file = self.memory.open(&rot.path, OpenMode::Write)?;
         file.write_all_at(&rot.before, 0)?;

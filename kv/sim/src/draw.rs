@@ -1,4 +1,4 @@
-//! What a seed gives: a scenario for a program.
+//! Generates a scenario from a seed.
 
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -11,7 +11,7 @@ use crate::random::stream;
 use crate::scenario::{Clients, Scenario};
 
 impl Scenario {
-    /// What a seed gives, for a program: each time another mixture of everything.
+    /// Generates a scenario for a program; each seed yields a different mix of settings and faults.
     #[must_use]
     pub fn draw<P: Process>(seed: u64) -> Scenario {
         let mut rng = stream(seed, "scenario", 0);
@@ -58,7 +58,7 @@ impl Scenario {
 
 fn clients(rng: &mut SmallRng) -> Clients {
     Clients {
-        // More calls of unknown fate on a key have too many orders to be judged.
+        // More calls with unknown outcomes on one key have too many interleavings to check.
         count: [1, 2, 4, 6][rng.random_range(0..4)],
         keys: [2, 3, 5][rng.random_range(0..3)],
         think: [5 * MILLI, 20 * MILLI, 100 * MILLI][rng.random_range(0..3)],

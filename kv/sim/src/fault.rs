@@ -1,4 +1,4 @@
-//! What can go wrong: the catalogue of faults, as data.
+//! The catalogue of faults, as data.
 //!
 //! A run's faults are a list with times, decided before it starts, so that a failing run can be
 //! tried again without some of them.
@@ -16,27 +16,27 @@ use crate::queue::{MILLI, Micros, SECOND};
 pub struct Planned {
     /// When, in microseconds.
     pub at: Micros,
-    /// How long it lasts, in microseconds.
+    /// Duration in microseconds.
     pub lasts: Micros,
-    /// What.
+    /// The fault.
     pub fault: Fault,
 }
 
-/// Whom a fault strikes; decided when it does.
+/// The target of a fault, resolved when it is injected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Target {
     /// This store.
     Store(Place),
-    /// A store that believes to lead, or store 1.
+    /// A store that considers itself leader, or store 1.
     Leader,
 }
 
 /// Which directions are cut off.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Way {
-    /// It hears nobody.
+    /// Incoming messages are dropped.
     In,
-    /// Nobody hears it.
+    /// Outgoing messages are dropped.
     Out,
     /// Both.
     Both,
@@ -59,21 +59,21 @@ pub enum DiskOp {
 pub enum Fault {
     /// Power fails, and comes back; what was not synced is lost, there, or torn.
     Crash {
-        /// Whom.
+        /// The affected store.
         target: Target,
     },
-    /// Power fails in the middle of disk work, after so many operations.
+    /// Power fails in the middle of disk work, after a given number of operations.
     CrashInWork {
-        /// Whom.
+        /// The affected store.
         target: Target,
-        /// Changing operations until then.
+        /// Mutating disk operations before the failure.
         operations: u64,
     },
     /// Power fails everywhere at once.
     PowerCut,
-    /// A program stands still, and then goes on as if nothing had been.
+    /// A program is paused and later resumes.
     Pause {
-        /// Whom.
+        /// The affected store.
         target: Target,
     },
     /// Stores are split into two groups; clients reach both.
@@ -83,7 +83,7 @@ pub enum Fault {
     },
     /// One store is cut off from the other stores.
     Isolate {
-        /// Whom.
+        /// The affected store.
         target: Target,
         /// Which directions.
         way: Way,
@@ -106,21 +106,21 @@ pub enum Fault {
     },
     /// The network is worse for a while.
     Weather {
-        /// How it is then.
+        /// The degraded conditions.
         conditions: Conditions,
     },
     /// A disk operation fails once.
     DiskError {
-        /// Whose.
+        /// The affected store.
         target: Target,
         /// Which kind.
         op: DiskOp,
-        /// After so many that succeed.
+        /// Number of operations that succeed first.
         after: u64,
     },
     /// A disk has little room left for a while.
     DiskFull {
-        /// Whose.
+        /// The affected store.
         target: Target,
         /// Bytes that still fit.
         room: u64,
@@ -128,34 +128,33 @@ pub enum Fault {
     /// Power fails, and bits of a file flip or sectors of it are empty before it comes back. Strikes
     /// only stores of a minority that the scenario names.
     Rot {
-        /// Whom.
+        /// The affected store.
         store: Place,
     },
     /// A store and its disk are gone for good. Strikes only stores of that minority.
     Loss {
-        /// Whom.
+        /// The affected store.
         store: Place,
     },
-    /// Power fails just after a program comes through a rare branch, the next time that it does; of
-    /// each store.
+    /// Each store loses power just after it next takes a given rare branch.
     Ambush {
         /// The mark of the branch.
         mark: Spot,
-        /// Changing operations on the disk until then.
+        /// Mutating disk operations before the failure.
         operations: u64,
     },
     /// An operator has a group's leadership handed over.
     Transfer {
         /// The group.
         group: u64,
-        /// To whom.
+        /// The transfer target.
         to: Place,
     },
     /// An operator changes the members of a group: see [`crate::process::Admin::Member`].
     Member {
         /// The group.
         group: u64,
-        /// Where.
+        /// The affected store.
         store: Place,
     },
 }
@@ -163,7 +162,7 @@ pub enum Fault {
 /// The kinds that a swarm switches on or off.
 const KINDS: u32 = 16;
 
-/// The most groups that there are.
+/// Maximum number of groups.
 const GROUPS: u64 = 3;
 
 /// Draws the faults of a run of `stores` stores: first which kinds there are, then when they strike.
@@ -204,8 +203,8 @@ pub fn draw(rng: &mut SmallRng, stores: u64, duration: Micros, has_members: bool
     faults
 }
 
-/// What lets a change of members that is asked for at `at` be overtaken by another one: the leader is
-/// cut off just before, and the operator asks again when there is another.
+/// Returns faults that let another membership change overtake the one requested at `at`: the leader is
+/// isolated just before, and the operator retries once there is a new one.
 fn overtaken(rng: &mut SmallRng, at: Micros, again: Fault) -> [Planned; 2] {
     let cut = Fault::Isolate { target: Target::Leader, way: Way::Both, clients: false };
     let lasts = rng.random_range(SECOND..3 * SECOND);

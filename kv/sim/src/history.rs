@@ -1,4 +1,4 @@
-//! What clients asked and what they were told: a [`History`], the input of every checker.
+//! Client requests and responses: a [`History`], the input of every checker.
 //!
 //! A history is a list of events in the order of real (or virtual) time. Every call begins with one
 //! `invoke` and ends with at most one of
@@ -45,40 +45,40 @@ pub struct Event {
     pub process: u64,
     /// Names the call.
     pub call: u64,
-    /// What happened.
+    /// The kind of event.
     #[serde(flatten)]
     pub kind: Kind,
 }
 
-/// What an event says of its call.
+/// The invocation or completion of a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "lowercase")]
 pub enum Kind {
     /// It begins.
     Invoke {
-        /// What is asked for.
+        /// The requested operation.
         op: Op,
     },
     /// It took effect.
     Ok {
-        /// What the client was told.
+        /// The response.
         answer: Answer,
     },
     /// It has no effect.
     Fail {
-        /// Why, for people.
+        /// A human-readable reason.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         why: String,
     },
-    /// Nobody knows.
+    /// Its outcome is unknown.
     Info {
-        /// Why, for people.
+        /// A human-readable reason.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         why: String,
     },
 }
 
-/// A history that is none.
+/// An unreadable or malformed history.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The file cannot be read.
@@ -89,7 +89,7 @@ pub enum Error {
     Line {
         /// Counted from 1.
         line: usize,
-        /// What is wrong with it.
+        /// The parse error.
         source: serde_json::Error,
     },
     /// A call begins twice.
@@ -140,7 +140,7 @@ impl History {
     /// Writes JSON lines.
     ///
     /// # Errors
-    /// Those of the output.
+    /// Any I/O error.
     pub fn write(&self, mut output: impl Write) -> io::Result<()> {
         for event in &self.events {
             serde_json::to_writer(&mut output, event)?;
@@ -149,7 +149,7 @@ impl History {
         Ok(())
     }
 
-    /// Puts begins and ends together, in the order of begins.
+    /// Pairs invocations with completions, in invocation order.
     ///
     /// # Errors
     /// Where the events do not fit together.

@@ -1,4 +1,4 @@
-//! What must hold after every step, whatever fails. One guarantee a file.
+//! Invariants checked after every step, under any fault. One per file.
 
 mod applied_alike;
 mod commit_forward;
@@ -13,7 +13,7 @@ use crate::process::{Deed, Fact, State};
 pub struct Broken {
     /// The guarantee.
     pub name: &'static str,
-    /// What was seen.
+    /// A description of the violation.
     pub detail: String,
 }
 
@@ -27,7 +27,7 @@ pub struct Invariants {
 }
 
 impl Invariants {
-    /// Takes in what a program did.
+    /// Checks a fact reported by a program.
     ///
     /// # Errors
     /// The guarantee that this breaks.

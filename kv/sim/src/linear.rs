@@ -14,7 +14,7 @@
 //!
 //! - A store without multi-key operations falls apart into its keys. Keys that an operation joins,
 //!   directly or through others, are judged together, as one object with the state of all of them.
-//! - A call that nobody knows the end of may take effect at any moment after its begin, or never.
+//! - A call with an unknown outcome may take effect at any time after its invocation, or never.
 //! - The search has a budget of steps. When it is spent the verdict is [`Verdict::Unknown`], which
 //!   is never taken for a pass.
 //!
@@ -32,7 +32,7 @@ mod shrink;
 use crate::history::Call;
 use search::Outcome;
 
-/// How hard to try.
+/// Search limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// Steps of the search for each group of keys; one step tries one call. At least 1.
@@ -45,7 +45,7 @@ impl Default for Options {
     }
 }
 
-/// What a history was found to be.
+/// The result of a linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// There is an order that explains every answer.

@@ -1,4 +1,4 @@
-//! The network: what becomes of a message.
+//! The simulated network.
 //!
 //! Messages are delayed, so that they overtake each other, lost, and repeated, each by chance. A
 //! direction between two places can be cut (nothing is sent through it), or clogged (all waits
@@ -18,7 +18,7 @@ pub type Place = u64;
 /// The first number that names a client.
 pub const FIRST_CLIENT: Place = 1000;
 
-/// How well messages fare.
+/// Message delay, loss and duplication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Conditions {
     /// The shortest and the longest usual delay.
@@ -143,7 +143,7 @@ mod tests {
         let count = |at: usize| sent.iter().filter(|it| it.delays[at].is_some()).count();
         assert!((8_800..9_200).contains(&count(0)), "{}", count(0));
         assert!((1_600..2_000).contains(&count(1)), "{}", count(1));
-        // What a client sends travels over a connection, which repeats nothing.
+        // Client messages travel over a connection, which never duplicates them.
         assert!((0..1000).all(|_| network.send(0, FIRST_CLIENT, 2).delays[1].is_none()));
     }
 }

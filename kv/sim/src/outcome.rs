@@ -12,21 +12,21 @@ use crate::trace::Trace;
 /// All that is known of a run.
 #[derive(Debug)]
 pub struct Report {
-    /// What went wrong; none if all is well.
+    /// The failure, or `None` if the run passed.
     pub failure: Option<Failure>,
-    /// The same scenario gives the same hash.
+    /// Identical for every run of the same scenario.
     pub trace_hash: u64,
-    /// How much happened.
+    /// The run's counters.
     pub stats: Stats,
-    /// What clients saw.
+    /// The client history.
     pub history: History,
-    /// What happened, if it was to be kept.
+    /// The event trace, if it was recorded.
     pub trace: Trace,
-    /// The rare things that happened.
+    /// The coverage marks hit.
     pub marks: BTreeSet<&'static str>,
 }
 
-/// How much happened in a run, or in several.
+/// Counters for one or more runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Events.
@@ -43,7 +43,7 @@ pub struct Stats {
     pub messages: u64,
     /// Calls of clients.
     pub calls: u64,
-    /// Runs that could not come to peace, since damage has taken what no store can give back.
+    /// Runs that could not converge because of unrecoverable damage.
     pub beyond_repair: u64,
     /// Calls that were answered.
     pub answered: u64,
@@ -84,37 +84,36 @@ impl Stats {
     }
 }
 
-/// What went wrong in a run.
+/// The reason that a run failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// A guarantee does not hold.
     Invariant(Broken),
-    /// What clients saw has no explanation.
+    /// The client history is not linearizable.
     NotLinearizable(Box<Violation>),
-    /// It could not be decided whether what clients saw has an explanation: not a pass.
+    /// The linearizability check was inconclusive, which is not a pass.
     TooHard {
         /// The keys.
         keys: Vec<String>,
     },
-    /// Faults had ended, and still something did not come about in time.
+    /// A liveness condition was not met in time after faults ended.
     NotLive {
-        /// What.
+        /// The unmet condition.
         what: String,
     },
-    /// More happened than in any run that comes to an end: messages beget messages, say.
+    /// The run exceeded its event limit, for example in a message storm.
     Endless {
         /// Events until then.
         steps: u64,
     },
-    /// Damage has taken what no store can give back, so that the run could not come to peace.
-    /// Counted, and no failure; it never stands in a report.
+    /// Unrecoverable damage kept the run from converging. Counted, but never reported as a failure.
     BeyondRepair {
-        /// What.
+        /// A description of the damage.
         what: String,
     },
     /// A program panicked, or failed where it may not.
     Panic {
-        /// What it said.
+        /// The panic or error message.
         message: String,
     },
     /// The same scenario gave two different runs.

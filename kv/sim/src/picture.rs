@@ -1,5 +1,4 @@
-//! Pictures of a run, for people: the history of the clients as HTML, and who said what to whom as
-//! SVG and as text.
+//! Visualizations of a run: the client history as HTML, and the message sequence as SVG and text.
 
 mod history;
 mod sequence;
@@ -9,7 +8,7 @@ pub use history::history_html;
 pub use sequence::sequence_svg;
 pub use text::sequence_text;
 
-/// Text in a place where HTML or SVG is read.
+/// Escapes text for HTML or SVG.
 fn escape(text: &str) -> String {
     text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -1,4 +1,4 @@
-//! What the world asks of a store's program: the trait [`Process`].
+//! The interface between the world and a store's program: the trait [`Process`].
 //!
 //! A program has no thread, clock or socket. Whatever it wants done comes out of
 //! [`Process::output`], which the world calls after everything it did to it.
@@ -14,24 +14,24 @@ use crate::scenario::Scenario;
 
 pub use crate::scenario::Features;
 
-/// What a program is started with.
+/// Startup parameters of a program.
 #[derive(Clone, Debug)]
 pub struct Setup<'a> {
-    /// For all chance in the program.
+    /// Seeds all randomness in the program.
     pub seed: u64,
     /// This store.
     pub store: Place,
-    /// How many stores there are: 1 to this.
+    /// Number of stores; ids start at 1.
     pub stores: u64,
-    /// How often it was started before.
+    /// Number of previous starts.
     pub life: u32,
-    /// What the seed decided for all stores.
+    /// Seed-derived settings shared by all stores.
     pub features: &'a Features,
-    /// What its clocks show.
+    /// Its clock readings.
     pub clock: Shown,
-    /// How much room its disk has.
+    /// Its disk's free-space gauge.
     pub gauge: Gauge,
-    /// Its disk is a new one, in the place of one that was lost.
+    /// Its disk was lost and replaced by a new one.
     pub is_replaced: bool,
 }
 
@@ -46,13 +46,13 @@ pub enum Lane {
     Snapshot,
     /// Reads, and work in the background.
     Read,
-    /// Taking what the program wants done, after several steps.
+    /// Collecting the program's output after several inputs.
     Round,
 }
 
 /// The program of a store.
 pub trait Process: Sized {
-    /// What programs say to each other.
+    /// A message between programs.
     type Message: Clone;
 
     /// Draws what differs from run to run.
@@ -73,7 +73,7 @@ pub trait Process: Sized {
         false
     }
 
-    /// Takes out of a scenario what the program does not claim to bear.
+    /// Removes from a scenario the faults and conditions that the program does not claim to tolerate.
     fn adapt(_scenario: &mut Scenario) {}
 
     /// The group that a key belongs to.
@@ -92,10 +92,10 @@ pub trait Process: Sized {
     /// Why it does not start. It may be tried again.
     fn start(setup: &Setup<'_>, fs: ErrFs) -> Result<Self, String>;
 
-    /// Lets one tick pass.
+    /// Advances time by one tick.
     fn tick(&mut self, clock: Shown);
 
-    /// Takes a message.
+    /// Handles a message.
     fn receive(&mut self, from: Place, message: Self::Message, clock: Shown);
 
     /// Takes a request of a client, which is named by its call.
@@ -118,34 +118,34 @@ pub trait Process: Sized {
     /// Does a piece of work of a lane; nothing if there is none.
     fn work(&mut self, lane: Lane, clock: Shown);
 
-    /// Takes out what is to be done.
+    /// Takes the pending output.
     fn output(&mut self) -> Output<Self::Message>;
 
-    /// Whether it believes to lead a group.
+    /// Whether it considers itself the leader of any group.
     fn is_leader(&self) -> bool;
 
-    /// Up to where each group is applied, and a digest of what it holds then; of those that are undamaged.
+    /// Returns the applied index and data digest of each undamaged group.
     ///
     /// # Errors
-    /// What cannot be read.
+    /// If the data cannot be read.
     fn states(&self) -> Result<Vec<State>, String>;
 
     /// The folders of its disk, whose files may rot, each as often as it is named; with whether that may
     /// happen while the program runs.
     fn folders() -> &'static [(&'static str, bool)];
 
-    /// The end of what can be read of its log on a disk that nobody uses; none: it cannot be told.
+    /// Returns the end of the readable log on an idle disk; `None` if unknown.
     fn log_end(_fs: ErrFs) -> Option<u64> {
         None
     }
 
-    /// What it holds for a key, whether it may serve it or not.
+    /// Returns the local value of a key, whether or not the store may serve it.
     ///
     /// # Errors
-    /// What cannot be read.
+    /// If the data cannot be read.
     fn peek(&self, key: &str) -> Result<Option<String>, String>;
 
-    /// What it holds of the log of each group, to see what damage has left.
+    /// Returns the local log of each group, for assessing damage.
     fn logs(&self) -> Vec<Log> {
         Vec::new()
     }
@@ -153,8 +153,8 @@ pub trait Process: Sized {
     /// Does what an operator wants, if it leads the group.
     fn admin(&mut self, _admin: &Admin, _clock: Shown) {}
 
-    /// Damages a message in a way that its receiver must notice. Says whether it did: most messages
-    /// are protected by whoever carries them.
+    /// Corrupts a message in a way that its receiver must detect. Returns whether it did: most messages are
+    /// protected by the transport.
     fn damage(_message: &mut Self::Message, _rng: &mut SmallRng) -> bool {
         false
     }
@@ -171,7 +171,7 @@ pub trait Process: Sized {
     fn digest(message: &Self::Message) -> u64;
 }
 
-/// What a program wants done, and what it did.
+/// A program's pending work and reported events.
 #[derive(Debug)]
 pub struct Output<M> {
     /// To send.
@@ -180,13 +180,13 @@ pub struct Output<M> {
     pub replies: Vec<(u64, Reply)>,
     /// Pieces of work that are there now, one for each piece.
     pub work: Vec<Lane>,
-    /// What it did that must hold for ever.
+    /// Facts for the invariant checks.
     pub facts: Vec<Fact>,
-    /// What it found or did, in words, for pictures.
+    /// Human-readable notes for diagrams.
     pub notes: Vec<String>,
-    /// What should never happen, and does not stop it.
+    /// Non-fatal conditions that should never occur.
     pub alarms: Vec<String>,
-    /// It cannot go on: why. The world starts it anew after a while.
+    /// The reason for a fatal stop. The world restarts the program after a delay.
     pub stopped: Option<String>,
 }
 
@@ -204,16 +204,16 @@ impl<M> Default for Output<M> {
     }
 }
 
-/// What a program did.
+/// An action of a program, reported to the invariant checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fact {
     /// The raft group (region).
     pub group: u64,
-    /// What.
+    /// The action.
     pub deed: Deed,
 }
 
-/// What a program did, in a group.
+/// An action of a program within a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deed {
     /// It became the leader of a term.
@@ -223,13 +223,13 @@ pub enum Deed {
     },
     /// It wrote an entry to its log.
     Appended {
-        /// Of the entry.
+        /// The entry's index.
         index: u64,
-        /// Of the entry.
+        /// The entry's term.
         term: u64,
         /// The term of the entry before it, if known.
         before: Option<u64>,
-        /// Of what the entry says.
+        /// Digest of the entry's payload.
         digest: u64,
     },
     /// It knows that entries up to this one are committed.
@@ -239,11 +239,11 @@ pub enum Deed {
     },
     /// It applied an entry.
     Applied {
-        /// Of the entry.
+        /// The entry's index.
         index: u64,
-        /// Of the entry.
+        /// The entry's term.
         term: u64,
-        /// Of what the entry says.
+        /// Digest of the entry's payload.
         digest: u64,
     },
     /// It replaced its state by a snapshot.
@@ -269,15 +269,15 @@ pub struct State {
     pub group: u64,
     /// The last entry that was applied.
     pub applied: u64,
-    /// Of all keys and values, and of what the group is.
+    /// Digest of all keys and values and of the group's metadata.
     pub digest: u64,
     /// The stores that hold the group.
     pub members: Vec<Place>,
-    /// What is wrong with what it holds, if something is.
+    /// An inconsistency in the stored data, if any.
     pub flaw: Option<String>,
 }
 
-/// What a store holds of the log of a group.
+/// A store's copy of a group's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Log {
     /// The raft group (region).
@@ -293,15 +293,15 @@ pub struct Log {
 /// An entry of a log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Held {
-    /// Of the entry.
+    /// The entry's index.
     pub index: u64,
-    /// Of the entry.
+    /// The entry's term.
     pub term: u64,
     /// It can be read.
     pub sound: bool,
 }
 
-/// What an operator wants of whoever leads a group.
+/// An operator's request to the leader of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admin {
     /// Hand over to the voter on a store.

@@ -25,7 +25,7 @@ pub struct Queue<E> {
 }
 
 impl<E> Queue<E> {
-    /// Nothing, at time 0.
+    /// Creates an empty queue at time 0.
     #[must_use]
     pub fn new() -> Queue<E> {
         Queue { now: 0, added: 0, events: BinaryHeap::new() }

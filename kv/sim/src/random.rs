@@ -1,4 +1,4 @@
-//! Chance: one seed, and a stream of its own for each who needs chance.
+//! Randomness: one seed, with an independent stream per consumer.
 //!
 //! Were there one stream for all, leaving out a single fault would change every delay after it, and
 //! a failure could hardly be shrunk.

@@ -11,58 +11,57 @@ use crate::network::Conditions;
 use crate::queue::{MILLI, Micros, SECOND};
 use crate::random::stream;
 
-/// The most events of a run; few have more than a tenth of it.
+/// Maximum number of events per run; few runs exceed a tenth of it.
 const STEPS_MAX: u64 = 1_000_000;
 
 /// Switches and numbers of a program that a seed decides, by name.
 pub type Features = BTreeMap<String, u64>;
 
-/// What a run is like. With the same scenario a run is the same.
+/// The parameters that fully determine a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scenario {
     /// Decides all that the other fields leave open.
     pub seed: u64,
-    /// How many stores there are.
+    /// Number of stores.
     pub stores: u64,
-    /// What clients do.
+    /// The client workload.
     pub clients: Clients,
-    /// How long faults go on, in microseconds.
+    /// Duration of the fault phase, in microseconds.
     pub duration: Micros,
-    /// How long the healed rest may take to come together, in microseconds.
+    /// Time allowed for the surviving stores to converge after healing, in microseconds.
     pub patience: Micros,
-    /// The most events that may happen: a run that goes on for ever fails.
+    /// Maximum number of events, so that an endless run fails.
     pub steps_max: u64,
-    /// Of 1000 messages that nobody else protects, how many arrive damaged.
+    /// Corruption rate per 1000 messages that the transport does not protect.
     pub damage: u32,
     /// The time between two ticks of a store, by its clock.
     pub tick: Micros,
-    /// How far apart clocks are: the most that one is ahead, in microseconds, and the most by which
-    /// one is fast or slow, in millionths.
+    /// Maximum clock offset in microseconds, and maximum drift in parts per million.
     pub clocks: (Micros, i64),
     /// The usual network.
     pub network: Conditions,
     /// The shortest and longest time of a piece of work: log, apply, snapshot, read, round.
     pub work: [(Micros, Micros); 5],
-    /// What differs in the program.
+    /// The program's settings.
     pub features: Features,
-    /// What goes wrong.
+    /// The faults to inject.
     pub faults: Vec<Planned>,
     /// When faults end, a minority stays away for good.
     pub minority_stays_away: bool,
 }
 
-/// What clients do.
+/// The client workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clients {
-    /// How many there are.
+    /// Number of clients.
     pub count: u64,
-    /// How many keys they share.
+    /// Number of shared keys.
     pub keys: u64,
     /// The longest time between two calls, in microseconds.
     pub think: Micros,
     /// When a client gives up waiting, in microseconds.
     pub timeout: Micros,
-    /// How often each operation is drawn: get, put, append, delete, compare-and-set.
+    /// Relative weights of the operations: get, put, append, delete, compare-and-set.
     pub mix: [u32; 5],
     /// Of 100 calls, how many touch several keys; these are keys of their own.
     pub many: u32,

@@ -20,8 +20,7 @@ pub struct Shrunk {
     pub runs: u32,
 }
 
-/// Shrinks a scenario that fails, in at most so many runs. `run` says how a scenario fails, if it
-/// does.
+/// Shrinks a failing scenario in at most `runs_max` runs. `run` returns a scenario's failure, if any.
 pub fn shrink_by(
     scenario: &Scenario,
     failure: &Failure,

@@ -11,8 +11,8 @@
 //!            Lane::Round: takes the Ready of several inputs at once
 //! ```
 //!
-//! The pieces of the lanes are done later and apart, as threads do them; a crash in between loses
-//! what the disk has not synced. A disk without room stops no store: what finds none is tried again.
+//! The pieces of the lanes are done later and apart, as threads do them; a crash in between loses what the
+//! disk has not synced. A full disk does not stop a store: the write is retried.
 
 mod convert;
 mod disk;
@@ -64,7 +64,7 @@ pub struct Store {
     node: Node<u64>,
     disk: Disk,
     queues: Queues,
-    /// What each call that is not answered asks for.
+    /// Unanswered calls, by id.
     calls: BTreeMap<u64, Open>,
     deadline_ticks: u32,
     ticks: u64,
@@ -91,14 +91,14 @@ pub struct Store {
     operations: u64,
     /// Outcomes that a test looks at.
     probed: BTreeMap<u64, Outcome>,
-    /// Chance for what the driver chooses.
+    /// Randomness for the driver's choices.
     rng: SmallRng,
 }
 
 /// A call that is not answered.
 #[derive(Debug)]
 struct Open {
-    /// None: it is an operator's.
+    /// `None` for an operator's request.
     ask: Option<Ask>,
     /// The tick at which it must be answered, while the node has it.
     due: u64,
@@ -307,7 +307,7 @@ impl Process for Store {
     }
 
     fn may_repeat(message: &Message) -> bool {
-        // What travels over a connection is not repeated; raft alone bears that.
+        // A connection never duplicates messages, and only raft tolerates duplicates.
         matches!(message, Message::Store(StoreMessage::Peer(_)))
     }
 
@@ -340,7 +340,7 @@ impl Process for Store {
     fn states(&self) -> Result<Vec<State>, String> {
         let Some(store) = self.regions() else { return Ok(Vec::new()) };
         let regions = store.regions().filter_map(|id| store.region(id));
-        // One that waits for its first snapshot knows nothing.
+        // A peer that awaits its first snapshot has no state.
         let regions: Vec<&Region> = regions.filter(|region| !region.peers.is_empty()).collect();
         watch::states(&*self.disk.engine, &regions).map_err(|error| convert::explain(&error))
     }

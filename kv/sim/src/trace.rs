@@ -1,4 +1,4 @@
-//! What happened in a run: always as a hash, and as a list where somebody wants to look.
+//! The trace of a run: always a hash, and optionally a list of events.
 
 use crate::network::Place;
 use crate::queue::Micros;
@@ -10,40 +10,40 @@ const EVENTS_MAX: usize = 20_000;
 /// Something that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Happened {
-    /// When.
+    /// The time of the event.
     pub at: Micros,
-    /// What.
+    /// The event.
     pub what: What,
 }
 
-/// What happened.
+/// A traced event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum What {
-    /// A message arrived, or came to nothing.
+    /// A message was delivered or lost.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: Place,
-        /// To whom.
+        /// The receiver.
         to: Place,
         /// When it was sent.
         sent: Micros,
         /// Whether it arrived.
         arrived: bool,
-        /// What it says.
+        /// A summary of the message.
         text: String,
     },
     /// Something at one place.
     Note {
-        /// Where.
+        /// The store or client.
         place: Place,
         /// Whether it is a fault, or an end of one.
         fault: bool,
-        /// What.
+        /// The description.
         text: String,
     },
     /// Something that concerns all.
     All {
-        /// What.
+        /// The description.
         text: String,
     },
 }
@@ -52,7 +52,7 @@ pub enum What {
 #[derive(Debug)]
 pub struct Trace {
     hash: u64,
-    /// None: only the hash is wanted.
+    /// `None` if only the hash is kept.
     events: Option<Vec<Happened>>,
     forgotten: usize,
 }
@@ -91,7 +91,7 @@ impl Trace {
         self.events.as_deref().unwrap_or_default()
     }
 
-    /// How many older events were forgotten.
+    /// Returns the number of older events dropped.
     #[must_use]
     pub fn forgotten(&self) -> usize {
         self.forgotten

@@ -67,14 +67,14 @@ struct Store<P> {
     disk: Disk,
     clock: Clock,
     program: Option<P>,
-    /// Counts starts; what was meant for an earlier life does not happen.
+    /// The incarnation number; events for an earlier incarnation are dropped.
     life: u32,
     paused_until: Micros,
-    /// How long a sync of its log takes; 0: as the scenario says.
+    /// Duration of a log sync; 0 uses the scenario's value.
     sync_takes: Micros,
     /// Gone for good.
     lost: bool,
-    /// Its disk is a new one, in the place of one that was lost.
+    /// Its disk was lost and replaced by a new one.
     replaced: bool,
     /// Its disk was damaged while it was down: that it does not start is no failure of the program.
     damaged: bool,
@@ -115,7 +115,7 @@ struct World<'a, P: Process> {
     chance: rand::rngs::SmallRng,
 }
 
-/// Runs a scenario. `keeps_trace` is for those who want to look: the run is the same without.
+/// Runs a scenario. `keeps_trace` records events without affecting the run.
 pub fn run<P: Process>(scenario: &Scenario, keeps_trace: bool) -> Report {
     marks::begin();
     let mut world: World<'_, P> = World::new(scenario, keeps_trace);
@@ -213,7 +213,7 @@ impl<'a, P: Process> World<'a, P> {
         self.make_peace()
     }
 
-    /// Lets things happen until a time, or until something is so. Says whether it became so.
+    /// Processes events until `end` or until `done` holds. Returns whether it held.
     fn run_until(
         &mut self,
         end: Micros,

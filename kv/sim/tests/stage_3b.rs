@@ -143,8 +143,8 @@ fn basic_conf_change() {
     }
 }
 
-/// Of two peers the one that leads is removed: it hands leadership over first, or the other one would never
-/// learn that the removal is committed.
+/// The leader of two peers is removed: it hands leadership over first, or the other one would never learn
+/// that the removal is committed.
 #[test]
 fn conf_change_remove_leader() {
     for seed in seeds(SEEDS) {

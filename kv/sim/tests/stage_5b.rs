@@ -153,8 +153,8 @@ fn values_that_only_some_replicas_have_are_returned() {
     }
 }
 
-/// What a read returned, later reads return too, although only one replica had it at first, and another one loses
-/// power just after the answer.
+/// Once a read returns a value, later reads do too, although only one replica had it at first, and another
+/// one loses power just after the answer.
 #[test]
 fn reads_do_not_go_back() {
     for seed in seeds(20) {

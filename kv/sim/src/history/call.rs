@@ -11,13 +11,13 @@ pub struct Call {
     pub id: u64,
     /// The client.
     pub process: u64,
-    /// What was asked for.
+    /// The requested operation.
     pub op: Op,
     /// Where it begins: a place in the history, counted in events.
     pub begin: usize,
-    /// Where it ends; none for ever if nobody knows whether it took effect.
+    /// Position of its completion; `None` if the outcome is unknown.
     pub end: Option<usize>,
-    /// What the client was told, if it took effect.
+    /// The response, if the call took effect.
     pub answer: Option<Answer>,
     /// Whether it had no effect.
     pub failed: bool,
@@ -28,14 +28,14 @@ pub struct Call {
 }
 
 impl Call {
-    /// Whether nobody knows if it took effect.
+    /// Whether the outcome is unknown.
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.answer.is_none() && !self.failed
     }
 }
 
-/// Puts begins and ends together.
+/// Pairs invocations with completions, in invocation order.
 pub(super) fn pair(events: &[Event]) -> Result<Vec<Call>, Error> {
     let mut calls: Vec<Call> = Vec::new();
     let mut places = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! What a client can ask of a key-value store, and what it is told.
+//! Key-value operations and their responses.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,7 +11,7 @@ pub enum Op {
         /// The key.
         key: String,
     },
-    /// Reads keys at one moment. Answered by [`Answer::Values`].
+    /// Reads keys atomically. Answered by [`Answer::Values`].
     GetMany {
         /// The keys.
         keys: Vec<String>,
@@ -23,7 +23,7 @@ pub enum Op {
         /// Its value.
         value: String,
     },
-    /// Sets keys at one moment. Answered by [`Answer::Done`].
+    /// Sets keys atomically. Answered by [`Answer::Done`].
     PutMany {
         /// Keys and values.
         pairs: Vec<(String, String)>,
@@ -33,16 +33,16 @@ pub enum Op {
     Append {
         /// The key.
         key: String,
-        /// What to add.
+        /// The suffix to append.
         value: String,
     },
-    /// Sets a key that is gone at a moment. Answered by [`Answer::Done`].
+    /// Sets a key with an expiry time. Answered by [`Answer::Done`].
     PutUntil {
         /// The key.
         key: String,
-        /// Its value, which nobody else writes.
+        /// Its value, unique in the history.
         value: String,
-        /// The moment, in milliseconds of the time of the history.
+        /// The expiry time, in milliseconds on the history's clock.
         until: u64,
     },
     /// Asks whether there is a key. Answered by [`Answer::Count`]: 1 if there is.
@@ -56,23 +56,23 @@ pub enum Op {
         /// The key.
         key: String,
     },
-    /// Sets a key if it has a value now. Answered by [`Answer::Stored`].
+    /// Sets a key if it has the expected value. Answered by [`Answer::Stored`].
     Cas {
         /// The key.
         key: String,
-        /// What it must hold; none: it must be absent.
+        /// The expected value; `None` means that the key must be absent.
         expected: Option<String>,
-        /// Its value then.
+        /// The new value.
         value: String,
     },
-    /// Does several things at one moment, one after the other. Answered by [`Answer::Each`].
+    /// Executes several operations atomically, in order. Answered by [`Answer::Each`].
     Chunk {
-        /// What, in order.
+        /// The operations, in order.
         ops: Vec<Op>,
     },
 }
 
-/// What a client was told.
+/// The response to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Answer {
@@ -123,7 +123,7 @@ impl Op {
         }
     }
 
-    /// The puts in it of values that are gone at a moment.
+    /// Returns the puts with an expiry time that it contains.
     #[must_use]
     pub fn puts_until(&self) -> Vec<&Op> {
         match self {
@@ -153,7 +153,7 @@ impl Op {
         }
     }
 
-    /// Few words for pictures.
+    /// Returns a short label for diagrams.
     #[must_use]
     pub fn short(&self) -> String {
         match self {
@@ -178,7 +178,7 @@ impl Op {
 }
 
 impl Answer {
-    /// Few words for pictures.
+    /// Returns a short label for diagrams.
     #[must_use]
     pub fn short(&self) -> String {
         match self {

@@ -11,12 +11,12 @@ const NAME: &str = "state machine safety";
 
 #[derive(Debug, Default)]
 pub(super) struct AppliedAlike {
-    /// Who first applied an entry of a group, and its term and digest.
+    /// By group and index: the first store to apply the entry, and its term and digest.
     entries: BTreeMap<(u64, u64), (Place, (u64, u64))>,
     /// Up to where each store has applied each group; 0 where nothing is known of a group yet,
     /// which may begin anywhere.
     applied: BTreeMap<(Place, u64), u64>,
-    /// Who first held which state at an index of a group.
+    /// By group and index: the first store to report a state, and its digest.
     states: BTreeMap<(u64, u64), (Place, u64)>,
 }
 

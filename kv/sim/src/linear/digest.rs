@@ -7,7 +7,7 @@ const PRIME: u64 = (1 << 61) - 1;
 /// Any two large numbers below the prime.
 const BASES: [u64; 2] = [0x0b5c_e4d1_a27f_9c35, 0x1d3a_86f0_44e9_7b21];
 
-/// No sums of a value: these are below the prime.
+/// A sentinel: real sums are below the prime.
 const UNOBSERVED: [u64; 2] = [u64::MAX; 2];
 
 /// The value of a key, or its absence.
@@ -18,7 +18,7 @@ pub(super) struct Digest {
     sums: [u64; 2],
 }
 
-/// What must be known of a value to add it at the end of another.
+/// The data needed to append a value to a digest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Tail {
     digest: Digest,
@@ -36,12 +36,12 @@ impl Digest {
         Digest { present: true, len: value.len() as u64, sums: BASES.map(sum) }
     }
 
-    /// What stands for every value of a length that nobody observed.
+    /// Returns the placeholder for all unobserved values of length `len`.
     pub(super) fn unobserved(len: u64) -> Digest {
         Digest { present: true, len, sums: UNOBSERVED }
     }
 
-    /// Whether it stands for the values that nobody observed.
+    /// Whether this is the placeholder for unobserved values.
     pub(super) fn is_unobserved(&self) -> bool {
         self.sums == UNOBSERVED
     }
@@ -52,7 +52,7 @@ impl Digest {
         Digest { present: true, len: self.len + 1, sums: [sum(0), sum(1)] }
     }
 
-    /// The digests of the beginnings of a value, by their length.
+    /// The digests of the prefixes of a value, by their length.
     pub(super) fn beginnings(value: &str) -> Vec<Digest> {
         let mut all = vec![Digest::of(Some(""))];
         for byte in value.bytes() {
@@ -84,7 +84,7 @@ impl Tail {
         Tail { digest: Digest::of(Some(value)), powers: BASES.map(power) }
     }
 
-    /// What stands for every value of a length that is a part of no observed one.
+    /// Returns the placeholder for all values of length `len` that occur in no observed value.
     pub(super) fn unobserved(len: u64) -> Tail {
         Tail { digest: Digest::unobserved(len), powers: [1, 1] }
     }

@@ -1,5 +1,4 @@
-//! What a correct store does, one operation after the other: registers with puts, deletes,
-//! appends and compare-and-set, alone or several at one moment.
+//! The sequential specification: registers with put, delete, append and compare-and-set, singly or in atomic groups.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +8,7 @@ use crate::history::{Answer, Op};
 /// The values of the keys of a part, by slot.
 pub(super) type State = Vec<Digest>;
 
-/// A call made ready for the search. What the client was told is none where it was told nothing.
+/// A call prepared for the search. Result fields are `None` if the client got no response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     /// The keys have these values.
@@ -43,7 +42,7 @@ pub(super) enum Step {
         value: Digest,
         until: u64,
     },
-    /// The moment has come at which a value is gone.
+    /// A value expires.
     Expire {
         slot: usize,
         clock: usize,
@@ -55,7 +54,7 @@ pub(super) enum Step {
 }
 
 impl Step {
-    /// None for a read that nobody heard the answer of: it says nothing.
+    /// Returns `None` for an unanswered read, which constrains nothing.
     pub(super) fn of(
         op: &Op,
         answer: Option<&Answer>,
@@ -112,7 +111,7 @@ impl Step {
         })
     }
 
-    /// Returns the step at which a value of an operation is gone.
+    /// Returns the step that expires the value written by `op`.
     pub(super) fn expiry(op: &Op, slots: &BTreeMap<&str, usize>) -> Option<Step> {
         match Step::of(op, None, slots)? {
             Step::PutUntil { slot, clock, value, until } => {
@@ -175,7 +174,7 @@ impl Step {
 }
 
 impl Step {
-    /// Whether it may put another value in the place of one, not only at its end.
+    /// Whether it may replace the slot's value rather than append to it.
     pub(super) fn overwrites(&self, slot: usize) -> bool {
         match self {
             Step::Put(values) => values.iter().any(|(its, _)| *its == slot),
@@ -184,7 +183,7 @@ impl Step {
             | Step::PutUntil { slot: its, .. }
             | Step::Expire { slot: its, .. } => *its == slot,
             Step::Read(_) | Step::Append { .. } | Step::Exists { .. } => false,
-            // Nobody looks into it.
+            // Conservatively count any access to the slot.
             Step::Many(steps) => steps.iter().any(|step| step.slots() & bit(slot) != 0),
         }
     }
@@ -198,8 +197,7 @@ impl Step {
         }
     }
 
-    /// Whether it depends on a value that nobody observed, of at least this length, and can have been
-    /// answered as it was.
+    /// Whether it depends on an unobserved value of at least this length, and can have been answered as it was.
     pub(super) fn takes_unobserved(&self, slot: usize, len: u64) -> bool {
         match self {
             Step::Append { slot: its, tail, len: Some(told) } if *its == slot => {
@@ -236,15 +234,14 @@ fn bit(slot: usize) -> u64 {
     1 << (slot % 64)
 }
 
-/// Whether values of a key are gone at some moment. A write is executed at the time at which it was
-/// proposed, which may be over when it takes effect; so what a write tells of such a key says nothing
-/// about the moment of its effect.
+/// Whether values of a key can expire. A write is executed at the time at which it was proposed, which may
+/// be over when it takes effect; so what a write tells of such a key says nothing about the moment of its
+/// effect.
 fn expires(key: &str, slots: &BTreeMap<&str, usize>) -> bool {
     slots.contains_key(clock_of(key).as_str())
 }
 
-/// The name of the clock of a key: a slot of its own, in which the last moment stands at which a value
-/// of the key was gone.
+/// Returns the name of a key's clock: an extra slot holding the key's latest expiry time reached.
 pub(super) fn clock_of(key: &str) -> String {
     format!("{key}\0clock")
 }

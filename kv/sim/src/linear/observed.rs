@@ -1,9 +1,8 @@
-//! Which values anybody saw or asked for, and which need not be told apart.
+//! Tracks observed values, so that all others can be treated as equivalent.
 //!
-//! A value that is the beginning of no observed one can, whatever is appended to it, never become
-//! one. So nothing depends on its content any more, only on its length: all such values of a length
-//! count as one. Without that, open calls of which nobody ever saw anything would be tried in all
-//! orders.
+//! A value that is not a prefix of an observed one can never become one through appends. Only its length
+//! matters, so all such values of equal length are merged. Otherwise open calls with no observed effect
+//! would be tried in every order.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -15,7 +14,7 @@ use crate::history::{Answer, Call, Op};
 #[derive(Debug)]
 pub(super) struct Observed<'a> {
     values: BTreeSet<&'a str>,
-    /// All their beginnings. The order of the table is never seen.
+    /// All their prefixes. Iteration order is never used.
     beginnings: HashSet<Digest>,
 }
 
@@ -29,7 +28,7 @@ impl<'a> Observed<'a> {
         let mut last: (&str, Vec<Digest>) = ("", vec![Digest::of(Some(""))]);
         beginnings.extend(last.1.iter().copied());
         for value in &values {
-            // In order, values share their beginnings with the one before.
+            // In sorted order, each value shares a prefix with its predecessor.
             let shared = value.bytes().zip(last.0.bytes()).take_while(|(a, b)| a == b).count();
             last.1.truncate(shared + 1);
             for byte in value.bytes().skip(shared) {
@@ -42,7 +41,7 @@ impl<'a> Observed<'a> {
         Observed { values, beginnings }
     }
 
-    /// The value, or what stands for all of its length that nobody observed.
+    /// Returns the value, or the placeholder for its length if it is unobserved.
     fn known(&self, value: Digest) -> Digest {
         match !value.present || self.beginnings.contains(&value) {
             true => value,
@@ -50,7 +49,7 @@ impl<'a> Observed<'a> {
         }
     }
 
-    /// The state, with what nobody observed made alike.
+    /// The state, with unobserved values replaced by placeholders.
     pub(super) fn fold(&self, mut state: State) -> State {
         for value in &mut state {
             *value = self.known(*value);
@@ -58,7 +57,7 @@ impl<'a> Observed<'a> {
         state
     }
 
-    /// The step of an open call, with what nobody observed made alike.
+    /// The step of an open call, with unobserved values replaced by placeholders.
     pub(super) fn fold_step(&self, step: Step, op: &Op) -> Step {
         match (step, op) {
             (Step::Put(values), _) => Step::Put(
@@ -70,7 +69,7 @@ impl<'a> Observed<'a> {
                 Step::Append { slot, tail: Tail::unobserved(value.len() as u64), len }
             }
             (Step::Many(steps), Op::Chunk { ops }) => {
-                // None of them is a read: nobody was told of it.
+                // Unanswered reads have no step.
                 let writes = ops.iter().filter(|op| !op.is_read());
                 let steps = steps.into_iter().zip(writes);
                 Step::Many(steps.map(|(step, op)| self.fold_step(step, op)).collect())
@@ -89,7 +88,7 @@ fn see<'a>(op: &'a Op, answer: Option<&'a Answer>, values: &mut BTreeSet<&'a str
     }
     match op {
         Op::Cas { expected: Some(expected), .. } => drop(values.insert(expected)),
-        // It is told apart when it is gone.
+        // The value must be identifiable when it expires.
         Op::PutUntil { value, .. } => drop(values.insert(value)),
         Op::Chunk { ops } => {
             for (place, op) in ops.iter().enumerate() {

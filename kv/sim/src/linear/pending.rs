@@ -37,7 +37,7 @@ impl Used {
     }
 }
 
-/// What was tried.
+/// The search states already visited.
 #[derive(Default)]
 pub(super) struct Memory {
     /// For a hash of answered calls and state, the smallest sets of open calls with which it was
@@ -48,7 +48,7 @@ pub(super) struct Memory {
 }
 
 impl Memory {
-    /// Remembers a place, and says whether it is worth a visit.
+    /// Records a search state and returns whether it needs exploring.
     pub(super) fn is_new(&mut self, place: u128, used: &Used) -> bool {
         let sets = self.tried.entry(place).or_default();
         self.compared += sets.len() as u64;
@@ -61,7 +61,7 @@ impl Memory {
     }
 }
 
-/// Takes the low half of a hash for a hash.
+/// A hasher that uses the low half of an already hashed key.
 #[derive(Default)]
 struct Identity(u64);
 

@@ -44,11 +44,11 @@ const COMPARED_IN_A_STEP: u64 = 16;
 /// How far to look for the next read.
 const LOOK_AHEAD: usize = 100;
 
-/// How late a value may be gone. The time of a region is that of its leader, and the next leader knows it
-/// from messages only, which stores that stand still receive late.
+/// Maximum delay of an expiry. A region uses its leader's time, which the next leader learns only from
+/// messages, and paused stores receive those late.
 const LATE_MAX: Micros = 5 * SECOND;
 
-/// Searches the calls of a part, in at most so many steps.
+/// Searches the calls of a part, in at most `steps_max` steps.
 pub(super) fn search(part: &Part, steps_max: u64) -> Outcome {
     let clocks: Vec<String> = part.keys.iter().map(|key| clock_of(key)).collect();
     let names = part.keys.iter().chain(clocks.iter().filter(|_| expires(part)));
@@ -103,12 +103,12 @@ pub(super) fn search(part: &Part, steps_max: u64) -> Outcome {
     search.run(steps_max)
 }
 
-/// Whether values are gone at some moments.
+/// Whether any value in the part expires.
 fn expires(part: &Part) -> bool {
     part.calls.iter().any(|call| !call.op.puts_until().is_empty())
 }
 
-/// When values are gone, in order: the last events before the earliest and the latest moment of each, and
+/// Returns the expiries in order: the last events before the earliest and the latest moment of each, and
 /// the call that set the value.
 fn expiries(part: &Part, slots: &BTreeMap<&str, usize>) -> Vec<((usize, usize), usize, Step)> {
     let expiry = |place: usize, op: &Op| match op {
@@ -137,12 +137,12 @@ fn expiries(part: &Part, slots: &BTreeMap<&str, usize>) -> Vec<((usize, usize), 
 
 struct Answered {
     step: Step,
-    /// In the part; of a moment at which a value is gone, that of the call that set it.
+    /// Position in the part; for an expiry, that of the call that set the value.
     place: usize,
     /// In the history.
     end: usize,
     slots: u64,
-    /// Of a read of one key: what it saw, as the digests of its beginnings.
+    /// Of a read of one key: what it saw, as the digests of its prefixes.
     saw: OnceCell<Vec<Digest>>,
 }
 
@@ -150,7 +150,7 @@ struct Open {
     step: Step,
     /// In the history.
     begin: usize,
-    /// The one before it that does the same. It is used first: who began earlier can do more.
+    /// The previous equivalent call. It is used first, since an earlier invocation allows more orders.
     twin: Option<usize>,
     slots: u64,
 }
@@ -161,7 +161,7 @@ enum Mark {
     End(usize),
 }
 
-/// What was taken, and from where to go on when it is put back.
+/// A choice, and the state to restore when backtracking.
 struct Frame {
     choice: Choice,
     state: State,
@@ -313,9 +313,9 @@ impl Search<'_> {
         })
     }
 
-    /// Whether an open append leads to a value that nobody observed, on which no answered call that may
-    /// come next depends. The append can be left out or taken later: an open call that is taken before the
-    /// next answered one either overwrites the value or leaves one that nobody observed.
+    /// Whether an open append leads to an unobserved value on which no answered call that may come next
+    /// depends. The append can be left out or taken later: an open call that is taken before the next
+    /// answered one either overwrites the value or leaves an unobserved one.
     fn is_unseen(&self, step: &Step, next: &State) -> bool {
         let Step::Append { slot, .. } = step else { return false };
         if !self.state[*slot].present || !next[*slot].is_unobserved() {
@@ -437,7 +437,7 @@ fn shown(answer: &Answer) -> Option<&str> {
     }
 }
 
-/// The name of a place in the search.
+/// Returns the hash that identifies a search state.
 fn place(taken: u128, state: &State) -> u128 {
     let mut words = [0x9e37_79b9_7f4a_7c15_u64, 0xc2b2_ae3d_27d4_eb4f];
     for digest in state {

@@ -1,9 +1,8 @@
 //! Makes a violation small enough to be understood.
 //!
-//! Only steps are taken that cannot make a right history wrong: what happened after the end that
-//! no order passes is cut off, reads are left out, answers are forgotten (the call becomes an open
-//! one), and open calls whose values nobody saw are left out. So what is left is a violation of
-//! the store, not of our making.
+//! Only uses reductions that preserve linearizability: truncating after the completion that no order
+//! passes, dropping reads, forgetting responses (the call becomes open), and dropping open calls whose
+//! values were never observed. So the remaining violation is the store's, not an artifact of shrinking.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -62,7 +61,7 @@ fn shortest_prefix(part: &Part, stuck: usize) -> (Part, u64) {
     (prefix(part, end), culprit)
 }
 
-/// What was known when an end had just happened.
+/// Returns the history as of the completion at `end`.
 fn prefix(part: &Part, end: usize) -> Part {
     let mut calls: Vec<Call> = part.calls.iter().filter(|call| call.begin < end).cloned().collect();
     for call in calls.iter_mut().filter(|call| call.end.is_some_and(|its| its > end)) {
@@ -71,7 +70,7 @@ fn prefix(part: &Part, end: usize) -> Part {
     Part { keys: part.keys.clone(), calls }
 }
 
-/// How much there is to read.
+/// Returns the size that shrinking minimizes.
 fn weight(part: &Part) -> usize {
     part.calls.iter().map(|call| if call.is_open() { 1 } else { 2 }).sum()
 }
@@ -85,7 +84,7 @@ fn without_reads(part: &Part, range: Range<usize>, culprit: u64) -> Part {
     Part { keys: part.keys.clone(), calls: calls.map(|(_, call)| call.clone()).collect() }
 }
 
-/// Forgets what the writes in a range of calls were told, and leaves out those that nobody saw.
+/// Forgets the responses to the writes in a range of calls, and drops unobserved writes.
 fn without_answers(part: &Part, range: Range<usize>, culprit: u64) -> Part {
     let mut smaller = part.clone();
     for call in &mut smaller.calls[range] {
@@ -101,8 +100,8 @@ fn forget(call: &mut Call) {
     (call.answer, call.end, call.times.1) = (None, None, None);
 }
 
-/// Leaves out open puts whose values no answer shows, where every answer that depends on a value
-/// shows it: whoever had seen such a put would have told.
+/// Drops open puts whose values appear in no response, provided that every response that depends on a value
+/// shows it: any observation of such a put would then be visible.
 fn leave_out_unseen(part: &mut Part) {
     let mut seen: BTreeSet<&str> = BTreeSet::new();
     for call in &part.calls {

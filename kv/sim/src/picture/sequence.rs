@@ -1,4 +1,4 @@
-//! Who said what to whom, as a picture: one line downwards a store, an arrow a message.
+//! A sequence diagram: one vertical line per store, one arrow per message.
 //!
 //! Time goes down, but stretched: each event has a row of its own, so that nothing covers another.
 

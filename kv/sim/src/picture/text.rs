@@ -1,4 +1,4 @@
-//! Who said what to whom, as text: one line an event, one column a place.
+//! The message sequence as text, one line per event.
 
 use std::fmt::Write;
 

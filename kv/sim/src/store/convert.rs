@@ -26,7 +26,7 @@ fn text(value: &Bytes) -> String {
     String::from_utf8_lossy(value).into_owned()
 }
 
-/// The operation of a node that a request is.
+/// Converts a client request to a node operation.
 pub(super) fn op(ask: &Ask) -> node::Op {
     match ask {
         Ask::Commands { commands, is_atomic } => {
@@ -99,7 +99,7 @@ fn of_op(op: &Op) -> node::Command {
     }
 }
 
-/// What a client is told that asked for something.
+/// Converts the outcome of a request to a client reply.
 pub(super) fn reply(ask: &Ask, outcome: Outcome) -> Reply {
     match (ask, outcome) {
         (_, Err(error)) if !matches!(error, RequestError::Partial(_)) => refusal(&error),
@@ -153,7 +153,7 @@ fn told(result: Result<Response, RequestError>) -> Told {
     })
 }
 
-/// What a client is told whose request was not carried out, or perhaps not.
+/// Converts an error to a refusal or an unknown outcome.
 fn refusal(error: &RequestError) -> Reply {
     let why = error.to_string();
     let leader = match error {
@@ -185,7 +185,7 @@ pub(super) fn scheduled(answer: Result<proto::scheduler::Response, scheduler::Er
     }
 }
 
-/// An error with what is behind it.
+/// Formats an error with its chain of sources.
 pub(super) fn explain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();

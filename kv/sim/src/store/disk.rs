@@ -1,4 +1,4 @@
-//! What a store has on its disk, and how it is opened: [`Disk`].
+//! A store's on-disk state and how it is opened: [`Disk`].
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::network::Place;
 use crate::process::Setup;
 use crate::random::mix;
 
-/// Bytes of a disk that nobody fills.
+/// Nominal disk size in bytes, all of it free unless a fault fills the disk.
 const DISK_BYTES: u64 = 1 << 20;
 
 /// An engine, and the log and applier of a store of a cluster.
@@ -60,7 +60,7 @@ impl Disk {
         let mut store = raftstore::Store::open(config, reader, &report, &*shared, |batch| {
             wal.write(batch, Durability::Synced).map(drop)
         })?;
-        // Who is new in an old cluster waits until it is added.
+        // A replacement store in an existing cluster waits to be added.
         if store.is_new() && !setup.is_replaced {
             let here =
                 |region: &proto::peer::Region| region.peer_on(StoreId(setup.store)).is_some();

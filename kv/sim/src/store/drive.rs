@@ -1,4 +1,4 @@
-//! What a node wants done, and how the pieces are done.
+//! Collects a node's output and runs the resulting work.
 
 use std::collections::VecDeque;
 
@@ -14,12 +14,12 @@ use crate::process::Lane;
 /// One of this many pieces of work is followed by preparing the log or a merge of the engine.
 const HOUSEKEEPING: u32 = 16;
 
-/// The most portions of output after one input.
+/// Maximum number of `Ready`s after one input.
 const ROUNDS_MAX: u32 = 10_000;
 
 type Task = raftstore::Task<RawMachine>;
 
-/// What the lanes have to do, oldest first.
+/// Queued work of each lane, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Queues {
     logs: VecDeque<LogWrite>,
@@ -39,7 +39,7 @@ enum Background {
 }
 
 impl Store {
-    /// Takes what the node wants.
+    /// Drains the node's output.
     pub(super) fn collect(&mut self) {
         let mut rounds = 0;
         while self.node.has_ready() {
@@ -49,7 +49,7 @@ impl Store {
             self.take(ready);
         }
         self.output.alarms.extend(self.suspicions.proposed(&self.node));
-        // Whatever changes has output.
+        // Every state change produces output.
         if rounds > 0
             && let Node::Raft(raft) = &self.node
         {
@@ -105,7 +105,7 @@ impl Store {
         }
     }
 
-    /// The store goes on no more. Whoever waits for it must have heard of that.
+    /// Stops the store. Pending calls, except running reads, must have been answered.
     fn stops(&mut self, reason: String) {
         self.output.alarms.extend(self.suspicions.stops(&self.node, &reason));
         if let Some((call, _)) = self.calls.iter().find(|(_, open)| !open.is_read) {
@@ -125,7 +125,7 @@ impl Store {
         }
     }
 
-    /// Tells who called.
+    /// Replies to the caller.
     fn answer(&mut self, call: u64, outcome: Outcome) {
         let Some(open) = self.calls.remove(&call) else {
             let message = format!("call {call} is answered and was not open: {outcome:?}");
@@ -283,7 +283,7 @@ impl Store {
 
     fn read(&mut self, task: ReadTask<u64>) {
         let call = task.client().copied();
-        // Either way it comes to the same.
+        // Both paths must produce the same result.
         let task = match self.rng.random_bool(0.5) {
             true => task.run_nowait(self.now),
             false => Err(task),

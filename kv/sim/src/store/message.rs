@@ -1,4 +1,4 @@
-//! What stores of a run say to each other: [`Message`].
+//! Messages between simulated stores: [`Message`].
 
 use proto::scheduler::{Request, Response};
 use proto::store::StoreMessage;

@@ -1,4 +1,4 @@
-//! What operators do to a store, what they can see of its logs, and what befalls chunks on the way.
+//! Operator requests, log inspection, and corruption of snapshot chunks in transit.
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Durability, Engine};
@@ -24,11 +24,11 @@ const OPERATIONS_FROM: u64 = 1 << 40;
 const PROBES_FROM: u64 = 1 << 41;
 
 impl Store {
-    /// Asks for what an operator wants. Who does not lead refuses.
+    /// Submits an operator's request. Non-leaders reject it.
     pub(super) fn operate(&mut self, admin: &Admin) {
         match *admin {
             Admin::Transfer { to, .. } if self.is_store(to) => {
-                // It is to end, say.
+                // As before a shutdown.
                 self.node.hand_over();
             }
             Admin::Transfer { group, to } => {
@@ -58,7 +58,7 @@ impl Store {
         self.ask(call, None, Request::new(Op::Admin(request), deadline_ticks, call));
     }
 
-    /// Asks for something whose outcome is kept, for tests; names it.
+    /// Submits a request whose outcome is kept for tests; returns its call id.
     pub fn probe(&mut self, op: Op, region: Option<(RegionId, Epoch)>) -> u64 {
         self.operations += 1;
         let call = PROBES_FROM + self.operations;
@@ -150,7 +150,7 @@ impl Store {
         })
     }
 
-    /// What it holds of the log of a region.
+    /// Returns the local log of a region.
     pub(super) fn log(&self, region: RegionId) -> Option<Log> {
         let status = self.regions()?.status(region)?;
         let (reader, group) = (self.disk.wal.as_ref()?.reader(), format::group(region));
@@ -179,8 +179,8 @@ impl Store {
     }
 }
 
-/// Flips a bit of a chunk of a snapshot: the only message that its receiver checks by itself, since
-/// it was read from a disk.
+/// Flips a bit of a chunk of a snapshot: the only message that its receiver verifies itself, since it was
+/// read from a disk.
 pub(super) fn damage(message: &mut StoreMessage, rng: &mut SmallRng) -> bool {
     let StoreMessage::Peer(message) = message else { return false };
     let PeerBody::Chunk(chunk) = &mut message.body else { return false };

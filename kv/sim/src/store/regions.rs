@@ -14,7 +14,7 @@ use crate::random::mix;
 /// Where the second region begins, and the third.
 const BOUNDS: [&str; 2] = ["k1", "k2"];
 
-/// The regions that a cluster of so many stores begins with, and the stores of each.
+/// Returns the initial regions and their peers for a cluster of `stores` stores.
 pub(super) fn first(stores: u64, features: &Features) -> Vec<Region> {
     let count = feature(features, "regions", 1);
     let bound = |place: u64| -> Bytes {
@@ -42,7 +42,7 @@ pub(super) fn first(stores: u64, features: &Features) -> Vec<Region> {
         .collect()
 }
 
-/// The region that a key belongs to, of so many.
+/// Returns which of the `count` initial regions holds a key.
 pub(super) fn of(key: &str, count: u64) -> u64 {
     let before = BOUNDS.iter().filter(|bound| **bound <= key).count() as u64;
     (before + 1).min(count)
@@ -92,7 +92,7 @@ impl Store {
                 let wrong = (!is_inside(ask, other)).then_some("a key of another region");
                 Some(Named { id: other.id, epoch: other.epoch, wrong })
             }
-            // Who the members are is nothing to one who writes.
+            // A stale `conf_ver` does not affect writes.
             8 if fits => {
                 let epoch = Epoch { conf_ver: epoch.conf_ver - 1, ..epoch };
                 Some(Named { id, epoch, wrong: None })

@@ -41,7 +41,7 @@ pub(super) struct Scheduling {
     own: Place,
     stores: u64,
     scheduler: Scheduler,
-    /// Those who asked, by tag.
+    /// Pending requesters, by tag.
     asked: BTreeMap<u64, Asker>,
     tags: u64,
     /// Requests to its store, by call.
@@ -59,7 +59,7 @@ pub(super) struct Scheduling {
     requests: u64,
 }
 
-/// One who waits for an answer of the scheduler.
+/// A requester waiting for the scheduler's response.
 #[derive(Clone, Copy, Debug)]
 enum Asker {
     /// A store, with the number of its request.
@@ -103,7 +103,7 @@ impl Scheduling {
         }
     }
 
-    /// Has the scheduler process a request of the run itself, whose answer nobody needs.
+    /// Has the scheduler process a request of the run itself, whose answer is ignored.
     fn tell(&mut self, request: Request) {
         self.tags += 1;
         self.scheduler.request(self.tags, request);
@@ -215,7 +215,7 @@ impl Store {
         self.schedule();
     }
 
-    /// Does what the scheduler wants.
+    /// Handles the scheduler's output.
     fn schedule(&mut self) {
         while self.scheduling.scheduler.has_ready() {
             // Clients of the run collect garbage.
@@ -264,7 +264,7 @@ impl Store {
         self.ask(call, None, node::Request::new(op, self.deadline_ticks, call));
     }
 
-    /// Takes what came of it.
+    /// Handles the outcome of a scheduler's request to its store.
     pub(super) fn worked(&mut self, call: u64, outcome: &Outcome) {
         let scheduling = &mut self.scheduling;
         let Some(work) = scheduling.work.remove(&call) else { return };

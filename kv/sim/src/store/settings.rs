@@ -1,4 +1,4 @@
-//! What differs from run to run in a store: limits small enough to be reached, ways to read.
+//! Per-run store settings: limits small enough to be reached, and read modes.
 
 use engine::bitcask;
 use node::RegionLimits;
@@ -29,9 +29,9 @@ const CHOICES: &[(&str, &[u64])] = &[
     ("members", &[0, 0, 1]),
     // 1: several inputs come before the driver takes what they lead to.
     ("rounds", &[0, 0, 1]),
-    // Keys of a region that is not split; 0: none is.
+    // Maximum keys per region before a split; 0 disables splits.
     ("region_keys", &[0, 0, 2, 4]),
-    // What a disk keeps free.
+    // Reserved disk space.
     ("reserve_bytes", &[0, 8 << 10]),
     // 1: clients name the region, and now and then a wrong one.
     ("routes", &[0, 1]),
@@ -58,7 +58,7 @@ const CHOICES: &[(&str, &[u64])] = &[
     ("shuffle", &[0, 100, 400]),
 ];
 
-/// Clients with transactions: none in most runs.
+/// Number of transactional clients; zero in most runs.
 const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 
 /// Ticks between two comparisons of the peers of a region: none in most runs.
@@ -92,7 +92,7 @@ pub(super) fn entry_bytes_max(features: &Features) -> usize {
     }
 }
 
-/// Takes out of a scenario what a store does not claim to bear.
+/// Removes from a scenario the faults and conditions that the program does not claim to tolerate.
 pub(super) fn adapt(scenario: &mut Scenario) {
     // Drawn apart, so that scenarios without them stay as they were.
     let choice = stream(scenario.seed, "transactions", 0).random_range(0..TRANSACTIONS.len());
@@ -107,7 +107,7 @@ pub(super) fn adapt(scenario: &mut Scenario) {
         scenario.clocks.1 = scenario.clocks.1.min(1_000);
     }
     if scenario.clients.expiring > 0 {
-        // Which of two clocks is right about the time, nobody could say.
+        // With skewed clocks there is no true expiry time to check against.
         scenario.clocks = (0, 0);
     }
     if feature(&scenario.features, "spread", 0u64) > 0 {
@@ -116,7 +116,7 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     }
     let moves = region_limits(&scenario.features).is_some();
     if moves || feature(&scenario.features, "members", 0u64) == 1 {
-        // Who is for good away, or keeps silent about damage, could be of a majority by then.
+        // After membership changes, a lost or damaged store could be needed for a majority.
         let for_good = |fault: &Fault| matches!(fault, Fault::Rot { .. } | Fault::Loss { .. });
         scenario.faults.retain(|planned| !for_good(&planned.fault));
         scenario.minority_stays_away = false;
@@ -183,11 +183,11 @@ pub(super) fn wal(setup: &Setup<'_>) -> wal::Options {
         pool_segments: 1,
         cache_bytes: 64 << 10,
         recovery_threads: 1,
-        // As in the server. Without it what rots in a full segment is found only when it is read; what
-        // an earlier start found, the log remembers by itself.
+        // As in the server. Otherwise corruption in a full segment is found only on read; the log itself
+        // remembers damage found by earlier starts.
         verify_all: feature(features, "wal_verify_all", 1u64) == 1,
         purge_bytes: feature(features, "wal_purge_segments", 4) * segment_bytes,
-        // Alone, nobody can give back what is doubtful.
+        // A single store has no replica from which to recover a doubtful tail.
         tail: if setup.stores == 1 { TailPolicy::Single } else { TailPolicy::Replicated },
         ..wal::Options::default()
     }

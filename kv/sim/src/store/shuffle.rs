@@ -41,7 +41,7 @@ impl Shuffle {
         (ticks > 0).then_some(Shuffle { stores: setup.stores, ticks, next_id, reports, rng })
     }
 
-    /// Answers a heartbeat that a store sends so many ticks after its start.
+    /// Answers a heartbeat that a store sends `ticks` ticks after its start.
     pub(super) fn hear(&mut self, ticks: u64, heartbeat: Heartbeat) -> Heard {
         let first_id = self.next_id;
         self.next_id += u64::from(heartbeat.ids);

@@ -1,4 +1,4 @@
-//! What a store must not do, though no client would notice: [`Suspicions`].
+//! Checks for store misbehavior that no client would notice: [`Suspicions`].
 
 use std::collections::BTreeSet;
 
@@ -11,13 +11,13 @@ use proto::store::{Operation, StoreMessage};
 use crate::network::Place;
 use crate::random::mix_bytes;
 
-/// What is known of a store by what was told to it.
+/// A store's expected state, derived from its inputs.
 #[derive(Debug)]
 pub(super) struct Suspicions {
     /// The largest request that a leader takes.
     entry_bytes_max: usize,
     connected: BTreeSet<Place>,
-    /// Writes that other stores forwarded: nobody else has them.
+    /// Writes forwarded by other stores, which must not be forwarded again.
     forwarded: BTreeSet<u64>,
     /// The number of proposals when a client asked a store that has no room at all.
     full_at: Option<u64>,
@@ -43,7 +43,7 @@ impl Suspicions {
     pub(super) fn received(&mut self, message: &StoreMessage) {
         let StoreMessage::Forward { operations, relay, .. } = message else { return };
         for write in operations.iter().filter_map(unique) {
-            // What may be relayed can be the repetition of one that came to a supposed leader.
+            // A relayable write may be a retry of a write sent earlier to a presumed leader.
             match relay {
                 true => self.forwarded.remove(&write),
                 false => self.forwarded.insert(write),
@@ -121,7 +121,7 @@ impl Suspicions {
     }
 }
 
-/// A number for a write that no other request is.
+/// Returns a hash that identifies a write, if its content is unique.
 fn unique(operation: &Operation) -> Option<u64> {
     let Operation::Commands(bytes) = operation else { return None };
     let chunk = decode_chunk(bytes)?;

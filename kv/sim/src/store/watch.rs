@@ -1,4 +1,4 @@
-//! What a store does, as facts for the invariants; and its messages in few words.
+//! Derives facts for the invariants from a store's actions, and summarizes its messages.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ type Done = raftstore::Done<<RawMachine as StateMachine>::Response>;
 use crate::process::{Deed, Fact, State};
 use crate::random::{mix, mix_bytes};
 
-/// What was told of each region already.
+/// The facts already reported for each region.
 #[derive(Debug, Default)]
 pub(super) struct Watch {
     regions: BTreeMap<RegionId, Told>,
@@ -67,7 +67,7 @@ impl Watch {
                 facts.push(fact(region, Deed::Committed { index: committed }));
             }
             if truncated > told.truncated {
-                // What a store starts with was cut off long ago.
+                // The truncation point seen at startup is not a new compaction.
                 if told.truncated > 0 {
                     facts.push(fact(region, Deed::Compacted { index: truncated }));
                 }
@@ -115,7 +115,7 @@ impl Watch {
                     let (region, last) = (applied.region, applied.last.index.0);
                     let told = self.applied.get(&region).copied().unwrap_or(0);
                     for (index, (term, digest)) in self.take_committed(region, last) {
-                        // What a snapshot covered is passed over.
+                        // Skip entries covered by a snapshot.
                         if index > told {
                             facts.push(fact(region, Deed::Applied { index, term, digest }));
                         }
@@ -156,7 +156,7 @@ fn digest_of(entry: &Entry) -> u64 {
     }
 }
 
-/// Up to where the engine has applied regions, and what it holds of them; without those that are damaged.
+/// Returns the applied index and data digest of each undamaged region.
 pub(super) fn states(engine: &dyn Engine, regions: &[&Region]) -> engine::Result<Vec<State>> {
     let view = engine.view()?;
     let states = regions.iter().map(|region| state_of(&*view, region));
@@ -209,7 +209,7 @@ pub(super) fn describe(message: &StoreMessage) -> String {
         StoreMessage::Dynamo(_) => return "of a leaderless cluster".to_owned(),
     };
     match message.region.0 {
-        // Where there is no other, nobody needs its name.
+        // Omit the id of the first region, which is often the only one.
         1 => describe_peer(message),
         region => format!("r{region} {}", describe_peer(message)),
     }

@@ -1,7 +1,7 @@
 //! Histories of transactions: their steps, reads and outcomes.
 //!
-//! Keys hold lists, and a transaction appends values that nobody else appends. So each read tells which writes were
-//! before it, and in which order (Kingsbury and Alvaro, "Elle", 2020).
+//! Keys hold lists, and a transaction appends unique values. So each read tells which writes were before
+//! it, and in which order (Kingsbury and Alvaro, "Elle", 2020).
 
 use crate::network::Place;
 use crate::queue::Micros;

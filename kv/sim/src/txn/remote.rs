@@ -1,7 +1,7 @@
 //! The cluster as the logic of `kv/client` sees it in the world: [`Remote`].
 //!
-//! Its futures know no runtime. What they wait for is an event of the world, named by a number; whenever one comes, all
-//! tasks of the client are polled.
+//! Its futures need no runtime. They wait for numbered simulator events, and each event polls all of the
+//! client's tasks.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -204,7 +204,7 @@ impl Cluster for Remote {
     }
 
     fn spawn(&self, task: Pending<'static, ()>) {
-        // The dead do nothing more, not even give up locks.
+        // A dead client does nothing, not even release its locks.
         let has_died = self.state().has_died;
         if !has_died {
             self.state().tasks.push(task);

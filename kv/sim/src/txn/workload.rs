@@ -70,7 +70,7 @@ impl Program {
     pub async fn run(self, is_first: bool) {
         self.host.pause(self.host.random(if is_first { THINK } else { RESTART })).await;
         while !self.host.is_closing() {
-            // What goes wrong is in the log; the next one is on other keys.
+            // Errors are recorded in the log; the next transaction picks new keys.
             let _ = match self.host.random(16) {
                 0 => self.collect_garbage().await.map(drop),
                 1..10 => self.append().await,
@@ -103,7 +103,7 @@ impl Program {
         Ok(())
     }
 
-    /// Removes all versions that nobody can read at the present time.
+    /// Removes all versions that are no longer readable.
     async fn collect_garbage(&self) -> Result<Timestamp> {
         let transactions = self.transactions();
         transactions.collect_garbage(transactions.timestamp().await?).await
@@ -128,7 +128,7 @@ impl Program {
         Transactions::new(self.cluster.clone())
     }
 
-    /// Has the versions kept that a client reads, until it names a later timestamp.
+    /// Holds a safe point for a client's reads until it sets a later one.
     async fn hold(&self, place: Place, safe_point: Timestamp) -> Result<()> {
         let hold = ServiceSafePoint { service: place.to_string(), safe_point, ttl_ms: u64::MAX };
         self.cluster.send(Request::Scheduler(SchedulerRequest::HoldSafePoint(hold))).await.map(drop)

@@ -1,4 +1,4 @@
-//! How each fault is done.
+//! Fault injection.
 
 use std::io;
 use std::path::Path;
@@ -94,7 +94,7 @@ impl<P: Process> World<'_, P> {
         Ok(())
     }
 
-    /// Asks every store that runs to do what an operator wants; who leads does it.
+    /// Sends an operator's request to every running store; the leader executes it.
     fn ask_all(&mut self, admin: &Admin) -> Result<(), Failure> {
         let now = self.queue.now();
         self.trace.add(now, || What::All { text: format!("operator: {admin:?}") });
@@ -186,8 +186,8 @@ impl<P: Process> World<'_, P> {
     }
 }
 
-/// Lets a disk rot, but not so that the end of a log is gone: that looks like a write which the
-/// failing power tore, and nobody claims to notice it.
+/// Corrupts a disk without destroying the end of a log: that is indistinguishable from a torn write, so the
+/// store is not expected to detect it.
 fn rot_noticeably<P: Process>(
     disk: &mut Disk,
     rng: &mut SmallRng,

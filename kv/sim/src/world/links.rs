@@ -1,11 +1,11 @@
-//! Connections between stores, as the one that makes a connection sees it: [`Links`].
+//! Connections between stores, as seen by the dialing side: [`Links`].
 //!
 //! ```text
 //!   start, heal ──> Connect ──> up ──> crash, cut ──> Disconnect, some time later ──> Connect ...
 //! ```
 //!
-//! While there is none, a message is not sent, of which its sender is told or not. While there is
-//! one, a message may be lost all the same.
+//! Without a connection, a message is not sent, and its sender may or may not be notified. With one, it can
+//! still be lost.
 
 use std::collections::BTreeMap;
 
@@ -18,14 +18,14 @@ use crate::process::Process;
 use crate::queue::{MILLI, SECOND};
 use crate::trace::What;
 
-/// Who has a connection to whom.
+/// The established connections.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     up: BTreeMap<(Place, Place), Link>,
     made: u64,
 }
 
-/// A connection that stands, as its maker believes.
+/// A connection that the dialing side considers up.
 #[derive(Clone, Copy, Debug)]
 struct Link {
     number: u64,
@@ -127,7 +127,7 @@ impl<P: Process> World<'_, P> {
         self.queue.add(delay, Event::Disconnect { from, to, link });
     }
 
-    /// A message has no way: its sender is told, or not.
+    /// Drops a message that has no connection, and sometimes notifies the sender.
     pub(super) fn do_not_send(&mut self, from: Place, to: Place, message: P::Message) {
         if self.chance.random_bool(0.5) {
             let (life, delay) = (self.stores[&from].life, self.chance.random_range(0..5 * MILLI));

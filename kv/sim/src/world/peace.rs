@@ -1,8 +1,8 @@
-//! The second half of a run: faults have ended, and the stores that are left must come together.
+//! The second half of a run: faults have ended, and the stores that are left must converge.
 //!
-//! A run without it finds only what must never happen. What must happen at last (an election is
-//! won, a lagging store catches up, every client is served) needs a time in which nothing more goes
-//! wrong. What is broken for good stays so: a minority may be away for ever.
+//! Without this phase a run checks only safety. Liveness (an election is won, a lagging store catches up,
+//! every client is served) needs a fault-free period. Permanent failures remain: a minority may never
+//! return.
 
 use std::collections::BTreeMap;
 
@@ -134,7 +134,7 @@ impl<P: Process> World<'_, P> {
         running.filter(move |(_, it)| it.program.as_ref().is_some_and(has)).map(|(id, _)| *id)
     }
 
-    /// How the stores differ that should agree: none if all is as it should be.
+    /// Describes how the stores diverge; `None` if they agree.
     pub(super) fn disagreement(&self) -> Option<String> {
         let mut all: BTreeMap<(u64, Place), State> = BTreeMap::new();
         for (store, it) in self.stores.iter().filter(|(_, it)| !it.lost) {

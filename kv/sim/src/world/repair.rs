@@ -1,16 +1,15 @@
-//! Whether damage has taken what no store can give back.
+//! Detects unrecoverable damage.
 //!
-//! A store that finds an entry of its log damaged does not know whether it was committed. It fetches
-//! the entry from a leader, or from any store while there is none, votes meanwhile for nobody whose log
-//! is shorter, and does not lead. That is right, and there is exactly one state from which it leads
-//! nowhere:
+//! A store that finds an entry of its log damaged does not know whether it was committed. It fetches the
+//! entry from a leader, or from any store while there is none, meanwhile denies its vote to shorter logs,
+//! and does not lead. That is right, and there is exactly one state in which it prevents progress:
 //!
 //! > Nobody can be elected by the members that are left, because too many of them hold a damaged
 //! > entry of which no sound copy is left on any store that runs.
 //!
-//! With a majority of the members there, that means: the entry may be committed (it was on the
-//! members that hold it damaged, and perhaps on all that are gone, together a majority), and it is
-//! gone. In every other state the group must come to rest again.
+//! With a majority of the members there, that means: the entry may be committed (it was on the members that
+//! hold it damaged, and perhaps on all that are gone, together a majority), and it is gone. In every other
+//! state the group must converge again.
 
 use std::collections::BTreeSet;
 
@@ -19,15 +18,15 @@ use crate::network::Place;
 use crate::process::{Held, Log, Process};
 
 impl<P: Process> World<'_, P> {
-    /// Why a group cannot come to rest, if damage has made that impossible.
+    /// Why a group cannot converge, if damage has made that impossible.
     pub(super) fn beyond_repair(&self) -> Option<String> {
         let stays = self.stores.iter().filter(|(_, it)| !it.lost);
         let logs: Option<Vec<(Place, Vec<Log>)>> =
             stays.map(|(store, it)| Some((*store, it.program.as_ref()?.logs()))).collect();
-        // One that is down and should not be is no matter of damage.
+        // A store that is unexpectedly down is not excused by damage.
         let logs = logs?;
         let of = |group: u64| {
-            // Who has never heard of it votes for anybody.
+            // A store that does not know the group votes for any candidate.
             let new = Log { group, ..Log::default() };
             let its = |logs: &[Log]| logs.iter().find(|log| log.group == group).cloned();
             let its = |logs: &[Log]| its(logs).unwrap_or_else(|| new.clone());
@@ -39,15 +38,14 @@ impl<P: Process> World<'_, P> {
     }
 }
 
-/// Why nobody can be elected in a group, if that is the work of damage: `logs` are those of all
-/// stores that run.
+/// Explains why no leader can be elected in a group, if damage is the cause. `logs` covers all running stores.
 fn unrecoverable(logs: &[(Place, Log)]) -> Option<String> {
     let (_, newest) = logs.iter().max_by_key(|(_, log)| (log.applied, log.voters.len()))?;
     let voters: Vec<&(Place, Log)> =
         logs.iter().filter(|(store, _)| newest.voters.contains(store)).collect();
     let quorum = newest.voters.len() / 2 + 1;
     let last = |log: &Log| log.entries.last().map_or((0, 0), |held| (held.term, held.index));
-    // What a store must have sound to lead, and has nobody to get it from.
+    // Finds a damaged entry that a store needs in order to lead and cannot fetch.
     let lacks = |log: &Log| {
         let needed =
             |held: &&Held| held.index > log.applied || (held.term, held.index) == last(log);
@@ -75,7 +73,7 @@ fn unrecoverable(logs: &[(Place, Log)]) -> Option<String> {
     ))
 }
 
-/// Whether any store has a sound copy of an entry, or what it came to.
+/// Whether any store has an intact copy of an entry or has applied it.
 fn has_copy(logs: &[(Place, Log)], wanted: &Held) -> bool {
     logs.iter().any(|(_, log)| {
         log.applied >= wanted.index

@@ -48,7 +48,7 @@ impl<'a, P: Process> Script<'a, P> {
         self.expect(passed);
     }
 
-    /// Lets time pass until something is so.
+    /// Advances time until a condition holds.
     ///
     /// # Panics
     /// If it is not within half a minute of virtual time, or a guarantee breaks.
@@ -62,7 +62,7 @@ impl<'a, P: Process> Script<'a, P> {
         panic!("seed {}: not in time: {what}", self.world.scenario.seed);
     }
 
-    /// The stores that believe to lead.
+    /// Returns the stores that consider themselves leader.
     #[must_use]
     pub fn leaders(&self) -> Vec<Place> {
         let leads = |program: &P| program.is_leader();
@@ -167,7 +167,7 @@ impl<'a, P: Process> Script<'a, P> {
         self.world.network.cut(from, to);
     }
 
-    /// Lets the power of a store fail after so many more operations on its disk.
+    /// Schedules a power failure on a store after `operations` more disk operations.
     pub fn fail_power_after(&mut self, store: Place, operations: u64) {
         self.world.store(store).disk.fail_power_after(operations);
     }
@@ -237,7 +237,7 @@ impl<'a, P: Process> Script<'a, P> {
         self.world.stores[&store].program.as_ref().expect("the store runs")
     }
 
-    /// Does something to the program of a store, and then what it wants.
+    /// Runs a closure on a store's program, then handles its output.
     ///
     /// # Panics
     /// If it does not run, or a guarantee breaks.

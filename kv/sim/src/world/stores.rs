@@ -135,7 +135,7 @@ impl<P: Process> World<'_, P> {
         self.with(store, |program| program.work(lane, clock))
     }
 
-    /// Does something to a program, if it runs, and then what it wants.
+    /// Runs a closure on a program, if it is up, then handles its output.
     pub(super) fn with(&mut self, store: Place, what: impl FnOnce(&mut P)) -> Result<(), Failure> {
         let it = self.store(store);
         it.lie_in_wait();
@@ -146,13 +146,13 @@ impl<P: Process> World<'_, P> {
         self.settle(store)
     }
 
-    /// Does what a program wants.
+    /// Handles a program's output.
     pub(super) fn settle(&mut self, store: Place) -> Result<(), Failure> {
         let it = self.store(store);
         let Some(program) = &mut it.program else { return Ok(()) };
         let output = program.output();
         if it.disk.power_failed() {
-            // What it wanted after the power failed never left it.
+            // Output produced after the power failure is discarded.
             mark("power fails in the middle of work");
             let down = self.chance.random_range(MILLI..SECOND);
             self.crash(store, down);
@@ -230,7 +230,7 @@ impl<P: Process> World<'_, P> {
         let it = self.store(store);
         let takes = if lane == Lane::Log { takes.max(it.sync_takes) } else { takes };
         let busy = it.busy.entry(lane).or_default();
-        // What comes before the next sync of a slow disk has begun is synced with it.
+        // On a slow disk, writes that arrive before the next sync starts share that sync.
         let is_joined = it.sync_takes > 0 && lane == Lane::Log && *busy > now + takes;
         if !is_joined {
             *busy = (*busy).max(now) + takes;

@@ -86,7 +86,7 @@ impl<P: Process> World<'_, P> {
         }
     }
 
-    /// Writes down that a client begins a call, and names it.
+    /// Records a client's invocation and returns its call id.
     pub(super) fn invoke(&mut self, client: Place, ask: &Ask) -> u64 {
         let now = self.queue.now();
         self.calls += 1;

@@ -20,10 +20,10 @@ use crate::txn::remote::{self, Remote, Want};
 use crate::txn::workload::{Log, Program};
 use crate::txn::{self, Anomaly};
 
-/// The first of them; the others have fewer.
+/// Id of the first transactional client; other clients have lower ids.
 const FIRST: Place = FIRST_CLIENT + 1000;
 
-/// Of this many requests, one is the last of its client.
+/// A client dies after one in `DEATHS` requests.
 const DEATHS: u32 = 150;
 
 /// All clients with transactions, and what they saw.
@@ -134,7 +134,7 @@ impl<P: Process> World<'_, P> {
         }
     }
 
-    /// An event that a client waits for at most so long, or for which it sleeps.
+    /// Handles a client's timeout or the end of its sleep.
     pub(super) fn time_over(&mut self, place: Place, life: u64, number: u64) {
         let client = self.transactions.clients.get(&place).filter(|it| it.life == life);
         if let Some(client) = client {

@@ -70,7 +70,7 @@ fn commands_over_several_regions_see_each_other() {
         let all = Response::Values(vec![Some(bytes("5")), None, Some(bytes("7"))]);
         let (five, seven) = (Response::Integer(5), Response::Integer(7));
         assert_eq!(responses, [five, Response::Changed(true), seven, all]);
-        // A command that is not divided ends the chunk before it, and is then executed by itself.
+        // A command that is not divided ends the chunk before it, and is then executed on its own.
         let chunk = Chunk::from(vec![add("k1", 1), copy(true).into()]);
         assert_eq!(run(&mut script, store, chunk), [Response::Integer(1)]);
         let chunk = Chunk::from(vec![copy(true).into(), add("k1", 1)]);

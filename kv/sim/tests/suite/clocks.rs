@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, REGION, ask, lead};
 const ALL: [u64; 3] = [1, 2, 3];
 const HOUR: Micros = 3600 * SECOND;
 
-/// How long a lock is held.
+/// The lock's time to live.
 const LIFE: Micros = 3 * SECOND;
 
 /// By how much a life may be wrong: clocks that run apart, or approach another one, by a few hundredths,
@@ -44,7 +44,7 @@ fn key() -> Bytes {
     Bytes::from_static(b"lock")
 }
 
-/// Tries to take the lock at a store; returns whether that succeeded, or `None` if nobody knows.
+/// Tries to take the lock at a store; returns whether that succeeded, or `None` if the outcome is unknown.
 fn take(script: &mut Cluster<'_>, store: u64) -> Option<bool> {
     let (value, expiry) = (Bytes::from_static(b"me"), Expiry::After(LIFE / MILLI));
     let condition = Condition::Absent;

@@ -90,7 +90,7 @@ fn all_column_families_of_the_region_are_compared() {
     }
 }
 
-/// One against one: nobody knows who is right.
+/// With one replica against one, neither is known to be correct.
 #[test]
 fn without_a_majority_nothing_is_changed() {
     for seed in 0..10 {

@@ -40,8 +40,7 @@ fn run(leads: bool, operations: Option<u64>) -> u64 {
     script.pass(SECOND);
     script.heal();
     script.pass(2 * SECOND);
-    // What happens here is not mended by a snapshot: single entries, and then several at once that are
-    // committed already.
+    // These writes are not repaired by a snapshot: single entries, and then several at once that are committed already.
     append(&mut script, &all, 30..42);
     if !leads {
         script.split(&[&[3], &others]);

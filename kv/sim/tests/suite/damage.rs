@@ -24,8 +24,8 @@ fn holds(script: &Cluster<'_>, store: u64, value: &str) -> bool {
     script.peek(store, "k").as_deref() == Some(value)
 }
 
-/// A store alone cannot ask whether its torn last entry was acknowledged. It was not, so the store
-/// cuts it off and leads again; were it kept as damaged, nobody could ever lead.
+/// A store alone cannot ask whether its torn last entry was acknowledged. It was not, so the store cuts it
+/// off and leads again; were it kept as damaged, there could never be a leader.
 #[test]
 fn a_store_alone_gets_over_a_torn_last_write() {
     let mut torn = 0;
@@ -74,8 +74,8 @@ fn damage(disk: &Disk, bytes: &[u8]) {
     damage_in("wal", disk, bytes);
 }
 
-/// A leader writes an entry that nobody else gets, and it is damaged. The next leader has another
-/// entry in its place, of its own term: it is no copy, and takes the place all the same.
+/// A leader writes an entry that is not replicated, and it is damaged. The next leader has another entry in
+/// its place, of its own term: it is no copy, and takes the place all the same.
 #[test]
 fn a_damaged_last_entry_gives_way_to_one_of_another_term() {
     for seed in 0..10 {
@@ -95,7 +95,7 @@ fn a_damaged_last_entry_gives_way_to_one_of_another_term() {
         script.start(3);
         assert_eq!(status(&script, 3).damaged, [last.index], "seed {seed}");
         script.until("it has the other", |script| holds(script, 3, "second"));
-        // What took its place is on the disk, too.
+        // The replacement entry is durable too.
         script.stop(3);
         script.start(3);
         assert!(status(&script, 3).damaged.is_empty(), "seed {seed}");
@@ -146,9 +146,8 @@ fn a_damaged_entry_in_the_middle_is_fetched_and_the_rest_stays() {
     }
 }
 
-/// Three stores, of which store 1 leads and all have a first value. What a store promised may be
-/// forgotten: from a backup, or by a disk that lost what it had synced. Nobody can keep that from doing
-/// harm in every case, but nobody goes on in silence: who finds out stops.
+/// Three stores with a first value, led by store 1. A store may lose its promises by restoring a backup or
+/// losing synced data. Harm cannot always be prevented, but a store that detects the loss stops.
 fn with_a_first_value(scenario: &Scenario) -> Cluster<'_> {
     let mut script = Cluster::new(scenario);
     script.forgive();
@@ -179,8 +178,8 @@ fn a_follower_on_an_old_copy_finds_out_from_its_leader() {
     }
 }
 
-/// The only other store that had what was committed is away, so the store on the old copy helps to
-/// elect one that has not. When the third comes back it finds that what is committed is contradicted.
+/// The only other store with the committed entries is away, so the store on the old copy helps elect a
+/// leader that lacks them. When the third returns, it finds its committed log contradicted.
 #[test]
 fn a_store_finds_out_that_what_it_committed_is_contradicted() {
     for seed in 0..10 {

@@ -115,13 +115,13 @@ fn no_message_makes_a_store_panic() {
             }
         }
         script.pass(SECOND);
-        // What it was told may contradict what it has promised: then it stops, and says so.
+        // The messages may contradict its promises, in which case it stops and reports that.
         let stopped = script.complaints().iter().any(|it| it.starts_with("store 1 stops"));
         assert!(script.is_up(1) || stopped, "seed {seed}: {:?}", script.complaints());
     }
 }
 
-/// A message that names somebody as its sender.
+/// Creates a message with a forged sender.
 fn forged(to: u64, body: PeerBody) -> StoreMessage {
     let epoch = Epoch { conf_ver: u64::MAX, version: 1 };
     let (from, to) = (Peer::voter(to % 3 + 1, to % 3 + 1), Peer::voter(to, to));

@@ -1,5 +1,4 @@
-//! How long clients wait when the leader is lost: on slow disks, and for requests that were on their way
-//! through it.
+//! Client latency after the leader is lost: on slow disks, and for requests in flight through it.
 
 use node::{Op, Outcome, RequestError, Response};
 use proto::admin::Request;
@@ -11,7 +10,7 @@ use crate::cluster::{Cluster, read, write};
 /// Three stores as the server runs them, whose requests wait for as long as it takes.
 fn three_stores(seed: u64) -> Scenario {
     let mut scenario = Scenario::calm(seed, 3);
-    // What a store sends at once arrives at once, as over a connection.
+    // Messages sent together arrive together, as over a connection.
     scenario.network.delay = (500, 500);
     for (name, value) in [("lease", 1), ("rounds", 1), ("deadline_ticks", 4000)] {
         scenario.features.insert(name.to_owned(), value);
@@ -95,7 +94,7 @@ fn ask_lost_leader(seed: u64, is_cut_off: bool, later: Micros, op: Op) -> Outcom
     script.pass(later);
     let asked = leader % 3 + 1;
     let call = script.with(asked, |store| store.probe(op, None));
-    // Who votes for another store learns before the election that the old leader is given up.
+    // A store that votes for another gives up on the old leader before the election completes.
     while !has_new_leader(&script, leader) && script.store(asked).probed(call).is_none() {
         script.pass(MILLI);
     }

@@ -258,7 +258,7 @@ fn a_stale_read_in_a_long_history_is_found() {
     }
 }
 
-/// Gives a late read the answer of an early one.
+/// Replaces the result of a late read with that of an early one.
 fn stale_read(calls: &mut [Call]) -> u64 {
     let reads = |call: &Call| match (&call.op, &call.answer) {
         (Op::Get { key }, Some(Answer::Value(Some(value)))) => Some((key.clone(), value.clone())),

@@ -37,7 +37,7 @@ fn one_that_was_cut_off_while_it_was_removed_learns_it() {
     }
 }
 
-/// A learner does not ask for votes, so nobody would ever tell it.
+/// A learner requests no votes, so no response would tell it of its removal.
 #[test]
 fn a_learner_that_was_away_while_it_was_removed_learns_it() {
     for seed in 0..6 {
@@ -96,7 +96,7 @@ fn add_an_empty_fourth(script: &mut Cluster<'_>) {
     script.until("it is made", |script| has_region(script, 4));
 }
 
-/// It knows nobody, and not even that it has forgotten somebody.
+/// An uninitialized peer knows no other members, nor that it is missing any.
 #[test]
 fn one_that_was_removed_before_it_knew_anything_learns_it() {
     let scenario = four_stores(1);

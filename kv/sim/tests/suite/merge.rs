@@ -1,4 +1,4 @@
-//! Two regions become one, whoever is away or lost meanwhile.
+//! Region merges while stores are unreachable or lost.
 
 use proto::peer::{Region, RegionId};
 use tinykv_sim::queue::{MILLI, SECOND};

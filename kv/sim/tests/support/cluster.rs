@@ -1,4 +1,4 @@
-//! What suites do with a cluster that they steer by hand.
+//! Helpers for suites that script a cluster.
 
 #![allow(dead_code, reason = "every program uses a part")]
 
@@ -51,7 +51,7 @@ pub(crate) fn found(value: &str) -> Answer {
 /// Lets a store become the leader of a region that has none yet.
 pub(crate) fn lead(script: &mut Cluster<'_>, store: u64) {
     for _ in 0..50 {
-        // Until it is connected, nobody hears that it campaigns.
+        // Its vote requests are lost until it is connected.
         script.pass(100 * MILLI);
         if script.leaders() == [store] {
             return;
@@ -78,7 +78,7 @@ pub(crate) fn is_gone(script: &Cluster<'_>, store: u64) -> bool {
     script.is_up(store) && !has_region(script, store)
 }
 
-/// Lets store 1, 2 or 3 be the one that leads no region.
+/// Returns one of stores 1 to 3 that leads no region.
 pub(crate) fn follower(script: &mut Cluster<'_>) -> u64 {
     let leader = script.leader();
     (1..=3).find(|store| *store != leader).expect("one of three leads")

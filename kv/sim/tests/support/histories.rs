@@ -45,17 +45,17 @@ impl Plain {
     }
 }
 
-/// What histories are made of.
+/// Parameters of generated histories.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Shape {
     pub(crate) calls: usize,
     pub(crate) processes: u64,
     pub(crate) keys: u32,
-    /// Of 100 calls, how many nobody knows the end of.
+    /// Percentage of calls with an unknown outcome.
     pub(crate) open: u32,
     /// Whether operations touch several keys.
     pub(crate) many: bool,
-    /// How many different values there are; 0: each is new.
+    /// Number of distinct values; 0 makes each unique.
     pub(crate) values: u32,
 }
 
@@ -133,7 +133,7 @@ pub(crate) fn is_explained(calls: &[Call]) -> bool {
             return true;
         }
         left.iter().enumerate().any(|(place, call)| {
-            // Whoever ended before this one begins must come before it.
+            // Any call that ended before this one begins must come before it.
             let too_early = left.iter().any(|other| other.end.is_some_and(|end| end < call.begin));
             if too_early {
                 return false;

@@ -343,8 +343,8 @@ impl World {
         Some(format!("store {other} knows something else: {:?}", self.store(other).state()))
     }
 
-    /// Why the cluster has not converged; `None` if all replicas are equal, byte by byte, nobody keeps data for
-    /// others, and all stores know the same.
+    /// Why the cluster has not converged; `None` if all replicas are equal, byte by byte, no store keeps
+    /// data for others, and all stores know the same.
     pub(crate) fn difference(&mut self) -> Option<String> {
         if let Some(why) = self.disagreement() {
             return Some(why);

@@ -23,7 +23,7 @@ const REGION_KEYS: u64 = 5;
 /// A round of faults. A scenario has three of them, or one without faults.
 const ROUND: Micros = 3 * SECOND;
 
-/// What happens.
+/// The workload and faults of a stage test.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Stage {
     pub(crate) clients: u64,
@@ -34,7 +34,7 @@ pub(crate) struct Stage {
     pub(crate) crash: bool,
     /// Every half second or so the stores are split in another way, now and then in one direction.
     pub(crate) partitions: bool,
-    /// How many applied entries a log may have before it is cut off.
+    /// Maximum number of applied entries in a log before compaction.
     pub(crate) log_max: Option<u64>,
     /// Reads rely on the lease of the leader.
     pub(crate) lease: bool,
@@ -107,7 +107,7 @@ impl Stage {
         let keys = Clients::USUAL.keys.max(self.clients / 2);
         scenario.clients = Clients { count: self.clients, keys, ..Clients::USUAL };
         if has_faults {
-            // What is written, and what is applied, lags behind what is decided.
+            // Make log writes and apply lag behind raft's decisions.
             scenario.work[0].1 = 20 * MILLI;
             scenario.work[1].1 = 40 * MILLI;
         }

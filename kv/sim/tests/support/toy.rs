@@ -34,7 +34,7 @@ pub(crate) const BUGS: &[&str] = &[
     "sends each message back twice",
 ];
 
-/// What is on the disk.
+/// The persistent state.
 #[derive(Default, Serialize, Deserialize)]
 struct Stored {
     term: u64,
@@ -57,7 +57,7 @@ pub(crate) struct Toy {
     stores: u64,
     node: Node<MemStorage>,
     fs: ErrFs,
-    /// What is, or is going to be, in the file.
+    /// The file's current or pending content.
     stored: Stored,
     portions: VecDeque<Portion>,
     committed: VecDeque<Entries>,
@@ -197,7 +197,7 @@ impl Toy {
                 self.committed.push_back(entries);
                 self.output.work.push(Lane::Apply);
             }
-            // What was handed out can be read at once; it is durable later.
+            // Handed-out entries are readable immediately and become durable later.
             for entries in &ready.entries {
                 self.node.storage_mut().append(entries);
             }
@@ -289,7 +289,7 @@ impl Process for Toy {
             let back = (message.from.0, message.clone());
             self.output.messages.extend([back.clone(), back]);
         }
-        // A message that is not taken is like one that is lost.
+        // A rejected message is treated as lost.
         let _ = self.node.step(message);
     }
 

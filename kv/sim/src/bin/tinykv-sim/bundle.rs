@@ -11,7 +11,7 @@ use tinykv_sim::store::Store;
 
 use crate::Arguments;
 
-/// Writes what is known of a failing scenario. Says where.
+/// Writes the failure bundle of a scenario and returns its path.
 pub(crate) fn write(
     arguments: &Arguments,
     scenario: &Scenario,

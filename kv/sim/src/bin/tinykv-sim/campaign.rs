@@ -1,4 +1,4 @@
-//! Many seeds, or one again.
+//! Runs many seeds, or replays one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,16 +17,16 @@ use tinykv_sim::store::Store;
 
 use crate::{Arguments, bundle};
 
-/// Of how many seeds one is run twice, to see that it repeats itself.
+/// One in `TWICE` seeds is run twice to check determinism.
 const TWICE: u64 = 50;
 
-/// What a campaign has found so far.
+/// The results of a campaign so far.
 #[derive(Default)]
 struct Found {
     stats: Stats,
-    /// How many runs left each mark, and the first that did.
+    /// For each mark, the number of runs that hit it and the first seed that did.
     marks: BTreeMap<&'static str, (u64, u64)>,
-    /// What each seed left and cost, if a corpus is to be chosen.
+    /// Marks and cost of each seed, when choosing a corpus.
     candidates: BTreeMap<u64, Candidate>,
     /// Seeds that ended beyond repair.
     beyond_repair: Vec<u64>,
@@ -125,8 +125,7 @@ fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, String> {
     Ok(seeds.into_iter().collect())
 }
 
-/// Tells which marks no seed left, and with `--marks` how many left the others. Says how many none
-/// left.
+/// Prints the marks that no seed hit and, with `--marks`, hit counts for the rest. Returns the number of missed marks.
 fn tell_marks(arguments: &Arguments, left: &BTreeMap<&'static str, (u64, u64)>) -> usize {
     let mut missing = 0;
     for mark in marks::WORLD.iter().chain(marks::PRODUCT) {
@@ -155,7 +154,7 @@ fn write_corpus(path: &str, candidates: &BTreeMap<u64, Candidate>) -> io::Result
     Ok(())
 }
 
-/// One seed; now and then twice, since a run that does not repeat itself is worth nothing.
+/// Runs one seed, occasionally twice to check determinism.
 fn one(seed: u64) -> Report {
     let scenario = Scenario::draw::<Store>(seed);
     let mut report = run::<Store>(&scenario, false);

@@ -17,24 +17,24 @@ use std::process::ExitCode;
 
 use tinykv_sim::linear::Options;
 
-/// What the command line asked for.
+/// Command-line arguments.
 #[derive(Clone, Debug)]
 struct Arguments {
-    /// How many seeds, from which one on.
+    /// Number of seeds, starting at `first`.
     seeds: u64,
     first: u64,
     /// One seed, to be looked at.
     seed: Option<u64>,
     scenario: Option<String>,
-    /// How many seeds run at the same time.
+    /// Number of seeds run in parallel.
     jobs: usize,
     /// Where a failure bundle goes.
     out: String,
-    /// Demand that all marks were left.
+    /// Require every mark to be hit.
     marks: bool,
     /// Go on after a failure.
     all: bool,
-    /// Where a corpus is to be written that is chosen of the seeds.
+    /// Output path for a corpus chosen from the seeds.
     corpus: Option<String>,
 }
 
@@ -63,7 +63,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// How hard to try to judge a history.
+/// Parses the checker's step budget.
 fn check_options(steps: &[String]) -> Option<Options> {
     match steps {
         [] => Some(Options::default()),
