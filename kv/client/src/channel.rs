@@ -1,8 +1,7 @@
-//! A connection that comes back: opened when first needed, and again after it was lost.
+//! A reconnecting connection: opened on first use, and reopened after it is lost.
 //!
-//! One caller at a time connects while the others wait for its result; the pause after a failed
-//! attempt holds for all of them. Dropping the future of the one that connects lets the next one
-//! do it.
+//! One caller connects at a time while the others wait; the backoff after a failed attempt applies to all of them. If
+//! that caller's future is dropped, the next caller takes over.
 
 use std::io;
 use std::sync::Arc;
@@ -18,12 +17,12 @@ use crate::options::Options;
 
 /// One of the connections of a client.
 pub(crate) struct Channel {
-    /// The newest connection; none before the first one.
+    /// The latest connection; `None` before the first.
     current: Mutex<Option<Arc<Connection>>>,
     dialler: tokio::sync::Mutex<Dialler>,
 }
 
-/// The state of connecting, held by the one caller that does it.
+/// Reconnect state, locked by the caller that is connecting.
 struct Dialler {
     backoff: Backoff,
     /// No attempt is made before this moment.
@@ -31,7 +30,7 @@ struct Dialler {
 }
 
 impl Channel {
-    /// Makes a channel that is not connected yet.
+    /// Creates an unconnected channel.
     pub(crate) fn new(options: &Options) -> Channel {
         let backoff = Backoff::new(options.backoff_min, options.backoff_max);
         Channel {
@@ -50,11 +49,10 @@ impl Channel {
         self.current.lock().clone().filter(|connection| connection.is_open())
     }
 
-    /// The open connection; makes one, after the pause that earlier failures ask for, if there
-    /// is none.
+    /// Returns the open connection, or connects once the backoff has elapsed.
     ///
     /// # Errors
-    /// Those of one failed attempt.
+    /// If the single connection attempt fails.
     pub(crate) async fn connection(
         &self,
         connector: &dyn Connect,
@@ -87,7 +85,7 @@ impl Channel {
     }
 }
 
-/// Makes one attempt to connect and to greet.
+/// Makes one attempt to connect and complete the handshake.
 async fn dial(connector: &dyn Connect, address: &str, options: &Options) -> Result<Connection> {
     let unreachable = |source: io::Error| Error::Unreachable {
         address: address.to_owned(),

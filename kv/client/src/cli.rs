@@ -60,7 +60,7 @@ Examples:
 
 Exit codes: 0 done, 1 not found or failed, 2 wrong usage.";
 
-/// How long a request may take, unless the user says so.
+/// Default request timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The heading of the options that every subcommand has.
@@ -131,7 +131,7 @@ enum Command {
     Man(man::Man),
 }
 
-/// Runs the program and tells how it ended.
+/// Runs the program and returns its exit code.
 pub(crate) fn main() -> ExitCode {
     let args = Args::parse();
     let json = args.global.json;
@@ -147,7 +147,7 @@ pub(crate) fn main() -> ExitCode {
 
 fn run(args: Args) -> anyhow::Result<ExitCode> {
     let mut global = args.global;
-    // The environment may name the files that it is about to make.
+    // The environment may name files that `cert` has yet to create.
     if !matches!(args.command, Command::Cert(_)) {
         global.tls = global.tls_args.open()?;
     }
@@ -214,7 +214,7 @@ impl Global {
     }
 }
 
-/// Whether the reader of our output went away, as `head` does: no error of ours.
+/// Whether the reader closed our output, as `head` does. This is not a failure.
 fn is_broken_pipe(error: &anyhow::Error) -> bool {
     error.downcast_ref::<Error>().is_none()
         && error
@@ -235,7 +235,7 @@ fn address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Reads a time that is more than nothing.
+/// Parses a nonzero duration.
 fn duration(text: &str) -> Result<Duration, String> {
     match humantime::parse_duration(text) {
         Ok(time) if !time.is_zero() => Ok(time),

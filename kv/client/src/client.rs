@@ -1,4 +1,4 @@
-//! The client: which connection a request takes, how often, and how long.
+//! The client: routing, retries and timeouts.
 
 use std::io;
 use std::sync::Arc;
@@ -19,17 +19,16 @@ use crate::regions::Regions;
 use crate::servers::{Server, Servers};
 use crate::timestamps::Timestamps;
 
-/// How often one request follows a server that names another one.
+/// Maximum number of redirects that a request follows.
 const REDIRECTS_MAX: u32 = 8;
 
 /// A client of one server or of a cluster. Cloning it is cheap and shares its connections.
 ///
-/// Of a cluster it finds the server that is in charge: one that is not names the one that is, and
-/// one that cannot be reached is left for the next.
+/// In a cluster, it follows redirects to the responsible server, and fails over to the next server if one is
+/// unreachable.
 ///
-/// Requests of one client may be carried out in any order: what must come later has to wait for
-/// the answer of what must come first. Dropping the future of a request gives its answer up;
-/// a write may still be carried out.
+/// Concurrent requests may be executed in any order: to order two, await the first before sending the second. Dropping
+/// the future of a request discards its response; a write may still be executed.
 #[derive(Clone)]
 pub struct Client {
     inner: Arc<Inner>,
@@ -40,7 +39,7 @@ struct Inner {
     options: Options,
     servers: Servers,
     regions: Regions,
-    /// A client of the scheduler, once a timestamp was needed.
+    /// A client of the scheduler, connected on first use.
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
 }
@@ -50,19 +49,19 @@ struct Inner {
 pub(crate) struct Call<'a> {
     /// Whether executing it twice would differ from executing it once.
     pub(crate) writes: bool,
-    /// Time until it is given up.
+    /// Total timeout, including retries.
     pub(crate) timeout: Duration,
     /// The `HOST:PORT` of the only server that may execute it; `None` for the one in charge.
     pub(crate) server: Option<&'a str>,
 }
 
-/// How far a request is when its time runs out.
+/// Progress of a request, which determines its error on timeout.
 enum Stage {
     /// No connection yet; the last failure, if there was one.
     Connecting(Option<Error>),
-    /// In line for room in flight, or in a pause before the next attempt.
+    /// Waiting for an in-flight slot, or backing off before a retry.
     Waiting(Option<Error>),
-    /// On its way.
+    /// In flight.
     Sent,
 }
 
@@ -71,8 +70,8 @@ impl Client {
     /// answers: `HOST:PORT,HOST:PORT`.
     ///
     /// # Errors
-    /// [`Error::Unreachable`] after one failed attempt at each, [`Error::Protocol`] if something else
-    /// than a tinykv server answers, [`Error::Invalid`] for options that break a rule.
+    /// [`Error::Unreachable`] after one failed attempt at each address, [`Error::Protocol`] if the other end is not a
+    /// tinykv server, [`Error::Invalid`] for invalid options.
     pub async fn connect(address: impl Into<String>, options: Options) -> Result<Client> {
         match options.tls.clone() {
             Some(tls) => Client::connect_with(tls, address, options).await,
@@ -83,7 +82,7 @@ impl Client {
     /// Connects through `connector`.
     ///
     /// # Errors
-    /// Those of [`Client::connect`].
+    /// See [`Client::connect`].
     pub async fn connect_with(
         connector: impl Connect + 'static,
         address: impl Into<String>,
@@ -116,10 +115,10 @@ impl Client {
         result.map(|()| Client { inner: Arc::new(inner) })
     }
 
-    /// Looks at the cluster, or steers it, by the server that is asked now.
+    /// Sends an admin request to the current server.
     ///
     /// # Errors
-    /// Those that [`Error`] explains; [`Error::Rejected`] if the server stands alone.
+    /// See [`Error`]; [`Error::Rejected`] if the server is standalone.
     pub async fn admin(&self, request: admin::Request) -> Result<admin::Response> {
         let call = Call { writes: false, timeout: self.timeout(), server: None };
         match self.call(Request::Admin(request), call).await? {
@@ -128,10 +127,10 @@ impl Client {
         }
     }
 
-    /// Asks the scheduler, whose address this client was given.
+    /// Sends a scheduler request. The client must be connected to a scheduler.
     ///
     /// # Errors
-    /// Those that [`Error`] explains; [`Error::Rejected`] if the server is a store.
+    /// See [`Error`]; [`Error::Rejected`] if the server is a store.
     pub async fn scheduler(&self, request: scheduler::Request) -> Result<scheduler::Response> {
         let call = Call { writes: false, timeout: self.timeout(), server: None };
         match self.call(Request::Scheduler(request), call).await? {
@@ -144,7 +143,7 @@ impl Client {
     /// [`Raw::in_region`](crate::Raw::in_region). The answer may be stale.
     ///
     /// # Errors
-    /// See [`Error`]; [`Error::Rejected`] if the server stands alone.
+    /// See [`Error`]; [`Error::Rejected`] if the server is standalone.
     pub async fn locate(&self, key: impl Into<Bytes>) -> Result<Located> {
         match self.admin(admin::Request::Locate { key: key.into() }).await? {
             admin::Response::Located(located) => Ok(located),
@@ -162,12 +161,12 @@ impl Client {
         &self.inner.timestamps
     }
 
-    /// The time that a request has when its caller names none.
+    /// The default request timeout.
     pub(crate) fn timeout(&self) -> Duration {
         self.inner.options.timeout
     }
 
-    /// Sends a request, again where that is safe, and waits for its answer until its time is over.
+    /// Sends a request and waits for its response until the timeout, retrying where that is safe.
     pub(crate) async fn call(&self, request: Request, call: Call<'_>) -> Result<Response> {
         let message = Message::Request(request);
         let mut stage = Stage::Connecting(None);
@@ -184,7 +183,7 @@ impl Client {
             Err(_) => {
                 let server = only.clone().unwrap_or_else(|| self.inner.servers.current());
                 if only.is_none() {
-                    // Requests that come now may find another one that answers.
+                    // Fail over, so that later requests try another server.
                     self.inner.servers.leave(&server);
                 }
                 Err(expired(stage, &server, call.writes, call.timeout))
@@ -192,8 +191,7 @@ impl Client {
         }
     }
 
-    /// Sends a request to one server until it has an answer or an error that another attempt does
-    /// not mend.
+    /// Sends a request to one server, retrying on retryable errors.
     async fn attempts_at(
         &self,
         server: &Server,
@@ -221,7 +219,7 @@ impl Client {
         }
     }
 
-    /// Sends a request until it has an answer or an error that another attempt does not mend.
+    /// Sends a request, following redirects and retrying on retryable errors.
     async fn attempts(
         &self,
         message: &Message,
@@ -295,7 +293,7 @@ impl Client {
         None
     }
 
-    /// Has the cluster locate the region of a key, unless another request does so.
+    /// Looks up the region of a key, unless another lookup is in flight.
     async fn learn_region(&self, key: &Bytes, stage: &mut Stage) -> Option<()> {
         let Inner { servers, regions, .. } = &*self.inner;
         let server = servers.current();
@@ -311,8 +309,8 @@ impl Client {
         Some(())
     }
 
-    /// Sends a request to one server, once. Where there are more servers, one that does not answer
-    /// a request without effect is given up before the time of the request is over.
+    /// Sends a request to one server, once. If other servers could serve it, an idempotent request is limited to the
+    /// attempt timeout.
     async fn attempt(
         &self,
         server: &Server,
@@ -335,7 +333,7 @@ impl Client {
         outcome.map_err(|failure| error(failure, &server.address, writes))
     }
 
-    /// An answer that is not understood, to a request without effect.
+    /// Returns the error for an invalid response to an idempotent request.
     pub(crate) fn protocol(&self, reason: String) -> Error {
         Error::Protocol { address: self.inner.servers.current().address.clone(), reason }
     }
@@ -358,7 +356,7 @@ fn expected_delay(message: &Message) -> Duration {
     Duration::from_millis(wait_ms + keys)
 }
 
-/// Sorts the failure of one attempt by what the caller can do.
+/// Classifies the failure of one attempt by what the caller can do.
 fn error(failure: Failure, address: &str, writes: bool) -> Error {
     match failure {
         Failure::TooLarge(reason) => Error::Invalid(reason),

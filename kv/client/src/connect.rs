@@ -12,9 +12,9 @@ use tokio::net::TcpStream;
 
 /// The two directions of a byte stream.
 pub struct Stream {
-    /// What the server says.
+    /// Bytes from the server.
     pub reader: Box<dyn AsyncRead + Send + Unpin>,
-    /// What the server is told.
+    /// Bytes to the server.
     pub writer: Box<dyn AsyncWrite + Send + Unpin>,
 }
 
@@ -42,7 +42,7 @@ impl Connect for Tcp {
     }
 }
 
-/// Opens TLS connections to servers that prove the host of their address.
+/// Opens TLS connections, verifying the server's certificate against the host in its address.
 impl Connect for Tls {
     fn connect<'a>(&'a self, address: &'a str) -> Connecting<'a> {
         Box::pin(async move {

@@ -5,10 +5,10 @@
 //! callers leave in one write, and hands each answer to the caller that its id names.
 //!
 //! Invariants:
-//! - an id is never used twice on a connection, so an answer that comes too late or twice finds
-//!   nobody and is dropped;
-//! - every id in `in_flight` has a caller that waits: a caller that goes away takes its id along;
-//! - after the end no request is accepted, and every waiting caller has been told.
+//! - ids are never reused on a connection, so a late or duplicate response matches
+//!   no caller and is dropped;
+//! - every id in `in_flight` has a waiting caller: a cancelled caller removes its id;
+//! - once the connection is closed, no request is accepted, and every waiting caller has been notified.
 
 use std::collections::HashMap;
 use std::io;
@@ -27,7 +27,7 @@ use crate::connect::Stream;
 use crate::error::Cause;
 use crate::options::Options;
 
-/// The room that a read of the socket has at least, in bytes.
+/// Minimum buffer space for a socket read, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
 /// An output buffer that grew beyond this many bytes is not kept for the next write.
@@ -36,40 +36,40 @@ const OUT_BYTES_KEPT: usize = 1 << 20;
 /// Why one request has no answer.
 #[derive(Clone, Debug)]
 pub(crate) enum Failure {
-    /// The frame of the request is larger than the server takes.
+    /// The request exceeds the server's size limit.
     TooLarge(String),
     /// The server answered with an error.
     Refused(proto::Error),
-    /// The connection ended first, or this answer alone makes no sense.
+    /// The connection closed first, or this response is malformed.
     Lost {
         /// Whether the request may have reached the server.
         sent: bool,
-        /// What happened.
+        /// The underlying cause.
         cause: Cause,
     },
 }
 
 type Outcome = std::result::Result<Response, Failure>;
 
-/// What callers and the task of a connection share.
+/// State shared by the callers and the connection's task.
 struct Shared {
     state: Mutex<State>,
-    /// Told when `State::out` stops being empty.
+    /// Notified when `State::out` becomes non-empty.
     output: Notify,
-    /// The largest frame and message that the server takes.
+    /// The largest frame and message that the server accepts.
     limits: SizeLimits,
 }
 
 struct State {
     /// The callers that wait, by request id.
     in_flight: HashMap<u64, oneshot::Sender<Outcome>>,
-    /// Frames that no write has taken yet.
+    /// Frames waiting to be written.
     out: BytesMut,
-    /// The id of the next request; ids start at 1 and never come again.
+    /// The id of the next request; ids start at 1 and are never reused.
     id_next: u64,
     /// All ids below this one have been handed to a write.
     sent_below: u64,
-    /// Whether a byte came since the last look.
+    /// Whether data arrived since the last keepalive check.
     heard: bool,
     /// Why the connection ended, once it has.
     end: Option<Cause>,
@@ -80,20 +80,20 @@ pub(crate) struct Connection {
     /// Whether the server is a store of a cluster, which locates regions.
     pub(crate) has_regions: bool,
     shared: Arc<Shared>,
-    /// Room for further requests.
+    /// Limits the number of requests in flight.
     slots: Semaphore,
     /// Reads and writes; ended when the connection is dropped.
     task: JoinHandle<()>,
 }
 
-/// The right to have one request in flight.
+/// A permit for one request in flight.
 pub(crate) struct Slot<'a> {
     connection: &'a Connection,
     _permit: SemaphorePermit<'a>,
 }
 
 impl Connection {
-    /// Greets the server on `stream` and starts the connection's task.
+    /// Performs the handshake on `stream` and starts the connection's task.
     pub(crate) async fn open(mut stream: Stream, options: &Options) -> Result<Connection, Failure> {
         let mut input = BytesMut::with_capacity(READ_BYTES);
         let lost = |cause| Failure::Lost { sent: false, cause };
@@ -124,7 +124,7 @@ impl Connection {
         self.shared.state.lock().end.is_none()
     }
 
-    /// Waits for room in flight.
+    /// Waits for a free in-flight slot.
     pub(crate) async fn slot(&self) -> Slot<'_> {
         let permit = self.slots.acquire().await.expect("the semaphore is never closed");
         Slot { connection: self, _permit: permit }
@@ -132,7 +132,7 @@ impl Connection {
 }
 
 impl Slot<'_> {
-    /// Sends `message` and waits for its answer. Dropping the future gives the answer up.
+    /// Sends `message` and waits for its response. Dropping the future discards the response.
     pub(crate) async fn call(self, message: &Message) -> Outcome {
         let mut waiting = self.connection.shared.send(message)?;
         let outcome = (&mut waiting.answer).await;
@@ -147,12 +147,12 @@ impl Drop for Connection {
     }
 }
 
-/// A caller's place in the table of requests in flight.
+/// A caller's entry in the table of requests in flight.
 struct Waiting<'a> {
     shared: &'a Shared,
     id: u64,
     answer: oneshot::Receiver<Outcome>,
-    /// Whether the place was already taken from the table.
+    /// Whether the entry was already removed from the table.
     answered: bool,
 }
 
@@ -199,7 +199,7 @@ impl Shared {
         let sender = state.in_flight.remove(&id);
         drop(state);
         if let Some(sender) = sender {
-            // A caller that is going away right now does not take it any more.
+            // The caller may have just been cancelled.
             let _ = sender.send(outcome);
         }
         Ok(())
@@ -215,7 +215,7 @@ impl Shared {
         self.output.notify_one();
     }
 
-    /// Ends the connection: every caller that waits is told, no further one is accepted.
+    /// Closes the connection: fails all requests in flight, and rejects new ones.
     fn end(&self, cause: &Cause) {
         let mut state = self.state.lock();
         state.end = Some(cause.clone());
@@ -229,7 +229,7 @@ impl Shared {
     }
 }
 
-/// Ends the connection whatever way its task goes.
+/// Closes the connection even if its task panics or is aborted.
 struct EndGuard(Arc<Shared>);
 
 impl Drop for EndGuard {
@@ -272,7 +272,7 @@ async fn greet(
     }
 }
 
-/// Reads what there is, at least a byte.
+/// Reads the available bytes, at least one.
 async fn read(
     reader: &mut (impl AsyncReadExt + Unpin + ?Sized),
     input: &mut BytesMut,
@@ -303,7 +303,7 @@ async fn drive(
     shared.end(&end);
 }
 
-/// Hands out answers until the connection ends, and tells why it did.
+/// Dispatches responses until the connection closes. Returns the cause.
 async fn read_answers(
     shared: &Shared,
     mut reader: Box<dyn tokio::io::AsyncRead + Send + Unpin>,
@@ -335,7 +335,7 @@ async fn read_answers(
     }
 }
 
-/// Takes one message of the server.
+/// Handles one message from the server.
 fn take(shared: &Shared, id: u64, message: Result<Message, FrameError>) -> Result<(), Cause> {
     match message {
         Ok(Message::Response(response)) => shared.answer(id, Ok(response)),
@@ -347,7 +347,7 @@ fn take(shared: &Shared, id: u64, message: Result<Message, FrameError>) -> Resul
         }
         Ok(Message::Pong | Message::Hello(_)) => Ok(()),
         Ok(Message::Request(_)) => Err(Cause::protocol("a server does not ask")),
-        // The stream is still in step: only this answer is lost.
+        // Framing is intact: only this response is lost.
         Err(error) if error.request_id().is_some_and(|id| id != 0) => {
             shared.answer(id, Err(Failure::Lost { sent: true, cause: Cause::protocol(error) }))
         }
@@ -355,7 +355,7 @@ fn take(shared: &Shared, id: u64, message: Result<Message, FrameError>) -> Resul
     }
 }
 
-/// Writes what callers queue until the connection ends, and tells why it did.
+/// Writes queued frames until the connection closes. Returns the cause.
 async fn write_requests(
     shared: &Shared,
     mut writer: Box<dyn tokio::io::AsyncWrite + Send + Unpin>,
@@ -387,7 +387,7 @@ async fn write_requests(
     }
 }
 
-/// Asks a silent server for a sign of life; returns when it gives none.
+/// Pings a silent server; returns if it stays silent.
 async fn watch(shared: &Shared, keepalive: Duration) -> Cause {
     let mut interval = tokio::time::interval(keepalive);
     interval.tick().await;

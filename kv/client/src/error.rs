@@ -1,4 +1,4 @@
-//! What can go wrong, sorted by what the caller can do about it.
+//! Errors, classified by what the caller can do about them.
 
 use std::io;
 use std::sync::Arc;
@@ -20,28 +20,28 @@ pub type Result<T> = std::result::Result<T, Error>;
 /// | `Region` | no | look up the region again; see [`Refusal`] |
 /// | `Unreachable` | no | start the server, or try later |
 /// | `Unfinished` | no, or it has no effect | send it again |
-/// | `Undetermined` | nobody knows | read before repeating the write |
+/// | `Undetermined` | unknown | read before repeating the write |
 /// | `Conflict`, `LockTimeout` | no | run the transaction again |
 /// | `Protocol` | no, or it has no effect | check the address and the versions |
 ///
-/// [`Options::retries`](crate::Options::retries) repeats `Retry`, `Unreachable` and `Unfinished`
-/// before they get here. A `Redirect` that names a server is followed; one that names none is
-/// repeated where there are several servers to ask.
+/// `Retry`, `Unreachable` and `Unfinished` are retried up to [`Options::retries`](crate::Options::retries) times before
+/// they are returned. A `Redirect` with an address is followed; without one, the request is retried if several servers
+/// are known.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The request or an option breaks a rule; nothing was sent.
+    /// The request or an option is invalid; nothing was sent.
     #[error("{0}")]
     Invalid(String),
-    /// The server refused the request for good.
+    /// The server rejected the request permanently.
     #[error(transparent)]
     Rejected(proto::Error),
-    /// The server did not carry the request out, but may do so later.
+    /// The server did not execute the request; a retry may succeed.
     #[error("the server cannot do it now")]
     Retry {
-        /// How long the server asks to wait; zero leaves it to the caller.
+        /// Delay requested by the server; zero leaves it to the caller.
         after: Duration,
-        /// The server's words.
+        /// The error as the server sent it.
         source: proto::Error,
     },
     /// Another server is in charge.
@@ -49,7 +49,7 @@ pub enum Error {
     Redirect {
         /// The `HOST:PORT` to ask, if the server knows it.
         address: Option<String>,
-        /// The server's words.
+        /// The error as the server sent it.
         source: proto::Error,
     },
     /// The region that the request names refused it. Only requests of
@@ -66,20 +66,20 @@ pub enum Error {
     Unreachable {
         /// The server's address.
         address: String,
-        /// What the system said.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
     /// The request has no answer, but also no effect: it was a read, or was never sent.
     #[error("the request was not finished")]
     Unfinished {
-        /// What happened.
+        /// The underlying cause.
         #[source]
         cause: Cause,
     },
     /// A write was sent and has no answer: it may or may not have been carried out.
     #[error("the write may or may not have been carried out")]
     Undetermined {
-        /// What happened.
+        /// The underlying cause.
         #[source]
         cause: Cause,
     },
@@ -89,18 +89,18 @@ pub enum Error {
         /// Key and reason of the failure.
         source: proto::txn::KeyError,
     },
-    /// Another transaction did not give up its lock in time; this one has changed nothing.
+    /// Another transaction did not release its lock in time; this one has changed nothing.
     #[error("another transaction holds a lock for more than {}", humantime::format_duration(*after))]
     LockTimeout {
         /// Duration of the wait.
         after: Duration,
     },
-    /// What answers is not a tinykv server that this build understands.
+    /// The other end is not a compatible tinykv server.
     #[error("the answer from {address} is not understood: {reason}")]
     Protocol {
         /// The server's address.
         address: String,
-        /// What is wrong with the answer.
+        /// Description of the protocol violation.
         reason: String,
     },
 }
@@ -112,22 +112,22 @@ pub enum Cause {
     /// The answer did not come in time.
     #[error("no answer within {}", humantime::format_duration(*timeout))]
     Deadline {
-        /// The time that the request had.
+        /// The timeout that elapsed.
         timeout: Duration,
     },
     /// The connection broke.
     #[error("the connection was lost")]
     Disconnected {
-        /// What the system said.
+        /// The underlying I/O error.
         source: Arc<io::Error>,
     },
-    /// The server sent what no server may send, and the connection was closed.
+    /// The server violated the protocol.
     #[error("the answer is not understood: {reason}")]
     Protocol {
-        /// What is wrong with the answer.
+        /// Description of the protocol violation.
         reason: String,
     },
-    /// The server said so.
+    /// The server reported an error.
     #[error(transparent)]
     Server(proto::Error),
 }
@@ -141,14 +141,14 @@ impl Cause {
         Cause::Disconnected { source: Arc::new(source) }
     }
 
-    /// An answer that makes no sense.
+    /// A protocol violation.
     pub(crate) fn protocol(reason: impl ToString) -> Cause {
         Cause::Protocol { reason: reason.to_string() }
     }
 }
 
 impl Error {
-    /// Sorts a refusal of the server by the action it names.
+    /// Classifies a server error by its action.
     pub(crate) fn from_server(error: proto::Error) -> Error {
         if let Some(refusal) = Refusal::of_error(&error) {
             return Error::Region { refusal: Box::new(refusal), source: error };
@@ -165,7 +165,7 @@ impl Error {
         }
     }
 
-    /// Returns the error of a write that an earlier attempt may have carried out, whatever became of the last one.
+    /// Marks a write as undetermined: an earlier attempt may have executed it, however the last one failed.
     pub(crate) fn into_undetermined(self) -> Error {
         let cause = match self {
             Error::Unfinished { cause } | Error::Undetermined { cause } => cause,
@@ -180,7 +180,7 @@ impl Error {
         Error::Undetermined { cause }
     }
 
-    /// Returns the error of a request whose effect is known by now: there is none.
+    /// Converts the error of a request that is now known to have had no effect.
     pub(crate) fn into_unfinished(self) -> Error {
         match self {
             Error::Undetermined { cause } => Error::Unfinished { cause },
@@ -188,7 +188,7 @@ impl Error {
         }
     }
 
-    /// How long the server asks to wait before the request is sent again.
+    /// The retry delay requested by the server.
     pub(crate) fn pause(&self) -> Duration {
         match self {
             Error::Retry { after, .. } => *after,
@@ -196,8 +196,7 @@ impl Error {
         }
     }
 
-    /// Whether the request was surely not carried out, so that sending it again is safe and may
-    /// succeed.
+    /// Whether the request certainly had no effect, and a retry may succeed.
     #[must_use]
     pub fn may_repeat(&self) -> bool {
         matches!(self, Error::Retry { .. } | Error::Unreachable { .. } | Error::Unfinished { .. })

@@ -26,8 +26,8 @@
 //! # }
 //! ```
 //!
-//! In a cluster the client finds the store that leads the region of a key. A program that does this by itself,
-//! such as a proxy, names the region of each request, and handles the errors of regions:
+//! In a cluster, the client routes a request to the leader of its key's region. A program that does its own routing,
+//! such as a proxy, names the region of each request and handles region errors:
 //!
 //! ```no_run
 //! # async fn example(client: tinykv_client::Client) -> tinykv_client::Result<()> {
@@ -50,24 +50,23 @@
 //! # }
 //! ```
 //!
-//! A request takes this way, one file a step:
+//! A request passes through these modules:
 //!
 //! ```text
 //!  raw         makes a typed request, checks the type of the answer
 //!  client      deadline, retries
 //!  regions     which server leads the region of the key
 //!  servers     which server is in charge, which of its connections
-//!  channel     (re)connects, with growing pauses that are spread by chance
+//!  channel     (re)connects, with exponential backoff and jitter
 //!  connection  ids, requests in flight, many frames in one write, answers in any order
 //!  connect     TCP, TLS, or a pipe in tests
 //! ```
 //!
-//! Invariants: an error tells whether the request may have been carried out
-//! ([`Error::Undetermined`]); only what surely was not, or has no effect, is sent again by
-//! itself; nothing that a server sends panics, or is taken beyond
-//! [`Options::frame_bytes_max`] and [`Options::message_bytes_max`].
+//! Invariants: an error tells whether the request may have been executed ([`Error::Undetermined`]); a request is
+//! retried automatically only if it certainly was not executed, or is idempotent; no input from a server causes a
+//! panic, or is accepted beyond [`Options::frame_bytes_max`] and [`Options::message_bytes_max`].
 //!
-//! Left out: routing of requests for several keys. Any store takes them and asks the others.
+//! Left out: routing of multi-key requests. Any store accepts and forwards them.
 
 mod channel;
 mod client;

@@ -1,4 +1,4 @@
-//! How a client behaves: its limits and its patience.
+//! Client options: limits, timeouts and retries.
 
 use std::time::Duration;
 
@@ -8,43 +8,41 @@ use proto::frame::SizeLimits;
 
 use crate::error::{Error, Result};
 
-/// The settings of a [`Client`](crate::Client). Every limit is per client unless it says else.
+/// The settings of a [`Client`](crate::Client). Limits are per client unless stated otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Options {
     /// The user as which it logs in to stores and schedulers; `None` means the default user, without a
     /// password.
     pub credentials: Option<Credentials>,
-    /// Connections to the server, at least 1. Requests go round them in turn.
+    /// Connections per server, at least 1, used round-robin.
     pub connections: usize,
     /// Certificates with which [`Client::connect`](crate::Client::connect) speaks TLS; `None` for plain TCP.
     pub tls: Option<Tls>,
     /// Requests in flight on one connection, at least 1. Further ones wait in order.
     pub in_flight_max: usize,
-    /// How long one request may take in all, with its retries and reconnects.
+    /// Total timeout of a request, including retries and reconnects.
     pub timeout: Duration,
-    /// How long one attempt to connect may take.
+    /// Timeout of one connection attempt.
     pub connect_timeout: Duration,
-    /// How long one of several servers has to answer a read, before another one is asked.
+    /// Time after which a read fails over to another server, if there are several.
     pub attempt_timeout: Duration,
-    /// How often a request that surely was not carried out is sent again.
+    /// Maximum number of retries of a request that certainly had no effect.
     pub retries: u32,
     /// The pause before the first retry or reconnect; each further one doubles it.
     pub backoff_min: Duration,
     /// The longest pause between two retries or reconnects.
     pub backoff_max: Duration,
-    /// A connection that is silent so long is asked for a sign of life, and given up after the
-    /// same time again.
+    /// Idle time after which a connection is pinged. It is closed if it stays silent for as long again.
     pub keepalive: Duration,
-    /// The largest frame taken, in bytes. The server tells its own limits for requests.
+    /// The largest frame accepted, in bytes. The server announces its own limits for requests.
     pub frame_bytes_max: usize,
-    /// The largest answer taken, in bytes; one that is larger than a frame comes in several. 0 for
-    /// none that does.
+    /// The largest response accepted, in bytes; it may span several frames. 0 limits responses to one frame.
     pub message_bytes_max: usize,
 }
 
 impl Default for Options {
-    /// One connection, 1024 requests in flight, 10 s a request: twice as long as a server waits for a
-    /// leader, whose answer tells whether anything was done.
+    /// One connection, 1024 requests in flight, and a timeout of 10 s: twice as long as a server waits for a leader, so
+    /// that its response can tell whether the request was executed.
     fn default() -> Options {
         Options {
             credentials: None,
@@ -65,7 +63,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The sizes of what is taken.
+    /// Size limits for responses.
     pub(crate) fn sizes(&self) -> SizeLimits {
         SizeLimits { frame_bytes: self.frame_bytes_max, message_bytes: self.message_bytes_max }
     }

@@ -36,13 +36,13 @@ pub struct Raw {
 /// Which pairs a scan reads, and how.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scan {
-    /// The first key; empty for the first one there is.
+    /// The inclusive start key; empty for the start of the column family.
     pub start: Bytes,
-    /// The key after the last one; none for the end of the column family.
+    /// The exclusive end key; `None` for the end of the column family.
     pub end: Option<Bytes>,
-    /// How many pairs at most.
+    /// Maximum number of pairs.
     pub limit: u32,
-    /// Begins at the large end.
+    /// Scans in descending order.
     pub reverse: bool,
     /// Leaves the values out.
     pub keys_only: bool,
@@ -64,8 +64,8 @@ impl Scan {
         Scan { start, end, ..Scan::default() }
     }
 
-    /// What is wrong with `pairs` as an answer to this scan, if anything is. A wrong order or a
-    /// key out of the range would make [`Pages`] read in circles.
+    /// Returns the reason if `pairs` is not a valid response to this scan. A wrong order or a key out of range would
+    /// make [`Pages`] loop forever.
     fn fault(&self, pairs: &[Pair]) -> Option<&'static str> {
         let in_range =
             |key: &Bytes| *key >= self.start && self.end.as_ref().is_none_or(|end| key < end);
@@ -82,7 +82,7 @@ impl Scan {
     }
 }
 
-/// The smallest key that is larger than every key with this prefix; none if there is none.
+/// The smallest key greater than every key with this prefix, if there is one.
 fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let kept = prefix.iter().rposition(|&byte| byte != u8::MAX)?;
     let mut end = prefix[..=kept].to_vec();
@@ -90,12 +90,12 @@ fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     Some(end.into())
 }
 
-/// What a compare-and-swap did.
+/// Result of a compare-and-swap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Swapped {
     /// Whether the key has the new value now.
     pub swapped: bool,
-    /// The value before; none if the key was absent.
+    /// The previous value; `None` if the key was absent.
     pub previous: Option<Bytes>,
 }
 
@@ -125,7 +125,7 @@ impl Raw {
         self
     }
 
-    /// The same API, with another time for each request than that of the client's options.
+    /// The same API, with a request timeout that overrides the client's.
     #[must_use]
     pub fn with_timeout(mut self, timeout: Duration) -> Raw {
         self.timeout = timeout;
@@ -150,7 +150,7 @@ impl Raw {
         self
     }
 
-    /// Reads a key; none if it is absent.
+    /// Reads a key; `None` if it is absent.
     ///
     /// # Errors
     /// See [`Error`].
@@ -162,7 +162,7 @@ impl Raw {
         }
     }
 
-    /// Reads many keys at one moment: a place for each, in the order asked for.
+    /// Reads many keys atomically. Returns one entry per key, in order.
     ///
     /// # Errors
     /// See [`Error`].
@@ -195,7 +195,7 @@ impl Raw {
         .await
     }
 
-    /// Sets many keys atomically; of a key that is there twice, the last value counts.
+    /// Sets many keys atomically; for a duplicate key, the last value wins.
     ///
     /// # Errors
     /// See [`Error`].
@@ -208,7 +208,7 @@ impl Raw {
         .await
     }
 
-    /// Removes a key and tells whether it existed.
+    /// Removes a key and returns whether it existed.
     ///
     /// # Errors
     /// See [`Error`].
@@ -217,7 +217,7 @@ impl Raw {
         Ok(self.deleted(request).await? > 0)
     }
 
-    /// Removes many keys atomically and tells how many of them existed.
+    /// Removes many keys atomically and returns how many of them existed.
     ///
     /// # Errors
     /// See [`Error`].
@@ -261,13 +261,13 @@ impl Raw {
     }
 
     /// Reads a range in requests of at most `page` pairs each, at least 1, and fewer if they would
-    /// not fit into a frame. Each page shows its own moment.
+    /// not fit into a frame. Pages are not read from a common view.
     #[must_use]
     pub fn pages(&self, scan: Scan, page: u32) -> Pages {
         Pages::new(self.clone(), scan, page)
     }
 
-    /// Sets a key to `value` if it has the value `expected` now (none: if it is absent).
+    /// Sets a key to `value` if its current value is `expected`; `None` expects it to be absent.
     ///
     /// # Errors
     /// See [`Error`].
@@ -290,7 +290,7 @@ impl Raw {
         }
     }
 
-    /// Asks how long a key lives.
+    /// Returns the remaining time to live of a key.
     ///
     /// # Errors
     /// See [`Error`].
@@ -349,21 +349,21 @@ impl Raw {
         }
     }
 
-    /// The error for an answer to a read that belongs to another request.
+    /// The error for a response of the wrong type to a read.
     fn unexpected(&self, response: &Response) -> Error {
         self.client.protocol(mismatch(response))
     }
 
-    /// The error for an answer to a write that belongs to another request.
+    /// The error for a response of the wrong type to a write.
     fn undetermined(&self, response: &Response) -> Error {
         Error::Undetermined { cause: Cause::Protocol { reason: mismatch(response) } }
     }
 }
 
-/// What is wrong with an answer of another family.
+/// Error message for a response of another API.
 const OTHER_API: &str = "an answer of another API";
 
-/// What is wrong with an answer of another request's type.
+/// Error message for a response of the wrong type.
 fn mismatch(response: &Response) -> String {
     let name = match response {
         Response::Value(_) => "a value",

@@ -42,7 +42,7 @@ impl Regions {
         Some((known.region.named(), known.leader.clone()))
     }
 
-    /// Whether the caller may locate a region now. It has to tell the result.
+    /// Whether the caller may look up a region now. If so, it must report the result.
     pub(crate) fn may_locate(&self) -> bool {
         let mut state = self.0.lock();
         let now = Instant::now();
@@ -62,7 +62,7 @@ impl Regions {
         }
     }
 
-    /// Corrects what is known of a key's region by the refusal of the store at `asked`.
+    /// Updates the cached region of a key from a refusal by the store at `asked`.
     pub(crate) fn refused(&self, key: &[u8], asked: &str, refusal: Refusal) {
         let mut state = self.0.lock();
         let Some(old) = state.remove(key) else { return };
@@ -70,12 +70,12 @@ impl Regions {
             Refusal::NotLeader { leader, .. } => {
                 match leader.and_then(|leader| leader.address).filter(|address| address != asked) {
                     Some(leader) => state.insert(old.region, leader),
-                    // There may be none yet.
+                    // There may be no leader yet.
                     None => state.not_before = Some(Instant::now() + PAUSE),
                 }
             }
             Refusal::EpochNotMatch { current } => {
-                // Parts of a region usually have the same leader at first.
+                // After a split, the new regions usually start with the same leader.
                 current.into_iter().for_each(|region| state.insert(region, asked.to_owned()));
             }
             Refusal::RegionNotFound { .. } | Refusal::KeyNotInRegion { .. } => {}

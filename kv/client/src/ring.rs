@@ -34,7 +34,7 @@ impl Client {
 }
 
 impl Ring {
-    /// Reads an object. That of an absent key has no values, and a context too.
+    /// Reads an object. For an absent key it has no values, but still a context.
     ///
     /// # Errors
     /// See [`Error`].
@@ -46,7 +46,7 @@ impl Ring {
         }
     }
 
-    /// Changes an object, and returns it as it is then.
+    /// Updates an object and returns its new state.
     ///
     /// # Errors
     /// See [`Error`].
@@ -66,7 +66,7 @@ impl Ring {
         }
     }
 
-    /// Describes the cluster as the store knows it that is asked now.
+    /// Returns the cluster status as the current store sees it.
     ///
     /// # Errors
     /// See [`Error`]; [`Error::Rejected`] if the server is not leaderless.
@@ -93,7 +93,7 @@ impl Ring {
         self.plan_of(Request::Plan).await
     }
 
-    /// Puts the plan of this version into force.
+    /// Commits the plan with this version.
     ///
     /// # Errors
     /// See [`Error`]; [`Error::Rejected`] if the ring has changed since the plan was made.
@@ -101,7 +101,7 @@ impl Ring {
         self.plan_of(Request::Commit { version }).await
     }
 
-    /// Sends a request that is answered by a plan. Its repetition has no further effect.
+    /// Sends an idempotent request that returns a plan.
     async fn plan_of(&self, request: Request) -> Result<Plan> {
         match self.call(request, false).await? {
             Response::Plan(plan) => Ok(plan),

@@ -1,8 +1,7 @@
 //! The servers that a client knows, and which of them it asks.
 //!
-//! All start from the addresses that the user named. A server that is not in charge names the one
-//! that is, which is asked from then on. One that cannot be reached is left for the next, one with
-//! a connection first.
+//! The list starts with the user's addresses. A redirect makes its target the current server. If that is unreachable,
+//! the client fails over to the next one, preferring servers with an open connection.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -13,32 +12,31 @@ use crate::channel::Channel;
 use crate::error::{Error, Result};
 use crate::options::Options;
 
-/// The most servers that the user names.
+/// Maximum number of addresses from the user.
 const GIVEN_MAX: usize = 64;
 
-/// The most servers that a client remembers beside those. A further one takes the place of one without a
-/// connection, or of the oldest.
+/// Maximum number of discovered servers. A new one evicts an unconnected server, or else the oldest.
 const FURTHER_MAX: usize = 64;
 
 /// One server, and the connections to it.
 pub(crate) struct Server {
     pub(crate) address: String,
     channels: Vec<Channel>,
-    /// Counts requests, to go round the channels.
+    /// Round-robin counter for the channels.
     turn: AtomicUsize,
 }
 
 /// All servers.
 pub(crate) struct Servers {
     state: Mutex<State>,
-    /// How many the user named: the first ones, which are never forgotten.
+    /// Number of servers from the user. They come first and are never evicted.
     given: usize,
     options: Options,
 }
 
 struct State {
     known: Vec<Arc<Server>>,
-    /// The place of the one that is asked; always in `known`.
+    /// Index of the current server; always valid in `known`.
     current: usize,
 }
 
@@ -48,7 +46,7 @@ impl Server {
         Arc::new(Server { address: address.to_owned(), channels, turn: AtomicUsize::new(0) })
     }
 
-    /// The connection whose turn it is.
+    /// Returns the next channel, round-robin.
     pub(crate) fn channel(&self) -> &Channel {
         &self.channels[self.turn.fetch_add(1, Ordering::Relaxed) % self.channels.len()]
     }
@@ -82,20 +80,20 @@ impl Servers {
         Ok(Servers { state: Mutex::new(State { known, current: 0 }), given, options })
     }
 
-    /// The one to ask.
+    /// Returns the server that requests currently go to.
     pub(crate) fn current(&self) -> Arc<Server> {
         let state = self.state.lock();
         Arc::clone(&state.known[state.current])
     }
 
-    /// The server at `address`, whether or not it is the one to ask.
+    /// Returns the server at `address`, without making it current.
     pub(crate) fn at(&self, address: &str) -> Arc<Server> {
         let mut state = self.state.lock();
         let place = self.place_of(&mut state, address);
         Arc::clone(&state.known[place])
     }
 
-    /// The place of the server at `address`, which is added if it is new.
+    /// Returns the index of the server at `address`, adding it if it is new.
     fn place_of(&self, state: &mut State, address: &str) -> usize {
         let place = state.known.iter().position(|server| server.address == address);
         place.unwrap_or_else(|| {
@@ -107,7 +105,7 @@ impl Servers {
         })
     }
 
-    /// Forgets a further server that is not the one to ask.
+    /// Evicts a discovered server other than the current one.
     fn forget_one(&self, state: &mut State) {
         let others = (self.given..state.known.len()).filter(|place| *place != state.current);
         if let Some(place) = others.min_by_key(|place| state.known[*place].is_connected()) {
@@ -116,20 +114,19 @@ impl Servers {
         }
     }
 
-    /// How many there are.
+    /// Number of known servers.
     pub(crate) fn len(&self) -> usize {
         self.state.lock().known.len()
     }
 
-    /// Takes the server at `address` for the one in charge. Gives whether it is another one than
-    /// `asked`.
+    /// Makes the server at `address` current. Returns whether it differs from `asked`.
     pub(crate) fn follow(&self, asked: &Server, address: &str) -> bool {
         let mut state = self.state.lock();
         state.current = self.place_of(&mut state, address);
         asked.address != address
     }
 
-    /// Leaves a server that did not help, unless another caller did so before.
+    /// Fails over from `asked` to the next server, unless another caller already has.
     pub(crate) fn leave(&self, asked: &Server) {
         let mut state = self.state.lock();
         let count = state.known.len();

@@ -1,4 +1,4 @@
-//! Timestamps for many callers: [`Timestamps`] joins those that wait into one request.
+//! Timestamp batching: [`Timestamps`] serves all waiting callers with one request.
 //!
 //! ```text
 //!  callers   a b c        d e f g            h i
@@ -6,7 +6,7 @@
 //! ```
 //!
 //! One request is in flight at a time, and the next one is for all callers that came meanwhile. So the scheduler
-//! answers a request a round trip, however many transactions a client has.
+//! handles one request per round trip, however many transactions a client has.
 //!
 //! Invariant: a caller's timestamp comes from a request that was sent after the call. So it is later than all
 //! timestamps that anybody had before.
@@ -57,7 +57,7 @@ impl Timestamps {
         F: Future<Output = Result<Timestamp>>,
     {
         let (batch, place) = self.join();
-        // If the caller that asks is dropped, the next one does it.
+        // If the caller that sends the request is dropped, the next one takes over.
         let ask = || async {
             let in_turn = async {
                 let _turn = self.turn.lock().await;
@@ -80,7 +80,7 @@ impl Timestamps {
         (Arc::clone(&open), place)
     }
 
-    /// Has further callers open a new batch. Returns the number of callers of this one.
+    /// Closes a batch to new callers. Returns its number of callers.
     fn close(&self, batch: &Arc<Batch>) -> u32 {
         let mut open = self.open.lock();
         if Arc::ptr_eq(&open, batch) {
@@ -100,7 +100,7 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// A scheduler that notes for how many timestamps it is asked, and answers each request when it is told to.
+    /// A fake scheduler that records the requested counts, and responds when notified.
     #[derive(Default)]
     struct Scheduler {
         given: Cell<u64>,

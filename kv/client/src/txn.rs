@@ -8,8 +8,8 @@
 //!                        of them, the primary, becomes a commit
 //! ```
 //!
-//! [`proto::txn`] describes the protocol. Whoever meets a lock finds out from its primary what became of the
-//! transaction, and resolves it: [`locks`].
+//! [`proto::txn`] describes the protocol. A client that encounters a lock checks the transaction's status at the
+//! primary, and resolves the lock: [`locks`].
 
 mod cluster;
 mod options;
@@ -44,13 +44,12 @@ pub use options::{CommitProtocol, Isolation, TxnOptions};
 pub use requests::Transactions;
 pub use snapshot::{Page, Snapshot};
 
-/// A transaction. It sees the keys as they were when it began, and its own writes; nobody else sees these before
-/// the commit, and then all at once.
+/// A transaction. It sees the keys as of its start, plus its own writes, which become visible to others atomically at
+/// commit.
 ///
 /// Two transactions that change the same key at the same time conflict: the later one fails with
 /// [`Error::Conflict`], and has changed nothing. Run it again from its beginning. With
-/// [`Transaction::get_for_update`] it waits for the other one instead. Of transactions that would wait for each other
-/// for good, one fails.
+/// [`Transaction::get_for_update`] it waits for the other one instead. In a deadlock, one transaction fails.
 ///
 /// Two transactions that each read what the other one writes may both be committed (write skew). Where that matters,
 /// read with [`Transaction::get_for_update`], or begin with [`Isolation::Serializable`].
@@ -82,7 +81,7 @@ struct Change {
 }
 
 impl Client {
-    /// Begins a transaction. It needs a cluster with a scheduler, which gives out timestamps.
+    /// Begins a transaction. Requires a cluster with a scheduler, which allocates timestamps.
     ///
     /// # Errors
     /// See [`Error`]; [`Error::Invalid`] without a scheduler.
@@ -112,7 +111,7 @@ impl Client {
         self.transactions().snapshot(ts)
     }
 
-    /// Reads the lock and all versions of a key that are left, for people.
+    /// Reads the lock and all remaining versions of a key, for diagnostics.
     ///
     /// # Errors
     /// See [`Error`].
@@ -120,7 +119,7 @@ impl Client {
         self.transactions().versions(key).await
     }
 
-    /// Reads the locks of running and dead transactions on the keys from `start` to before `end`, for people.
+    /// Reads the locks of running and dead transactions from `start` to before `end`, for diagnostics.
     ///
     /// # Errors
     /// See [`Error`].
@@ -135,8 +134,8 @@ impl Client {
 
     /// Removes the versions of all keys that were overwritten or removed before `safe_point`, but none that a
     /// service with a safe point of its own still needs. Older transactions that are alive are waited for.
-    /// Returns the safe point that holds: reads at an earlier timestamp fail. The scheduler has this done from
-    /// time to time: see [`Config::gc_keep_ms`](proto::scheduler::Config::gc_keep_ms).
+    /// Returns the effective safe point: reads at an earlier timestamp fail. The scheduler runs this periodically: see
+    /// [`Config::gc_keep_ms`](proto::scheduler::Config::gc_keep_ms).
     ///
     /// # Errors
     /// See [`Error`]. It can be repeated at any time.
@@ -195,7 +194,7 @@ impl Transaction {
         Ok(value)
     }
 
-    /// Reads many keys: a place for each, in the order asked for.
+    /// Reads many keys. Returns one entry per key, in order.
     ///
     /// # Errors
     /// See [`Error`].
@@ -225,7 +224,7 @@ impl Transaction {
         let is_inside = |key: &Bytes| *key >= start && end.as_ref().is_none_or(|end| key < end);
         let own = self.writes.iter().filter(|(key, _)| is_inside(key));
         let own: Vec<_> = own.filter_map(|(key, it)| Some((key, it.value()?))).collect();
-        // Each of its removals may hide a pair.
+        // Each buffered delete may hide a stored pair.
         let wanted = limit.saturating_add(own.len());
         let stored = self.snapshot.scan(start.clone(), end.clone(), wanted).await?;
         if let Some(reads) = &self.reads {
@@ -267,8 +266,8 @@ impl Transaction {
         self.writes.insert(key, Change { op, is_locked });
     }
 
-    /// Locks a key, and reads its newest value. Nobody else changes it before this transaction ends. If
-    /// another one has it locked, this waits for its end, at most as long as a request may take.
+    /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
+    /// waits for it up to the lock wait limit.
     ///
     /// # Errors
     /// See [`Error`].
@@ -369,8 +368,7 @@ impl Drop for Transaction {
 }
 
 impl Change {
-    /// Returns the value that the transaction gives the key, `Some(None)` if it removes it; `None` if it changes
-    /// nothing.
+    /// Returns the buffered value: `Some(None)` for a delete, `None` if the key is unchanged.
     fn value(&self) -> Option<Option<Bytes>> {
         match &self.op {
             Op::Put(value) | Op::Insert(value) => Some(Some(value.clone())),

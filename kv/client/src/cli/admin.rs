@@ -1,5 +1,5 @@
-//! `tinykv admin`: looks at a cluster and steers it, through the store at `--addr`. What concerns the whole
-//! cluster is answered by its scheduler, if it has one.
+//! `tinykv admin`: inspects and manages a cluster through the store at `--addr`. Cluster-wide requests go to the
+//! scheduler, if there is one.
 
 mod consistency;
 mod events;
@@ -180,7 +180,7 @@ impl Command {
         };
         let answer = match changes_membership(&request) {
             true => {
-                // Each obstacle is told at once, so that the last one is known when the time is over.
+                // No retries in the client, so that the last error can be reported on timeout.
                 let options = Options { retries: 0, ..global.options() };
                 let client = Client::connect(&global.addr, options).await?;
                 carry_out(&client, &request, global.timeout).await?
@@ -194,7 +194,7 @@ impl Command {
 /// Time between two requests for the next step of a change.
 const STEP: Duration = Duration::from_millis(100);
 
-/// Interval between messages on a peer that is being added.
+/// Interval between progress messages while a peer is added.
 const PROGRESS: Duration = Duration::from_secs(5);
 
 /// Whether a request changes who leads a region or which stores hold it: this takes several steps, one per
@@ -208,9 +208,9 @@ fn changes_membership(request: &AdminRequest) -> bool {
     )
 }
 
-/// Repeats a request until the change is done. Obstacles may pass, such as an election, another change, or a
-/// store that has just started. Without a `timeout`, a new peer has as long as it needs to receive all data,
-/// and everything else has [`REQUEST_TIMEOUT`].
+/// Repeats a request until the change is done, retrying on transient errors such as an election, another change, or a
+/// store that has just started. Without a `timeout`, a new peer may take as long as it needs to catch up, and
+/// everything else is limited to [`REQUEST_TIMEOUT`].
 async fn carry_out(
     client: &Client,
     request: &AdminRequest,
@@ -258,13 +258,13 @@ async fn carry_out(
     }
 }
 
-/// Whether an error may not come again although nobody does anything about it.
+/// Whether an error may be transient.
 fn may_pass(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<Error>();
     error.is_some_and(|error| error.may_repeat() || matches!(error, Error::Redirect { .. }))
 }
 
-/// Asks, and returns the fields of the answer.
+/// Sends a request and returns the response as JSON.
 async fn ask(client: &Client, request: AdminRequest) -> anyhow::Result<Value> {
     Ok(match client.admin(request).await? {
         AdminResponse::Regions(regions) => serde_json::to_value(regions),

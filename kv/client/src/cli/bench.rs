@@ -147,9 +147,9 @@ pub(crate) enum Commit {
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Api {
     Raw,
-    /// That of a leaderless cluster.
+    /// The API of a leaderless cluster.
     Ring(Level),
-    /// Transactions; `locks`: of keys that are read to be changed.
+    /// Transactions; with `locks`, keys read for an update are locked.
     Txn {
         options: TxnOptions,
         locks: bool,
@@ -232,7 +232,7 @@ impl Bench {
         }
     }
 
-    /// How long to measure; none if the number of requests alone decides.
+    /// Duration of the measurement; `None` if only the request count limits it.
     fn measured_time(&self) -> Option<Duration> {
         match (self.duration, self.requests) {
             (Some(duration), _) => Some(duration),
@@ -241,14 +241,14 @@ impl Bench {
         }
     }
 
-    /// How long to send requests before measuring.
+    /// Duration of the warm-up.
     fn warm_up_time(&self) -> Duration {
         let default = if self.requests.is_some() { 0 } else { 1 };
         self.warm_up.unwrap_or(Duration::from_secs(default))
     }
 }
 
-/// Reads a rate.
+/// Parses a rate.
 fn rate(text: &str) -> Result<f64, String> {
     match text.parse() {
         Ok(rate) if (0.001..=1e8).contains(&rate) => Ok(rate),
@@ -256,7 +256,7 @@ fn rate(text: &str) -> Result<f64, String> {
     }
 }
 
-/// Reads a size or a range of sizes, up to a megabyte.
+/// Parses a size or a range of sizes, up to 1 MiB.
 fn sizes(text: &str) -> Result<RangeInclusive<usize>, String> {
     let (first, last) = text.split_once('-').unwrap_or((text, text));
     match (first.parse(), last.parse()) {

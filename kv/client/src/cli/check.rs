@@ -93,7 +93,7 @@ pub(crate) fn damage_json(damage: &[Damage]) -> Value {
         .collect()
 }
 
-/// What is damaged.
+/// Returns the label for a kind of damage.
 fn severity(severity: Severity) -> &'static str {
     match severity {
         Severity::Data => "data",

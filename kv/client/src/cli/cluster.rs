@@ -86,7 +86,7 @@ struct Choice {
     member: Member,
 }
 
-/// The folder of a cluster, unless another one is named.
+/// Default folder of a cluster.
 const FOLDER: &str = "cluster";
 
 /// Maximum number of stores.
@@ -95,7 +95,7 @@ const NODES_MAX: u64 = 9;
 /// Number of copies of each region, if there are as many stores.
 const REPLICAS: usize = 3;
 
-/// Interval between questions whether a process is ready.
+/// Interval between readiness polls.
 const LOOK: Duration = Duration::from_millis(50);
 
 impl Cluster {
@@ -134,7 +134,7 @@ fn partition(path: &Path, stores: Vec<u64>, out: &mut Output) -> anyhow::Result<
     Ok(ExitCode::SUCCESS)
 }
 
-/// Has the running cluster change a member, waits until that is no longer starting, and prints its state.
+/// Sends a command for a member, waits until the member is no longer starting, and prints its state.
 async fn change(path: &Path, request: Request, out: &mut Output) -> anyhow::Result<()> {
     let member = request.member();
     let mut members = control::ask(path, request)?;
@@ -169,7 +169,7 @@ async fn change(path: &Path, request: Request, out: &mut Output) -> anyhow::Resu
     }
 }
 
-/// Says what is waited for.
+/// Prints that a store is handing over its data.
 fn announce_departure(store: u64, out: &mut Output) -> anyhow::Result<()> {
     if !out.json {
         out.line(&format!("store {store} hands its data over"))?;

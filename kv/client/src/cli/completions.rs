@@ -24,7 +24,7 @@ pub(crate) struct Completions {
 
 impl Completions {
     pub(crate) fn run(self) -> anyhow::Result<ExitCode> {
-        // The generator panics if it cannot write, which a vector always can.
+        // The generator panics on write errors; writing to a vector cannot fail.
         let mut script = Vec::new();
         clap_complete::generate(self.shell, &mut Args::command(), "tinykv", &mut script);
         io::stdout().write_all(&script)?;

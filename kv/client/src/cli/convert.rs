@@ -57,7 +57,7 @@ impl Convert {
         let new = tempfile::TempDir::with_prefix_in("convert-", parent)?;
         let pairs = write_copy(&*old.view()?, &folder, to, new.path())?;
         fs::rename(new.path(), &other)?;
-        // Its background work goes by path, and must not meet the new files.
+        // Its background work opens files by path, and must not touch the new ones.
         drop(old);
         if self.out.is_none() {
             exchange(&folder, &other)?;

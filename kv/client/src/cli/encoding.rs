@@ -93,7 +93,7 @@ pub(crate) fn unescape(text: &[u8]) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Reads what stands behind a backslash.
+/// Parses the escape sequence after a backslash.
 pub(crate) fn unescape_one(rest: &mut std::slice::Iter<'_, u8>) -> anyhow::Result<u8> {
     Ok(match rest.next() {
         Some(b'n') => b'\n',

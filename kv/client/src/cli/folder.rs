@@ -1,4 +1,4 @@
-//! A data folder, looked at with the engine that made it.
+//! Offline access to a data folder, through the engine that created it.
 
 use std::fmt;
 use std::path::Path;
@@ -59,20 +59,20 @@ impl fmt::Display for EngineKind {
     }
 }
 
-/// What was found in a folder.
+/// Result of checking a folder.
 pub(crate) struct Checked {
     /// Files of each kind that were read.
     pub(crate) files: Vec<(&'static str, u64)>,
-    /// Bytes in them that are right.
+    /// Intact bytes in those files.
     pub(crate) bytes: u64,
     /// The newest batch.
     pub(crate) last_seq: u64,
     pub(crate) damage: Vec<Damage>,
 }
 
-/// What was copied to a new folder.
+/// Result of salvaging a folder.
 pub(crate) struct Rescued {
-    /// What the engine counts, and how many it copied.
+    /// The engine's unit (keys or versions), and the number copied.
     pub(crate) copied: (&'static str, u64),
     /// Bytes of keys and values.
     pub(crate) bytes: u64,
@@ -112,7 +112,7 @@ pub(crate) fn salvage(path: &Path, out: &Path) -> anyhow::Result<Rescued> {
     })
 }
 
-/// Whether the folder is one of lsm. Where `FORMAT`, which says so, is lost, the names of the files do.
+/// Whether the folder belongs to lsm. Falls back to the file names if `FORMAT` is lost.
 fn is_lsm(path: &Path) -> bool {
     if let Ok(engine) = EngineKind::of(path) {
         return engine == EngineKind::Lsm;

@@ -14,7 +14,7 @@ pub(crate) fn plain(argument: &OsStr) -> Bytes {
     Bytes::copy_from_slice(argument.as_bytes())
 }
 
-/// The bytes that an argument stands for; without an encoding those that it consists of.
+/// Decodes an argument; without an encoding, returns its bytes unchanged.
 pub(crate) fn decoded(argument: &OsStr, encoding: Option<Encoding>) -> anyhow::Result<Bytes> {
     let encoding = encoding.unwrap_or(Encoding::Text);
     encoding
@@ -22,7 +22,7 @@ pub(crate) fn decoded(argument: &OsStr, encoding: Option<Encoding>) -> anyhow::R
         .with_context(|| format!("`{}` is not {}", argument.display(), encoding.name()))
 }
 
-/// All of [`decoded`].
+/// Applies [`decoded`] to each argument.
 pub(crate) fn all_decoded(
     arguments: &[OsString],
     encoding: Option<Encoding>,

@@ -1,4 +1,4 @@
-//! What the program prints: text for people, JSON for programs, bytes for pipes.
+//! Program output: text for people, JSON for programs, bytes for pipes.
 
 use std::io::{self, IsTerminal, Write};
 
@@ -26,9 +26,8 @@ impl Output {
         Output { out: Box::new(io::BufWriter::new(stdout)), terminal, json, encoding: None }
     }
 
-    /// Prints a value alone: as it is into a pipe, and escaped on a terminal, where control bytes
-    /// would do harm. `newline` tells whether a line end follows even what goes into a pipe as
-    /// it is.
+    /// Prints a single value: verbatim to a pipe, and escaped on a terminal, where control bytes would do harm. With
+    /// `newline`, verbatim output ends with a newline too.
     pub(crate) fn value(&mut self, value: &[u8], newline: bool) -> io::Result<()> {
         let default = if self.terminal { Encoding::Escaped } else { Encoding::Text };
         self.out.write_all(&self.encoding.unwrap_or(default).encode(value))?;
@@ -86,7 +85,7 @@ impl Output {
         }
     }
 
-    /// Bytes within a sentence.
+    /// Formats bytes for use in a message.
     pub(crate) fn quoted(&self, bytes: &[u8]) -> String {
         match self.encoding {
             None | Some(Encoding::Text) => escape(bytes),
@@ -94,7 +93,7 @@ impl Output {
         }
     }
 
-    /// Hands everything printed so far to the system.
+    /// Flushes buffered output.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
     }

@@ -67,7 +67,7 @@ pub(crate) enum Command {
     Ttl(read::TtlArgs),
 }
 
-/// How a raw command ended that did not fail.
+/// Outcome of a raw command that returned no error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     /// It did what was asked for.
@@ -95,7 +95,7 @@ impl From<Ending> for ExitCode {
     }
 }
 
-/// Prints the value that was read from a key. Without one, people are told on stderr.
+/// Prints the value of a key. Except with JSON, an absent key is reported on stderr.
 pub(super) fn print_value(
     key: &[u8],
     value: Option<&[u8]>,
@@ -112,7 +112,7 @@ pub(super) fn print_value(
 }
 
 impl Command {
-    /// Carries the command out.
+    /// Runs the command.
     pub(crate) async fn run(self, raw: Raw, out: &mut Output) -> anyhow::Result<Ending> {
         match self {
             Command::Get(command) => command.run(raw, out).await,
@@ -174,7 +174,7 @@ struct TtlArg {
 }
 
 impl TtlArg {
-    /// The API whose writes live so long.
+    /// Applies the TTL, if any, to the writes of `raw`.
     fn apply(&self, raw: Raw) -> Raw {
         match self.ttl {
             Some(ttl) => raw.with_ttl(ttl),

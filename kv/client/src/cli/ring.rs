@@ -131,7 +131,7 @@ impl RingArgs {
 }
 
 impl Command {
-    /// Carries the command out. Returns false if a key was not found.
+    /// Runs the command. Returns false if a key was not found.
     async fn run(self, ring: &Ring, out: &mut Output) -> anyhow::Result<bool> {
         let plan = match self {
             Command::Get { key } => {

@@ -1,7 +1,7 @@
 //! `tinykv shell`: a prompt for the raw commands, or a script of them on stdin.
 //!
-//! A line is cut into `words` and read by the same definitions as `tinykv raw`. What a line does
-//! wrong never ends the shell, unless --strict says so.
+//! A line is split by `words` and parsed with the same definitions as `tinykv raw`. A failing line ends the shell only
+//! with --strict.
 
 mod helper;
 mod history;
@@ -132,7 +132,7 @@ struct Session {
     /// The column family of the commands.
     cf: String,
     out: Output,
-    /// Whether a person types.
+    /// Whether stdin and stdout are terminals.
     interactive: bool,
     /// Whether the first failure ends it.
     strict: bool,
@@ -141,7 +141,7 @@ struct Session {
 }
 
 impl Session {
-    /// Reads lines from a person.
+    /// Reads lines at an interactive prompt.
     fn prompt(&mut self, address: &str) -> anyhow::Result<()> {
         let mut editor = history::editor().context("cannot use the terminal")?;
         self.out.line("help lists the commands, Ctrl-D ends the shell")?;
@@ -159,7 +159,7 @@ impl Session {
                         break;
                     }
                 }
-                // Ctrl-C gives up the line.
+                // Ctrl-C discards the line.
                 Err(ReadlineError::Interrupted) => {}
                 Err(ReadlineError::Eof) => break,
                 Err(error) => return Err(error).context("cannot read the terminal"),
@@ -185,7 +185,7 @@ impl Session {
         }
     }
 
-    /// Carries a line out; fails only if its results cannot be printed.
+    /// Executes a line; fails only if its results cannot be printed.
     fn line(&mut self, line: &[u8]) -> io::Result<ControlFlow<()>> {
         let ending = self.execute(line);
         self.out.flush()?;
@@ -237,7 +237,7 @@ impl Session {
         }
     }
 
-    /// Carries out a line of a transaction. One that fails does not end it.
+    /// Executes a line in a transaction. A failed read or write leaves the transaction open.
     fn step(
         &mut self,
         mut txn: Transaction,
@@ -261,7 +261,7 @@ impl Session {
         Ok(Ending::Done)
     }
 
-    /// Carries a raw command out; a person's Ctrl-C gives it up.
+    /// Executes a raw command; in interactive mode, Ctrl-C cancels it.
     fn request(&mut self, command: raw::Command) -> anyhow::Result<Ending> {
         let raw = self.client.raw().with_cf(self.cf.clone());
         let interactive = self.interactive;
@@ -270,7 +270,7 @@ impl Session {
             let interrupt = async {
                 match interactive {
                     true => tokio::signal::ctrl_c().await,
-                    // Nobody to go on for: let the signal end the program.
+                    // There is no prompt to return to: let the signal end the program.
                     false => std::future::pending().await,
                 }
             };
@@ -287,7 +287,7 @@ impl Session {
     }
 }
 
-/// What is wrong with a line, without the words that are meant for a program's arguments.
+/// Formats a usage error without clap's command-line hints.
 fn complaint(usage: &clap::Error) -> String {
     let text = usage.render().to_string();
     let text = match usage.kind() {
@@ -297,7 +297,7 @@ fn complaint(usage: &clap::Error) -> String {
     format!("{}\nhelp lists the commands, help COMMAND tells more", text.trim_end())
 }
 
-/// How a line ended that did not fail.
+/// Outcome of a line that returned no error.
 enum Ending {
     Done,
     /// A key was absent, or a swap did not happen.

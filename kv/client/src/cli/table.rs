@@ -35,7 +35,7 @@ pub(crate) fn print(
     out.flush()
 }
 
-/// Returns the lines of a table. Without columns there is nothing to show but that it is done.
+/// Returns the lines of a table, or just `done` if it has no columns.
 fn lines(rows: &[Value], columns: &[&str]) -> Vec<String> {
     if columns.is_empty() {
         return vec!["done".to_owned()];
@@ -55,7 +55,7 @@ fn lines(rows: &[Value], columns: &[&str]) -> Vec<String> {
 fn cell(value: &Value) -> String {
     match value {
         Value::Null => "-".to_owned(),
-        // The first or the last key there is.
+        // An unbounded start or end key.
         Value::String(text) if text.is_empty() => "-".to_owned(),
         Value::String(text) => text.clone(),
         // The stores that have a peer, a learner in brackets.

@@ -209,7 +209,7 @@ fn lines(file: &Path) -> anyhow::Result<Vec<Vec<u8>>> {
     lines.with_context(|| format!("cannot read {}", file.display()))
 }
 
-/// Says who has a lock.
+/// Describes the holder of a lock.
 fn holder(lock: &LockInfo, out: &Output) -> String {
     format!("locked by transaction {}, primary key {}", lock.start_ts, out.quoted(&lock.primary))
 }
@@ -230,7 +230,7 @@ fn print_versions(Versions { lock, versions }: &Versions, out: &mut Output) -> a
 }
 
 impl Step {
-    /// Reads a line; `None` if it is blank or a comment.
+    /// Parses a line; `None` if it is blank or a comment.
     pub(super) fn parse(line: &[u8]) -> anyhow::Result<Option<Step>> {
         use std::os::unix::ffi::OsStringExt;
 
@@ -242,7 +242,7 @@ impl Step {
         Ok(Some(line.step))
     }
 
-    /// Carries the command out in a transaction.
+    /// Runs the command in a transaction.
     pub(super) async fn run(
         self,
         txn: &mut Transaction,

@@ -118,7 +118,7 @@ fn print_dump(mut out: Output, folder: &Folder) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Says what a log that does not open has lost.
+/// Reports the lost blocks that keep a log from opening.
 fn lost(mut out: Output, path: &Path, first: Lsn, last: Lsn) -> anyhow::Result<ExitCode> {
     let path = path.display();
     if out.json {
@@ -138,7 +138,7 @@ fn lost(mut out: Output, path: &Path, first: Lsn, last: Lsn) -> anyhow::Result<E
     Ok(ExitCode::FAILURE)
 }
 
-/// What a repair did, or would do.
+/// Describes the result of a repair or of its dry run.
 fn repair_text(path: &Path, report: &RecoveryReport, opens: bool) -> String {
     if report.given_up.is_empty() {
         return "Nothing is to be given up: the log opens as it is.".to_owned();

@@ -1,4 +1,4 @@
-//! Cuts a line of the shell into words.
+//! Splits a shell line into words.
 
 use anyhow::bail;
 

@@ -12,7 +12,7 @@ use crate::raw::{Pair, Raw, Scan};
 /// but no key is seen twice.
 pub struct Pages {
     raw: Raw,
-    /// What is left to read; none after the last page.
+    /// The remaining scan; `None` after the last page.
     rest: Option<Scan>,
     /// Pairs of one request, at least 1. Halved when an answer would not fit into a frame.
     page: u32,
@@ -24,7 +24,7 @@ impl Pages {
         Pages { raw, rest: Some(scan), page: page.max(1) }
     }
 
-    /// Reads the next page; none after the last one. A page is never empty.
+    /// Reads the next page; `None` after the last one. A page is never empty.
     ///
     /// Dropping the future, or an error, loses nothing: the next call reads the same page.
     ///
@@ -40,7 +40,7 @@ impl Pages {
             let limit = rest.limit.min(self.page);
             match self.raw.scan(Scan { limit, ..rest.clone() }).await {
                 Ok(pairs) => break pairs,
-                // So the server says that the answer is larger than a frame.
+                // This is how the server reports an oversized response.
                 Err(Error::Rejected(error))
                     if error.code == ErrorCode::InvalidRequest && limit > 1 =>
                 {

@@ -2,7 +2,7 @@
 //!
 //! Such a transaction is committed from the moment at which all its keys are locked, at the largest `min_commit_ts` of
 //! the locks. A key that is found without its lock gets a rollback record, so that it cannot be locked later; then the
-//! transaction is rolled back for good. So whoever looks at all keys decides, and all come to the same decision.
+//! transaction can never commit. So any client that checks all keys can decide, and all reach the same decision.
 
 use bytes::Bytes;
 use proto::txn::{LockInfo, Response, SecondaryStatus, Timestamp, Write};

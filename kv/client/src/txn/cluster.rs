@@ -18,14 +18,14 @@ pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// A cluster with a scheduler, as transactions see it.
 pub trait Cluster: Send + Sync {
-    /// Sends a request of a transaction to the stores, or one to the scheduler, until it is answered or its time is
-    /// over. Stores may execute it several times: that changes nothing.
+    /// Sends a request to the stores or the scheduler, retrying until it is answered or times out. Stores may execute
+    /// it more than once: it is idempotent.
     fn send(&self, request: Request) -> Pending<'_, Result<Response>>;
 
-    /// Sleeps for a random time from half of `longest` to all of it, so that transactions that met do not stay in step.
+    /// Sleeps for a random time between half of `longest` and all of it, so that conflicting transactions drift apart.
     fn sleep(&self, longest: Duration) -> Pending<'_, ()>;
 
-    /// Runs a task in the background. It may be lost: what it does is done by others too.
+    /// Runs a best-effort background task: if it is lost, other clients do its work.
     fn spawn(&self, task: Pending<'static, ()>);
 }
 

@@ -20,17 +20,16 @@ const PREWRITE_BYTES: usize = 256 << 10;
 const ASYNC_KEYS: usize = 256;
 const ASYNC_KEY_BYTES: usize = 4 << 10;
 
-/// Milliseconds from the prewrite to the latest commit timestamp that regions may choose. Somebody who reads in the
-/// future would otherwise move commits there, where later transactions do not see them.
+/// Milliseconds from the prewrite to the latest commit timestamp that regions may choose. A read at a future timestamp
+/// would otherwise push commits into the future, hiding them from later transactions.
 const MAX_COMMIT_MS: u64 = 2000;
 
 impl Transaction {
-    /// Makes all its writes visible at once, or none. Returns the timestamp from which on they are.
+    /// Commits all writes atomically. Returns the timestamp from which they are visible.
     ///
     /// # Errors
     /// [`Error::Conflict`] if another transaction has changed one of the keys: run this one again.
-    /// [`Error::Undetermined`] if nobody knows whether it is committed. See [`Error`] for the others; nothing was
-    /// changed then.
+    /// [`Error::Undetermined`] if the outcome is unknown. With any other [`Error`], nothing was changed.
     pub async fn commit(self) -> Result<Timestamp> {
         self.commit_under(None).await
     }
@@ -41,7 +40,7 @@ impl Transaction {
     /// As [`Transaction::commit`]; [`KeyError::ReadChanged`] if the lease has expired and cannot be renewed.
     pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
-        // Prewrites fail if a key has changed that the transaction writes; other reads are checked apart.
+        // The prewrite detects conflicts on written keys; other reads are validated separately.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);
         let reads = self.reads.take().and_then(|reads| reads.without(is_checked));
         let protocol = match &reads {
@@ -90,7 +89,7 @@ impl Transaction {
                 return Err(error);
             }
         };
-        // It is committed. Whoever meets a lock of it first finishes it as well.
+        // Committed. A client that encounters a remaining lock first resolves it too.
         txns.cluster.clone().spawn(Box::pin(async move {
             for keys in keys.chunks(STEP_KEYS) {
                 drop(txns.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
@@ -135,7 +134,7 @@ fn is_final(error: &Error) -> bool {
 }
 
 impl Transactions {
-    /// Locks the keys, that of the primary first, from which others learn what becomes of the rest.
+    /// Locks the keys, starting with the primary, which holds the status of the transaction.
     async fn prewrite(
         &self,
         common: &Prewrite,
@@ -219,12 +218,12 @@ impl Transactions {
             // An attempt without an answer may have succeeded.
             match self.step(commit).await.map_err(Error::into_undetermined)? {
                 Response::Done => return Ok(commit_ts),
-                // Somebody has read the key meanwhile.
+                // A concurrent read has pushed the minimum commit timestamp.
                 Response::Failed(errors)
                     if matches!(errors[..], [KeyError::CommitTsExpired { .. }]) =>
                 {
                     if reads.is_some() {
-                        // Two that check their reads would defer each other's commit again and again.
+                        // Back off: two validating transactions could keep pushing each other's commit.
                         self.cluster.sleep(patience.next_pause()).await;
                     }
                 }

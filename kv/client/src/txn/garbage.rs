@@ -1,4 +1,4 @@
-//! Removal of versions that nobody reads any more.
+//! Garbage collection of obsolete versions.
 
 use bytes::Bytes;
 use proto::scheduler::{Request, Response as SchedulerResponse, ServiceSafePoint};
@@ -23,7 +23,7 @@ impl Transactions {
             SchedulerResponse::SafePoints(points) => points.safe_point,
             _ => return Err(unexpected()),
         };
-        // The records that decide what becomes of these locks may go.
+        // Resolve locks first: the records that decide their outcome may be collected.
         self.resolve_all(safe_point).await?;
         let mut start = Some(Bytes::new());
         while let Some(first) = start {

@@ -1,4 +1,4 @@
-//! Locks that a request meets, and those of this client's own transactions.
+//! Resolution of other transactions' locks, and renewal of this client's own.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ const WAIT_KNOWN_MS: u64 = 1000;
 /// Maximum number of keys that one request locks, commits or rolls back.
 pub(super) const STEP_KEYS: usize = 1024;
 
-/// Number of locks from which on those of one transaction are resolved together.
+/// Minimum number of locks for resolving them in batches per transaction.
 const MANY_LOCKS: usize = 16;
 
 /// State of a transaction, as its primary key shows it.
@@ -41,9 +41,9 @@ enum Fate {
 /// Backoff of a request that waits for the locks of other transactions.
 #[derive(Default)]
 pub(super) struct Patience {
-    /// The transaction that writes; `None` for a read, which nobody waits for.
+    /// The writing transaction; `None` for a read, which blocks no other transaction.
     waiter: Option<Timestamp>,
-    /// For whom the scheduler was told that it waits, and when.
+    /// The lock holder last reported to the scheduler, and the time of that report.
     told: Option<(Timestamp, Timestamp)>,
     /// Timestamp at which it met the first lock.
     since: Option<Timestamp>,
@@ -62,7 +62,7 @@ impl Patience {
         Patience { waiter, ..Patience::default() }
     }
 
-    /// Creates the patience of a request that a store can let wait, of a transaction that writes.
+    /// Creates the backoff of a write that can wait in a store's lock queue.
     pub(super) fn in_queue(waiter: Timestamp) -> Patience {
         Patience { is_queued: true, ..Patience::new(Some(waiter)) }
     }
@@ -85,7 +85,7 @@ impl Patience {
         }
     }
 
-    /// Begins or goes on to wait.
+    /// Starts or continues the wait.
     ///
     /// # Errors
     /// [`Error::LockTimeout`] if it has waited too long.
@@ -106,7 +106,7 @@ impl Transactions {
     /// Resolves the locks that a write has met, and waits for those of transactions that are alive.
     ///
     /// # Errors
-    /// The first of the errors that is no lock.
+    /// The first of `errors` that is not a lock.
     pub(super) async fn resolve(
         &self,
         errors: Vec<KeyError>,
@@ -118,7 +118,7 @@ impl Transactions {
     /// Resolves the locks that a read has met, or finds out that it can ignore them.
     ///
     /// # Errors
-    /// The first of the errors that is no lock.
+    /// The first of `errors` that is not a lock.
     pub(super) async fn resolve_for(
         &self,
         point: &mut ReadPoint,
@@ -162,10 +162,10 @@ impl Transactions {
         Ok(())
     }
 
-    /// Tells the scheduler for whom a transaction waits.
+    /// Reports a wait-for edge to the scheduler.
     ///
     /// # Errors
-    /// [`KeyError::Deadlock`] if that one waits for this one.
+    /// [`KeyError::Deadlock`] if the edge closes a cycle.
     async fn tell_wait(
         &self,
         key: Bytes,
@@ -188,7 +188,7 @@ impl Transactions {
         }
     }
 
-    /// Asks the primary key of a lock what became of its transaction, which is rolled back if it has expired.
+    /// Checks the status of a lock's transaction at its primary key, rolling it back if it has expired.
     async fn fate(
         &self,
         lock: &LockInfo,
@@ -223,7 +223,7 @@ impl Transactions {
             Response::Status { status: TxnStatus::RolledBack, .. } => Ok(Fate::RolledBack),
             Response::Status { action: StatusAction::MinCommitTsPushed, .. } => Ok(Fate::Later),
             Response::Status { .. } => Ok(Fate::Alive),
-            // Its first message may be on its way.
+            // The request that locks its primary may still be in flight.
             Response::Failed(errors) if matches!(errors[..], [KeyError::TxnNotFound { .. }]) => {
                 Ok(Fate::Alive)
             }
@@ -244,7 +244,7 @@ impl Transactions {
         Ok(())
     }
 
-    /// Removes them in the background.
+    /// Removes the locks in the background.
     pub(super) fn roll_back_later(&self, keys: Vec<Bytes>, start_ts: Timestamp) {
         let txns = self.clone();
         // If it fails, the locks expire.
@@ -268,7 +268,7 @@ impl KeepAlive {
                 txns.cluster.sleep(Duration::from_millis(LOCK_TTL_MS / 3)).await;
                 let Ok(now) = txns.timestamp().await else { continue };
                 let (primary, ttl_ms) = (primary.clone(), LOCK_TTL_MS + start_ts.ms_until(now));
-                // What cannot be renewed expires.
+                // If renewal keeps failing, the locks expire.
                 let _ = txns.step(Write::Heartbeat { primary, start_ts, ttl_ms }).await;
             }
         };

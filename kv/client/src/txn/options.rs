@@ -16,8 +16,8 @@ pub enum Isolation {
     /// transactions that each read what the other one writes may both be committed: write skew.
     #[default]
     Snapshot,
-    /// As [`Isolation::Snapshot`], and it fails if another one has changed what it read. So such transactions have the
-    /// effect of one after the other. Its commit reads everything once more, and has two phases.
+    /// Like [`Isolation::Snapshot`], but also fails if another transaction has changed what it read, so such
+    /// transactions appear to run serially. The commit repeats all reads, and has two phases.
     Serializable,
 }
 

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use super::snapshot::Snapshot;
 use crate::error::Result;
 
-/// Keys that one request reads again.
+/// Maximum number of keys per validation request.
 const KEYS: usize = 1024;
 
 /// The reads of a running transaction.

@@ -145,7 +145,7 @@ impl Client {
     }
 }
 
-/// Returns the error for a response to another request.
+/// Returns the error for a response of the wrong type.
 pub(super) fn unexpected() -> Error {
     let reason = OTHER_REQUEST.to_owned();
     Error::Protocol { address: "the cluster".to_owned(), reason }

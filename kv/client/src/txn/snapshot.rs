@@ -66,7 +66,7 @@ impl Snapshot {
         }
     }
 
-    /// Reads many keys: a place for each, in the order asked for.
+    /// Reads many keys. Returns one entry per key, in order.
     ///
     /// # Errors
     /// See [`Error`](crate::Error).
@@ -126,7 +126,7 @@ impl Snapshot {
         }
     }
 
-    /// Sends a read until no lock stops it.
+    /// Sends a read, retrying until no lock blocks it.
     async fn read(&self, read: impl Fn(ReadPoint) -> Read) -> Result<Response> {
         let mut point = ReadPoint { ts: self.ts, ..ReadPoint::default() };
         point.ignored.extend(self.ignored);

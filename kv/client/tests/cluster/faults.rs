@@ -40,7 +40,7 @@ pub(crate) fn all_processes_end_with_start() {
     programs.ok("pause 2");
     let pids = programs.column("pid");
     assert!(!running.end(Signal::KILL));
-    // Those that have ended and are not waited for have no command line.
+    // Zombie processes have an empty command line.
     let runs = |pid: &serde_json::Value| {
         let line = std::fs::read(Path::new("/proc").join(pid.to_string()).join("cmdline"));
         line.is_ok_and(|line| !line.is_empty())

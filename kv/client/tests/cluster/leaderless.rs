@@ -31,7 +31,7 @@ pub(crate) fn a_leaderless_store_is_missed_by_nobody() {
     // A read at this level is answered once every replica has the result on its disk.
     assert_eq!(running.client_at(second, "ring get before --level all"), "1\n2");
     assert_eq!(running.client_at(second, "ring get meanwhile --level all"), "3");
-    // So it has all without the others.
+    // So it has all data even without the other stores.
     programs.ok("kill 1");
     programs.ok("kill 3");
     assert_eq!(running.client_at(second, "ring get before --level one"), "1\n2");

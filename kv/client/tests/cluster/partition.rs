@@ -14,7 +14,7 @@ pub(crate) fn a_leader_that_is_cut_off_is_replaced() {
         let leader = leads(&programs.column("leaders")).unwrap();
         let cut = programs.ok(&format!("partition {}", members[leader].as_str().unwrap()));
         assert!(cut.starts_with("the network is cut: "), "{cut}");
-        // The others elect one of them, and go on. The old leader learns that it leads no more.
+        // The others elect a new leader and continue. The old leader steps down.
         while leads(&programs.column("leaders")).is_none_or(|it| it == leader) {}
         let addresses = programs.column("native_address");
         let [old, new] = [leader, leads(&programs.column("leaders")).unwrap()]

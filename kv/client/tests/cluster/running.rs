@@ -96,7 +96,7 @@ impl Running<'_> {
         self.client_at(&self.native, command)
     }
 
-    /// The same of the store at an address.
+    /// Runs `tinykv` as a client of the store at `address`, and returns its output.
     pub(crate) fn client_at(&self, address: &str, command: &str) -> String {
         let output = self.output(address, command);
         assert!(output.status.success(), "{command}: {output:?}");
@@ -125,7 +125,7 @@ impl Running<'_> {
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        // In good order, so that the stores have ended then.
+        // Shut down gracefully, so that the stores have exited on return.
         let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
         let _ = self.child.wait();
     }

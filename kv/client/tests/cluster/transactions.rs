@@ -29,7 +29,7 @@ async fn read(txn: &mut Transaction, number: u64, locks: bool) -> Result<u64> {
 
 /// Moves money from one account to another one.
 async fn transfer(mut txn: Transaction, from: u64, to: u64, locks: bool) -> Result<()> {
-    // Always in the same order, so that nobody waits in a circle.
+    // Always lock in the same order, to avoid deadlocks.
     let (first, second) = (from.min(to), from.max(to));
     let (one, other) = (read(&mut txn, first, locks).await?, read(&mut txn, second, locks).await?);
     let (debit, credit) = if first == from { (one, other) } else { (other, one) };
@@ -161,7 +161,7 @@ pub(crate) fn of_two_that_wait_for_each_other_one_fails() {
         let (mut one, mut other) = (client.begin().await.unwrap(), client.begin().await.unwrap());
         one.get_for_update("a").await.unwrap();
         other.get_for_update("b").await.unwrap();
-        // The one that fails gives its locks up when it is dropped, and the other one goes on.
+        // The deadlock victim releases its locks when dropped, and the other transaction proceeds.
         let finish = async |mut txn: Transaction, key: &'static str| {
             txn.get_for_update(key).await?;
             txn.put(key, "v");

@@ -44,7 +44,7 @@ async fn get(txn: &Transaction, key: &'static str) -> String {
     value.map_or_else(String::new, |value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-/// Returns the keys with a value that a number divides.
+/// Returns the keys whose value is divisible by `number`.
 async fn divided_by(txn: &Transaction, number: u64) -> Vec<String> {
     let text = |bytes: &[u8]| std::str::from_utf8(bytes).unwrap().to_owned();
     let pairs = txn.scan("", None, 100).await.unwrap();

@@ -40,7 +40,7 @@ async fn done(peer: &mut Peer) {
     peer.answer(id, Response::Done).await;
 }
 
-/// What happens while a call goes on; a call that ends before has failed.
+/// Awaits `event` while `call` is pending; it is a failure if the call finishes first.
 async fn during<T>(
     call: &mut JoinHandle<tinykv_client::Result<()>>,
     event: impl Future<Output = T>,

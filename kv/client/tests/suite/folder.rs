@@ -17,7 +17,7 @@ enum Kind {
 const KINDS: [Kind; 2] = [Kind::Bitcask, Kind::Lsm];
 
 impl Kind {
-    /// What `salvage` counts.
+    /// The unit that `salvage` reports.
     fn copies(self) -> &'static str {
         match self {
             Kind::Bitcask => "keys",
@@ -50,7 +50,7 @@ impl Store {
 
     fn open(&self, path: &Path) -> Box<dyn Engine> {
         let fs = Arc::new(wal::RealFs);
-        // What a crash may have left behind is searched byte by byte: keep it small.
+        // Recovery scans the preallocated tail byte by byte: keep it small.
         let allocate_bytes = 4096;
         match self.kind {
             Kind::Bitcask => {
@@ -173,7 +173,7 @@ fn a_folder_in_use_and_none_at_all_are_refused() {
     }
 }
 
-/// The folder itself has no engine's files, and would pass for one that lost all.
+/// The top folder has no engine files, and could be mistaken for a store that lost them all.
 #[test]
 fn the_folder_of_a_store_of_a_cluster_is_not_taken_for_a_damaged_one() {
     let store = Store::new(Kind::Bitcask);

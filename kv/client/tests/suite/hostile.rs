@@ -163,7 +163,7 @@ async fn random_answers_never_panic_nor_hang() {
     for _ in 0..500 {
         let mut answer: Vec<u8> = (0..rng.random_range(0..64)).map(|_| rng.random()).collect();
         if rng.random() {
-            // A head that is right, so that payloads are met as well.
+            // A valid head, so that payload decoding is exercised too.
             let kind = rng.random_range(1..=6);
             let length = 10 + answer.len() as u8;
             let head = [0, 0, 0, length, 1, kind, 0, 0, 0, 0, 0, 0, 0, rng.random_range(0..3)];

@@ -223,14 +223,14 @@ async fn a_client_finds_the_leader_of_a_key_by_itself() {
         next
     });
     assert_eq!(value, "5");
-    // Region and store have parted.
+    // The region has left the store.
     let (value, ()) = tokio::join!(get("k"), async {
         refuse(&mut next, &Refusal::RegionNotFound { region: 8 }).await;
         locate(&mut store, range(9), "leader").await;
         serve(&mut leader, 9, "6").await;
     });
     assert_eq!(value, "6");
-    // Nobody leads it: the cluster waits for a leader, and is not asked for one again at once.
+    // No leader: the cluster waits for one, and the client does not repeat the lookup at once.
     for refused in [true, false] {
         let (value, ()) = tokio::join!(get("k"), async {
             if refused {

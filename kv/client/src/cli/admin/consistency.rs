@@ -36,7 +36,7 @@ pub(super) async fn check(global: &Global, wanted: Option<u64>) -> anyhow::Resul
     }
 }
 
-/// Whether an answer tells of peers that are not known to agree.
+/// Whether the result includes a region whose peers are not known to agree.
 pub(super) fn has_failed(answer: &Value) -> bool {
     let rows = answer.as_array().map(Vec::as_slice).unwrap_or_default();
     rows.iter().any(|row| row["is_consistent"] == false)
@@ -49,7 +49,7 @@ async fn leaders(
 ) -> anyhow::Result<BTreeMap<u64, Option<Client>>> {
     let mut regions: BTreeMap<u64, Option<Client>> = BTreeMap::new();
     for address in stores(global).await? {
-        // One that does not answer is missing in the comparisons.
+        // An unreachable store shows up as missing in the comparisons.
         let Ok(client) = Client::connect(&address, global.options()).await else { continue };
         let Ok(AdminResponse::Regions(own)) = client.admin(AdminRequest::Regions).await else {
             continue;
@@ -83,7 +83,7 @@ async fn stores(global: &Global) -> anyhow::Result<Vec<String>> {
     Ok(addresses.into_iter().flatten().collect())
 }
 
-/// Begins a comparison, and waits until it is over. Obstacles may pass, such as a merge.
+/// Starts a comparison and waits for it to finish. Retries on transient errors, such as a merge.
 async fn compare(global: &Global, leader: &Client, region: u64) -> anyhow::Result<Consistency> {
     let patience = global.timeout.unwrap_or(REQUEST_TIMEOUT);
     let (mut index, mut deadline) = (0, Instant::now() + patience);

@@ -1,4 +1,4 @@
-//! `tinykv admin` of what the scheduler knows and decides: the whole cluster, and where its data is.
+//! The `tinykv admin` commands that the scheduler serves: cluster state and data placement.
 
 use std::ffi::OsString;
 
@@ -17,10 +17,10 @@ use tinykv_client::{AdminRequest, AdminResponse, Client};
 use crate::cli::encoding::escape;
 use crate::cli::{Global, input};
 
-/// Number of regions that are asked for at a time.
+/// Number of regions per request.
 const REGIONS_PAGE: u32 = 1000;
 
-/// State that is lost with a scheduler, and how it comes back.
+/// State that is lost with a scheduler, and how to restore it.
 const LOST: [(&str, &str); 4] = [
     ("addresses and labels of stores", "restart the stores, one at a time"),
     ("rules of placement", "repeat `admin config`"),
@@ -214,7 +214,7 @@ async fn changed(client: &Client, changes: &[String]) -> anyhow::Result<Config> 
     serde_json::from_value(values).context("that is no configuration")
 }
 
-/// Has the scheduler add or remove a peer.
+/// Asks the scheduler to add or remove a peer.
 pub(super) async fn change_peer(client: &Client, operation: Operation) -> anyhow::Result<Answer> {
     match client.scheduler(Request::Operate(operation)).await? {
         Response::Operator { id } => Ok((json!({ "operator": id }), &["operator"])),

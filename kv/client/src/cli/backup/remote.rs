@@ -19,7 +19,7 @@ const PATIENCE_MAX: Duration = Duration::from_secs(1);
 /// Time after which a silent store is left out, in multiples of the patience. Reads of pages have `--timeout`.
 const SILENCE: u32 = 10;
 
-/// Maximum number of images that are given up because their stores fail.
+/// Maximum number of restarts with a new image after store failures.
 const RESTARTS_MAX: u32 = 2;
 
 /// The stores that answer.
@@ -61,7 +61,7 @@ pub(super) fn with_image<T>(
     }
 }
 
-/// Whether an error of the discovery may pass. A store that was never reached is not waited for.
+/// Whether a discovery error may be transient. A store that was never reached is not waited for.
 fn may_pass(error: &anyhow::Error, was_reached: bool) -> bool {
     match error.downcast_ref::<Error>() {
         Some(Error::Unreachable { .. }) => was_reached,
@@ -70,7 +70,7 @@ fn may_pass(error: &anyhow::Error, was_reached: bool) -> bool {
 }
 
 impl<'a> Remote<'a> {
-    /// Connects to the stores at some addresses, and to those that they name, which are added.
+    /// Connects to the stores at `addresses` and to the stores they report, which are added to `addresses`.
     fn discover(
         runtime: &'a Runtime,
         global: &Global,

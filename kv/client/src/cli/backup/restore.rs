@@ -20,10 +20,10 @@ use crate::cli::{Global, block_on, table};
 /// Maximum bytes of a batch of several pairs.
 const BATCH_BYTES: usize = 128 << 10;
 
-/// Bytes that a pair counts beside its key and value.
+/// Overhead in bytes charged per pair.
 const PAIR_BYTES: usize = 64;
 
-/// Maximum bytes in flight, and the least that a request counts.
+/// Maximum bytes in flight, and the minimum charged per request.
 const FLIGHT_BYTES: usize = 1 << 20;
 const REQUEST_BYTES_MIN: usize = 8 << 10;
 
@@ -135,7 +135,7 @@ impl Flight {
         Ok(expired)
     }
 
-    /// Starts a write of so many bytes once there is room. Fails if an earlier one has failed.
+    /// Starts a write once its `bytes` fit the in-flight limit. Fails if an earlier write has failed.
     async fn start(&mut self, bytes: usize, write: Write) -> anyhow::Result<()> {
         let bytes = bytes.clamp(REQUEST_BYTES_MIN, FLIGHT_BYTES) as u32;
         let permit = Arc::clone(&self.bytes).acquire_many_owned(bytes).await?;
@@ -178,7 +178,7 @@ impl Write {
             }
             Write::Object(key, updates) => {
                 let ring = client.ring(Level::Quorum);
-                // What an earlier attempt has left would be added to.
+                // The updates would otherwise add to the leftovers of an earlier attempt.
                 if ring.get(key.clone()).await?.content
                     != tinykv_client::Content::Values(Vec::new())
                 {
@@ -195,7 +195,7 @@ impl Write {
     fn may_repeat(&self, error: &Error) -> bool {
         match error {
             Error::Invalid(_) | Error::Rejected(_) | Error::Protocol { .. } => false,
-            // An increment that is still on its way would count twice.
+            // An increment that is still in flight would count twice.
             Error::Undetermined { .. } => !matches!(self, Write::Object(..)),
             _ => true,
         }

@@ -9,7 +9,7 @@ use super::{Folder, now_ms, remote, with_progress};
 use crate::cli::output::Output;
 use crate::cli::{Global, table};
 
-/// Difference of two expiries in milliseconds that counts as none: a restore sends them as times to live.
+/// Tolerance in milliseconds when comparing expiries: a restore sends them as TTLs.
 const EXPIRY_SLACK_MS: u64 = 60_000;
 
 /// Checks that a backup can be restored

@@ -1,4 +1,4 @@
-//! Which key a request is about.
+//! Key distributions.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,7 +7,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use rand_distr::{Distribution as _, Zipf};
 
-/// How strongly `zipfian` and `latest` prefer few keys: that of YCSB.
+/// Skew of `zipfian` and `latest`, as in YCSB.
 const ZIPF_EXPONENT: f64 = 0.99;
 
 /// How keys are chosen.
@@ -64,7 +64,7 @@ impl Keys {
         }
     }
 
-    /// A small number mostly, below the count of keys in the beginning.
+    /// Samples a Zipf rank, which is below the initial key count.
     fn rank(&self, rng: &mut SmallRng) -> u64 {
         self.zipf.sample(rng) as u64 - 1
     }
@@ -88,7 +88,7 @@ mod tests {
 
     const COUNT: u64 = 1000;
 
-    /// How often each key was chosen in 100,000 reads.
+    /// Counts the hits of each key in 100,000 reads.
     fn reads(distribution: Distribution) -> BTreeMap<u64, u32> {
         let keys = Keys::new(distribution, COUNT);
         let mut rng = SmallRng::seed_from_u64(1);
@@ -113,7 +113,7 @@ mod tests {
         let reads = reads(Distribution::Zipfian);
         let mut hottest: Vec<(u32, u64)> = reads.iter().map(|(key, n)| (*n, *key)).collect();
         hottest.sort_unstable_by(|a, b| b.cmp(a));
-        // With the exponent 0.99 the first of 1000 has 1/7.7 of all.
+        // With exponent 0.99, the hottest of 1000 keys gets 1/7.7 of the reads.
         assert!((11_000..15_000).contains(&hottest[0].0), "{hottest:?}");
         assert!(hottest[0].1.abs_diff(hottest[1].1) > 1);
     }

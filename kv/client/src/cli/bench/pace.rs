@@ -1,9 +1,8 @@
-//! When requests are sent.
+//! Request pacing.
 //!
-//! In a closed loop a request is sent when a lane is free, and its latency counts from then. In
-//! an open loop requests are due at moments of their own, and the latency counts from the moment
-//! at which a request was due, however late a free lane comes to it: a server that stalls is not
-//! spared the requests that came meanwhile (no "coordinated omission").
+//! In a closed loop, a request is sent when a lane is free, and its latency is measured from then. In an open loop,
+//! requests follow a fixed schedule, and latency is measured from the due time, however late a lane becomes free. A
+//! stall thus counts against all requests that were due during it (no "coordinated omission").
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,18 +10,18 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
-/// The pacer looks at the clock at least so often.
+/// Maximum time the pacer sleeps.
 const PACE_MAX: Duration = Duration::from_millis(1);
 
-/// How late the last requests of an open loop may be sent, after its time is over.
+/// Grace period for sending the last requests of an open loop.
 const LATE_MAX: Duration = Duration::from_millis(100);
 
-/// The right to send one request.
+/// A permit to send one request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ticket {
-    /// Which request, from 0.
+    /// The request number, from 0.
     pub(crate) number: u64,
-    /// When it was due; none if whenever a lane is free.
+    /// The due time; `None` in a closed loop.
     due: Option<Instant>,
 }
 
@@ -37,7 +36,7 @@ impl Ticket {
 pub(crate) struct Tickets {
     /// The number of the next ticket.
     next: AtomicU64,
-    /// How many tickets there are; `u64::MAX` for as many as the time allows.
+    /// Number of tickets; `u64::MAX` if only time limits the phase.
     count: u64,
     /// When the phase ends, at the latest.
     end: Option<Instant>,
@@ -45,18 +44,18 @@ pub(crate) struct Tickets {
     open: Option<Open>,
 }
 
-/// What an open loop needs.
+/// State of an open loop.
 struct Open {
     start: Instant,
-    /// Requests a second.
+    /// Requests per second.
     rate: f64,
-    /// As many permits as tickets are due and not taken.
+    /// One permit per ticket that is due and not yet taken.
     due: Semaphore,
 }
 
 impl Tickets {
-    /// Makes tickets for a phase that starts now: `count` of them, or as many as `duration`
-    /// allows; at `rate` a second in an open loop.
+    /// Creates the tickets of a phase that starts now, limited by `count` and `duration`. A `rate`, per second, makes
+    /// it an open loop.
     pub(crate) fn new(
         count: Option<u64>,
         duration: Option<Duration>,
@@ -78,7 +77,7 @@ impl Tickets {
         }
     }
 
-    /// Waits for the next ticket; none at the end of the phase.
+    /// Waits for the next ticket; `None` at the end of the phase.
     pub(crate) async fn next(&self) -> Option<Ticket> {
         if let Some(open) = &self.open {
             // A closed semaphore is the end of the phase.
@@ -112,8 +111,7 @@ impl Tickets {
         self.next.load(Ordering::Relaxed).min(self.count)
     }
 
-    /// Tickets that were due until `now` and never given out: the server, or this program, did
-    /// not keep up.
+    /// Number of tickets due by `now` but never taken: the server, or this program, did not keep up.
     pub(crate) fn left_over(&self, now: Instant) -> u64 {
         let Some(open) = &self.open else { return 0 };
         open.due_until(now).min(self.count).saturating_sub(self.taken())
@@ -133,12 +131,12 @@ impl Tickets {
         if released < self.count {
             self.stop();
         } else {
-            // One more for each lane to find out that there is none left.
+            // One extra permit, so that a lane finds no ticket left and ends the phase for all.
             open.due.add_permits(1);
         }
     }
 
-    /// Releases what is due now, after `released` earlier ones; returns the new number of them.
+    /// Releases the tickets that are due beyond the first `released`. Returns the new total.
     fn release(&self, open: &Open, released: u64) -> u64 {
         let due = open.due_until(Instant::now()).min(self.count);
         open.due.add_permits(due.saturating_sub(released) as usize);
@@ -152,7 +150,7 @@ impl Open {
         self.start + Duration::from_secs_f64(number as f64 / self.rate)
     }
 
-    /// How many requests are due until `now`.
+    /// Number of requests due by `now`.
     fn due_until(&self, now: Instant) -> u64 {
         let elapsed = now.saturating_duration_since(self.start).as_secs_f64();
         (elapsed * self.rate) as u64 + 1

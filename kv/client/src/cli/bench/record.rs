@@ -1,4 +1,4 @@
-//! What a benchmark measured.
+//! Benchmark measurements.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,14 +9,14 @@ use tokio::time::Instant;
 
 use super::workload::Kind;
 
-/// How a request ended.
+/// Outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It was carried out.
+    /// It succeeded.
     Right,
-    /// It was carried out, and the key was absent.
+    /// It succeeded, and the key was absent.
     Missing,
-    /// It brought a value that nobody set.
+    /// It returned a value that the workload never writes.
     Wrong,
     /// It failed; the kind of the error.
     Failed(&'static str),
@@ -25,7 +25,7 @@ pub(crate) enum Outcome {
 /// The figures of one kind of request, or of all.
 #[derive(Clone)]
 pub(crate) struct Figures {
-    /// Requests that have ended, however they did.
+    /// Completed requests, including failed ones.
     pub(crate) requests: u64,
     pub(crate) missing: u64,
     pub(crate) wrong: u64,
@@ -96,13 +96,13 @@ struct Part {
 }
 
 impl Recorder {
-    /// Makes a recorder for so many threads.
+    /// Creates a recorder for `threads` threads.
     pub(crate) fn new(threads: usize) -> Recorder {
         let parts = (0..threads).map(|_| Mutex::default()).collect();
         Recorder { started: Instant::now(), parts }
     }
 
-    /// Takes a measurement of a thread, of a request that has just ended.
+    /// Records a request that has just completed on `thread`.
     pub(crate) fn record(&self, thread: usize, kind: Kind, latency: Duration, outcome: Outcome) {
         let interval = (self.started.elapsed().as_secs_f64() / INTERVAL.as_secs_f64()) as usize;
         let mut part = self.parts[thread].lock();

@@ -102,12 +102,12 @@ fn row(name: &str, figures: &Figures, elapsed: Duration) -> String {
     )
 }
 
-/// Requests a second that did not fail.
+/// Requests per second, excluding failed ones.
 fn per_second(figures: &Figures, elapsed: Duration) -> f64 {
     figures.latencies.len() as f64 / elapsed.as_secs_f64().max(1e-9)
 }
 
-/// A time of so many nanoseconds, with three digits.
+/// Formats nanoseconds with three digits and a unit.
 fn time(nanos: u64) -> String {
     let (number, unit) = match nanos {
         0..1_000_000 => (nanos as f64 / 1e3, "us"),

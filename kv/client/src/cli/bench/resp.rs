@@ -13,7 +13,7 @@ use proto::resp::{Limits, ReplyDecoder, Value, Version, Writer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio::sync::{Notify, oneshot};
 
-/// The room that a read of the socket has at least, in bytes.
+/// Minimum buffer space for a socket read, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
 /// A connection.
@@ -25,13 +25,13 @@ pub(crate) struct Resp {
 #[derive(Default)]
 struct Shared {
     state: Mutex<State>,
-    /// Told when `State::out` stops being empty.
+    /// Notified when `State::out` becomes non-empty.
     output: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    /// Commands that no write has taken yet.
+    /// Commands waiting to be written.
     out: BytesMut,
     /// The callers that wait for an answer, in the order of their commands.
     waiting: VecDeque<oneshot::Sender<Value>>,
@@ -60,7 +60,7 @@ impl Resp {
         Ok(Resp { shared })
     }
 
-    /// Sends a command and waits for its answer; none if the connection was lost.
+    /// Sends a command and waits for its reply; `None` if the connection was lost.
     pub(crate) async fn call(&self, words: &[&[u8]]) -> Option<Value> {
         let (sender, answer) = oneshot::channel();
         let was_empty = {
@@ -82,7 +82,7 @@ impl Resp {
     }
 }
 
-/// Hands out answers until the connection ends.
+/// Dispatches replies until the connection closes.
 async fn read_answers(shared: &Shared, mut reader: ReadHalf<Stream>) {
     let mut decoder = ReplyDecoder::new(Limits::default());
     let mut input = BytesMut::new();
@@ -105,7 +105,7 @@ async fn read_answers(shared: &Shared, mut reader: ReadHalf<Stream>) {
     }
 }
 
-/// Writes what callers queue until the connection ends.
+/// Writes queued commands until the connection closes.
 async fn write_commands(shared: &Shared, mut writer: WriteHalf<Stream>) {
     let mut out = BytesMut::new();
     loop {

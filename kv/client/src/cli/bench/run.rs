@@ -20,10 +20,10 @@ use super::workload::{Kind, Workload};
 use super::{Bench, Protocol};
 use crate::cli::Global;
 
-/// Lanes of a connection while the keys are written, at least.
+/// Minimum number of lanes per connection in the fill phase.
 const FILL_LANES: u32 = 16;
 
-/// How often the progress bar moves.
+/// Refresh interval of the progress bar.
 const PROGRESS: Duration = Duration::from_millis(100);
 
 /// The threads of a benchmark, connected.
@@ -38,7 +38,7 @@ struct Worker {
     targets: Vec<Target>,
 }
 
-/// What all lanes of a phase share.
+/// State shared by all lanes of a phase.
 struct Job {
     workload: Arc<Workload>,
     tickets: Tickets,
@@ -46,12 +46,12 @@ struct Job {
     step: Step,
 }
 
-/// What the lanes do.
+/// The kind of work in a phase.
 #[derive(Clone, Copy)]
 enum Step {
     /// Each ticket is a key to be written.
     Fill,
-    /// Each ticket is a request, whose number is larger by `first`.
+    /// Each ticket is a request, whose number is offset by `first`.
     Requests { first: u64, verify: bool },
 }
 
@@ -67,7 +67,7 @@ pub(crate) struct Phase {
 }
 
 impl Phase {
-    /// What was measured, by kind and of all.
+    /// Returns the measurements, by kind and in total.
     pub(crate) fn figures(&self) -> (Vec<(Kind, Figures)>, Figures) {
         self.job.recorder.figures()
     }
@@ -126,7 +126,7 @@ impl Workers {
         Ok(())
     }
 
-    /// Sends requests that are not measured; none if that is not wanted.
+    /// Runs the warm-up phase; `None` if it is disabled.
     pub(crate) fn warm_up(&self, bench: &Bench, workload: &Arc<Workload>) -> Option<Phase> {
         let time = bench.warm_up_time();
         if time.is_zero() {
@@ -134,7 +134,7 @@ impl Workers {
         }
         let bar = bar("warm up", None, Some(time));
         let tickets = Tickets::new(None, Some(time), bench.rate);
-        // The numbers of the measurement would be the same requests.
+        // Offset the numbers, so that the measurement does not repeat these requests.
         Some(self.requests(bench, workload, tickets, 1 << 62, &bar))
     }
 
@@ -192,7 +192,7 @@ impl Workers {
 }
 
 impl Worker {
-    /// Runs so many lanes on each connection, until all have ended.
+    /// Runs `lanes` lanes on each connection to completion.
     fn run(&self, thread: usize, lanes: u32, job: &Arc<Job>) {
         self.runtime.block_on(async {
             let mut tasks = JoinSet::new();
@@ -222,8 +222,8 @@ async fn lane(thread: usize, target: Target, job: Arc<Job>) {
     }
 }
 
-/// Moves the progress bar until all threads are done; tells whether Ctrl-C came. The first one
-/// ends the phase, a second one the program.
+/// Updates the progress bar until all threads are done. Returns whether Ctrl-C was pressed: once ends the phase, twice
+/// the program.
 async fn watch(tickets: &Tickets, bar: &Bar, start: Instant, mut done: mpsc::Receiver<()>) -> bool {
     let mut interval = tokio::time::interval(PROGRESS);
     let mut interrupted = false;

@@ -95,7 +95,7 @@ async fn native(
     })
 }
 
-/// Makes a transaction of a request.
+/// Runs a request as a transaction.
 async fn transaction(
     client: &Client,
     options: TxnOptions,
@@ -126,7 +126,7 @@ async fn transaction(
                 txn.put(key, value);
             }
         }
-        // It has one.
+        // Beginning the transaction already fetched a timestamp.
         Request::Timestamp => {}
     }
     txn.commit().await?;
@@ -184,7 +184,7 @@ fn removed(existed: bool) -> Outcome {
     if existed { Outcome::Right } else { Outcome::Missing }
 }
 
-/// What an answer is that is not the one asked for.
+/// Classifies an unexpected or missing reply.
 fn failure(answer: Option<Value>) -> Outcome {
     Outcome::Failed(match answer {
         None => "disconnected",

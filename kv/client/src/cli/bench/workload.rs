@@ -1,7 +1,7 @@
-//! What the requests of a benchmark are.
+//! Request generation for benchmarks.
 //!
-//! Invariant: request number n of a seed is the same whatever the concurrency, but for the keys
-//! of the distributions that count: `sequential` and `latest`.
+//! Invariant: for a given seed, request n is the same at any concurrency, except for its keys under the stateful
+//! distributions `sequential` and `latest`.
 
 use std::ops::RangeInclusive;
 
@@ -11,7 +11,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::keys::{Distribution, Keys, spread};
 
-/// Random text that values are cut out of, in bytes, beyond the longest value.
+/// Size in bytes of the random text that values are sliced from, on top of the longest value.
 const POOL_BYTES: usize = 1 << 20;
 
 /// Bytes at the start of a value that tell which request set it, if it has room for them.
@@ -64,7 +64,7 @@ pub(crate) enum Request {
         start: Bytes,
         limit: u32,
     },
-    /// Reads keys, and gives them these values if nobody else has changed them.
+    /// Reads keys and sets them to these values, unless they were changed concurrently.
     Update {
         pairs: Vec<(Bytes, Bytes)>,
     },
@@ -84,7 +84,7 @@ impl Request {
     }
 }
 
-/// How often each kind of request is sent.
+/// Relative frequencies of the request kinds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mix {
     /// Kinds and their weights, of which at least one is more than 0.
@@ -92,7 +92,7 @@ pub(crate) struct Mix {
 }
 
 impl Mix {
-    /// Reads `get:95,set:5`.
+    /// Parses a mix such as `get:95,set:5`.
     pub(crate) fn parse(text: &str) -> Result<Mix, String> {
         let mut weights: Vec<(Kind, u32)> = Vec::new();
         for part in text.split(',') {
@@ -163,7 +163,7 @@ pub(crate) struct Shape {
     pub(crate) seed: u64,
 }
 
-/// Makes requests, and knows the values that they set.
+/// Generates requests, and verifies the values that they write.
 pub(crate) struct Workload {
     shape: Shape,
     keys: Keys,
@@ -171,7 +171,7 @@ pub(crate) struct Workload {
 }
 
 impl Workload {
-    /// Makes a workload.
+    /// Creates a workload.
     pub(crate) fn new(shape: Shape) -> Workload {
         let mut rng = SmallRng::seed_from_u64(shape.seed);
         let letters = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";

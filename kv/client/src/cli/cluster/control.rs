@@ -31,7 +31,7 @@ pub(super) enum Request {
     Restart(Member),
     Pause(Member),
     Resume(Member),
-    /// Cuts these stores off from the others, or none.
+    /// Partitions these stores from the others; an empty set heals the network.
     Partition {
         side: BTreeSet<u64>,
     },
@@ -39,7 +39,7 @@ pub(super) enum Request {
     Add {
         store: u64,
     },
-    /// Ends a store for good, and removes its data.
+    /// Stops a store permanently and removes its data.
     Remove {
         store: u64,
     },

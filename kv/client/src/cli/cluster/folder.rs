@@ -29,7 +29,7 @@ pub(super) fn stores(folder: &Path) -> anyhow::Result<Vec<u64>> {
     Ok(stores)
 }
 
-/// Returns the numbers of all stores that there are or were, ascending.
+/// Returns the numbers of all current and former stores, ascending.
 pub(super) fn numbers(folder: &Path) -> anyhow::Result<Vec<u64>> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
@@ -44,12 +44,12 @@ pub(super) fn numbers(folder: &Path) -> anyhow::Result<Vec<u64>> {
     Ok(numbers)
 }
 
-/// Whether the stores have a scheduler, as one of them knows.
+/// Whether the cluster has a scheduler, according to the folder of `store`.
 pub(super) fn has_scheduler(folder: &Path, store: u64) -> bool {
     of_member(folder, Member::Store(store)).join("data/CLUSTER").exists()
 }
 
-/// Whether the stores are leaderless, as one of them knows.
+/// Whether the cluster is leaderless, according to the folder of `store`.
 pub(super) fn is_leaderless(folder: &Path, store: u64) -> bool {
     of_member(folder, Member::Store(store)).join("data/ring").exists()
 }

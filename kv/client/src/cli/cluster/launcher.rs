@@ -107,7 +107,7 @@ impl Launcher {
             .collect())
     }
 
-    /// Finds ports that are free, and keeps them.
+    /// Finds free ports and reserves them.
     fn free_ports(&mut self, count: usize) -> io::Result<Vec<u16>> {
         let mut ports = Vec::new();
         for _ in 0..count {

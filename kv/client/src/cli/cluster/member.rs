@@ -24,7 +24,7 @@ pub(super) enum State {
     Paused,
     /// A signal ended the process.
     Killed,
-    /// The process ended by itself. Its log says why.
+    /// The process exited without a signal. Its log has the reason.
     Failed,
 }
 

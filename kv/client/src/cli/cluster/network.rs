@@ -53,12 +53,12 @@ impl Network {
         Ok(Network { address, links })
     }
 
-    /// Says at which port a store listens.
+    /// Registers the peer port of a store.
     pub(super) fn add(&self, store: u64, port: u16) {
         self.links.send_modify(|links| links.ports.extend([(store, port)]));
     }
 
-    /// Cuts these stores off from the others. None heals the network.
+    /// Partitions these stores from the others; an empty set heals the network.
     pub(super) fn partition(&self, side: BTreeSet<u64>) {
         self.links.send_modify(|links| links.side = side);
     }

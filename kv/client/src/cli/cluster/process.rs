@@ -29,7 +29,7 @@ impl Process {
     /// Starts a process.
     pub(super) fn start(member: Member, mut command: Command) -> io::Result<Process> {
         command
-            // So that it ends however this program ends.
+            // The child exits with this program, even if that is killed.
             .arg(format!("--parent={}", std::process::id()))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -109,13 +109,13 @@ impl Process {
         self.child.wait().map(drop)
     }
 
-    /// Stops the process without ending it, or has it go on.
+    /// Pauses or resumes the process.
     pub(super) fn pause(&mut self, pause: bool) -> io::Result<()> {
         let signal = if pause { Signal::STOP } else { Signal::CONT };
         let pid = Pid::from_child(&self.child);
         kill_process(pid, signal)?;
         if pause {
-            // If this program is killed, the system has its children go on, so that they end, too: but only those
+            // If this program is killed, the kernel resumes its children, which lets them exit too, but only those
             // whose threads have all stopped.
             let options = WaitIdOptions::STOPPED | WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
             waitid(WaitId::Pid(pid), options)?;
@@ -135,7 +135,7 @@ impl Process {
         }
     }
 
-    /// Has the process stop in good order, and waits for that. Does nothing if it has ended.
+    /// Stops the process gracefully and waits for it. Does nothing if it has exited.
     pub(super) fn stop(&mut self) -> anyhow::Result<()> {
         if self.child.try_wait()?.is_some() {
             return Ok(());
@@ -159,7 +159,7 @@ fn spawn(command: &mut Command) -> io::Result<(Child, Receiver<String>)> {
     let mut child = command.spawn()?;
     let (send, lines) = mpsc::channel();
     if let Some(output) = child.stdout.take() {
-        // Reads all there is, so that the process never waits for a reader.
+        // Drain stdout, so that the process never blocks on a full pipe.
         thread::spawn(move || {
             for line in BufReader::new(output).lines().map_while(Result::ok) {
                 let _ = send.send(line);

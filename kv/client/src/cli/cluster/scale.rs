@@ -1,7 +1,7 @@
 //! `tinykv cluster scale`: more stores, or fewer.
 //!
-//! A new store joins by itself, and gets its part of the data. One that is to go is drained first: the
-//! scheduler moves its regions to other stores. In a leaderless cluster both are a plan that is committed.
+//! A new store joins automatically and gets its share of the data. A departing store is drained first: the scheduler
+//! moves its regions to other stores. A leaderless cluster does both by committing a plan.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -66,13 +66,13 @@ impl Scale {
     }
 }
 
-/// Returns the number that the scheduler will give to the next store. It uses none twice.
+/// Returns the id that the scheduler will assign to the next store. Ids are never reused.
 async fn next_number(client: &Client, path: &Path) -> anyhow::Result<u64> {
     let known = scheduler::stores(client).await?.into_iter().map(|it| it.store.0);
     Ok(known.chain(folder::numbers(path)?).max().unwrap_or(0) + 1)
 }
 
-/// Has each region keep at least [`REPLICAS`] copies, or as many as there are stores.
+/// Raises the replica count to at least [`REPLICAS`], capped at the number of stores.
 async fn set_replicas(client: &Client, stores: usize) -> anyhow::Result<()> {
     let Response::Config(mut config) = client.scheduler(Request::Config).await? else {
         bail!("the scheduler answered another request");

@@ -1,4 +1,4 @@
-//! Questions to the scheduler of a cluster on this machine.
+//! Requests to the scheduler of a local cluster.
 
 use std::time::Duration;
 
@@ -8,10 +8,10 @@ use tinykv_client::{Client, Error, Options};
 
 use super::LOOK;
 
-/// Time for which new copies are waited for.
+/// Maximum wait for new replicas.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Connects to the scheduler, and waits until it leads: one that has just started still reads its state.
+/// Connects to the scheduler and waits until it leads: right after startup it is still loading its state.
 pub(super) async fn connect(address: &str) -> anyhow::Result<Client> {
     let silent = "the scheduler does not answer: see `tinykv cluster status`";
     let client = Client::connect(address, Options::default()).await.context(silent)?;
@@ -43,7 +43,7 @@ pub(super) async fn removed_stores(client: &Client) -> anyhow::Result<Vec<u64>> 
     Ok(stores.filter(|it| it.state == StoreState::Tombstone).map(|it| it.store.0).collect())
 }
 
-/// Waits until every region has all its copies, though not for long: a store may be away.
+/// Waits until every region is fully replicated, with a timeout, since a store may be down.
 pub(super) async fn wait_copies(client: &Client) {
     let copied = async {
         while let Ok(Response::Status(status)) = client.scheduler(Request::Status).await {

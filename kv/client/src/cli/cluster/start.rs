@@ -63,14 +63,14 @@ struct Plan {
 impl Start {
     /// Starts the cluster, and serves it until a signal ends this program.
     pub(super) fn run(self, folder: &Path) -> anyhow::Result<ExitCode> {
-        // This thread waits for processes, which need the network meanwhile: that has the other one.
+        // This thread blocks on processes that need the forwarder, which therefore runs on a worker thread.
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
         runtime.block_on(self.serve(folder))
     }
 
     async fn serve(self, folder: &Path) -> anyhow::Result<ExitCode> {
-        // Caught from now on, so that none comes too early.
+        // Install the handlers first, so that a signal during startup is caught.
         let mut interrupt = signal(SignalKind::interrupt())?;
         let mut term = signal(SignalKind::terminate())?;
         let plan = self.plan(folder)?;
@@ -110,8 +110,8 @@ impl Start {
         Ok(ExitCode::SUCCESS)
     }
 
-    /// Decides what to start. A folder that was begun has its number of stores: more would stay outside, and
-    /// fewer would wait for those that are not there.
+    /// Decides what to start. An existing folder fixes the number of stores: extra ones would not be members, and too
+    /// few would wait for the missing ones.
     fn plan(&self, folder: &Path) -> anyhow::Result<Plan> {
         let stores = folder::stores(folder)?;
         if stores.is_empty() {
@@ -144,7 +144,7 @@ impl Start {
         let count = plan.stores.len();
         let ports = self.launcher.ports(count + 1)?;
         let (stores, scheduler) = ports.split_at(count);
-        // The scheduler has no use for this one.
+        // The scheduler's peer port is unused, so the forwarder takes it.
         let network = Network::start(format!("127.0.0.1:{}", scheduler[0].peer)).await;
         let network = network.context("cannot connect the stores")?;
         let (mut flags, mut founders) = (Vec::new(), BTreeSet::new());
@@ -182,7 +182,7 @@ impl Start {
     }
 }
 
-/// How the members are reached, for people, and in the last line for programs.
+/// Describes how to reach the members. The last line is machine-readable.
 fn describe(supervisor: &Supervisor, folder: &Path) -> anyhow::Result<String> {
     let mut text = String::new();
     let stores: Vec<(u64, &Process)> = supervisor.stores().collect();

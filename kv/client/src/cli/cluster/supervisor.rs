@@ -17,7 +17,7 @@ use super::process::Process;
 /// Flag of the stores of a leaderless cluster.
 pub(super) const LEADERLESS: &str = "--mode=leaderless";
 
-/// Flag of a store that comes to a cluster.
+/// Flag of a store that joins an existing cluster.
 const JOIN: &str = "--join";
 
 /// The processes of a cluster, which are killed when this is dropped.
@@ -125,7 +125,7 @@ impl Supervisor {
         self.processes.get_mut(&member).ok_or(ClusterError::NoMember { member })
     }
 
-    /// Does something to a process that runs.
+    /// Signals a process, unless it has exited.
     fn signal(
         &mut self,
         member: Member,
@@ -147,7 +147,7 @@ impl Supervisor {
         }
     }
 
-    /// Stops all processes in good order. Returns the number of those that did not.
+    /// Stops all processes gracefully. Returns the number that did not exit cleanly.
     pub(super) fn stop(&mut self) -> usize {
         self.processes.values_mut().filter_map(|process| process.stop().err()).count()
     }

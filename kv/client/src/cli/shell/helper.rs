@@ -1,4 +1,4 @@
-//! What the tabulator key completes.
+//! Tab completion.
 
 use clap::CommandFactory;
 use rustyline::completion::Completer;
@@ -36,7 +36,7 @@ impl Validator for Completion {}
 
 impl Helper for Completion {}
 
-/// What may stand at the end of `line` instead of its last word, and where that word starts.
+/// Returns the offset of the last word of `line`, and its completions.
 fn candidates(line: &str) -> (usize, Vec<String>) {
     let start = line.rfind([' ', '\t']).map_or(0, |blank| blank + 1);
     let (before, word) = line.split_at(start);

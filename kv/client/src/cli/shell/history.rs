@@ -1,4 +1,4 @@
-//! The lines of earlier shells.
+//! Shell history.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,10 @@ use rustyline::{CompletionType, Config, Editor};
 use super::helper::Completion;
 use crate::cli::output::complain;
 
-/// Lines that are kept.
+/// Maximum number of lines in the history.
 const LINES_MAX: usize = 1000;
 
-/// A line editor that knows the earlier lines.
+/// Creates a line editor with the history loaded.
 pub(super) fn editor() -> rustyline::Result<Editor<Completion, FileHistory>> {
     let config = Config::builder()
         .max_history_size(LINES_MAX)?
@@ -22,13 +22,13 @@ pub(super) fn editor() -> rustyline::Result<Editor<Completion, FileHistory>> {
     let mut editor = Editor::with_config(config)?;
     editor.set_helper(Some(Completion));
     if let Some(file) = file() {
-        // There is none before the first shell.
+        // The file does not exist on first use.
         let _ = editor.load_history(&file);
     }
     Ok(editor)
 }
 
-/// Keeps the lines. That they cannot be kept is told, but is no failure.
+/// Saves the history. A failure only prints a warning.
 pub(super) fn save(editor: &mut Editor<Completion, FileHistory>) {
     let Some(file) = file() else { return };
     let folder = file.parent().map_or(Ok(()), std::fs::create_dir_all);
@@ -38,7 +38,7 @@ pub(super) fn save(editor: &mut Editor<Completion, FileHistory>) {
     }
 }
 
-/// Where the lines are kept; nowhere for a user without a home.
+/// Path of the history file; `None` without a state or home directory.
 fn file() -> Option<PathBuf> {
     let path = |name| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = path("XDG_STATE_HOME").or_else(|| Some(path("HOME")?.join(".local/state")))?;

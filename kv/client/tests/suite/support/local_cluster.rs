@@ -95,7 +95,7 @@ impl Stores {
         ::txn::read(self.engine.view().unwrap().as_ref(), read).unwrap()
     }
 
-    /// Has the first of the regions carry out their parts of a write.
+    /// Executes the parts of a write in the first `regions` regions.
     fn write(&self, write: &txn::Write, regions: usize) -> txn::Response {
         let Target::Keys(keys) = write.target() else { return self.execute(write.clone()) };
         let mut places: BTreeMap<bool, Vec<usize>> = BTreeMap::new();
@@ -109,7 +109,7 @@ impl Stores {
         txn::Response::join(responses, keys.len())
     }
 
-    /// Carries a write out in one region. Somebody has read there a moment ago.
+    /// Executes a write in one region, as if it had just served a read.
     fn execute(&self, write: txn::Write) -> txn::Response {
         let mut state = self.state();
         state.last_ts = state.last_ts.next();
@@ -166,7 +166,7 @@ impl Cluster for Process {
     }
 
     fn spawn(&self, task: Pending<'static, ()>) {
-        // The requests of the dead never end, nor do their tasks.
+        // The requests of a dead client never complete, nor do its tasks.
         tokio::spawn(task);
     }
 }

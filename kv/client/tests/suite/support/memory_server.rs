@@ -1,7 +1,6 @@
 //! A server for tests: the native protocol on a map in memory.
 //!
-//! It carries requests out in the order in which they come and knows no clock: what has a time
-//! to live keeps all of it.
+//! It executes requests in arrival order and has no clock, so TTLs never count down.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -71,7 +70,7 @@ impl MemoryServer {
                         store,
                         ..
                     }))) => {
-                        // It learns for ever.
+                        // The peer remains a learner forever.
                         let (is, behind) = (admin::Membership::Learner, 7);
                         let member = admin::Member { region, store, is, behind };
                         Message::Response(Response::Admin(admin::Response::Member(member)))

@@ -102,7 +102,7 @@ impl Peer {
         Peer { stream, address, decoder: FrameDecoder::default(), input: BytesMut::new() }
     }
 
-    /// The next message and its id; none once the client hung up.
+    /// The next message and its id; `None` once the client has disconnected.
     pub(crate) async fn next(&mut self) -> Option<(u64, Message)> {
         loop {
             if let Some(frame) = self.decoder.decode(&mut self.input).unwrap() {
@@ -159,7 +159,7 @@ impl Peer {
         self.answer(id, raw::Response::Value(Some(value))).await;
     }
 
-    /// Sends any bytes. That the client hung up is no failure.
+    /// Sends raw bytes, ignoring a closed connection.
     pub(crate) async fn bytes(&mut self, bytes: &[u8]) {
         let _ = self.stream.write_all(bytes).await;
     }

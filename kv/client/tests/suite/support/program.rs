@@ -67,7 +67,7 @@ impl Tinykv {
     }
 }
 
-/// An address that is taken, but at which nobody listens.
+/// An address that is bound but has no listener.
 pub(crate) struct Nobody {
     socket: TcpSocket,
 }
