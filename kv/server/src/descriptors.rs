@@ -1,18 +1,18 @@
 //! File descriptors: those of the engine and the log come before connections.
 //!
-//! The system gives out the lowest free descriptor. So a high one shows that nearly all are in use,
+//! The system allocates the lowest free descriptor. So a high one shows that nearly all are in use,
 //! whoever uses them, and a connection that gets it is refused.
 
 use std::os::fd::{AsRawFd, RawFd};
 
 use rustix::process::{Resource, getrlimit};
 
-/// Who uses a connection.
+/// The remote end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Peer {
     /// A client, on any port for clients.
     Client,
-    /// Another store, without which this one serves nobody.
+    /// Another store, which this one needs to serve clients.
     Store,
 }
 

@@ -19,7 +19,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Link {
     /// The configured `HOST:PORT` of each scheduler.
     addresses: Vec<String>,
-    /// The scheduler that is asked next: one that another named, or else a place in `addresses`.
+    /// The scheduler to try next: a redirect target, or else an index into `addresses`.
     named: Option<String>,
     place: usize,
     /// Certificates and credentials.

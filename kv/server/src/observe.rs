@@ -1,6 +1,6 @@
 //! Observation of a server over HTTP.
 //!
-//! - `/live`: the process runs. A supervisor restarts one that does not answer.
+//! - `/live`: the process runs. A supervisor restarts it if it does not respond.
 //! - `/ready`: clients are served. A load balancer sends them elsewhere otherwise: while the store
 //!   recovers, has no leader it can reach, or is being stopped.
 //! - `/health`: clients are served, and writes succeed. Somebody should look otherwise.

@@ -94,7 +94,7 @@ fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Res
     let Some(started) = started else {
         log::info!("stopped before it was ready");
         drop(log);
-        // What it was opening is left as after a crash.
+        // Files that were being opened are left as after a crash.
         std::process::exit(0);
     };
     let running = started?.map_err(|error| {

@@ -89,7 +89,7 @@ enum Done {
     },
     /// Old versions were removed from before this timestamp.
     Collected(client::Result<Timestamp>),
-    /// Who leads: this process, or the `HOST:PORT` of another one, if it is known.
+    /// The leader: this process, or the `HOST:PORT` of another one, if known.
     Leader(Result<(), Option<String>>),
 }
 
@@ -375,8 +375,8 @@ async fn read(store: &Mailbox) -> Option<Bytes> {
     }
 }
 
-/// Saves the state if nobody else has. Returns whether it is saved. Its outcome may be unknown; then it is
-/// tried again, and the present value tells.
+/// Saves the state by compare-and-swap, and returns whether it is saved. An undetermined write is retried, and the
+/// current value then shows the outcome.
 async fn save(store: &Mailbox, before: Option<Bytes>, after: Bytes) -> bool {
     loop {
         let write = Write::PutIf {

@@ -84,7 +84,7 @@ impl Server {
         }
         let role = if scheduler.is_some() { Role::Scheduler } else { Role::Store };
         config.tls.open(role, config.is_clustered())?;
-        // What is wrong with the folder is told before what is wrong with an address.
+        // Folder errors are reported before address errors.
         let control = Control::start(&config.status_addr, config.tls.status());
         let (parts, doors) = match config.is_clustered() {
             true => {

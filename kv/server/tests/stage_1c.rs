@@ -274,7 +274,7 @@ fn readers_see_whole_values_during_writes_and_merges() {
                 }
             });
         }
-        // At least so many merges go on under the readers.
+        // Minimum number of merges to run concurrently with the readers.
         let (name, enough) = match start::engine().as_deref() {
             Some("rocksdb") => ("compactions", 1.0),
             _ => ("merges", 3.0),

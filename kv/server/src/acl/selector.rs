@@ -43,7 +43,7 @@ pub(crate) enum RuleError {
 pub(crate) struct Selector {
     /// Whether commands that no rule names are allowed.
     all_commands: bool,
-    /// Rules that allow (`true`) or forbid commands; the last one that matches decides.
+    /// Rules that allow (`true`) or forbid commands; the last match wins.
     commands: Vec<(bool, Subject)>,
     keys: Vec<(String, KeyAccess)>,
     /// Patterns of channels. They are only kept and shown: there is no publish and subscribe.

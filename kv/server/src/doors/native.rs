@@ -41,7 +41,7 @@ pub(crate) async fn serve(
     let mut decoder = FrameDecoder::joining(accepted);
     let (done, mut finished) = OutcomeSender::new(Arc::clone(&context.backlog));
     let mut flight = Flight::new(context, mailbox, done, Gate::new(context, &stream.connection));
-    // What the client accepts.
+    // The client's size limits.
     let mut limits = SizeLimits::of_frame(accepted.frame_bytes);
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     let inflight_max = context.config.max_connection_inflight;

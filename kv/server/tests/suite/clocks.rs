@@ -85,7 +85,7 @@ fn a_store_that_stands_alone_tells_a_jump_and_goes_on() {
     assert_eq!(client.run(&format!("SET day value EXAT {}", now + LIFE)), "OK");
     assert!((LIFE / 2..=LIFE).contains(&number(&mut client, "TTL day")));
     assert!((number(&mut client, "EXPIRETIME day") - now - LIFE).abs() <= 1);
-    // What expired after a jump stays so when the clock is right at the next start.
+    // Keys that expired after a jump stay expired when the clock is correct at the next start.
     clock.set(0);
     program.end("TERM");
     check(&mut Resp::connect(start().resp()), "after another start");

@@ -87,7 +87,7 @@ fn a_leader_that_sleeps_is_replaced_and_does_not_answer_with_the_past() {
     cluster.signal(leader, "CONT");
     let answer = sleeper.receive().map(|value| resp::show(&value));
     assert_eq!(answer.as_deref(), Some("\"new\""), "it was asked after the write was answered");
-    // Until it has heard of the new leader, nobody knows what becomes of its writes.
+    // Until it learns of the new leader, its writes are undetermined.
     while sleeper.run("SET key newer") != "OK" {}
     assert_eq!(client.run("GET key"), "\"newer\"");
 }
@@ -151,7 +151,7 @@ fn pipelines_keep_their_order_while_leaders_change() {
                     }
                     for number in 0..50 {
                         let mut next = || resp::show(&client.receive().unwrap());
-                        // Of one whose leader has changed perhaps nobody knows.
+                        // A write may be undetermined after a leader change.
                         answered = next().parse().unwrap_or(answered);
                         assert_eq!(next(), format!("\"{number}\""));
                         let read = next();
@@ -218,8 +218,8 @@ fn a_folder_of_a_store_that_stands_alone_is_refused() {
     assert!(!output.status.success() && error.contains("stands alone"), "{error}");
 }
 
-/// What comes in one pipeline waits for a leader once, not each for itself. The measure is another
-/// client, whose reads wait one after the other.
+/// A pipeline waits for a leader once, not once per command. The baseline is another client, whose reads wait
+/// sequentially.
 #[test]
 fn a_pipeline_waits_for_a_leader_once() {
     let mut cluster = Cluster::prepare(3, &["--request-timeout=300ms"], BTreeMap::new());
@@ -228,7 +228,7 @@ fn a_pipeline_waits_for_a_leader_once() {
     let (mut many, mut single) = (cluster.client(1), cluster.client(1));
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            // What counts keys is executed by itself, so no two of these are one request.
+            // DBSIZE is executed separately, so no two of these commands share a request.
             many.send_raw(&b"GET key\r\nDBSIZE\r\n".repeat(25));
             for _ in 0..50 {
                 assert!(show(&many.receive().unwrap()).starts_with("(error) CLUSTERDOWN"));

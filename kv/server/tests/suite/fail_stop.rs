@@ -27,7 +27,7 @@ fn a_leader_whose_disk_fails_ends_and_another_one_leads() {
     assert_eq!(client.run("SET a 1"), "OK");
     assert_eq!(client.run("SET z 1"), "OK");
     fail_disk(&cluster.stores[&leader]);
-    // What the old leader had and did not write has no known outcome.
+    // Writes that the old leader accepted but did not persist are undetermined.
     while client.run("SET a 2") != "OK" {}
     while client.run("SET z 2") != "OK" {}
     let (status, log) = cluster.stores.remove(&leader).unwrap().wait();
@@ -55,7 +55,7 @@ fn a_store_alone_whose_disk_fails_ends() {
     assert!(value == "\"1\"" || value == "\"2\"", "{value}");
 }
 
-/// Who starts a store on a damaged folder reads what to do.
+/// Starting a store on a damaged folder prints recovery advice.
 #[test]
 fn a_damaged_folder_is_told_with_what_to_do() {
     let folder = tempfile::tempdir().unwrap();

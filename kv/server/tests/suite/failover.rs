@@ -1,6 +1,6 @@
-//! How long clients wait after a leader has died.
+//! Failover time after a leader dies, as clients see it.
 //!
-//! For writes: from `kill -9` of the leader of a region to the first one that is answered through another store,
+//! For writes: from `kill -9` of the leader of a region to the first write acknowledged through another store,
 //! whose client sends the next one as soon as it has an answer. For timestamps: from `kill -9` of the leader of the
 //! schedulers to the answer to a request that was sent after it. No timestamp may repeat or fall meanwhile.
 //!

@@ -20,8 +20,8 @@
 //! make faults MINUTES=10 SEED=7                            the long form
 //! ```
 //!
-//! What goes wrong is written to the folder `faults-SEED` among cargo's files for tests, and the run
-//! says where that is: the history as JSON lines and as a page, and the logs of the stores.
+//! A failed run writes to the folder `faults-SEED` among cargo's test files, and prints its path. It holds the history
+//! as JSON lines and as a page, and the logs of the stores.
 //! `tinykv-sim check` judges such a history again.
 
 #![expect(clippy::print_stdout, reason = "it says what it does, and how to replay it")]
@@ -180,8 +180,7 @@ impl Run {
         }
     }
 
-    /// Has something go wrong, and lets it pass once clients have gone on without. Gives the processes
-    /// that it struck.
+    /// Injects a fault, and heals it once clients have made progress despite it. Returns the affected processes.
     async fn strike(&mut self, side: Side, fault: Fault) -> String {
         let whom = match fault {
             Fault::KillAll => Whom::Store(1),

@@ -1,5 +1,5 @@
-//! A store whose disk has no room at all: nothing that was answered is lost, nobody ends, and it goes
-//! on by itself once there is room.
+//! A store with a full disk: no acknowledged write is lost, no process exits, and it resumes automatically once space
+//! is freed.
 //!
 //! The disk is a small file system in memory, which only an administrator can mount, or anybody in a
 //! namespace of his own: `make test-full-disk` makes one.
@@ -14,7 +14,7 @@ use std::process::Command;
 
 use crate::support::cluster::Cluster;
 
-/// What one key is set to.
+/// Size of each value.
 const VALUE_BYTES: usize = 512 << 10;
 
 /// A disk of its own, for as long as this lives.
@@ -80,7 +80,7 @@ fn a_full_disk_of_one_store_is_noticed_by_no_client_and_loses_nothing() {
     while !is_short(&cluster, 1) {
         let round = rounds.start;
         let answer = cluster.client(2).run(&format!("SET key{round} {}", value(round)));
-        // What was on its way may or may not have been carried out; nothing else happens.
+        // A write in flight may be undetermined; no other error is allowed.
         assert!(answer == "OK" || answer.starts_with("(error) UNDETERMINED"), "{answer}");
         if answer == "OK" {
             rounds.start += 1;

@@ -2,13 +2,13 @@
 //!
 //! Writers set many keys at once, to a number that grows, and note which number was answered. After
 //! each kill the folder is opened again: every key of a writer must have the same number (no write
-//! is half applied), one that is not below the last that was answered (none is lost).
+//! is half applied), no lower than the last acknowledged one (none is lost).
 //!
-//! At `interval` and `never` the same must hold: what the kernel has is not lost with the process.
-//! What a power loss takes at each level is tested in the engine, on a file system that forgets.
+//! The same must hold at `interval` and `never`: the page cache outlives the process.
+//! Power loss at each level is tested in the engine, on a file system that drops unsynced writes.
 //!
-//! `KILLS` says how often (5), `SEED` when: `KILLS=100 SEED=7 cargo test -p tinykv-server --test
-//! kill`.
+//! `KILLS` sets the number of kills (default 5), `SEED` their timing:
+//! `KILLS=100 SEED=7 cargo test -p tinykv-server --test suite kill::`.
 
 #![expect(clippy::print_stdout, reason = "a failure must say how to replay it")]
 
@@ -31,7 +31,7 @@ fn env(name: &str, default: u64) -> u64 {
     std::env::var(name).ok().map_or(default, |text| text.parse().unwrap())
 }
 
-/// What a writer has sent and what was answered.
+/// The last sent and the last acknowledged number of a writer.
 #[derive(Default)]
 struct Progress {
     sent: AtomicU64,
@@ -68,7 +68,7 @@ fn write(address: std::net::SocketAddr, writer: usize, progress: &Progress, tota
     }
 }
 
-/// Reads all keys of a writer, which must agree, and gives their number.
+/// Reads all keys of a writer, which must agree, and returns the number that they hold.
 fn number(client: &mut Resp, writer: usize) -> u64 {
     let read = |client: &mut Resp, key| {
         let reply = client.run(&format!("GET {writer}:{key}"));

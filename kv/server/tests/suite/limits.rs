@@ -11,7 +11,7 @@ use crate::support::program::Program;
 use crate::support::resp::{Resp, encode, show};
 use crate::support::{http, start};
 
-/// How often a limit was met.
+/// Number of rejections due to a limit.
 fn rejected(server: &Running, limit: &str) -> f64 {
     let status = server.addresses().status.unwrap();
     http::metric(status, &format!("tinykv_rejected_total{{limit=\"{limit}\"}}"))
@@ -114,7 +114,7 @@ fn ask_without_reading(door: impl Fn(&Running) -> SocketAddr, ask: &[u8]) {
         let waiting = http::metric(status, "tinykv_pending_answer_bytes");
         assert!(waiting < f64::from(16 << 20), "{waiting}");
     }
-    // Whoever goes away gives its room back.
+    // A disconnect releases the client's buffers.
     drop(silent);
     let status = server.addresses().status.unwrap();
     while http::metric(status, "tinykv_pending_answer_bytes") > 0.0 {}
@@ -155,7 +155,7 @@ fn begin_without_ending(door: impl Fn(&Running) -> SocketAddr, begun: &[u8]) {
         assert!(taken() < room, "{} bytes are taken", taken());
         rounds += i32::from(taken() > f64::from(4 << 20));
     }
-    // Whoever goes away gives its room back.
+    // A disconnect releases the client's buffers.
     drop(others);
     assert_eq!(client.run_words(&[b"SET", b"large", &vec![b'x'; 3 << 20]]), "OK");
     while http::metric(status, "tinykv_pending_request_bytes") > 0.0 {}

@@ -1,5 +1,5 @@
-//! The connections between stores, through a faulty network: what is sent arrives in order or not
-//! at all, nobody waits, a lost connection comes back, strangers are refused.
+//! Connections between stores over a faulty network: messages arrive in order or not at all, senders never block, lost
+//! connections are reopened, and strangers are refused.
 
 use std::collections::BTreeMap;
 use std::net::TcpListener;

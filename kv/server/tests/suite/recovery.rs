@@ -1,6 +1,5 @@
-//! How long a store takes to come back, and what its clients notice of it: after `kill -9`, after it
-//! was away for so long that it needs a snapshot, and when it lost its disk and a new one takes its
-//! place.
+//! Recovery time of a store, and its impact on clients: after `kill -9`, after an outage long enough to need a
+//! snapshot, and when it has lost its disk and is replaced.
 //!
 //! Eight clients write through the other stores all the time. `make recovery` prints the figures
 //! with a GiB of data (`MIB=1024`); as a test it has some MiB, and only looks that all is there.
@@ -22,10 +21,10 @@ use crate::support::resp::{Resp, encode};
 const VALUE_BYTES: usize = 1024;
 const CLIENTS: usize = 8;
 
-/// What is counted as one moment.
+/// Width of a time bucket.
 const BUCKET: Duration = Duration::from_millis(200);
 
-/// Writes data through store 1 until there are so many MiB. Gives how many keys.
+/// Writes `mib` MiB through store 1. Returns the number of keys.
 fn fill(cluster: &Cluster, mib: usize) -> usize {
     let mut client = cluster.client(1);
     let keys = mib * 1024 * 1024 / VALUE_BYTES;
@@ -82,7 +81,7 @@ impl Load {
         self.buckets.iter().map(|bucket| bucket.load(Ordering::SeqCst)).sum()
     }
 
-    /// Waits until so many more writes are answered.
+    /// Waits until `more` further writes are acknowledged.
     fn wait(&self, more: u64) {
         let target = self.written() + more;
         while self.written() < target {

@@ -94,7 +94,7 @@ impl Native {
         }
     }
 
-    /// Who leads each region, as the store knows it.
+    /// Returns the leader of each region, as the store knows it.
     fn leaders(&mut self) -> Vec<Option<u64>> {
         match self.admin(Admin::Regions) {
             AdminResponse::Regions(regions) => regions.iter().map(|it| it.leader_store).collect(),
@@ -399,7 +399,7 @@ fn a_client_that_names_a_region_is_told_what_is_wrong() {
         let expected = Refusal::KeyNotInRegion { key: b(key), region: range.clone() };
         assert_eq!(refusal, expected, "{request:?}");
     }
-    // What was refused changed nothing.
+    // The refused requests changed nothing.
     for id in 1..=3 {
         let mut native = Native::connect(&cluster, id);
         assert_eq!(native.raw(get("e")), Ok(Answer::Value(Some(b("v")))));

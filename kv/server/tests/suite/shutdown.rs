@@ -22,7 +22,7 @@ fn a_signal_drains_and_exits_with_0() {
         assert!(status.success(), "{log}");
         assert!(log.contains("stopped"), "{log}");
         assert_eq!(idle.receive(), None);
-        // What was answered counts, whether or not all was read.
+        // Acknowledged writes must persist, whether or not all requests were read.
         let mut answered = 1;
         while let Some(reply) = client.receive() {
             answered += 1;

@@ -16,7 +16,7 @@ const FLAGS: [&str; 2] = ["--request-timeout=60s", "--raft-log-entries=20"];
 
 const INSTALLED: &str = "tinykv_snapshots_installed_total";
 
-/// Waits until the log of a store begins after an entry, and gives the first.
+/// Waits until the first index of a store's log exceeds `after`, and returns it.
 fn wait_cut(cluster: &Cluster, store: u64, after: u64) -> u64 {
     loop {
         let first = region_of(cluster, store)["first_index"].as_u64();
@@ -38,7 +38,7 @@ fn a_store_that_was_away_gets_a_snapshot_while_clients_write() {
     cluster.kill(away);
     let mut last = 0;
     for store in &rest {
-        // What it has is at most what was written by now.
+        // The absent store has at most the entries written so far.
         let first = wait_cut(&cluster, *store, last);
         last = last.max(first + 200);
         wait_cut(&cluster, *store, last);
@@ -108,8 +108,7 @@ fn a_store_that_is_removed_gives_its_data_up_and_can_come_back() {
     assert!(status.contains("\"failure\":null"), "{status}");
 }
 
-/// Of three stores one is down. Were another one taken away, the third would need the one that is
-/// down for a majority.
+/// One of three stores is down. Removing a live one would leave the third without a quorum.
 #[test]
 fn nobody_is_removed_without_whom_there_is_no_majority() {
     let mut cluster = Cluster::start(3, &["--request-timeout=60s", "--raft-election-ticks=40"]);
@@ -133,7 +132,7 @@ fn nobody_is_removed_without_whom_there_is_no_majority() {
     assert!(refused.contains("would have no majority"), "{refused}");
     assert!(refused.contains(&format!("not connected: {down};")), "{refused}");
     assert_eq!(cluster.client(up).run("SET key 1"), "OK");
-    // The one that is down may go, and then another one: one store is a majority of one.
+    // The dead store can be removed, and then another: a single store is its own quorum.
     assert_eq!(refusal(&cluster, leader, &remove(down)), "");
     assert_eq!(refusal(&cluster, leader, &remove(up)), "");
     assert_eq!(cluster.client(leader).run("GET key"), "\"1\"");

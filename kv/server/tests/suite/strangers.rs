@@ -1,5 +1,5 @@
-//! What comes to the door for other stores and is none: bytes by chance, a store of another cluster,
-//! one that says nothing or a byte at a time, many at once. The store goes on, and keeps none of it.
+//! Invalid connections to the peer port: random bytes, a store of another cluster, a sender that is silent or trickles
+//! bytes, and many at once. The store keeps serving and leaks nothing.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -26,7 +26,7 @@ pub(crate) fn encode(frame: &PeerFrame) -> Vec<u8> {
     out.to_vec()
 }
 
-/// What a store of the cluster says first.
+/// The hello of a store of this cluster.
 pub(crate) fn hello(from: u64) -> PeerHello {
     let address = "127.0.0.1:1".to_owned();
     PeerHello { cluster_id: 1, from, to: 1, address, ..PeerHello::default() }
@@ -42,7 +42,7 @@ fn talk(cluster: &Cluster, bytes: &[u8]) -> Vec<u8> {
     answer
 }
 
-/// How many files and sockets a store has open.
+/// Number of files and sockets that a store has open.
 fn open_files(cluster: &Cluster) -> usize {
     let folder = format!("/proc/{}/fd", cluster.stores[&1].process.id());
     std::fs::read_dir(folder).unwrap().count()
@@ -57,7 +57,7 @@ fn survives(what: impl FnOnce(&Cluster)) {
     what(&cluster);
     assert_eq!(client.run("GET key"), "\"1\"");
     assert_eq!(client.run("SET key 2"), "OK");
-    // What was opened for strangers is closed again.
+    // The strangers' sockets are closed again.
     while open_files(&cluster) > before {}
     assert_eq!(http::get(cluster.stores[&1].field("status").parse().unwrap(), "/health").0, 200);
 }
@@ -151,8 +151,8 @@ fn many_strangers_at_once_do_not_use_up_the_store() {
     });
 }
 
-/// Greetings of a thousand stores that nobody added, each with a disk: whoever comes with one of their
-/// numbers can join all the same.
+/// Hellos from a thousand stores that were never added, each with a disk: a real store can still join with one of their
+/// ids.
 #[test]
 fn strangers_take_neither_room_nor_numbers() {
     let mut cluster = Cluster::start(1, &[]);

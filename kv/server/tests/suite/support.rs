@@ -1,4 +1,4 @@
-//! What the suites share: servers in this process and as programs, clusters of them, and clients.
+//! Shared test support: in-process servers, server processes, clusters, and clients.
 
 pub(crate) mod cluster;
 pub(crate) mod events;

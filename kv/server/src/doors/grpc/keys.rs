@@ -73,7 +73,7 @@ impl Keys {
         }
     }
 
-    /// Finds out how a client writes keys by one that it looks up, and returns the engine's key.
+    /// Infers a client's key encoding from a key that it looks up, and returns it with the engine's key.
     pub(super) fn of_region_key(key: &Bytes) -> (Keys, Bytes) {
         let mut encoded = BytesMut::with_capacity(1 + key.len());
         encoded.put_u8(b'x');

@@ -60,7 +60,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(20);
 pub(super) struct Placement {
     context: Arc<Context>,
     activity: Arc<Activity>,
-    /// How the client writes keys, as the last one that it looked up shows.
+    /// The client's key encoding, inferred from its last lookup.
     keys: Mutex<Keys>,
     /// Id of the cluster, which never changes; unset until the scheduler has told it.
     cluster: OnceLock<u64>,
@@ -76,7 +76,7 @@ impl Placement {
         let _in_flight = self.activity.begin();
         ask(&self.context, request).await.map_err(|error| match error {
             RequestError::Refused(reason) => Status::invalid_argument(reason),
-            // The client looks for the one that leads.
+            // The client then looks for the leader.
             error => Status::unavailable(error.to_string()),
         })
     }

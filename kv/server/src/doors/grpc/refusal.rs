@@ -93,11 +93,12 @@ fn of_region(error: RegionError, message: String, keys: Keys) -> errorpb::Error 
     refusal
 }
 
-/// Tells the client which regions there are now instead of the one that it asked.
+/// Reports the regions that have replaced the requested one.
 fn region_changed(refusal: &mut errorpb::Error, current: &[Region], keys: Keys) {
     let current_regions: Vec<_> = current.iter().filter_map(|it| keys.region(it)).collect();
     match current {
-        // A client that is told of no region asks again at once, and gives up before the scheduler hears of the split.
+        // With an empty list, a client retries at once, and runs out of retries before the scheduler learns of the
+        // split.
         [region, ..] if current_regions.is_empty() => {
             refusal.region_not_found = Some(errorpb::RegionNotFound { region_id: region.id.0 });
         }

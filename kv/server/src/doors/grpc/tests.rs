@@ -119,7 +119,7 @@ async fn each_request_of_a_batch_is_answered_by_its_id() {
         assert_eq!(value(&answer), [Some(&b"1"[..]), Some(b"2"), None][id as usize % 3]);
     }
 
-    // What was sent before the end is answered.
+    // Requests sent before the end of the stream are answered.
     call.send(&batch([(1, get("a")), (2, get("b"))]));
     call.end();
     assert_eq!(answers(&mut call, 2).await.len(), 2);
@@ -253,7 +253,7 @@ async fn a_store_answers_health_checks() {
     assert_eq!(client.call::<()>(method, &request).await, Err(Code::NotFound));
 }
 
-/// A client that is told of no region at all asks again at once, and soon gives up.
+/// With an empty list of regions, a client retries at once, and soon runs out of retries.
 #[test]
 fn a_region_that_has_lost_the_keys_of_a_client_is_not_found() {
     let region = |end: &Bytes| Region { id: RegionId(7), end: end.clone(), ..Region::default() };

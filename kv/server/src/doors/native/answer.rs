@@ -109,8 +109,7 @@ pub(super) fn of_denial(denial: &Denial) -> Message {
     })
 }
 
-/// Converts a region error that a client which names the region handles; `None` if it is one that any
-/// client handles.
+/// Converts a region error for a client that names regions; `None` for errors that any client handles.
 fn refusal(error: &RegionError) -> Option<Refusal> {
     match error {
         RegionError::NotLeader { region, leader } => {

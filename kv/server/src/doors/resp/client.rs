@@ -221,7 +221,7 @@ fn kill(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> A
     Ok(Step::Replied)
 }
 
-/// Formats a connection as a line of `CLIENT LIST`. `command` is the one that is being executed.
+/// Formats a connection as a line of `CLIENT LIST`. `command` is the current command.
 fn line(connection: &Connection, session: &Session<'_>, command: &Command) -> String {
     let running = (connection.id == session.connection.id).then(|| {
         let name = [command.name(), b"|", &command[1]].concat().to_ascii_lowercase();

@@ -72,7 +72,7 @@ pub(super) enum Replies {
     All,
     /// All but the next command.
     SkipNext,
-    /// All but the one that is being executed.
+    /// All but the current command.
     SkipThis,
     None,
 }

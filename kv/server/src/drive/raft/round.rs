@@ -318,8 +318,7 @@ impl RaftThread {
         }
     }
 
-    /// Sends messages; snapshot chunks have a connection of their own, and heartbeats take the one that
-    /// is free.
+    /// Sends messages; snapshot chunks have a dedicated connection, and heartbeats use whichever is free.
     fn send(&mut self, messages: Vec<(StoreId, StoreMessage)>) {
         let mut lots: BTreeMap<(StoreId, Lot), Vec<StoreMessage>> = BTreeMap::new();
         for (to, message) in messages {

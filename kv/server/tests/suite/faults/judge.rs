@@ -1,4 +1,4 @@
-//! What the clients saw, judged.
+//! Checks the history that the clients observed.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,8 @@ use sim::trace::Trace;
 
 use crate::failover;
 
-/// Says how much was done, how long nobody could write, and whether all of it has an explanation.
-/// If it has none, leaves the history and logs in a folder, and panics.
+/// Prints call counts and write downtime, and checks that the history is linearizable. If not, saves the history and
+/// logs to a folder, and panics.
 pub(crate) fn judge(history: History, deaths: &[u64], seed: u64, logs: Vec<PathBuf>) {
     let calls = history.calls().unwrap();
     let answered = calls.iter().filter(|call| call.answer.is_some());

@@ -24,7 +24,7 @@ use super::record::Recorder;
 
 use crate::support::resp::encode;
 
-/// How long a client waits for an answer. The outcome of a write is unknown after that.
+/// Client timeout, after which the outcome of a write is unknown.
 const PATIENCE: Duration = Duration::from_millis(2500);
 
 /// Keys of a group.
@@ -65,7 +65,7 @@ impl Load {
         Load { stop, tasks, doors }
     }
 
-    /// Waits until all have had their last answer, or given it up. Gives the doors for RESP.
+    /// Waits until each client's last call has completed or timed out. Returns the RESP addresses.
     pub(crate) async fn stop(self) -> Vec<SocketAddr> {
         self.stop.send_replace(true);
         self.tasks.join_all().await;
@@ -104,7 +104,7 @@ struct Client {
     door: Door,
     random: SmallRng,
     recorder: Arc<Recorder>,
-    /// How many values it has made: each is written once.
+    /// Number of values generated; each is written once.
     values: u64,
     /// A key, and what it saw there last.
     seen: Option<(String, Option<String>)>,
@@ -121,7 +121,7 @@ impl Client {
             }
             let failed = matches!(end, Kind::Fail { .. });
             self.recorder.end(self.process, call, end, op.is_read());
-            // What fails at once must not be asked again and again without a pause.
+            // Back off after a failure, to avoid a busy loop.
             let pause = if failed { 100..300 } else { 1..6 };
             sleep(Duration::from_millis(self.random.random_range(pause))).await;
         }
@@ -270,7 +270,7 @@ impl Resp {
 }
 
 impl Connection {
-    /// Connects, and makes sure that somebody answers: behind a door there may be nobody.
+    /// Connects and pings: the store behind a proxy may be down.
     async fn open(address: SocketAddr) -> Option<Box<Connection>> {
         let socket = TcpStream::connect(address).await.ok()?;
         socket.set_nodelay(true).ok()?;
@@ -306,12 +306,12 @@ fn words(op: &Op) -> Vec<String> {
     }
 }
 
-/// What a reply says of a call.
+/// Converts a reply to the outcome of a call.
 fn end(op: &Op, reply: Value) -> Kind {
     let answer = match (op, reply) {
         (_, Value::Error(line) | Value::BulkError(line)) => {
             let why = String::from_utf8_lossy(&line).into_owned();
-            // Of these the server says that nothing was done.
+            // These errors guarantee that nothing was executed.
             return match why.starts_with("CLUSTERDOWN") || why.starts_with("BUSY") {
                 true => Kind::Fail { why },
                 false => unknown(op, &why),
@@ -332,7 +332,7 @@ fn end(op: &Op, reply: Value) -> Kind {
     Kind::Ok { answer }
 }
 
-/// The end of a call that was sent, and of which nobody knows what it did.
+/// The history event for a call that was sent and whose outcome is unknown.
 fn unknown(op: &Op, why: &str) -> Kind {
     let why = why.to_owned();
     match op.is_read() {

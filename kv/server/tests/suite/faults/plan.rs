@@ -1,4 +1,4 @@
-//! What goes wrong, and with whom, drawn from a seed.
+//! Faults and their targets, drawn from a seed.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl Phase {
         (Side::Stores, Phase::Sleeps),
     ];
 
-    /// How many faults there are at least.
+    /// Minimum number of faults.
     pub(crate) fn rounds_in_short(self) -> u64 {
         match self {
             Phase::Deaths => 4,

@@ -1,4 +1,4 @@
-//! What clients ask and are told, in the order in which it happened.
+//! The history of client requests and responses, in real-time order.
 
 use std::sync::Mutex;
 use std::time::Instant;
@@ -14,7 +14,7 @@ const GROUP_CALLS: u64 = 300;
 pub(crate) struct Recorder {
     started: Instant,
     state: Mutex<State>,
-    /// How many writes were answered.
+    /// Number of acknowledged writes.
     writes: watch::Sender<u64>,
 }
 
@@ -40,11 +40,11 @@ impl Recorder {
         self.state.lock().unwrap().calls / GROUP_CALLS
     }
 
-    /// A call begins, before anything of it is sent. Gives its number.
+    /// Records the start of a call, before it is sent. Returns its number.
     pub(crate) fn begin(&self, process: u64, op: Op) -> u64 {
         let mut state = self.state.lock().unwrap();
         state.calls += 1;
-        // Under the lock, so that times stand in order.
+        // Under the lock, so that the times are ordered.
         let (at, call) = (self.now(), state.calls);
         state.history.push(at, process, call, Kind::Invoke { op });
         call
@@ -62,14 +62,14 @@ impl Recorder {
         }
     }
 
-    /// Waits until so many more writes are answered.
+    /// Waits until `more` further writes are acknowledged.
     pub(crate) async fn wait_writes(&self, more: u64) {
         let mut writes = self.writes.subscribe();
         let target = *writes.borrow() + more;
         writes.wait_for(|writes| *writes >= target).await.unwrap();
     }
 
-    /// Gives the history away.
+    /// Takes the history, leaving it empty.
     pub(crate) fn take(&self) -> History {
         std::mem::take(&mut self.state.lock().unwrap().history)
     }

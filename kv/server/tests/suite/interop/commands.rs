@@ -49,7 +49,7 @@ pub(crate) enum Compare {
     /// They are equal, or both times left that differ by less than a minute: times that are
     /// drawn differ by more.
     Time {
-        /// How many units a minute has.
+        /// Units per minute.
         minute: i64,
     },
     /// They have the same type; if errors, the same text.

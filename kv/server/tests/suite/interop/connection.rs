@@ -57,7 +57,7 @@ impl Connection {
         self.reply()
     }
 
-    /// Runs a SCAN from its cursor to the end; gives all keys, sorted and each once, or the error.
+    /// Runs a SCAN from its cursor to the end; returns all keys, sorted and deduplicated, or the error.
     pub(crate) fn scan(&mut self, words: &[Vec<u8>]) -> Value {
         let mut words = words.to_vec();
         let mut all = Vec::new();
@@ -75,7 +75,7 @@ impl Connection {
         }
     }
 
-    /// Sends bytes and gives all that comes back until the server closes the connection.
+    /// Sends bytes and returns everything received until the server closes the connection.
     pub(crate) fn raw_until_end(&mut self, bytes: &[u8]) -> Vec<u8> {
         // The server may answer and close before it has read all.
         let _ = self.stream.write_all(bytes);

@@ -1,8 +1,8 @@
 //! The same commands to redis and to us: the replies must be equal, in RESP2 and in RESP3.
 //!
 //! Needs `redis-server` 7.0 (Debian: `apt install redis-server`), and so runs with
-//! `make test-interop` only. What is sent is drawn from a seed: `SEED=7 make test-interop` runs
-//! that one alone, `SEEDS=500` so many; a failure prints the seed and the steps before it.
+//! `make test-interop` only. Commands are drawn from a seed: `SEED=7 make test-interop` runs only that seed,
+//! `SEEDS=500` runs 500; a failure prints the seed and the preceding steps.
 #![expect(clippy::print_stdout, reason = "a failure shows how to replay it")]
 
 use super::commands;
@@ -32,7 +32,7 @@ fn seeds() -> Vec<u64> {
 struct Pair {
     redis: Connection,
     ours: Connection,
-    /// What was sent last, to be shown when replies differ.
+    /// The most recent commands, shown when replies differ.
     history: VecDeque<String>,
     /// Replies that differed, with the last steps before the first such case.
     differences: BTreeMap<String, String>,

@@ -12,7 +12,7 @@ use std::process::{Command, Stdio};
 use crate::support::cluster::Cluster;
 use crate::support::ours::Ours;
 
-/// Runs a program to its end with `input`; gives what it said.
+/// Runs a program to completion with `input`; returns its output.
 fn run(command: &mut Command, input: &[u8]) -> String {
     let name = format!("{command:?}");
     let mut child = command
@@ -40,7 +40,7 @@ fn redis_program(name: &str, server: &Ours, arguments: &[&str]) -> Command {
     command
 }
 
-/// What redis-cli says.
+/// Runs redis-cli and returns its output.
 fn cli(server: &Ours, arguments: &[&str]) -> String {
     run(&mut redis_program("redis-cli", server, arguments), b"")
 }
@@ -131,7 +131,7 @@ fn redis_py_runs() {
     assert!(said.contains("checks passed"), "{said}");
 }
 
-/// Two stores of a cluster: one that leads, and one that does not.
+/// Returns the RESP addresses of the leader and of a follower.
 fn leader_and_follower(cluster: &Cluster) -> [SocketAddr; 2] {
     (1..=3).for_each(|id| cluster.wait_ready(id));
     let leader = cluster.leader(&[1]);

@@ -149,7 +149,7 @@ impl Cluster {
             None if !self.is_of_schedulers => {
                 vec![cluster, format!("--store-id={id}"), listen.into()]
             }
-            // A single one has nobody to talk to.
+            // A single member has no peers.
             None if members.len() == 1 => Vec::new(),
             None => vec![cluster, format!("--id={id}"), listen.into()],
         };
@@ -218,7 +218,7 @@ impl Cluster {
         Resp::connect(self.stores[&id].resp())
     }
 
-    /// Waits until a majority answers, and gives who leads as one of `witnesses` says.
+    /// Waits until a majority responds, and returns the leader according to one of `witnesses`.
     pub(crate) fn leader(&self, witnesses: &[u64]) -> u64 {
         loop {
             for witness in witnesses {

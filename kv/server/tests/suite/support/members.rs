@@ -9,7 +9,7 @@ use super::http;
 /// Asks the stores, until one answers.
 pub(crate) fn admin(cluster: &Cluster, request: &AdminRequest) -> Value {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    // Not the one that it is about, which may have no region.
+    // Skip the store being added or removed, which may have no region.
     let about = match request {
         AdminRequest::AddPeer { store, .. } | AdminRequest::RemovePeer { store, .. } => *store,
         _ => 0,
@@ -33,7 +33,7 @@ pub(crate) fn admin(cluster: &Cluster, request: &AdminRequest) -> Value {
     })
 }
 
-/// Asks one store once, and gives why it refuses; empty if it does not.
+/// Sends a request to one store, and returns the error message; empty on success.
 pub(crate) fn refusal(cluster: &Cluster, store: u64, request: &AdminRequest) -> String {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {

@@ -27,12 +27,12 @@ impl Process {
             let stderr = child.stderr.take().map(|mut it| it.read_to_string(&mut error));
             panic!("{name} ended instead of being ready ({stderr:?}): {error}");
         };
-        // What it says later must not fill the pipe.
+        // Drain later output, so that the pipe does not fill up.
         thread::spawn(move || lines.for_each(drop));
         (Process { child }, found)
     }
 
-    /// Its number.
+    /// The process id.
     pub(crate) fn id(&self) -> u32 {
         self.child.id()
     }
@@ -43,8 +43,8 @@ impl Process {
         self.child.wait().unwrap();
     }
 
-    /// Sends a signal by name. After one that stops the program, all its threads stand still: each
-    /// goes on until it is scheduled the next time, which takes a while on a busy machine.
+    /// Sends a signal by name. After `STOP`, waits until all threads have stopped: each stops only when it is next
+    /// scheduled, which takes a while on a busy machine.
     pub(crate) fn signal(&self, signal: &str) {
         let id = self.id().to_string();
         assert!(Command::new("kill").args(["-s", signal, &id]).status().unwrap().success());
@@ -67,14 +67,13 @@ impl Process {
         states.iter().all(|state| matches!(state, None | Some('T')))
     }
 
-    /// Sends a signal by name, and waits until it ends. Gives how, and what it said to stderr, if
-    /// that is piped.
+    /// Sends a signal by name and waits for the exit. Returns the exit status and stderr, which must be piped.
     pub(crate) fn end(self, signal: &str) -> (ExitStatus, String) {
         self.signal(signal);
         self.wait()
     }
 
-    /// Waits until it ends. Gives the same.
+    /// Waits for the exit. Returns the exit status and stderr.
     pub(crate) fn wait(mut self) -> (ExitStatus, String) {
         let mut log = String::new();
         self.child.stderr.take().unwrap().read_to_string(&mut log).unwrap();

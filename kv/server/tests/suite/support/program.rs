@@ -41,7 +41,7 @@ fn command_of(program: &str, path: &Path) -> Command {
     command
 }
 
-/// Starts it where it shall not start, and gives the line by which it says why; or that it is ready.
+/// Starts a server that is expected to fail. Returns its error line, or its ready line if it does start.
 pub(crate) fn complaint(path: &Path, flags: &[&str]) -> String {
     let mut child = command(path, flags).spawn().unwrap();
     let log = BufReader::new(child.stderr.take().unwrap());
@@ -77,7 +77,7 @@ impl Program {
         Program { process, ready }
     }
 
-    /// What the ready line says about a key.
+    /// Returns a field of the ready line.
     pub(crate) fn field(&self, key: &str) -> &str {
         let found =
             self.ready.split(' ').find_map(|word| word.strip_prefix(key)?.strip_prefix('='));
@@ -94,7 +94,7 @@ impl Program {
         self.process.end(signal)
     }
 
-    /// Waits until it ends by itself; see [`Process::wait`].
+    /// Waits for the server to exit; see [`Process::wait`].
     pub(crate) fn wait(self) -> (ExitStatus, String) {
         self.process.wait()
     }

@@ -23,7 +23,7 @@ pub(crate) struct Proxy {
 struct Shared {
     /// Whether bytes to the target, and from it, are held back.
     held: [watch::Sender<bool>; 2],
-    /// How long each piece is held, in milliseconds.
+    /// Delay of each forwarded piece, in milliseconds.
     delay_ms: AtomicU64,
     refusing: AtomicBool,
     cut: Notify,

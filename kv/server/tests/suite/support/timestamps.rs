@@ -18,7 +18,7 @@ pub(crate) struct Timestamps {
 }
 
 struct Shared {
-    /// The latest one that anybody has.
+    /// The latest timestamp that any client has received.
     latest: AtomicU64,
     all: Mutex<Vec<u64>>,
     /// When the call began that was answered last.

@@ -61,7 +61,7 @@ impl Writer {
         Writer { key, sent, answered, stop, thread: std::thread::spawn(body) }
     }
 
-    /// Waits until so many more are answered.
+    /// Waits until `more` further writes are acknowledged.
     pub(crate) fn wait(&self, more: u64) {
         let target = self.answered.load(Ordering::SeqCst) + more;
         while self.answered.load(Ordering::SeqCst) < target {
