@@ -29,8 +29,7 @@ const CONVERTED_FROM_MS: i64 = 1000;
 pub struct Reading {
     /// The wall clock.
     pub wall: Time,
-    /// Milliseconds since any fixed moment, which nobody sets. Time in which the machine was suspended
-    /// counts, if the system can tell.
+    /// Monotonic milliseconds since an arbitrary origin. Includes time in suspend, if the system reports it.
     pub running_ms: u64,
 }
 
@@ -38,7 +37,7 @@ pub struct Reading {
 #[derive(Clone, Debug, Default)]
 pub struct SteadyClock {
     last: Option<Reading>,
-    /// How much it is ahead of the wall clock.
+    /// Offset by which it is ahead of the wall clock.
     ahead: Offset,
     latest: Time,
 }

@@ -20,7 +20,7 @@ use crate::raw::span::for_keys;
 /// Bytes that a key counts beside its name and value: an estimate of its entry in the index.
 pub(crate) const KEY_OVERHEAD_BYTES: u64 = 64;
 
-/// Maximum count of the uses of a key, so that one that was hot long ago cools down soon.
+/// Cap on the use count of a key, so that a formerly hot key cools down soon.
 pub(crate) const USES_MAX: u32 = 255;
 
 /// The order in which keys are evicted.

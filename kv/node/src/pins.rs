@@ -1,7 +1,7 @@
 //! Views of the engine that backups read from: [`Pins`].
 //!
-//! A view keeps overwritten data on the disk, and its client may be gone. So there are few views, and one
-//! that nobody reads is dropped.
+//! A view keeps overwritten data on disk, and its client may be gone. So the number of views is limited, and idle ones
+//! are dropped.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

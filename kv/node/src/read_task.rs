@@ -79,7 +79,7 @@ pub(crate) struct TimedView {
 /// The next step of a scan.
 #[derive(Debug)]
 pub(crate) struct ScanTask {
-    /// What is read now: parts in the order of the scan.
+    /// The parts to read in this step, in scan order.
     pub(crate) parts: Vec<(Scan, TimedView)>,
     pub(crate) progress: ScanProgress,
     /// Tick at which the scan is given up, `u64::MAX` on a store that stands alone, and the maximum number

@@ -24,7 +24,7 @@ use crate::read_task::{ReadResult, ReadTask};
 #[derive(Debug)]
 pub struct Ready<R> {
     /// Messages to send now; what they promise is durable. A lost message is repeated by the node;
-    /// one that cannot be sent is reported by [`Report::Unsent`].
+    /// a failure to send is reported by [`Report::Unsent`].
     pub messages: Vec<(StoreId, StoreMessage)>,
     /// Batches for the log, reported by [`Report::Persisted`].
     pub log: Option<LogWrite>,

@@ -5,8 +5,8 @@
 //!                                                                  with ids from the scheduler
 //! ```
 //!
-//! Only leaders measure, and one region at a time. A split needs new ids, of which there is always a
-//! stock, so that it waits for nobody.
+//! Only leaders measure, one region at a time. New ids are allocated in advance, so that a split need not wait for
+//! them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

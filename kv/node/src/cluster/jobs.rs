@@ -187,7 +187,7 @@ impl<R> Job<R> {
 }
 
 impl<R> Jobs<R> {
-    /// No jobs. The life of the store is the upper half of the numbers that it gives.
+    /// Creates an empty table. The store's `life` forms the upper 32 bits of each job number.
     pub(super) fn new(life: u32) -> Jobs<R> {
         let next = (u64::from(life) << 32) + 1;
         Jobs { jobs: BTreeMap::new(), deadlines: BTreeMap::new(), next }

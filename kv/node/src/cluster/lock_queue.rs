@@ -36,7 +36,7 @@ struct Waiting {
     /// The engine's key that is locked.
     key: Key,
     until: Time,
-    /// What its client is told if it has waited in vain.
+    /// Outcome for the client if the wait times out.
     refusal: Outcome,
     /// Whether it locks the key in turn.
     locks: bool,
@@ -210,7 +210,7 @@ impl<R> Raft<R> {
         // A transaction's lock is a pair of its own; a hold is a part of the key's value.
         let is_locked = |(cf, key): &Key| match view.get(*cf, key) {
             Ok(Some(stored)) => !proto::keys::is_raw(key) || hold_of(&stored).is_some(),
-            // What cannot be read is found out by the request.
+            // The request itself will report a read error.
             Ok(None) | Err(_) => false,
         };
         for (key, number) in self.locks.first() {

@@ -145,8 +145,8 @@ impl<R> Raft<R> {
         }
     }
 
-    /// Learns from another store who leads a region that is not here. That store may not know yet that this
-    /// one has lost its peer, and name it: then nobody is known to lead, so that the question is asked again.
+    /// Records the leader of a remote region, as reported by another store. A stale report may name this store, which
+    /// has lost its peer; it is ignored, so that the lookup is retried.
     fn told_leader(&mut self, region: RegionId, leader: Peer) -> bool {
         leader.store != self.store.id() && self.directory.set_leader(region, Some(leader))
     }
@@ -156,8 +156,7 @@ impl<R> Raft<R> {
         self.store.region(id).is_some_and(|region| !region.peers.is_empty())
     }
 
-    /// Forgets that a store leads a region that is not here, or reaches the leader of one that is, so that
-    /// others are asked.
+    /// Forgets a store as the leader of a remote region, or as the relay for a local one, so that others are tried.
     pub(super) fn leads_no_more(&mut self, region: RegionId, store: StoreId) {
         if self.relays.get(&region) == Some(&store) {
             self.relays.remove(&region);
@@ -214,7 +213,7 @@ impl<R> Raft<R> {
         for (number, to, is_lost) in forwards {
             let Some(job) = self.jobs.get(number) else { continue };
             let number = match Job::is_read(job) {
-                // An answer of the old leader would come to a read that has gone on.
+                // Renumber, so that a late response from the old leader does not match the retried read.
                 true => self.jobs.renumber(number),
                 false => Some(number).filter(|_| is_lost),
             };
@@ -303,8 +302,8 @@ impl<R> Raft<R> {
         }
     }
 
-    /// Answers a store with the known regions of keys, if any. Only a store that has a peer of a
-    /// region, and hears its leader, names it: two that do not would tell each other of one that is gone.
+    /// Responds with the known regions of the keys, if any. A store names a leader only if it has a peer of the region
+    /// and hears from that leader; otherwise two stores could keep passing each other a stale one.
     fn locate_requested(&mut self, from: StoreId, keys: &[Bytes]) {
         let mut regions: Vec<(Region, Option<Peer>)> = Vec::new();
         for key in keys.iter().take(LOCATE_MAX) {
@@ -323,7 +322,7 @@ impl<R> Raft<R> {
         }
     }
 
-    /// Learns of regions that are elsewhere, and that another store reaches the leader of one that is here.
+    /// Records remote regions, and relays to the leaders of local ones.
     fn located(&mut self, from: StoreId, regions: Vec<(Region, Option<Peer>)>) {
         let mut is_news = false;
         for (region, leader) in regions.into_iter().take(LOCATE_MAX) {

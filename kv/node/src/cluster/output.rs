@@ -26,7 +26,7 @@ impl<R> Raft<R> {
             |message: proto::peer::PeerMessage| (message.to.store, StoreMessage::Peer(message));
         self.out.messages.extend(ready.messages.into_iter().map(to_store));
         if self.halted.is_some() {
-            // No write is reported any more, so no message depends on one that is not durable.
+            // Writes are no longer reported, so no message depends on a write that is not durable.
             return;
         }
         if !ready.logs.is_empty() {

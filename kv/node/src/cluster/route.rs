@@ -216,11 +216,11 @@ impl<R> Raft<R> {
         }
     }
 
-    /// Returns the store to which a request for a region is sent: its leader, or one that reaches it.
+    /// Returns the next hop for a request to a region: its leader, or a relay.
     pub(super) fn way_to(&self, region: RegionId, number: u64) -> Option<StoreId> {
         let leader = self.directory.leading_store(region);
         let leader = leader.filter(|it| *it != self.store.id() && !self.seems_lost(region, *it));
-        // What comes from another store is not relayed again, so that nothing goes round in a circle.
+        // A request from another store is not relayed again, to prevent loops.
         let relay = self.relays.get(&region).filter(|_| self.relayed_by(number).is_none());
         leader.or(relay.copied())
     }
@@ -239,8 +239,8 @@ impl<R> Raft<R> {
         (self.options.election_ticks / 2).max(SILENCE_TICKS_MIN)
     }
 
-    /// Whether this store has missed the leader of one of its regions for longer than an election takes: the
-    /// others may have one that this store does not hear.
+    /// Whether a local region has not heard from a leader for longer than an election takes: the other peers may have a
+    /// leader that this store cannot hear.
     pub(super) fn is_cut_off(&self, region: RegionId) -> bool {
         let limit = self.options.election_ticks.saturating_mul(2);
         let has_relay = self.relays.get(&region).is_some_and(|it| self.stores.is_connected(*it));

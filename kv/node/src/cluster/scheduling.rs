@@ -206,7 +206,7 @@ impl<R> Raft<R> {
         };
         match step.action {
             Action::TransferLeader { to } => {
-                // A refusal is repaired by the next step: the scheduler repeats it, or gives it up.
+                // On refusal, the scheduler retries the step or cancels it.
                 let _ = self.store.transfer_leader(id, to.id);
             }
             Action::AddLearner { peer } if region.peer(peer.id).is_none() => {

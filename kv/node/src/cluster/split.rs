@@ -342,7 +342,7 @@ impl Join {
     }
 }
 
-/// All answers, or an error: of a write, one that says that keys may have changed, if any may.
+/// Returns all responses, or an error. If a write may have changed any key, the error says so.
 fn unfailed<'a>(all: &[&'a Told], writes: bool) -> Result<Vec<&'a Response>, RequestError> {
     let errors = || all.iter().filter_map(|it| it.as_ref().err());
     let Some(first) = errors().next() else {
@@ -462,7 +462,7 @@ mod tests {
             };
             let commands: Vec<Command> = (0..12).map(|_| command(&mut random)).collect();
             let place = place(&Chunk::from(commands.clone()), region_of);
-            // A put of several keys is executed by itself, and ends the chunk before it.
+            // A multi-key put is executed separately, and ends the preceding chunk.
             whole += usize::from(matches!(place, Ok(Place::Atomic(_))));
             let Ok(Place::Several(mut split)) = place else { continue };
             split_apart += 1;

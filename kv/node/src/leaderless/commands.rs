@@ -1,8 +1,7 @@
 //! Commands of the raw API on convergent objects.
 //!
-//! A client of this API has no contexts. So a write replaces everything that is there, which the cluster reads
-//! before; and of concurrent values a read returns the one that was written last, or an error. The others are not
-//! lost before the next write: the API of objects returns all.
+//! Clients of this API have no contexts. So a write first reads all siblings and replaces them, and a read returns the
+//! last written sibling, or an error. The others remain until the next write: the object API returns them all.
 
 use bytes::Bytes;
 use dynamo::{Kind, Level, Object, Quorum, Seen, Update};

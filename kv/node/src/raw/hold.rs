@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A hold is part of the value of its key, so it splits, merges and moves with it. While it lasts, writes of the
-//! key wait, and so do reads, so that nobody sees a part of the changes; scans and counts do not. If the store that
+//! key wait, and so do reads, so that none sees a partial update; scans and counts do not. If the store that
 //! executes a chunk is lost, its holds are abandoned after a while. Then [`HoldAction::Resolve`] asks the first key:
 //! either the chunk is decided, and its changes are settled, or it never will be.
 
@@ -41,15 +41,15 @@ pub(crate) struct Hold {
     pub(crate) id: HoldId,
     /// The key that is held first, and whose hold tells what was decided.
     pub(crate) first: Key,
-    /// What was decided, if this is the hold of the first key.
+    /// The decided changes, if this is the hold of the first key.
     decided: Option<Vec<Change>>,
 }
 
-/// What becomes of a held key.
+/// The change to a held key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Change {
     pub(crate) key: Key,
-    /// The engine's value that it takes. `None`: it stays as it is.
+    /// The new value in the engine; `None` leaves it unchanged.
     pub(crate) value: Option<Bytes>,
 }
 

@@ -59,7 +59,7 @@ impl StateMachine for RawMachine {
         let (mut rest, mut batch_bytes) = (Vec::new(), 0);
         while let Some(timed) = commands.next() {
             if timed.begins_entry {
-                // What an entry may write does not depend on those before it.
+                // The write limit of an entry does not depend on earlier entries.
                 batch_bytes += std::mem::take(&mut writer.bytes);
                 if batch_bytes >= GROUP_BYTES {
                     rest.push(timed);
@@ -148,7 +148,7 @@ fn execute(
     let run = |writer: &mut Writer<'_>, command: &Command| match (writer.execute(command), command)
     {
         (Ok(response), _) => Ok(response),
-        // The only replica has nobody to fetch the data from, or to differ from.
+        // A sole replica has no peer to fetch the data from, or to diverge from.
         (Err(Error::Engine(error)), _) if error.is_unreadable() && is_only => {
             Ok(Error::Engine(error).into_response())
         }

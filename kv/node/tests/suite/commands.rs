@@ -1,4 +1,4 @@
-//! What each command does, alone and with others in a group, at times that the test chooses.
+//! Semantics of each command, alone and in a group, under a test-controlled clock.
 
 mod walk;
 
@@ -22,7 +22,7 @@ fn new_store() -> Store {
 }
 
 impl Store {
-    /// How many keys a column family has, expired or not.
+    /// Number of keys in a column family, including expired ones.
     fn stored(&self, cf: Cf) -> usize {
         self.engine.view().unwrap().keys(cf, Range::all(), Direction::Forward).count()
     }
@@ -430,7 +430,7 @@ fn pages_of_a_scan() {
     assert_eq!(run(Scan { start: b("b"), end: Some(b("d")), ..base }).0, ["b", "c"]);
 }
 
-/// What a model knows of a key.
+/// The reference model: value and expiry by key.
 type Model = BTreeMap<u8, (i64, Option<u64>)>;
 
 proptest! {

@@ -54,7 +54,7 @@ fn run(commands: &[Timed<Local>], group: usize) -> (Vec<Vec<Response>>, Vec<(Byt
             let each = executed.responses.into_iter().map(|it| it.expect("all keys are inside"));
             responses.extend(each);
             commands = executed.rest;
-            // What one replica remembers and another does not must not show either.
+            // Differences in the in-memory state of replicas must not be observable either.
             machine.reset(&engine).expect("memory can be read");
         }
     }

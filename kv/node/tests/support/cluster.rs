@@ -47,7 +47,7 @@ pub(crate) struct Cluster {
     pub(crate) messages: Vec<(u64, u64, StoreMessage)>,
     /// Raft messages, and others between peers, that were sent.
     pub(crate) peer_messages: u64,
-    /// Stores that others do not hear, and that hear nobody.
+    /// Stores that are isolated in both directions.
     pub(crate) silent: BTreeSet<u64>,
     /// A store whose messages to another one are lost.
     pub(crate) mute: Option<(u64, u64)>,
@@ -55,7 +55,7 @@ pub(crate) struct Cluster {
     pub(crate) starved: BTreeSet<u64>,
     pub(crate) answers: BTreeMap<u64, Outcome>,
     asked: u64,
-    /// The timestamp that the scheduler gives out next, if it answers.
+    /// The next timestamp that the scheduler allocates, if it responds.
     pub(crate) timestamp: Option<u64>,
     /// The transaction whose waits the scheduler calls a deadlock.
     pub(crate) victim: Option<Timestamp>,

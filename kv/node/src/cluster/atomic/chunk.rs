@@ -1,4 +1,4 @@
-//! What is known of an atomic chunk while it is executed: [`AtomicChunk`].
+//! Execution state of an atomic chunk: [`AtomicChunk`].
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
