@@ -238,8 +238,8 @@ impl<M: StateMachine> Applier<M> {
         }
     }
 
-    /// Applies entries of a region, up to the first one that concerns all of it, or until the batch is large.
-    /// Returns the later entries, which execute on the changed region, or after the batch.
+    /// Applies entries of a region, up to the first region-wide entry, or until the batch is large. Returns the
+    /// remaining entries, which execute on the changed region, or after the batch.
     fn apply(
         &mut self,
         entered: EntriesToApply<M::Local>,

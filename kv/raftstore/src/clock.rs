@@ -58,7 +58,7 @@ impl Offset {
 pub(crate) struct RegionClock {
     /// The latest time that is known to have been reached.
     latest: u64,
-    /// Time of the region minus that of this store's clock; `None` if nobody told it since the start.
+    /// Region time minus this store's clock; `None` if not learned since startup.
     offset: Option<Offset>,
     /// Time of the last command in the engine.
     executed: u64,

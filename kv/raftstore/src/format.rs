@@ -66,8 +66,7 @@ pub struct LocalState {
     /// Whether the peer was removed: no peer of this or a smaller id may be created again.
     pub tombstone: bool,
     /// The region when the peer was created, valid until the engine has a newer state; in a tombstone
-    /// the region when the peer was removed, or the one that it was merged into. No peers if nothing was known
-    /// of it.
+    /// the region when the peer was removed, or its merge target. Has no peers if the region was unknown.
     pub region: Region,
     /// In a tombstone the last entry that the peer knew to be committed.
     #[serde(default)]
@@ -113,7 +112,7 @@ pub enum MergeState {
     None,
     /// It will get the keys of this region, which is described as of the beginning.
     Target(Box<Region>),
-    /// It serves nobody: its keys belong to another region as soon as that one has committed the merge.
+    /// It serves no requests: its keys pass to the target once that has committed the merge.
     Source {
         /// The target.
         into: RegionId,

@@ -97,13 +97,12 @@ impl MergeState {
         }
     }
 
-    /// Whether the region serves nobody any more.
+    /// Whether the region is a merge source, and so no longer serves requests.
     pub(crate) fn is_source(&self) -> bool {
         matches!(self, MergeState::Source { .. })
     }
 
-    /// Whether a region may be merged into another one. If both begin to take the keys of each other, that of the
-    /// higher id gives way.
+    /// Whether a region may be merged into another one. If two try to absorb each other, the higher id yields.
     pub(crate) fn may_become_source(&self, own: RegionId, into: RegionId) -> bool {
         match self {
             MergeState::None => true,

@@ -10,7 +10,7 @@
 //! - A region was bootstrapped and is missing in the engine: it is created there.
 //! - A region was merged into another one and has a log: it becomes a tombstone.
 //! - A region was split, and the new ones are missing in the log: they begin there.
-//! - The engine has data of a peer that was removed, and the log one that was added since: the data is
+//! - The engine has data of a removed peer, and the log belongs to a peer added since: the data is
 //!   removed.
 
 use engine::{Cf, Direction, Engine};

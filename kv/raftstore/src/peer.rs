@@ -187,7 +187,7 @@ impl<L> Peer<L> {
         self.merge_step.filter(is_pending)
     }
 
-    /// Whether the region serves nobody, since its keys will belong to another one.
+    /// Whether the region has stopped serving requests, since it is being merged into another one.
     pub(crate) fn is_merged_away(&self) -> bool {
         self.merge.is_source() || self.pending_merge_step().is_some_and(|step| step.is_last)
     }
@@ -199,8 +199,8 @@ impl<L> Peer<L> {
 
     /// Counts ticks without a leader. Returns whether it is time to ask whether it is still a member.
     ///
-    /// The leader of a region that is merged away counts them too: nobody tells it that the merge is over
-    /// if its target passed that by a snapshot.
+    /// The leader of a merge source counts them too: it is not notified that the merge is over if its target skipped
+    /// the merge by a snapshot.
     pub(crate) fn is_stale(&mut self, stale_ticks: u32) -> bool {
         self.silent_ticks = match self.node.is_leader() && !self.merge.is_source() {
             true => 0,
@@ -255,7 +255,7 @@ impl<L> Peer<L> {
     pub(crate) fn met(&mut self, stranger: peer::Peer) {
         self.strangers.insert(stranger.id, stranger);
         if self.strangers.len() > STRANGERS_MAX {
-            // A member that is new here speaks again; nobody can keep it out by many names.
+            // A real new member will send again, so a flood of unknown ids cannot lock it out.
             let other = self.strangers.keys().copied().find(|id| *id != stranger.id);
             other.and_then(|id| self.strangers.remove(&id));
         }

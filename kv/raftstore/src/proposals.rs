@@ -138,7 +138,7 @@ impl<L> Proposals<L> {
         }
     }
 
-    /// Gives up proposals whose entry is no longer in the log. They are undetermined: another store may
+    /// Fails proposals whose entry is no longer in the log. They are undetermined: another store may
     /// still have the entry, become leader, and commit it.
     pub(crate) fn retain(
         &mut self,
@@ -157,7 +157,7 @@ impl<L> Proposals<L> {
         }
     }
 
-    /// Gives up commands whose deadline has passed at tick `now`.
+    /// Fails commands whose deadline has passed at tick `now`.
     pub(crate) fn expire(&mut self, now: u64, failed: &mut Vec<Failed>) {
         let before = failed.len();
         self.gathered.retain(|it| {
@@ -176,7 +176,7 @@ impl<L> Proposals<L> {
         self.len -= failed.len() - before;
     }
 
-    /// Gives up all commands: queued ones with the error, proposed ones as undetermined.
+    /// Fails all commands: queued ones with the error, proposed ones as undetermined.
     pub(crate) fn give_up(
         &mut self,
         gathered: &RegionError,
@@ -191,7 +191,7 @@ impl<L> Proposals<L> {
         self.len = 0;
     }
 
-    /// Gives up proposals up to `index` as undetermined: a snapshot replaced their entries.
+    /// Fails proposals up to `index` as undetermined: a snapshot replaced their entries.
     pub(crate) fn covered(&mut self, index: Index, failed: &mut Vec<Failed>) {
         while let Some(front) = self.proposed.pop_front_if(|front| front.id.index <= index) {
             for tag in front.tags.into_iter().flatten() {

@@ -100,7 +100,7 @@ impl Reads {
         due
     }
 
-    /// Gives up reads whose deadline has passed at tick `now`.
+    /// Fails reads whose deadline has passed at tick `now`.
     pub(crate) fn expire(&mut self, now: u64, failed: &mut Vec<Failed>) {
         let before = failed.len();
         let mut keep = |read: &ReadRequest| {
@@ -122,7 +122,7 @@ impl Reads {
         self.len -= failed.len() - before;
     }
 
-    /// Gives up all reads.
+    /// Fails all reads.
     pub(crate) fn give_up(&mut self, error: &RegionError, failed: &mut Vec<Failed>) {
         let asked = std::mem::take(&mut self.asked).into_values();
         let confirmed = std::mem::take(&mut self.confirmed).into_iter().map(|(_, reads)| reads);

@@ -48,7 +48,7 @@ impl<L> CommandRun<L> {
         loaded: &mut AppliedRegion,
     ) {
         // stage 2b
-        // The entry that opens a term is empty. What is no envelope is nobody's.
+        // The first entry of a term is empty. An entry without an envelope belongs to no request.
         let Some(envelope) = Envelope::decode(data) else { return };
         let count = envelope.commands.len();
         if envelope.epoch.version != loaded.state.region.epoch.version {

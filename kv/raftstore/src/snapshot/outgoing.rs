@@ -104,7 +104,7 @@ impl Outgoing {
         self.silent_ticks = 0;
         self.resend_ticks = match next.cmp(&self.next) {
             Ordering::Greater => 0,
-            // A later chunk came before the one that is needed, which is sent again with the next tick.
+            // A chunk arrived out of order: resend the missing one on the next tick.
             Ordering::Equal => u32::MAX,
             Ordering::Less => self.resend_ticks,
         };

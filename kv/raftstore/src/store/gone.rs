@@ -61,7 +61,7 @@ impl<M: StateMachine> Store<M> {
         self.tombstones.insert(region, retired);
     }
 
-    /// Whether the raft group of a region has ended here, and its keys still belong to nobody else.
+    /// Whether the raft group of a region has ended here, and no other region owns its keys yet.
     pub(super) fn is_retired(&self, region: RegionId) -> bool {
         self.tombstones.get(&region).is_some_and(|it| !it.tombstone)
     }
@@ -129,8 +129,8 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Answers a candidate that asks a removed peer for its vote with what that peer knew to be committed, which
-    /// includes its removal. Of two peers, the one that stays may not know yet that it needs no other vote.
+    /// Answers a vote request to a removed peer with that peer's last committed entry, which covers its removal. In a
+    /// group of two, the remaining peer may not know yet that it needs no other vote.
     pub(super) fn tell_committed(&mut self, message: &PeerMessage) {
         let PeerBody::Raft(raft) = &message.body else { return };
         let term = match raft.body {

@@ -1,4 +1,4 @@
-//! Hibernation: a region of which nothing is asked costs nothing.
+//! Hibernation: an idle region costs nothing.
 //!
 //! ```text
 //!  leader, idle for `hibernate_ticks`                    follower
@@ -29,8 +29,8 @@
 //!
 //! Raft's safety does not depend on ticks but for leases. A peer that wakes counts the ticks that passed
 //! (`raft::Node::skip_ticks`): a leader has no lease longer than without hibernation, and a follower's
-//! promise to elect nobody ends no earlier. Everything else is a matter of liveness: were a voter awake
-//! and its leader not, or a message of these lost, the voter's campaign wakes the others.
+//! promise not to vote ends no earlier. Everything else affects only liveness: if a voter is awake while its leader
+//! hibernates, or one of these messages is lost, the voter's campaign wakes the others.
 //!
 //! A peer that was removed while it hibernated hears nothing of that. So all that hibernate ask every
 //! `hibernation_check_ticks` whether they are still members, as those without a leader do.

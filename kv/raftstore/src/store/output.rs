@@ -340,7 +340,7 @@ impl<M: StateMachine> Store<M> {
         self.fail(failed);
     }
 
-    /// Gives up all requests of a removed peer.
+    /// Fails all requests of a removed peer.
     pub(super) fn give_up_all(&mut self, peer: &mut Peer<M::Local>) {
         let mut failed = Vec::new();
         let gone = RegionError::RegionNotFound { region: peer.region.id };

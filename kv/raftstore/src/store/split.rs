@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A follower that created the peer at once would need a snapshot of keys that it has. But the split may
-//! never come to this store: it may have got a snapshot of the region as it was later. So a message is
+//! never reach this store, which may get a later snapshot of the region instead. So a message is
 //! kept for [`EARLY_TICKS`] only, and creates the peer then, if it may.
 //!
 //! A peer that was created in this way has voted without the data. When the split is applied after all,
@@ -132,8 +132,7 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Keeps a message to an unknown region that may split off from one that is here. Returns it if it may
-    /// not.
+    /// Buffers a message to an unknown region that may split off from a local one. Otherwise returns the message.
     pub(super) fn keep_early(&mut self, message: PeerMessage) -> Option<PeerMessage> {
         let region = message.region;
         let is_part = message.epoch.version > Epoch::FIRST.version && !self.ranges.is_empty();
