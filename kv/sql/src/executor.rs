@@ -32,7 +32,7 @@ const WARNINGS_MAX: usize = 1024;
 /// Takes the row that is in the slots. Returns whether it wants more.
 type Consumer<'c, 'a> = &'c mut dyn FnMut(&mut Executor<'a>) -> Result<bool>;
 
-/// What a statement may use.
+/// Resources available to a statement.
 #[derive(Clone, Copy)]
 pub(crate) struct Resources<'a> {
     pub(crate) store: &'a Store,

@@ -1,4 +1,4 @@
-//! What the sessions of one server share: [`Instance`].
+//! State shared by the sessions of one server: [`Instance`].
 
 mod metrics;
 mod process;

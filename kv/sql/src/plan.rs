@@ -1,4 +1,4 @@
-//! What the planner hands to the executor: [`Plan`].
+//! The planner's output, which the executor runs: [`Plan`].
 //!
 //! A statement has one array of values, and each column of each table or intermediate result has its own [`Slot`] in
 //! it. An operator produces a row by filling its slots. So joins copy nothing and can be reordered freely, and a

@@ -35,7 +35,7 @@ const QUERIES_MAX: usize = 2048;
 /// The columns and rows of a table of `information_schema`.
 pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
 
-/// What a statement can refer to.
+/// The context in which the names of a statement are resolved.
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) catalog: &'a Catalog,

@@ -47,14 +47,14 @@ pub struct Rows {
     pub rows: Vec<Vec<Value>>,
 }
 
-/// What a statement did.
+/// Summary of a completed statement.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
     /// The number of rows that were changed, as MySQL counts them.
     pub affected_rows: u64,
     /// The number of rows that were set to the values that they had.
     pub unchanged_rows: u64,
-    /// The first value that `AUTO_INCREMENT` generated, or else the last one that was given, or 0.
+    /// The first value that `AUTO_INCREMENT` generated, or else the last explicit value, or 0.
     pub last_insert_id: u64,
     /// A summary for people, such as `Rows matched: 1  Changed: 1  Warnings: 0`.
     pub info: String,

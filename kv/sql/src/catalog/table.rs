@@ -1,4 +1,4 @@
-//! Definition of a table, and the keys that it gives to a row: [`Table`].
+//! Definition of a table, and the keys of its rows: [`Table`].
 
 use bytes::Bytes;
 use client::Timestamp;

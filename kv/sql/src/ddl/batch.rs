@@ -57,7 +57,7 @@ pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
     })
 }
 
-/// Compares each index with the rows, in one snapshot. Returns a description of each one that differs.
+/// Compares each index with the rows, in one snapshot. Returns a description of each inconsistent index.
 pub(crate) fn check_table(txn: &mut Txn, table: &Table) -> Result<Vec<String>> {
     let scan = |prefix| Cursor::new(KeyRange::with_prefix(prefix), false, None);
     let mut problems = Vec::new();

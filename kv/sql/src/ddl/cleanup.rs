@@ -1,4 +1,4 @@
-//! What schema changes leave behind: the keys of dropped objects, and the unfinished changes of dead servers.
+//! Cleanup after schema changes: the keys of dropped objects, and the unfinished changes of dead servers.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::store::Txn;
 /// The id, which no table has, whose owner deletes garbage.
 const GARBAGE_OWNER: u64 = 0;
 
-/// Settles the tables that nobody owns, and deletes garbage unless another server is doing so.
+/// Settles tables without an owner, and deletes garbage unless another server is doing so.
 pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
     for table in editor.store.current_catalog()?.tables.values().filter(|it| it.is_changing()) {
         if let Some(_ownership) = try_own(editor, table.id)? {

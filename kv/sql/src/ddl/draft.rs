@@ -193,7 +193,7 @@ pub(super) fn check_name(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Checks names, and returns one that occurs twice.
+/// Validates names, and returns the first duplicate.
 fn repeated<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Result<Option<&'a str>> {
     let mut seen = std::collections::HashSet::new();
     names.clone().try_for_each(check_name)?;

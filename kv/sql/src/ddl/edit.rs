@@ -62,7 +62,7 @@ impl Editor<'_> {
         Ok(result)
     }
 
-    /// Takes one step of a change of a table, unless somebody else has changed it. Returns the new definition.
+    /// Applies one step of a schema change, unless the table was changed concurrently. Returns the new definition.
     pub(super) fn step(
         &self,
         old: &Table,

@@ -27,7 +27,7 @@ impl Reservation {
         Reservation { total: self.total.clone(), limit: self.limit, own: 0 }
     }
 
-    /// Fails unless so many bytes are available.
+    /// Fails unless `bytes` more bytes fit within the limit.
     pub(super) fn check(&self, bytes: usize) -> Result<()> {
         if self.total.get() + bytes > self.limit {
             bail!(

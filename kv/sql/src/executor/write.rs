@@ -13,7 +13,7 @@ use crate::value::Value;
 /// The number of rows whose unique keys are fetched together.
 const BATCH_ROWS: usize = 256;
 
-/// What a writing statement did.
+/// Effects of a write statement.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Changes {
     /// The number of rows that it was given or has found.

@@ -10,7 +10,7 @@ use crate::session::VERSION;
 use crate::value::time::{self, DAY, HOUR, MINUTE, SECOND};
 use crate::value::{Length, Type, Value};
 
-/// Numbers of collations. `utf8mb4_general_ci` is the one that all clients know as UTF-8.
+/// Collation ids. All clients recognize `utf8mb4_general_ci` as UTF-8.
 const UTF8: u8 = 45;
 const BINARY: u8 = 63;
 

@@ -18,7 +18,7 @@ use crate::value::Value;
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
 
-/// What is known about a statement beside its tree: see [`Parsed`].
+/// Properties of a statement besides its syntax tree: see [`Parsed`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct Request<'a> {
     pub(super) parameters: &'a [Value],

@@ -13,7 +13,7 @@ const FROZEN_PAUSE: Duration = Duration::from_millis(20);
 /// Maximum number of savepoints of a transaction.
 const SAVEPOINTS_MAX: usize = 65_536;
 
-/// What a statement does to rows.
+/// The kind of row access that a statement needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {
     Read,

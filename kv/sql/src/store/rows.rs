@@ -77,7 +77,7 @@ impl Row {
 }
 
 impl Txn {
-    /// Gives values the key of a new row.
+    /// Creates a row from values, deriving or generating its key.
     pub(crate) fn new_row(&self, table: &Table, values: Vec<Value>) -> Result<Row> {
         let generate = || -> Result<Bytes> {
             let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 0, 1)?);

@@ -214,7 +214,7 @@ pub(crate) enum Show {
     Warnings,
 }
 
-/// What `SHOW` lists from `information_schema`.
+/// The objects that `SHOW` lists from `information_schema`.
 #[derive(Debug)]
 pub(crate) enum Subject {
     Databases,

@@ -1,4 +1,4 @@
-//! Conversion of values to a type. `CAST` takes the nearest value; a column refuses one that has lost something.
+//! Conversion of values to a type. `CAST` takes the nearest value; a column rejects a lossy conversion.
 
 use bigdecimal::{BigDecimal, RoundingMode, Signed};
 
@@ -143,7 +143,7 @@ fn to_bytes(value: &Value, length: Length) -> Converted {
     (bytes.into(), loss)
 }
 
-/// Finds a word by itself or by its number.
+/// Finds a word by its text or by its 1-based number.
 fn position(words: &[String], value: &Value) -> Option<usize> {
     if let Value::Int(number) = value {
         return usize::try_from(number - 1).ok().filter(|at| *at < words.len());

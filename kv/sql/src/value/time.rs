@@ -28,7 +28,7 @@ pub(crate) fn of_day(moment: NaiveDateTime) -> i64 {
     to_micros(moment).rem_euclid(DAY)
 }
 
-/// Returns the smallest step of a time with so many fractional digits.
+/// Returns the resolution in microseconds of a time with `digits` fractional digits.
 pub(crate) fn resolution(digits: u8) -> i64 {
     10_i64.pow(6 - u32::from(digits.min(6)))
 }

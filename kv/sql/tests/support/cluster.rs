@@ -1,5 +1,5 @@
 //! A cluster in memory and in virtual time, with the real transaction commands. Requests are executed at once, on the
-//! thread that sends them. Time passes only when somebody sleeps.
+//! thread that sends them. Time advances only during sleeps.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
@@ -32,7 +32,7 @@ pub(crate) struct Stores {
     changed: Notify,
 }
 
-/// What a server is about to do.
+/// The next action of a server.
 pub(crate) enum Event<'a> {
     /// It sends a request, which is lost unless the observer returns true.
     Send(&'a Request),
