@@ -276,7 +276,8 @@ impl Client {
         let Inner { servers, regions, .. } = &*self.inner;
         for _ in 0..REDIRECTS_MAX {
             let Some((region, leader)) = regions.of_key(key) else {
-                self.learn_region(key, stage).await?;
+                *stage = Stage::Waiting(None);
+                self.learn_region(key).await?;
                 continue;
             };
             let request = Request::InRegion(InRegion { region, request: request.clone() });
@@ -294,7 +295,7 @@ impl Client {
     }
 
     /// Looks up the region of a key, unless another lookup is in flight.
-    async fn learn_region(&self, key: &Bytes, stage: &mut Stage) -> Option<()> {
+    async fn learn_region(&self, key: &Bytes) -> Option<()> {
         let Inner { servers, regions, .. } = &*self.inner;
         let server = servers.current();
         if !server.has_regions() || !regions.may_locate() {
@@ -302,6 +303,8 @@ impl Client {
         }
         let locate = Request::Admin(admin::Request::Locate { key: key.clone() });
         let call = Call { writes: false, timeout: self.timeout(), server: None };
+        // The caller's request has not been sent, whatever becomes of this one.
+        let stage = &mut Stage::Waiting(None);
         match self.attempt(&server, &Message::Request(locate), call, stage).await {
             Ok(Response::Admin(admin::Response::Located(located))) => regions.located(located),
             _ => return None,

@@ -262,7 +262,14 @@ impl Transaction {
     }
 
     fn change(&mut self, key: Bytes, op: Op) {
-        let is_locked = self.writes.get(&key).is_some_and(|it| it.is_locked);
+        let earlier = self.writes.get(&key);
+        let is_locked = earlier.is_some_and(|it| it.is_locked);
+        // Stores check an insert against the state before the transaction.
+        let op = match (earlier.map(|it| &it.op), op) {
+            (Some(Op::Delete), Op::Insert(value)) => Op::Put(value),
+            (Some(Op::Insert(_)), Op::Put(value)) => Op::Insert(value),
+            (_, op) => op,
+        };
         self.writes.insert(key, Change { op, is_locked });
     }
 

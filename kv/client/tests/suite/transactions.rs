@@ -136,3 +136,18 @@ async fn space_stops_growing_only_if_garbage_is_collected() {
     println!("bytes every ten minutes: {with:?} with collection, {without:?} without");
     assert!(with[5] < with[0] * 11 / 10 && without[5] > with[5] * 5);
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_insert_may_follow_a_delete_and_is_checked_despite_a_later_put() {
+    let (txns, _) = Stores::new().client(None);
+    set(&txns, CommitProtocol::OnePhase, KEYS[0], "old").await;
+    let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
+    txn.delete("a");
+    txn.insert("a", "new");
+    txn.commit().await.unwrap();
+    let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
+    txn.insert("b", "new");
+    txn.put("b", "newer");
+    assert!(matches!(txn.commit().await, Err(Error::Conflict { .. })));
+    assert_eq!(get(&txns, KEYS[0]).await, ["new", "old"]);
+}
