@@ -15,7 +15,7 @@ use proto::txn::Timestamp;
 
 use super::atomic::AtomicChunk;
 use super::split::Split;
-use crate::raw::command::{Chunk, Command};
+use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::scan::Scan;
 use crate::read_task::{ScanProgress, TimedView};
 
@@ -154,6 +154,17 @@ impl<R> Job<R> {
                 Command::Write(write) => write.returns_value(),
             }),
             work => matches!(work, JobWork::Scan { .. }),
+        }
+    }
+
+    /// Whether it takes a lock, for which it may wait in the leader's queue.
+    pub(super) fn may_wait(&self) -> bool {
+        let JobWork::Commands { chunk, .. } = &self.work else { return false };
+        match &chunk.commands[..] {
+            [Command::Write(Write::Txn(step))] => {
+                matches!(&step.write, proto::txn::Write::PessimisticLock(lock) if lock.wait_ms > 0)
+            }
+            commands => matches!(commands, [Command::Write(Write::Hold(_))]),
         }
     }
 

@@ -44,6 +44,8 @@ pub(super) struct Forward {
     pub(super) operation: Operation,
     /// Whether its answer may contain values.
     pub(super) returns_values: bool,
+    /// Whether it may wait for a lock.
+    pub(super) may_wait: bool,
 }
 
 /// An unanswered question to another store.
@@ -96,7 +98,12 @@ impl<R> Raft<R> {
     pub(super) fn send_outbox(&mut self, outbox: Outbox) {
         for (to, StoreRequests { forwards, reads }) in outbox.by_store {
             let (mut jobs, mut operations, mut bytes) = (Vec::new(), Vec::new(), 0);
-            for Forward { region, number, operation, returns_values } in forwards {
+            for Forward { region, number, operation, returns_values, may_wait } in forwards {
+                // The operations of a message are answered together, and the lock's holder may wait for one of them.
+                if may_wait {
+                    self.send_forward(to, vec![(region, number)], vec![operation]);
+                    continue;
+                }
                 let size = operation.bytes() + if returns_values { ANSWER_BYTES } else { 0 };
                 if bytes + size > FORWARD_BYTES_MAX && !operations.is_empty() {
                     let jobs = std::mem::take(&mut jobs);

@@ -386,7 +386,7 @@ impl<R> Raft<R> {
     ) {
         let limit = self.store.entry_bytes_max();
         let Some(job) = self.jobs.get_mut(number) else { return };
-        let returns_values = job.returns_values();
+        let (returns_values, may_wait) = (job.returns_values(), job.may_wait());
         let operation = match &mut job.work {
             JobWork::Commands { chunk, encoded } => {
                 Operation::Commands(encoded.clone().unwrap_or_else(|| encode_chunk(chunk)))
@@ -409,7 +409,7 @@ impl<R> Raft<R> {
             return self.finish(number, Err(RequestError::Refused(error.to_string())));
         }
         job.state = JobState::Forwarded;
-        outbox.forward(leader, Forward { region, number, operation, returns_values });
+        outbox.forward(leader, Forward { region, number, operation, returns_values, may_wait });
     }
 
     /// Routes a scan: the next regions are read on this store, or the first one by its leader.

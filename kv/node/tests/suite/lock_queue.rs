@@ -5,7 +5,7 @@ use proto::outcome::{Response, Time};
 use proto::peer::RegionId;
 use proto::txn::{self, KeyError, PessimisticLock, Timestamp};
 use raft::ReadMode;
-use tinykv_node::Chunk;
+use tinykv_node::{Chunk, Request};
 
 use crate::cluster::{Cluster, STORES, UNLIMITED};
 
@@ -110,4 +110,17 @@ fn a_deadlock_with_the_next_holder_of_a_lock_is_found() {
     let wait = txn::WaitFor { waiter: Timestamp(60), holder: Timestamp(20), key: KEY };
     let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
     assert_eq!(response(&cluster, victim), Some(txn::Response::Failed(vec![deadlock])));
+}
+
+#[test]
+fn a_forwarded_request_that_waits_delays_no_other() {
+    let mut cluster = led();
+    let follower = cluster.leader(1) % 3 + 1;
+    cluster.ask(follower, lock(10, 0));
+    let op = lock(20, 1000).into();
+    let waits = Request { op, region: None, may_redirect: false, deadline_ticks: 100, reply: 1000 };
+    cluster.node(follower).request(waits);
+    let other = cluster.ask(follower, unlock(30));
+    assert_eq!(response(&cluster, 1000), None);
+    assert_eq!(response(&cluster, other), Some(txn::Response::Done));
 }
