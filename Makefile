@@ -233,6 +233,19 @@ bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench
 	kv/server/bench/etcd.sh
 
+bench-txn: ## transactions by kind of commit, and under contention (CLIENTS='1 16 64' SIZES='1 5')
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/txn.sh
+
+bench-grpc: ## TiKV's client on a cluster of three, beside a stub and the native client (RUNS=5 CLIENTS=50)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench
+	kv/server/bench/grpc.sh
+
+bench-garage: ## compare a leaderless cluster with Garage (needs garage and wrk; RUNS=5 CLIENTS='1 16 64')
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(PYTHON) kv/server/bench/garage.py
+
 bench-tls: ## writes and reads of a cluster of three, with and without TLS (RUNS=5 CLIENTS=64)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/bench/tls.sh

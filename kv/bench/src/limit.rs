@@ -225,7 +225,8 @@ impl Limited {
     fn under_limit(&self, memory_mib: u64, action: &str) -> Result<(Figures, ExitStatus)> {
         let program = std::env::current_exe()?;
         let mut process = Command::new("sh")
-            .args(["-c", "ulimit -d $1; shift; exec \"$@\"", "sh"])
+            // Stacks count as data, and RocksDB starts many threads.
+            .args(["-c", "ulimit -s 1024; ulimit -d $1; shift; exec \"$@\"", "sh"])
             .arg((memory_mib << 10).to_string())
             .arg(&program)
             .args(["limited", "--action", action, "--backend", self.backend.name])

@@ -8,6 +8,7 @@
 #   RUNS=5 SECONDS_EACH=5 CLIENTS="1 64 256" DIR=/data kv/server/bench/etcd.sh
 #   REGIONS="1 10 100" CLIENTS=64 kv/server/bench/etcd.sh                # does throughput fall with regions?
 #   CLIENTS="" READ_CLIENTS="1 64" TINYKV_FLAGS=--lease-reads kv/server/bench/etcd.sh       # reads alone
+#   TXN_CLIENTS="1 16 64" kv/server/bench/etcd.sh        # also transactions that read and write a key; conflicts are errors
 #
 # etcd's clients ask its leader, as tinykv's do. A ratio above 1.00: tinykv is ahead.
 set -eu
@@ -77,10 +78,7 @@ measure() {
     each CONT $etcd_pids $pids
 }
 
-median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)] + a[int(m + 0.5)]) / 2 }'; }
-column() { cut -d' ' -f"$2" "$1" | median; }
-
-printf '%7s %-4s %8s | %9s %9s %7s | %9s %9s %7s | %9s %9s %7s | %s\n' \
+printf '%7s %-6s %8s | %9s %9s %7s | %9s %9s %7s | %9s %9s %7s | %s\n' \
     regions op clients tinykv/s etcd/s ratio 't p50us' 't p99us' 't cpu' 'e p50us' 'e p99us' 'e cpu' errors
 row() {
     : >"$work/ours"; : >"$work/theirs"
@@ -95,7 +93,7 @@ row() {
         run=$((run + 1))
     done
     rate=$(column "$work/ours" 4) other=$(column "$work/theirs" 4)
-    printf '%7s %-4s %8s | %9.0f %9.0f %7.2f | %9.0f %9.0f %7.1f | %9.0f %9.0f %7.1f | %s\n' "$regions" "$1" "$2" "$rate" "$other" \
+    printf '%7s %-6s %8s | %9.0f %9.0f %7.2f | %9.0f %9.0f %7.1f | %9.0f %9.0f %7.1f | %s\n' "$regions" "$1" "$2" "$rate" "$other" \
         "$(echo "$rate $other" | awk '{ print ($2 > 0) ? $1 / $2 : 0 }')" \
         "$(column "$work/ours" 5)" "$(column "$work/ours" 6)" "$(column "$work/ours" 8)" \
         "$(column "$work/theirs" 5)" "$(column "$work/theirs" 6)" "$(column "$work/theirs" 8)" \
@@ -107,5 +105,6 @@ for count in $REGIONS; do
     start_cluster 3 "$count" --advertise-peer-addr= $TINYKV_FLAGS
     for clients in $CLIENTS; do row put "$clients"; done
     for clients in $READ_CLIENTS; do row get "$clients"; done
+    for clients in ${TXN_CLIENTS:-}; do row update "$clients"; done
     stop_cluster
 done

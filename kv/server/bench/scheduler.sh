@@ -33,8 +33,8 @@ for clients in $CLIENTS; do
     printf '%10s | %12.0f %9.0f %9.0f\n' "$clients" "$(figure per_second)" "$(figure p50)" "$(figure p99)"
 done
 
-# The region of a key: its id, first key, end, and the store of its leader.
-locate() { tinykv admin locate "$1" | awk 'NR == 2 { print $1, $2, $3, $4 }'; }
+# The region of a key: its id, and the store of its leader.
+locate() { tinykv --json admin locate "$1" >"$work/region" && echo "$(figure id region) $(figure leader_store region)"; }
 
 # Splits the region of a key there.
 split() {
@@ -48,7 +48,7 @@ move() {
     # shellcheck disable=SC2046
     set -- $(locate "$1")
     for store in 1 2 3 4; do
-        tinykv admin move-peer "$1" --from "$4" --to "$store" && return
+        tinykv admin move-peer "$1" --from "$2" --to "$store" && return
     done
 }
 
@@ -63,7 +63,8 @@ for event in nothing split move; do
     count=0
     while [ $event != nothing ] && [ $count -lt "$EVENTS" ] && kill -0 $load 2>/dev/null; do
         count=$((count + 1))
-        $event "$(printf 'key:%012d' $((count * 100000 / (EVENTS + 1))))" >"$work/event" 2>&1
+        $event "$(printf 'key:%012d' $((count * 100000 / (EVENTS + 1))))" >"$work/event" 2>&1 ||
+            { cat "$work/event" >&2; exit 1; }
         until is_done; do sleep 0.1; done
     done
     wait $load || echo 'some writes failed:'

@@ -69,3 +69,8 @@ figure() { tr '{,' '\n\n' <"$work/${2:-report}" | sed -n "s/.*\"$1\": *\([0-9.]*
 
 # The worst tenth of a second in the last report, as a part of RATE.
 dip() { figure slowest_100ms | awk -v rate="$RATE" '{ printf "%.2f", $1 / rate * 10 }'; }
+
+median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)] + a[int(m + 0.5)]) / 2 }'; }
+
+# column FILE NUMBER: the median of a column.
+column() { cut -d' ' -f"$2" "$1" | median; }

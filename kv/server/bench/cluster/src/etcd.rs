@@ -1,7 +1,7 @@
 //! As much of etcd's API as the load needs. The messages name the fields that are used; protobuf
 //! skips the others. Field numbers are those of etcd's `rpc.proto`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use prost::Message;
 use tonic::client::Grpc;
@@ -35,8 +35,44 @@ struct RangeResponse {
 
 #[derive(Clone, PartialEq, Message)]
 struct KeyValue {
+    #[prost(int64, tag = "3")]
+    mod_revision: i64,
     #[prost(bytes = "bytes", tag = "5")]
     value: Bytes,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnRequest {
+    #[prost(message, repeated, tag = "1")]
+    compare: Vec<Compare>,
+    #[prost(message, repeated, tag = "2")]
+    success: Vec<RequestOp>,
+}
+
+/// The [`Compare::target`] that stands for the revision of the last change.
+const TARGET_MOD: i32 = 2;
+
+/// Without further fields: a test for equality.
+#[derive(Clone, PartialEq, Message)]
+struct Compare {
+    #[prost(int32, tag = "2")]
+    target: i32,
+    #[prost(bytes = "bytes", tag = "3")]
+    key: Bytes,
+    #[prost(int64, optional, tag = "6")]
+    mod_revision: Option<i64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct RequestOp {
+    #[prost(message, optional, tag = "2")]
+    put: Option<PutRequest>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct TxnResponse {
+    #[prost(bool, tag = "2")]
+    succeeded: bool,
 }
 
 /// A connection to a member.
@@ -58,9 +94,25 @@ impl Etcd {
     }
 
     pub(crate) async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>> {
+        Ok(self.read(key).await?.map(|it| it.value))
+    }
+
+    /// Reads a key, and sets it unless it has changed meanwhile.
+    pub(crate) async fn update(&mut self, key: Bytes, value: Bytes) -> Result<()> {
+        let mod_revision = Some(self.read(key.clone()).await?.map_or(0, |it| it.mod_revision));
+        let request = TxnRequest {
+            compare: vec![Compare { target: TARGET_MOD, key: key.clone(), mod_revision }],
+            success: vec![RequestOp { put: Some(PutRequest { key, value }) }],
+        };
+        let response: TxnResponse = self.call(request, "/etcdserverpb.KV/Txn").await?;
+        ensure!(response.succeeded, "the key has changed");
+        Ok(())
+    }
+
+    async fn read(&mut self, key: Bytes) -> Result<Option<KeyValue>> {
         let request = RangeRequest { key };
         let mut response: RangeResponse = self.call(request, "/etcdserverpb.KV/Range").await?;
-        Ok(response.kvs.pop().map(|it| it.value))
+        Ok(response.kvs.pop())
     }
 
     async fn call<Q, R>(&mut self, request: Q, path: &'static str) -> Result<R>

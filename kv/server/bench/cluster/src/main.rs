@@ -3,9 +3,10 @@
 //! requests a second, the median and the 99th percentile in microseconds, errors, and the
 //! microseconds of processor time that the servers spent for a request (0: no `--pids`).
 //!
-//! `etcd.sh` beside this crate runs both, in turns.
+//! `etcd.sh` and `grpc.sh` beside this crate run the comparisons.
 
 mod etcd;
+mod target;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -13,11 +14,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use clap::{Parser, ValueEnum};
-use client::{Client, Options, Raw};
+use clap::Parser;
 use hdrhistogram::Histogram;
 
-use etcd::Etcd;
+use target::{Kind, Op, Target};
 
 /// Measures a cluster.
 #[derive(Clone, Debug, Parser)]
@@ -54,60 +54,6 @@ struct Args {
     pids: Vec<u32>,
 }
 
-/// What is measured.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Kind {
-    /// tinykv, by its native protocol
-    Tinykv,
-    /// etcd 3, by gRPC
-    Etcd,
-}
-
-/// A kind of request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Op {
-    /// A write
-    Put,
-    /// A linearizable read
-    Get,
-}
-
-/// A connection.
-#[derive(Clone)]
-enum Target {
-    Tinykv(Raw),
-    Etcd(Etcd),
-}
-
-impl Target {
-    async fn connect(args: &Args) -> Result<Target> {
-        match args.target {
-            Kind::Tinykv => {
-                let options = Options { timeout: Duration::from_secs(10), ..Options::default() };
-                Ok(Target::Tinykv(Client::connect(args.addr.as_str(), options).await?.raw()))
-            }
-            Kind::Etcd => {
-                let first = args.addr.split(',').next().context("no address")?;
-                Ok(Target::Etcd(Etcd::connect(first).await?))
-            }
-        }
-    }
-
-    async fn put(&mut self, key: Bytes, value: Bytes) -> Result<()> {
-        match self {
-            Target::Tinykv(raw) => Ok(raw.put(key, value).await?),
-            Target::Etcd(etcd) => etcd.put(key, value).await,
-        }
-    }
-
-    async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>> {
-        match self {
-            Target::Tinykv(raw) => Ok(raw.get(key).await?),
-            Target::Etcd(etcd) => etcd.get(key).await,
-        }
-    }
-}
-
 /// What the clients share.
 struct Shared {
     args: Args,
@@ -128,7 +74,7 @@ fn main() -> Result<()> {
 async fn run(args: Args) -> Result<()> {
     let mut connections = Vec::new();
     for _ in 0..args.connections.min(args.clients).max(1) {
-        connections.push(Target::connect(&args).await?);
+        connections.push(Target::connect(args.target, &args.addr).await?);
     }
     if args.op == Op::Get {
         fill(&args, &connections).await?;
@@ -196,7 +142,7 @@ async fn fill(args: &Args, connections: &[Target]) -> Result<()> {
             let (value, keys) = (value.clone(), args.keys);
             tokio::spawn(async move {
                 for number in (task..keys).step_by(256) {
-                    target.put(key(number), value.clone()).await?;
+                    target.run(Op::Put, key(number), value.clone()).await?;
                 }
                 Ok::<_, anyhow::Error>(())
             })
@@ -229,10 +175,7 @@ async fn client(number: u64, mut target: Target, shared: Arc<Shared>) -> Histogr
             random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
         let key = key((random >> 33) % shared.args.keys);
         let started = Instant::now();
-        let result = match shared.args.op {
-            Op::Put => target.put(key, value.clone()).await,
-            Op::Get => target.get(key).await.map(drop),
-        };
+        let result = target.run(shared.args.op, key, value.clone()).await;
         if !shared.measuring.load(Ordering::Relaxed) {
             continue;
         }
