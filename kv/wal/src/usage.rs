@@ -15,7 +15,7 @@ impl Usage {
 
     pub(crate) fn sub(&mut self, seq: u32, bytes: u64) {
         if let Some(live) = self.live.get_mut(&seq) {
-            *live = live.checked_sub(bytes).expect("no more leaves a segment than came in");
+            *live = live.checked_sub(bytes).expect("a segment never releases more than it took");
             if *live == 0 {
                 self.live.remove(&seq);
             }
