@@ -104,6 +104,7 @@ fn read(files: &Files) -> Result<Hints> {
 /// Checks that each stage has hints, and that what they name is there.
 pub(super) fn tidy(tree: &Files, stages: &[Stage]) -> Result<Vec<Finding>> {
     let hints = read(tree)?;
+    let sources = super::solution::marked(tree).collect::<Result<Vec<_>>>()?;
     let mut findings = Vec::new();
     let mut find = |what: String| findings.push(Finding::new(Path::new(FILE), 0, what));
     for stage in stages {
@@ -117,8 +118,7 @@ pub(super) fn tidy(tree: &Files, stages: &[Stage]) -> Result<Vec<Finding>> {
             .filter_map(|folder| tree.get(&folder.join(format!("tests/stage_{}.rs", stage.name))));
         let suites: Vec<_> = suites.map(|text| String::from_utf8_lossy(text)).collect();
         let mut code = String::new();
-        for marked in super::solution::marked(tree) {
-            let (_, marked) = marked?;
+        for (_, marked) in &sources {
             let names = marked.stubs(&stage.name);
             names.for_each(|name| code.push_str(&format!("{name}\n")));
         }
