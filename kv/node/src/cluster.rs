@@ -336,7 +336,6 @@ impl<R> Raft<R> {
         self.pins.expire(self.now);
         self.confirmed.expire(self.ticks);
         self.end_lock_waits();
-        self.follow_holders();
         self.expire();
         self.check_room();
         self.check_damage();

@@ -1,20 +1,21 @@
 //! Requests that wait for the locks of transactions, or for keys that are held: [`LockQueue`].
 //!
 //! A request for a pessimistic lock that meets the lock of another transaction is executed again when that one is
-//! gone, if its client agreed to wait. Of those that wait for the same key one is executed at a time, the oldest
-//! first: the others would only meet its lock. The same goes for atomic chunks that need a key which is held for
-//! another one; whatever else waits for such a key is executed as soon as it is free.
+//! gone, if its client agreed to wait. Of those that wait for the same key one is executed at a time: the others would
+//! only meet its lock. The oldest transaction goes first, since it is the most likely to hold locks that others need.
+//! Atomic chunks that need a key which is held for another one take turns in the order of their arrival; whatever
+//! else waits for such a key is executed as soon as it is free.
 //!
-//! A transaction that still waits at the next tick is reported to the scheduler, which detects deadlocks over all
-//! regions, and again when the lock has passed to another one. The one that would close a cycle is refused.
+//! Waits are reported to the scheduler, which detects deadlocks over all regions, and again when the lock has passed to
+//! another transaction. The one that would close a cycle is refused.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use bytes::Bytes;
 use engine::Cf;
 use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response, Time};
-use proto::txn::{KeyError, Response as TxnResponse, WaitFor, Write as Step};
+use proto::txn::{KeyError, Response as TxnResponse, Timestamp, WaitFor, Write as Step};
 
 use super::Raft;
 use super::jobs::{JobState, JobWork};
@@ -42,9 +43,19 @@ struct Waiting {
     locks: bool,
     /// Whether it is being executed again.
     is_executed: bool,
-    /// Its edge in the wait-for graph, and whether that was sent to the scheduler.
-    edge: Option<WaitFor>,
-    is_reported: bool,
+    /// `None` unless it is a request of a transaction.
+    edge: Option<Edge>,
+}
+
+/// An edge of the wait-for graph.
+#[derive(Debug)]
+struct Edge {
+    wait: WaitFor,
+    /// Whether the waiter asks for its primary key. Then it rarely holds a lock, so a deadlock is unlikely, and the
+    /// report can wait for the next tick. This keeps the queue of a hot key from flooding the scheduler.
+    is_first_lock: bool,
+    /// Tick at which the edge was found; `None` once it is reported.
+    unreported_since: Option<u64>,
 }
 
 impl LockQueue {
@@ -62,14 +73,27 @@ impl LockQueue {
         self.is_due |= self.waiting.remove(&number).is_some();
     }
 
-    /// Takes the oldest wait that the scheduler does not know, with its job.
-    pub(super) fn take_unreported(&mut self) -> Option<(u64, WaitFor)> {
-        let mut waiting =
-            self.waiting.iter_mut().filter(|(_, it)| !it.is_executed && !it.is_reported);
+    /// Takes the oldest wait whose report is due, with its job.
+    pub(super) fn take_unreported(&mut self, ticks: u64) -> Option<(u64, WaitFor)> {
+        let mut waiting = self.waiting.iter_mut().filter(|(_, it)| !it.is_executed);
         waiting.find_map(|(number, it)| {
-            it.is_reported = true;
-            Some((*number, it.edge.clone()?))
+            let edge = it.edge.as_mut()?;
+            edge.unreported_since.take_if(|since| !edge.is_first_lock || *since < ticks)?;
+            Some((*number, edge.wait.clone()))
         })
+    }
+
+    /// Points the edges at the present holders of their locks.
+    fn follow_holders(&mut self, ticks: u64, holder_of: impl Fn(&Bytes) -> Option<Timestamp>) {
+        let mut holders = HashMap::new();
+        for edge in self.waiting.values_mut().filter_map(|it| it.edge.as_mut()) {
+            let wait = &mut edge.wait;
+            if let Some(holder) = *holders.entry(wait.key.clone()).or_insert_with_key(&holder_of)
+                && ![wait.holder, wait.waiter].contains(&holder)
+            {
+                (wait.holder, edge.unreported_since) = (holder, Some(ticks));
+            }
+        }
     }
 
     fn add(&mut self, number: u64, waiting: Waiting) {
@@ -82,7 +106,9 @@ impl LockQueue {
     fn first(&self) -> Vec<(Key, u64)> {
         let executed = self.waiting.values().filter(|it| it.is_executed);
         let mut seen: HashSet<&Key> = executed.map(|it| &it.key).collect();
-        let first = self.waiting.iter().filter(|(_, it)| !it.locks || seen.insert(&it.key));
+        let mut by_age: Vec<_> = self.waiting.iter().collect();
+        by_age.sort_by_key(|(_, it)| it.edge.as_ref().map(|edge| edge.wait.waiter));
+        let first = by_age.into_iter().filter(|(_, it)| !it.locks || seen.insert(&it.key));
         first.map(|(number, it)| (it.key.clone(), *number)).collect()
     }
 }
@@ -94,33 +120,26 @@ impl<R> Raft<R> {
         number: u64,
         responses: Vec<Response>,
     ) -> Option<Vec<Response>> {
-        let Some((wait, wait_ms)) = self.met_lock(number, &responses) else {
+        let Some((edge, wait_ms)) = self.met_lock(number, &responses) else {
             return Some(responses);
         };
         mark!("a request waits for the lock of a transaction");
         let known = self.locks.waiting.get(&number).map(|it| it.until);
         let until = known.unwrap_or(Time(self.now.0.saturating_add(wait_ms)));
-        let key = (Cf::Lock, proto::txn::keys::encode_key(&wait.key));
-        let (refusal, edge) = (Ok(responses), Some(wait));
+        let key = (Cf::Lock, proto::txn::keys::encode_key(&edge.wait.key));
+        let (refusal, edge) = (Ok(responses), Some(edge));
         self.await_key(
             number,
-            Waiting {
-                key,
-                until,
-                refusal,
-                locks: true,
-                is_executed: false,
-                edge,
-                is_reported: false,
-            },
+            Waiting { key, until, refusal, locks: true, is_executed: false, edge },
         );
         None
     }
 
     /// Refuses a request whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
     pub(super) fn deadlocked(&mut self, number: u64, key: Bytes, cycle: Vec<WaitFor>) {
-        let waiting = self.locks.waiting.get(&number);
-        if waiting.is_some_and(|it| !it.is_executed && it.is_reported) {
+        let waiting = self.locks.waiting.get(&number).filter(|it| !it.is_executed);
+        let edge = waiting.and_then(|it| it.edge.as_ref());
+        if edge.is_some_and(|edge| edge.unreported_since.is_none()) {
             let refusal = TxnResponse::Failed(vec![KeyError::Deadlock { key, cycle }]);
             self.finish(number, Ok(vec![Response::Txn(Box::new(refusal))]));
         }
@@ -140,15 +159,7 @@ impl<R> Raft<R> {
         let until = Time(u64::MAX);
         self.await_key(
             number,
-            Waiting {
-                key,
-                until,
-                refusal,
-                locks,
-                is_executed: false,
-                edge: None,
-                is_reported: false,
-            },
+            Waiting { key, until, refusal, locks, is_executed: false, edge: None },
         );
     }
 
@@ -166,7 +177,7 @@ impl<R> Raft<R> {
     }
 
     /// Returns for whom a request waits and for how many milliseconds, if it does.
-    fn met_lock(&self, number: u64, responses: &[Response]) -> Option<(WaitFor, u64)> {
+    fn met_lock(&self, number: u64, responses: &[Response]) -> Option<(Edge, u64)> {
         let JobWork::Commands { chunk, .. } = &self.jobs.get(number)?.work else { return None };
         let ([Command::Write(Write::Txn(command))], [Response::Txn(response)]) =
             (&chunk.commands[..], responses)
@@ -179,29 +190,18 @@ impl<R> Raft<R> {
             {
                 let [KeyError::Locked(lock), ..] = &errors[..] else { return None };
                 let (waiter, holder) = (request.start_ts, lock.start_ts);
-                Some((WaitFor { waiter, holder, key: lock.key.clone() }, request.wait_ms))
+                let edge = Edge {
+                    wait: WaitFor { waiter, holder, key: lock.key.clone() },
+                    is_first_lock: request.keys.contains(&request.primary),
+                    unreported_since: Some(self.ticks),
+                };
+                Some((edge, request.wait_ms))
             }
             _ => None,
         }
     }
 
-    /// Points the edges of waiting transactions at the present holders of their locks.
-    pub(super) fn follow_holders(&mut self) {
-        if self.locks.waiting.is_empty() {
-            return;
-        }
-        let Ok(view) = self.engine.view() else { return };
-        for waiting in self.locks.waiting.values_mut() {
-            if let Some(edge) = &mut waiting.edge
-                && let Ok(Some(lock)) = txn::Reader::new(&*view).lock(&edge.key)
-                && ![edge.holder, edge.waiter].contains(&lock.start_ts)
-            {
-                (edge.holder, waiting.is_reported) = (lock.start_ts, false);
-            }
-        }
-    }
-
-    /// Executes requests again whose lock is gone.
+    /// Executes requests again whose lock is gone, and reports for whom the others wait.
     pub(super) fn check_locks(&mut self) {
         if !std::mem::take(&mut self.locks.is_due) {
             return;
@@ -224,6 +224,9 @@ impl<R> Raft<R> {
             }
             self.queue.push_back(number);
         }
+        let reader = txn::Reader::new(&*view);
+        self.locks.follow_holders(self.ticks, |key| Some(reader.lock(key).ok()??.start_ts));
+        self.report_wait();
     }
 
     /// Answers those that have waited long enough.

@@ -130,10 +130,10 @@ impl<R> Raft<R> {
     }
 
     /// Reports a transaction that waits for a lock, if no other request is in flight.
-    fn report_wait(&mut self) {
+    pub(super) fn report_wait(&mut self) {
         if self.scheduling.is_on
             && self.scheduling.sent.is_none()
-            && let Some((number, wait)) = self.locks.take_unreported()
+            && let Some((number, wait)) = self.locks.take_unreported(self.ticks)
         {
             self.scheduling.sent = Some(Sent::Wait(number, wait.key.clone()));
             self.out.scheduler = Some(Request::Wait(wait));

@@ -12,7 +12,11 @@ use crate::cluster::{Cluster, STORES, UNLIMITED};
 const KEY: Bytes = Bytes::from_static(b"k");
 
 fn lock(start_ts: u64, wait_ms: u64) -> Chunk {
-    let (keys, primary, start_ts) = (vec![KEY], KEY, Timestamp(start_ts));
+    lock_under(KEY, start_ts, wait_ms)
+}
+
+fn lock_under(primary: Bytes, start_ts: u64, wait_ms: u64) -> Chunk {
+    let (keys, start_ts) = (vec![KEY], Timestamp(start_ts));
     let for_update_ts = start_ts;
     let lock =
         PessimisticLock { keys, primary, start_ts, for_update_ts, wait_ms, ..Default::default() };
@@ -43,13 +47,14 @@ fn response(cluster: &Cluster, call: u64) -> Option<txn::Response> {
 }
 
 #[test]
-fn the_first_who_waits_is_the_next() {
+fn the_oldest_transaction_is_the_next() {
     let mut cluster = led();
     for store in STORES {
         let first = cluster.ask(store, lock(10, 0));
         assert_eq!(response(&cluster, first), Some(txn::Response::Done));
-        let waiting =
-            [20, 30, 40].map(|start_ts| (start_ts, cluster.ask(store, lock(start_ts, 1000))));
+        let mut waiting =
+            [30, 40, 20].map(|start_ts| (start_ts, cluster.ask(store, lock(start_ts, 1000))));
+        waiting.sort_unstable();
         let mut holder = 10;
         for (place, (start_ts, call)) in waiting.into_iter().enumerate() {
             cluster.ticks(1);
@@ -108,6 +113,21 @@ fn a_deadlock_with_the_next_holder_of_a_lock_is_found() {
     cluster.ask(store, unlock(10));
     cluster.ticks(2);
     let wait = txn::WaitFor { waiter: Timestamp(60), holder: Timestamp(20), key: KEY };
+    let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
+    assert_eq!(response(&cluster, victim), Some(txn::Response::Failed(vec![deadlock])));
+}
+
+#[test]
+fn a_waiter_that_holds_locks_learns_of_a_deadlock_without_a_tick() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    cluster.ask(store, lock(10, 0));
+    cluster.ask(store, lock(20, 1000));
+    let victim = cluster.ask(store, lock_under("other".into(), 30, 1000));
+    cluster.ticks(3);
+    cluster.victim = Some(Timestamp(30));
+    cluster.ask(store, unlock(10));
+    let wait = txn::WaitFor { waiter: Timestamp(30), holder: Timestamp(20), key: KEY };
     let deadlock = KeyError::Deadlock { key: KEY, cycle: vec![wait] };
     assert_eq!(response(&cluster, victim), Some(txn::Response::Failed(vec![deadlock])));
 }
