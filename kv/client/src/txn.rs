@@ -30,7 +30,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{KeyError, LockInfo, Op, PessimisticLock, Response, Timestamp, Versions};
+use proto::txn::{
+    Assertion, KeyError, LockInfo, Mutation, Op, PessimisticLock, Response, Timestamp, Versions,
+};
 
 use crate::client::Client;
 use crate::error::{Error, Result};
@@ -60,6 +62,8 @@ pub struct Transaction {
     options: TxnOptions,
     snapshot: Snapshot,
     writes: BTreeMap<Bytes, Change>,
+    /// A key that was inserted over a value of this transaction. The commit fails for it.
+    duplicate: Option<Bytes>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
     /// Timestamp of the newest pessimistic lock; zero without one.
@@ -78,6 +82,8 @@ struct Change {
     op: Op,
     /// Whether the key has a pessimistic lock.
     is_locked: bool,
+    /// Whether its first write was an insert, so that it must be absent from the store.
+    must_be_new: bool,
 }
 
 impl Client {
@@ -162,6 +168,7 @@ impl Transactions {
             options,
             snapshot,
             writes,
+            duplicate: None,
             reads,
             for_update_ts,
             primary,
@@ -248,29 +255,29 @@ impl Transaction {
 
     /// Sets a key.
     pub fn put(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.change(key.into(), Op::Put(value.into()));
+        self.change(key.into()).op = Op::Put(value.into());
     }
 
-    /// Sets a key that does not exist. Otherwise the commit fails.
+    /// Sets a key that does not exist, as this transaction sees it. Otherwise the commit fails, whatever is written to
+    /// the key later.
     pub fn insert(&mut self, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        self.change(key.into(), Op::Insert(value.into()));
+        let key = key.into();
+        match self.writes.get(&key).and_then(Change::value) {
+            None => self.change(key.clone()).must_be_new = true,
+            Some(Some(_)) => self.duplicate = Some(key.clone()),
+            Some(None) => {}
+        }
+        self.put(key, value);
     }
 
     /// Removes a key.
     pub fn delete(&mut self, key: impl Into<Bytes>) {
-        self.change(key.into(), Op::Delete);
+        self.change(key.into()).op = Op::Delete;
     }
 
-    fn change(&mut self, key: Bytes, op: Op) {
-        let earlier = self.writes.get(&key);
-        let is_locked = earlier.is_some_and(|it| it.is_locked);
-        // Stores check an insert against the state before the transaction.
-        let op = match (earlier.map(|it| &it.op), op) {
-            (Some(Op::Delete), Op::Insert(value)) => Op::Put(value),
-            (Some(Op::Insert(_)), Op::Put(value)) => Op::Insert(value),
-            (_, op) => op,
-        };
-        self.writes.insert(key, Change { op, is_locked });
+    fn change(&mut self, key: Bytes) -> &mut Change {
+        let unchanged = Change { op: Op::Lock, is_locked: false, must_be_new: false };
+        self.writes.entry(key).or_insert(unchanged)
     }
 
     /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
@@ -341,8 +348,7 @@ impl Transaction {
             self.primary = Some(primary);
         }
         for key in keys {
-            let op = self.writes.remove(key).map_or(Op::Lock, |it| it.op);
-            self.writes.insert(key.clone(), Change { op, is_locked: true });
+            self.change(key.clone()).is_locked = true;
         }
         Ok((for_update_ts, values))
     }
@@ -375,6 +381,14 @@ impl Drop for Transaction {
 }
 
 impl Change {
+    fn into_mutation(self, key: Bytes) -> Mutation {
+        let (op, assertion) = match self.op {
+            Op::Put(value) if self.must_be_new => (Op::Insert(value), None),
+            op => (op, self.must_be_new.then_some(Assertion::NotExists)),
+        };
+        Mutation { key, op, is_locked: self.is_locked, assertion }
+    }
+
     /// Returns the buffered value: `Some(None)` for a delete, `None` if the key is unchanged.
     fn value(&self) -> Option<Option<Bytes>> {
         match &self.op {

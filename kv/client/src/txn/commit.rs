@@ -39,6 +39,9 @@ impl Transaction {
     /// # Errors
     /// As [`Transaction::commit`]; [`KeyError::ReadChanged`] if the lease has expired and cannot be renewed.
     pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
+        if let Some(key) = self.duplicate.take() {
+            return Err(KeyError::AlreadyExists { key }.into());
+        }
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // The prewrite detects conflicts on written keys; other reads are validated separately.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);
@@ -49,7 +52,7 @@ impl Transaction {
         };
         let mutations: Vec<Mutation> = std::mem::take(&mut self.writes)
             .into_iter()
-            .map(|(key, it)| Mutation { key, op: it.op, is_locked: it.is_locked, assertion: None })
+            .map(|(key, it)| it.into_mutation(key))
             .collect();
         let first = mutations.first().map(|it| it.key.clone());
         let Some(primary) = self.primary.take().or(first) else { return Ok(start_ts) };

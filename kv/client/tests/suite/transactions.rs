@@ -138,16 +138,28 @@ async fn space_stops_growing_only_if_garbage_is_collected() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_insert_may_follow_a_delete_and_is_checked_despite_a_later_put() {
-    let (txns, _) = Stores::new().client(None);
-    set(&txns, CommitProtocol::OnePhase, KEYS[0], "old").await;
-    let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
-    txn.delete("a");
-    txn.insert("a", "new");
-    txn.commit().await.unwrap();
-    let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
-    txn.insert("b", "new");
-    txn.put("b", "newer");
-    assert!(matches!(txn.commit().await, Err(Error::Conflict { .. })));
-    assert_eq!(get(&txns, KEYS[0]).await, ["new", "old"]);
+async fn every_sequence_of_three_writes_to_a_key_acts_as_on_a_map() {
+    for (exists, sequence) in (0..27).flat_map(|it| [(false, it), (true, it)]) {
+        let (txns, _) = Stores::new().client(None);
+        if exists {
+            set(&txns, CommitProtocol::OnePhase, KEYS[0], "old").await;
+        }
+        let before = exists.then_some("old");
+        let (mut value, mut is_duplicate) = (before, false);
+        let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
+        let writes = [1, 3, 9].map(|place| ["put", "insert", "delete"][sequence / place % 3]);
+        for write in writes {
+            is_duplicate |= write == "insert" && value.is_some();
+            value = (write != "delete").then_some(write);
+            match write {
+                "put" => txn.put("a", write),
+                "insert" => txn.insert("a", write),
+                _ => txn.delete("a"),
+            }
+        }
+        let is_refused = matches!(txn.commit().await, Err(Error::Conflict { .. }));
+        let after = txns.begin_with(TxnOptions::default()).await.unwrap().get("a").await.unwrap();
+        let expected = if is_duplicate { before } else { value }.map(Into::into);
+        assert_eq!((is_refused, after), (is_duplicate, expected), "{before:?}, then {writes:?}");
+    }
 }
