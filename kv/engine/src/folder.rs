@@ -56,6 +56,11 @@ impl Folder {
         unsynced.iter().rev().try_for_each(|path| self.fs.sync_dir(path)).map_err(failed)
     }
 
+    /// Returns the free disk space in bytes; `u64::MAX` if unknown, so that a failed write reveals a full disk.
+    pub(crate) fn free_bytes(&self) -> u64 {
+        self.fs.room(&self.path).map_or(u64::MAX, |room| room.free)
+    }
+
     /// Makes all names in the folder durable.
     pub(crate) fn sync(&self) -> Result<()> {
         self.fs.sync_dir(&self.path).map_err(|e| failed("sync the folder", &self.path, e))

@@ -254,7 +254,8 @@ impl Lsm {
         self.shared.rotate_now()
     }
 
-    /// Like [`Engine::merge`], but for the tables that hold keys of a range, in any column family.
+    /// Like [`Engine::merge`], but for the tables that hold keys of a range, in any column family. If the data
+    /// exceeds a third of the free disk space, it merges piece by piece whatever frees space, regardless of the range.
     ///
     /// # Errors
     /// As [`Engine::merge`].

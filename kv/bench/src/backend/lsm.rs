@@ -14,7 +14,7 @@ pub(super) const BACKEND: Backend = Backend {
     family: "LSM tree",
     caveats: &[Caveat::new(
         Matters::Space,
-        "up to 16 MiB of its log are reserved for the next writes, and empty",
+        "up to 5 MiB of its logs are reserved for the next writes, and empty",
     )],
     persistent: true,
     open,

@@ -164,7 +164,7 @@ impl Shared {
             return Ok(());
         }
         let left_free = self.options.free_bytes / if only_removes { 2 } else { 1 };
-        let room = self.free_bytes().saturating_sub(left_free);
+        let room = self.folder.free_bytes().saturating_sub(left_free);
         let ahead = (need + self.options.allocate_bytes).min(self.options.segment_bytes).max(need);
         for len in [ahead, need] {
             let allocated = match len - log.allocated <= room {
@@ -183,11 +183,6 @@ impl Shared {
             }
         }
         unreachable!("the last length is the one that is needed")
-    }
-
-    /// Returns the free disk space in bytes; `u64::MAX` if unknown, so that a failed write reveals a full disk.
-    pub(super) fn free_bytes(&self) -> u64 {
-        self.folder.fs.room(&self.folder.path).map_or(u64::MAX, |room| room.free)
     }
 
     /// Writes the frames of a group.

@@ -119,7 +119,7 @@ impl Shared {
             if self.drop_dead()? || !is_short && self.hint_step()? {
                 return Ok(true);
             }
-            let is_wanted = is_short || self.free_bytes() < self.options.merge_below_bytes;
+            let is_wanted = is_short || self.folder.free_bytes() < self.options.merge_below_bytes;
             let ratio = if is_wanted { SHORT_RATIO } else { self.options.merge_ratio };
             let inputs = self.pick(ratio.min(self.options.merge_ratio));
             if inputs.is_empty() {
@@ -133,7 +133,8 @@ impl Shared {
 
     /// Whether merges must free what they can: puts find no room, or will not soon.
     fn is_short(&self) -> bool {
-        self.free_bytes() < self.options.free_bytes.saturating_add(self.options.segment_bytes)
+        self.folder.free_bytes()
+            < self.options.free_bytes.saturating_add(self.options.segment_bytes)
     }
 
     /// Frees space for a write that finds none, by one merge; a write that only removes is worth more
@@ -354,7 +355,7 @@ impl Shared {
     /// As many segments as fit into a new one, or one that is larger; none for which the disk has no
     /// room.
     fn fit(&self, segments: impl Iterator<Item = Arc<Segment>>) -> Vec<Arc<Segment>> {
-        let room = self.free_bytes();
+        let room = self.folder.free_bytes();
         let mut sum = 0;
         let mut inputs: Vec<Arc<Segment>> = Vec::new();
         for segment in segments.filter(|segment| segment.needed() <= room) {

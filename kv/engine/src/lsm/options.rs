@@ -69,7 +69,7 @@ impl Default for Options {
             level0_stop: 20,
             level_bytes: 128 << 20,
             level_ratio: 10,
-            allocate_bytes: 16 << 20,
+            allocate_bytes: 2 << 20,
             reserve_bytes: 1 << 20,
             free_bytes: 0,
             merge_below_bytes: 0,

@@ -12,25 +12,20 @@ use crate::folder::failed;
 use crate::{Cf, Result};
 
 impl Shared {
-    /// Returns the free disk space in bytes; `u64::MAX` if unknown, so that a failed write reveals a full disk.
-    fn free_bytes(&self) -> u64 {
-        self.folder.fs.room(&self.folder.path).map_or(u64::MAX, |room| room.free)
-    }
-
     /// Returns the bytes that a merge may take. The rest is left to the writes and flushes beside it.
     pub(super) fn merge_room(&self) -> u64 {
-        self.free_bytes() / 3
+        self.folder.free_bytes() / 3
     }
 
     /// Whether merges must free what they can.
     pub(super) fn is_short(&self) -> bool {
-        self.free_bytes() < self.options.free_bytes.max(self.options.merge_below_bytes)
+        self.folder.free_bytes() < self.options.free_bytes.max(self.options.merge_below_bytes)
     }
 
     /// Fails with `DiskFull` unless the log may grow by `bytes`. Removals may take a part of what puts leave free.
     pub(super) fn check_room(&self, bytes: u64, only_removes: bool) -> Result<()> {
         let left_free = self.options.free_bytes / if only_removes { 2 } else { 1 };
-        if self.free_bytes() >= left_free.saturating_add(bytes) {
+        if self.folder.free_bytes() >= left_free.saturating_add(bytes) {
             return Ok(());
         }
         Err(failed("allocate space in", &self.folder.path, io::ErrorKind::StorageFull.into()))
