@@ -143,11 +143,15 @@ impl Bench {
     }
 
     fn open(&self) -> Result<Arc<dyn Engine>> {
-        self.open_with(self.scale.cache_bytes)
+        self.open_with(self.scale.cache_bytes, None)
     }
 
-    fn open_with(&self, cache_bytes: usize) -> Result<Arc<dyn Engine>> {
-        let settings = Settings { level: self.level, cache_bytes, memtable_bytes: None };
+    fn open_with(
+        &self,
+        cache_bytes: usize,
+        memtable_bytes: Option<usize>,
+    ) -> Result<Arc<dyn Engine>> {
+        let settings = Settings { level: self.level, cache_bytes, memtable_bytes };
         (self.backend.open)(&self.path, settings)
             .with_context(|| format!("cannot open {}", self.backend.name))
     }

@@ -18,7 +18,7 @@ const READS: u64 = 20_000;
 
 pub(super) fn run(bench: &mut Bench) -> Result<()> {
     bench.have_made(Make::Closed)?;
-    let engine = bench.open_with(CACHE_BYTES)?;
+    let engine = bench.open_with(CACHE_BYTES, None)?;
     let mut picker = Picker::new(bench.scale.keys, Popularity::Uniform, bench.seed);
     (0..READS).try_for_each(|_| bench.read(&*engine, picker.pick()))?;
     let variant = format!("{} keys opened and read, 8 MiB cache", bench.scale.keys);

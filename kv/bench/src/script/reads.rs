@@ -14,6 +14,9 @@ const TIMES_CACHE: u64 = 8;
 /// The least that every engine takes as a cache.
 const CACHE_BYTES_MIN: u64 = 1 << 20;
 
+/// Largest memtable beside a small cache, in bytes.
+const MEMTABLE_BYTES_MAX: usize = 32 << 20;
+
 pub(super) fn run(bench: &mut Bench) -> Result<()> {
     let engine = bench.open()?;
     bench.load(&*engine)?;
@@ -40,7 +43,9 @@ pub(super) fn run(bench: &mut Bench) -> Result<()> {
 pub(super) fn small_cache(bench: &mut Bench) -> Result<()> {
     let data = bench.scale.keys * (KEY_BYTES + bench.value_bytes) as u64;
     let cache = (data / TIMES_CACHE).max(CACHE_BYTES_MIN);
-    let engine = bench.open_with(usize::try_from(cache).unwrap_or(usize::MAX))?;
+    let cache = usize::try_from(cache).unwrap_or(usize::MAX);
+    // A memtable of the default size could hold all the data, and the cache would never be used.
+    let engine = bench.open_with(cache, Some(cache.min(MEMTABLE_BYTES_MAX)))?;
     bench.load(&*engine)?;
     warm_up(bench, &*engine)?;
     points(bench, &*engine, "point reads, cache an eighth of the data")
