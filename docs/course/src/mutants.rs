@@ -5,9 +5,10 @@
 //! into a copy of the workspace, all at once, each behind a switch that the environment variable
 //! `TINYKV_MUTANT` turns on; so one build serves all of them.
 //!
-//! The suites run without a bug, which must be green. Then they run once a bug, the quickest program first, until the
-//! first test fails. A bug with a stage must be noticed by the suite of that stage, which is what a learner has. A bug
-//! that no test notices makes the whole run fail, as does a bug that makes a test hang: a time limit is not a verdict.
+//! Each test runs without a bug, and must pass; this also shows which bugs it reaches. Then tests run with each bug,
+//! the most promising first, until one fails. A bug with a stage must be noticed by the suite of that stage, which is
+//! what a learner has. A bug that no test notices makes the whole run fail, as does one that only makes tests hang: a
+//! time limit is not a verdict.
 //!
 //! In a learner's tree the bugs are woven into the packed solution, and the learner's own tests are tried on
 //! them beside the suite of the stage.
@@ -27,13 +28,14 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use rayon::prelude::*;
 
 use crate::programs::Program;
 use crate::stages::{self, Tested};
 use crate::workspace::{Metadata, Package};
 use list::Bug;
 use simulator::Simulator;
-use suite::Verdict;
+use suite::{Test, Verdict, try_bug};
 use woven::Woven;
 
 pub(crate) use woven::{Lists, Misfit};
@@ -67,9 +69,8 @@ pub(crate) struct Options {
     /// Try other designs that are right, with which the suites of the stages must pass
     #[arg(long)]
     designs: bool,
-    /// Try all bugs that belong to a stage, or to the stages that are named, and write into the book which test
-    /// notices each
-    #[arg(long)]
+    /// Write into the book which test notices each bug of a stage: of all stages, or of those that are named
+    #[arg(long, conflicts_with_all = ["package", "with"])]
     book: bool,
 }
 
@@ -127,11 +128,14 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
     if options.designs {
         return try_designs(metadata, &woven, &lists, options);
     }
-    let timed = green_programs(metadata, &woven, &chosen, options, has_own)?;
-    let mut tried = Vec::new();
-    for of in &chosen {
-        tried.extend(try_crate(of, &timed, options, has_own)?);
-    }
+    let programs = build_programs(metadata, &woven, &chosen, options, has_own)?;
+    let tests = suite::survey(programs.iter(), None)?;
+    let red = tests.iter().filter(|test| !test.passes).count();
+    println!("without a bug: {} tests pass, {red} fail", tests.len() - red);
+    let bugs = each(&chosen).par_bridge();
+    let tried = bugs.map(|(of, name, bug)| judge(of.package, name, bug, &tests, options, has_own));
+    let mut tried = tried.collect::<Result<Vec<Tried>>>()?;
+    tried.sort_by(|a, b| (&a.package, &a.name).cmp(&(&b.package, &b.name)));
     let survived = tried.iter().filter(|it| !it.is_caught()).count();
     let seconds = started.elapsed().as_secs();
     println!("mutants: {} caught, {survived} not caught, in {seconds} s", tried.len() - survived);
@@ -142,7 +146,7 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
     if options.book {
         page::write(metadata, &tried, !options.names.is_empty())?;
     }
-    Ok(survived == 0)
+    Ok(survived == 0 && red == 0)
 }
 
 /// Chooses the bugs that the options name.
@@ -161,11 +165,8 @@ fn choose<'a>(metadata: &'a Metadata, lists: &'a Lists, options: &Options) -> Ve
             let stage = bug.stage.as_ref().is_some_and(|stage| options.names.contains(stage));
             options.names.is_empty() || stage || !options.book && options.names.contains(name)
         };
-        let bugs = list.bugs.iter().filter(|(name, bug)| {
-            bug.with == options.with
-                && is_named(name, bug)
-                && (!options.book || bug.stage.is_some())
-        });
+        let bugs =
+            list.bugs.iter().filter(|(name, bug)| bug.with == options.with && is_named(name, bug));
         let bugs: Vec<_> = bugs.map(|(name, bug)| (name.as_str(), bug)).collect();
         if !bugs.is_empty() {
             chosen.push(Chosen { package, bugs });
@@ -179,15 +180,14 @@ fn each<'a>(chosen: &'a [Chosen<'a>]) -> impl Iterator<Item = (&'a Chosen<'a>, &
     chosen.iter().flat_map(|of| of.bugs.iter().map(move |(name, bug)| (of, *name, *bug)))
 }
 
-/// Builds the programs that the bugs need, all at once, and checks that they pass without a bug. Returns them with
-/// their seconds, the quickest first.
-fn green_programs(
+/// Builds the programs that the bugs need, all at once.
+fn build_programs(
     metadata: &Metadata,
     woven: &Woven,
     chosen: &[Chosen<'_>],
     options: &Options,
     has_own: bool,
-) -> Result<Vec<(f64, Program)>> {
+) -> Result<Vec<Program>> {
     let packages: BTreeSet<&str> =
         each(chosen).flat_map(|(of, _, bug)| suites(of.package, bug)).collect();
     let mut features: Vec<String> = Vec::new();
@@ -196,55 +196,41 @@ fn green_programs(
     }
     let is_of_stages = !has_own && each(chosen).all(|(_, _, bug)| bug.stage.is_some());
     let only = is_of_stages.then_some(suite::OF_STAGES);
-    let programs = suite::build(metadata, woven, &packages, &features, only)?;
-    let mut timed = Vec::new();
-    for program in programs {
-        let is_of_use = has_own && !program.name.starts_with("stage_")
-            || each(chosen).any(|(of, _, bug)| is_asked(&program, of.package, bug, options));
-        if !is_of_use {
-            continue;
-        }
-        let (verdict, seconds) = program.run(None, None)?;
-        ensure!(
-            verdict == Verdict::Passed,
-            "{}: {verdict} without any bug switched on; mend that first",
-            program.name
-        );
-        timed.push((seconds, program));
-    }
-    timed.sort_by(|a, b| a.0.total_cmp(&b.0));
-    Ok(timed)
+    let mut programs = suite::build(metadata, woven, &packages, &features, only)?;
+    programs.retain(|program| {
+        has_own && !program.name.starts_with("stage_")
+            || each(chosen).any(|(of, _, bug)| is_asked(program, of.package, bug, options))
+    });
+    Ok(programs)
 }
 
-/// Tries the bugs of one crate. With `has_own`, a learner's own tests are tried too.
-fn try_crate(
-    of: &Chosen<'_>,
-    timed: &[(f64, Program)],
+/// Tries one bug, and prints the verdict. With `has_own`, a learner's own tests are tried too.
+fn judge(
+    package: &Package,
+    name: &str,
+    bug: &Bug,
+    tests: &[Test<'_>],
     options: &Options,
     has_own: bool,
-) -> Result<Vec<Tried>> {
-    let is_own = |program: &Program| has_own && !program.name.starts_with("stage_");
-    let mut tried = Vec::new();
-    for (name, bug) in &of.bugs {
-        let asked = timed.iter().filter(|(_, it)| is_asked(it, of.package, bug, options));
-        let verdict = match options.stages {
-            true => noticing(name, asked)?,
-            false => try_bug(name, asked)?.to_string(),
-        };
-        println!("{:<8} {name:<32} {verdict}", of.package.short());
-        let own = try_bug(name, timed.iter().filter(|(_, it)| is_own(it)))?;
-        if own != Verdict::Passed {
-            println!("{:<8} {name:<32} {own}, your own", of.package.short());
-        }
-        tried.push(Tried {
-            package: of.package.short().to_owned(),
-            name: (*name).to_owned(),
-            bug: (*bug).clone(),
-            verdict,
-            is_caught_by_own: own != Verdict::Passed,
-        });
+) -> Result<Tried> {
+    let asked = tests.iter().filter(|it| is_asked(it.program, package, bug, options));
+    let verdict = match options.stages {
+        true => noticing(name, &asked.collect::<Vec<_>>())?,
+        false => try_bug(name, asked)?.to_string(),
+    };
+    println!("{:<8} {name:<32} {verdict}", package.short());
+    let own = tests.iter().filter(|it| has_own && !it.program.name.starts_with("stage_"));
+    let own = try_bug(name, own)?;
+    if own != Verdict::Passed {
+        println!("{:<8} {name:<32} {own}, your own", package.short());
     }
-    Ok(tried)
+    Ok(Tried {
+        package: package.short().to_owned(),
+        name: name.to_owned(),
+        bug: bug.clone(),
+        verdict,
+        is_caught_by_own: own != Verdict::Passed,
+    })
 }
 
 /// Runs the suites of the stages with each design that is not ours; true if they all pass.
@@ -264,9 +250,9 @@ fn try_designs(
     for (name, design) in &designs {
         let suites = programs.iter().filter(|it| design.suites.contains(&it.package));
         for program in suites {
-            let (verdict, _) = program.run(Some(name), None)?;
-            let passes = verdict == Verdict::Passed;
-            let said = if passes { "passes".to_owned() } else { verdict.to_string() };
+            let tests = suite::survey([program].into_iter(), Some(name))?;
+            let passes = tests.iter().all(|test| test.passes);
+            let said = if passes { "passes" } else { "FAILS" };
             println!("{name:<26} {:<14} {:<10} {said}", program.package, program.name);
             failed += usize::from(!passes);
         }
@@ -293,22 +279,11 @@ fn is_asked(program: &Program, package: &Package, bug: &Bug, options: &Options) 
     is_wanted && suites(package, bug).contains(&program.package.as_str())
 }
 
-/// Runs the programs with one bug on, until a test fails.
-fn try_bug<'a>(name: &str, programs: impl Iterator<Item = &'a (f64, Program)>) -> Result<Verdict> {
-    for (seconds, program) in programs {
-        let (verdict, _) = program.run(Some(name), Some(*seconds))?;
-        if verdict != Verdict::Passed {
-            return Ok(verdict);
-        }
-    }
-    Ok(Verdict::Passed)
-}
-
-/// Runs all programs with one bug enabled, and returns the verdict of each that catches it.
-fn noticing<'a>(name: &str, programs: impl Iterator<Item = &'a (f64, Program)>) -> Result<String> {
+/// Runs the tests of each program with one bug enabled, and returns the verdict of each that catches it.
+fn noticing(name: &str, tests: &[&Test<'_>]) -> Result<String> {
     let mut verdicts = Vec::new();
-    for (seconds, program) in programs {
-        let (verdict, _) = program.run(Some(name), Some(*seconds))?;
+    for file in tests.iter().map(|it| &it.program.file).collect::<BTreeSet<_>>() {
+        let verdict = try_bug(name, tests.iter().copied().filter(|it| it.program.file == *file))?;
         if let Verdict::Failed { program, test } = verdict {
             verdicts.push(format!("{program} {test}"));
         }

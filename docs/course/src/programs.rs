@@ -1,12 +1,18 @@
 //! Test programs built by `cargo test`, located through its messages.
 
+use std::io::{Read as _, Seek as _};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use crate::workspace::Metadata;
+
+/// Time limit for listing the tests of a program.
+const LIST_LIMIT: Duration = Duration::from_secs(60);
 
 /// A built test program.
 #[derive(Clone, Debug)]
@@ -47,19 +53,58 @@ impl Program {
         Ok(programs)
     }
 
+    /// Lists the names of its tests.
+    pub(crate) fn tests(&self) -> Result<Vec<String>> {
+        let (status, list) = self.run(&["--list", "--format", "terse"], &[], LIST_LIMIT)?;
+        ensure!(status.is_some_and(|it| it.success()), "{} lists no tests: {list}", self.name);
+        Ok(list.lines().filter_map(|line| line.strip_suffix(": test")).map(Into::into).collect())
+    }
+
+    /// Runs the program. Returns its exit status, `None` if it exceeded the limit, and all that it printed.
+    pub(crate) fn run(
+        &self,
+        arguments: &[&str],
+        variables: &[(&str, &str)],
+        limit: Duration,
+    ) -> Result<(Option<ExitStatus>, String)> {
+        let mut printed = tempfile::tempfile()?;
+        let mut command = self.command();
+        command.args(arguments).envs(variables.iter().copied()).env("RUST_BACKTRACE", "0");
+        command.stdout(printed.try_clone()?).stderr(printed.try_clone()?);
+        let deadline = Instant::now() + limit;
+        let mut child = command.spawn().with_context(|| self.name.clone())?;
+        let id = child.id();
+        let (sender, ended) = mpsc::channel();
+        let waiting = std::thread::spawn(move || {
+            let status = child.wait();
+            let _ = sender.send(());
+            (child, status)
+        });
+        let is_late =
+            ended.recv_timeout(deadline.saturating_duration_since(Instant::now())).is_err();
+        // Even if it has exited, its children may still be running.
+        kill(id)?;
+        let (_, status) =
+            waiting.join().map_err(|_| anyhow::anyhow!("a thread that waits panicked"))?;
+        printed.rewind()?;
+        let mut text = Vec::new();
+        printed.read_to_end(&mut text)?;
+        Ok(((!is_late).then_some(status?), String::from_utf8_lossy(&text).into_owned()))
+    }
+
     /// Returns a command that runs the program where cargo would, in a process group of its own: programs
     /// that the tests start end with it.
-    pub(crate) fn command(&self) -> Command {
+    fn command(&self) -> Command {
         use std::os::unix::process::CommandExt as _;
         let mut command = Command::new(&self.file);
         command.current_dir(&self.folder).env("CARGO_MANIFEST_DIR", &self.folder);
-        command.process_group(0).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+        command.process_group(0).stdin(Stdio::null());
         command
     }
 }
 
 /// Ends a program and all that it has started.
-pub(crate) fn kill(id: u32) -> Result<()> {
+fn kill(id: u32) -> Result<()> {
     let group = format!("-{id}");
     Command::new("kill")
         .stderr(Stdio::null())

@@ -1,17 +1,17 @@
 //! The suites: built once with all bugs in them, run many times.
 
 use std::collections::BTreeSet;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::io::{BufRead as _, BufReader};
-use std::process::Child;
-use std::sync::mpsc;
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
+use rayon::prelude::*;
 
-use super::weave::VARIABLE;
+use super::weave::{REACHED, VARIABLE};
 use super::woven::Woven;
-use crate::programs::{Program, kill};
+use crate::programs::Program;
 use crate::workspace::Metadata;
 
 /// Prefix of the verdict on a bug that no test caught.
@@ -20,15 +20,21 @@ pub(crate) const NOT_CAUGHT: &str = "NOT CAUGHT";
 /// The suites of stages, as cargo names several test programs.
 pub(crate) const OF_STAGES: &str = "stage_*";
 
-/// The result of running one or more programs.
+/// Time limit of a test whose duration is not known yet.
+const LIMIT: Duration = Duration::from_secs(1200);
+
+/// Number of tests that may hang with a bug before the search for one that fails is given up.
+const HANGS_MAX: usize = 3;
+
+/// The result of running tests with a bug.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// All tests passed: a bug that was on was not noticed.
     Passed,
     /// This test failed.
     Failed { program: String, test: String },
-    /// The run timed out, which proves nothing.
-    Hung { program: String },
+    /// This test timed out, which proves nothing.
+    Hung { program: String, test: String },
 }
 
 impl fmt::Display for Verdict {
@@ -36,7 +42,7 @@ impl fmt::Display for Verdict {
         match self {
             Verdict::Passed => f.write_str(NOT_CAUGHT),
             Verdict::Failed { program, test } => write!(f, "caught by {program} {test}"),
-            Verdict::Hung { program } => write!(f, "{NOT_CAUGHT}: {program} hangs"),
+            Verdict::Hung { program, test } => write!(f, "{NOT_CAUGHT}: {program} {test} hangs"),
         }
     }
 }
@@ -59,68 +65,62 @@ pub(crate) fn build(
     Ok(programs)
 }
 
-impl Program {
-    /// Runs the program, with a bug on if one is named, until its first test fails. `seconds` is
-    /// how long it takes without a bug, if that is known. Returns also how long it took.
-    pub(crate) fn run(&self, bug: Option<&str>, seconds: Option<f64>) -> Result<(Verdict, f64)> {
-        let mut command = self.command();
-        command.env_remove(VARIABLE);
-        if let Some(bug) = bug {
-            command.env(VARIABLE, bug);
-        }
-        let start = Instant::now();
-        let mut child = command.spawn().with_context(|| self.name.clone())?;
-        let verdict = self.watch(&mut child, start + limit(seconds))?;
-        Ok((verdict, start.elapsed().as_secs_f64()))
-    }
-
-    /// Reads a program's output until it fails or exits, then stops it.
-    fn watch(&self, child: &mut Child, deadline: Instant) -> Result<Verdict> {
-        let stdout = child.stdout.take().context("no output to read")?;
-        let (sender, lines) = mpsc::channel();
-        std::thread::spawn(move || {
-            for line in BufReader::new(stdout).lines().map_while(Result::ok) {
-                // The receiver is gone once a test has failed.
-                let _ = sender.send(line);
-            }
-        });
-        let verdict = loop {
-            match lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-                Ok(line) => {
-                    if let Some(test) = failed(&line) {
-                        break Some(self.failed(test));
-                    }
-                }
-                Err(mpsc::RecvTimeoutError::Timeout) => {
-                    break Some(Verdict::Hung { program: self.name.clone() });
-                }
-                Err(mpsc::RecvTimeoutError::Disconnected) => break None,
-            }
-        };
-        if verdict.is_some() {
-            kill(child.id())?;
-        }
-        let status = child.wait()?;
-        Ok(match verdict {
-            Some(verdict) => verdict,
-            None if status.success() => Verdict::Passed,
-            None => self.failed(&format!("({status})")),
-        })
-    }
-
-    fn failed(&self, test: &str) -> Verdict {
-        Verdict::Failed { program: self.name.clone(), test: test.to_owned() }
-    }
+/// A test, with the observations of one run.
+#[derive(Debug)]
+pub(crate) struct Test<'a> {
+    pub(crate) program: &'a Program,
+    name: String,
+    pub(crate) passes: bool,
+    duration: Duration,
+    /// The bugs whose code it executes.
+    reached: BTreeSet<OsString>,
 }
 
-/// Returns the time limit of a run, allowing for a bug that slows it down.
-fn limit(seconds: Option<f64>) -> Duration {
-    Duration::from_secs_f64(seconds.map_or(1200.0, |seconds| 60.0 + 20.0 * seconds))
+/// Runs each test of the programs in a process of its own, with a design on if one is named. Prints those that fail.
+pub(crate) fn survey<'a>(
+    programs: impl Iterator<Item = &'a Program>,
+    design: Option<&str>,
+) -> Result<Vec<Test<'a>>> {
+    let mut names = Vec::new();
+    for program in programs {
+        names.extend(program.tests()?.into_iter().map(|name| (program, name)));
+    }
+    let observe = |(program, name): (&'a Program, String)| {
+        let (folder, start) = (tempfile::tempdir()?, Instant::now());
+        let path = folder.path().to_string_lossy();
+        let variables = [(VARIABLE, design.unwrap_or_default()), (REACHED, &*path)];
+        let (status, printed) = program.run(&["--exact", &name], &variables, LIMIT)?;
+        let passes = status.as_ref().is_some_and(ExitStatus::success);
+        if !passes {
+            println!("{} {} {name} fails without a bug:\n{printed}", program.package, program.name);
+        }
+        let reached = folder.path().read_dir()?.flatten().map(|it| it.file_name()).collect();
+        Ok(Test { program, name, passes, duration: start.elapsed(), reached })
+    };
+    names.into_iter().par_bridge().map(observe).collect()
 }
 
-/// The name of the test that a line says has failed.
-fn failed(line: &str) -> Option<&str> {
-    line.strip_prefix("test ")?.strip_suffix(" ... FAILED")
+/// Runs tests with a bug on until one fails: the quickest of those that reach its code first. The others follow, since
+/// a test with threads may take another path each time.
+pub(crate) fn try_bug<'a>(bug: &str, tests: impl Iterator<Item = &'a Test<'a>>) -> Result<Verdict> {
+    let mut tests: Vec<&Test<'_>> = tests.filter(|test| test.passes).collect();
+    tests.sort_by_key(|test| (!test.reached.contains(OsStr::new(bug)), test.duration));
+    let mut hung = Vec::new();
+    for Test { program, name, duration, .. } in tests {
+        // A bug may slow a test down, or leave it waiting for a time-out of its own.
+        let limit = Duration::from_secs(60) + 20 * *duration;
+        let (status, _) = program.run(&["--exact", name], &[(VARIABLE, bug)], limit)?;
+        let (program, test) = (program.name.clone(), name.clone());
+        match status {
+            Some(status) if status.success() => {}
+            Some(_) => return Ok(Verdict::Failed { program, test }),
+            None => hung.push(Verdict::Hung { program, test }),
+        }
+        if hung.len() == HANGS_MAX {
+            break;
+        }
+    }
+    Ok(hung.pop().unwrap_or(Verdict::Passed))
 }
 
 #[cfg(test)]
@@ -128,7 +128,7 @@ mod tests {
     use std::path::Path;
     use std::process::Command;
 
-    use super::{Verdict, failed};
+    use super::{survey, try_bug};
     use crate::programs::Program;
 
     /// Creates a shell script that acts as a test program. Another process writes it: if it were open for writing here,
@@ -146,28 +146,33 @@ mod tests {
         Program { name, package, file, folder: folder.into() }
     }
 
-    #[test]
-    fn a_line_that_says_failed() {
-        assert_eq!(failed("test a::b ... FAILED"), Some("a::b"));
-        assert_eq!(failed("test a::b ... ok"), None);
-        assert_eq!(failed("test result: FAILED. 1 passed; 1 failed"), None);
+    /// Returns the verdict of a program with the tests `x` and `y`. The script has the name of its test in `$2`.
+    fn verdict(script: &str) -> String {
+        let folder = tempfile::tempdir().unwrap();
+        let list = "test $1 = --list && echo x: test && echo y: test && exit";
+        let program = program(folder.path(), &format!("{list}\n{script}"));
+        let tests = survey([&program].into_iter(), None).unwrap();
+        try_bug("bug", tests.iter()).unwrap().to_string()
     }
 
     #[test]
-    fn green_without_and_red_with_a_bug() {
-        let folder = tempfile::tempdir().unwrap();
-        let script = "test -z \"$TINYKV_MUTANT\" && exit 0\n\
-                      echo \"test x ... ok\"; echo \"test y ... FAILED\"; exec cat /dev/zero";
-        let program = program(folder.path(), script);
-        assert_eq!(program.run(None, None).unwrap().0, Verdict::Passed);
-        let (verdict, _) = program.run(Some("bug"), None).unwrap();
-        assert_eq!(verdict.to_string(), "caught by stage_0 y");
+    fn the_test_that_reaches_a_bug_is_tried_first() {
+        for test in ["x", "y"] {
+            let script = format!(
+                "test -z \"$TINYKV_MUTANT\" || exit 1\n\
+                 test $2 != {test} || touch \"$TINYKV_MUTANTS_REACHED/bug\""
+            );
+            assert_eq!(verdict(&script), format!("caught by stage_0 {test}"));
+        }
     }
 
     #[test]
-    fn a_program_that_dies_has_failed() {
-        let folder = tempfile::tempdir().unwrap();
-        let (verdict, _) = program(folder.path(), "exit 3").run(Some("bug"), None).unwrap();
-        assert_eq!(verdict.to_string(), "caught by stage_0 (exit status: 3)");
+    fn a_test_that_did_not_reach_a_bug_may_catch_it() {
+        assert_eq!(verdict("test $2-$TINYKV_MUTANT != y-bug"), "caught by stage_0 y");
+    }
+
+    #[test]
+    fn a_test_that_always_fails_catches_nothing() {
+        assert_eq!(verdict("test $2 = x"), "NOT CAUGHT");
     }
 }

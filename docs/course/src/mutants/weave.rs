@@ -23,6 +23,9 @@ use std::ops::Range;
 /// The environment variable that holds the name of the bug that is on.
 pub(crate) const VARIABLE: &str = "TINYKV_MUTANT";
 
+/// The environment variable that names a folder, in which each switch that is reached creates a file named as its bug.
+pub(crate) const REACHED: &str = "TINYKV_MUTANTS_REACHED";
+
 /// A text of a file, and what a bug puts in its place.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Replacement<'a> {
@@ -161,7 +164,10 @@ fn switched(place: &Place<'_>, old: &str, is_expression: bool) -> String {
 fn switch(bug: &str) -> String {
     format!(
         "{{ static ON: ::std::sync::OnceLock<bool> = ::std::sync::OnceLock::new(); \
-         *ON.get_or_init(|| ::std::env::var_os(\"{VARIABLE}\").is_some_and(|it| it == \"{bug}\")) }}"
+         *ON.get_or_init(|| {{ \
+         if let Some(folder) = ::std::env::var_os(\"{REACHED}\") {{ \
+         let _ = ::std::fs::File::create(::std::path::Path::new(&folder).join(\"{bug}\")); }} \
+         ::std::env::var_os(\"{VARIABLE}\").is_some_and(|it| it == \"{bug}\") }}) }}"
     )
 }
 

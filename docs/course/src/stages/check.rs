@@ -1,11 +1,10 @@
 //! Runs a stage's suite with many seeds, on the tests as they were given.
 
 use std::path::PathBuf;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use rayon::prelude::*;
 
 use super::solution::{Solution, is_source, stages};
 use super::suite::{self, Outcome, Place};
@@ -81,38 +80,14 @@ fn give_back_tests(solution: &Solution, tree: &mut Files) -> Vec<PathBuf> {
 /// Runs the programs with each seed, on all cores; returns the seeds that fail, and the first test that
 /// does.
 fn search(programs: &[Program], seeds: u64) -> Result<Vec<(u64, String, String)>> {
-    let next = AtomicU64::new(0);
-    let failed = Mutex::new(Vec::new());
-    let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let work = || -> Result<()> {
-        loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= seeds {
-                return Ok(());
-            }
-            if let Some((test, why)) = first_failure(programs, seed)? {
-                let mut failed = failed.lock().map_err(|_| anyhow::anyhow!("a thread panicked"))?;
-                failed.push((seed, test, why));
-            }
-        }
-    };
-    std::thread::scope(|scope| {
-        let threads: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        let ended = threads.into_iter().map(|thread| match thread.join() {
-            Ok(result) => result,
-            Err(_) => Err(anyhow::anyhow!("a thread panicked")),
-        });
-        ended.collect::<Result<()>>()
-    })?;
-    let mut failed = failed.into_inner()?;
-    failed.sort();
-    Ok(failed)
+    let seeds = (0..seeds).into_par_iter();
+    seeds.filter_map(|seed| first_failure(programs, seed).transpose()).collect()
 }
 
-fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(String, String)>> {
-    let seed = seed.to_string();
+fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(u64, String, String)>> {
+    let text = seed.to_string();
     for program in programs {
-        let variables = [("SEED", &*seed)];
+        let variables = [("SEED", &*text)];
         if suite::passes(program, &variables)? {
             continue;
         }
@@ -123,7 +98,7 @@ fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(String, Stri
                 Outcome::Failed(why) => why,
                 Outcome::Hung => "it had not ended after a minute".to_owned(),
             };
-            return Ok(Some((test.name, why)));
+            return Ok(Some((seed, test.name, why)));
         }
     }
     Ok(None)

@@ -5,16 +5,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::io::{Read as _, Seek as _};
 use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
-use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
 use super::solution::Stage;
-use crate::programs::{Program, kill};
+use crate::programs::Program;
 use crate::workspace::{Metadata, cargo};
 
 /// Time limits for a suite, and then for each test that it left unfinished.
@@ -114,16 +112,14 @@ impl Place<'_> {
 ///
 /// A test may abort the whole program, or hang; the unfinished tests are then run one by one.
 pub(crate) fn run(program: &Program, variables: &[(&str, &str)]) -> Result<Vec<Test>> {
-    let (_, list) = run_program(program, &["--list", "--format", "terse"], &[], TEST_LIMIT)?;
-    let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
-    let (_, text) = run_program(program, &[], variables, LIMIT)?;
+    let (_, text) = program.run(&[], variables, LIMIT)?;
     let mut tests = Vec::new();
-    for name in names {
+    for name in &program.tests()? {
         let outcome = match outcome(&text, name) {
             Some(outcome) => outcome,
             None => {
                 let arguments = ["--exact", name, "--nocapture"];
-                let (status, text) = run_program(program, &arguments, variables, TEST_LIMIT)?;
+                let (status, text) = program.run(&arguments, variables, TEST_LIMIT)?;
                 match status {
                     None => todo(&text).map_or(Outcome::Hung, Outcome::Todo),
                     Some(status) if status.success() => Outcome::Passed,
@@ -138,39 +134,8 @@ pub(crate) fn run(program: &Program, variables: &[(&str, &str)]) -> Result<Vec<T
 
 /// Returns whether all tests of a program pass with these variables in its environment.
 pub(crate) fn passes(program: &Program, variables: &[(&str, &str)]) -> Result<bool> {
-    let (status, _) = run_program(program, &[], variables, LIMIT)?;
+    let (status, _) = program.run(&[], variables, LIMIT)?;
     Ok(status.is_some_and(|status| status.success()))
-}
-
-/// Runs a program to its end, or to the limit; returns how it ended and all that it printed.
-fn run_program(
-    program: &Program,
-    arguments: &[&str],
-    variables: &[(&str, &str)],
-    limit: Duration,
-) -> Result<(Option<ExitStatus>, String)> {
-    let mut printed = tempfile::tempfile()?;
-    let mut command = program.command();
-    command.args(arguments).envs(variables.iter().copied()).env("RUST_BACKTRACE", "0");
-    command.stdout(printed.try_clone()?).stderr(printed.try_clone()?);
-    let deadline = Instant::now() + limit;
-    let mut child = command.spawn().with_context(|| program.name.clone())?;
-    let id = child.id();
-    let (sender, ended) = mpsc::channel();
-    let waiting = std::thread::spawn(move || {
-        let status = child.wait();
-        let _ = sender.send(());
-        (child, status)
-    });
-    let is_late = ended.recv_timeout(deadline.saturating_duration_since(Instant::now())).is_err();
-    // Even if it has exited, its children may still be running.
-    kill(id)?;
-    let (_, status) =
-        waiting.join().map_err(|_| anyhow::anyhow!("a thread that waits panicked"))?;
-    printed.rewind()?;
-    let mut text = Vec::new();
-    printed.read_to_end(&mut text)?;
-    Ok(((!is_late).then_some(status?), String::from_utf8_lossy(&text).into_owned()))
 }
 
 /// Finds the result of a test in the output of its whole program, if it was run.
