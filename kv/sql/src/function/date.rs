@@ -2,6 +2,7 @@
 
 use std::fmt::Write;
 
+use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{Datelike, Months, NaiveDateTime};
 
 use super::Class::Strict;
@@ -26,6 +27,20 @@ const SHIFTED: Returns = |a| {
     }
 };
 
+/// A constant pattern of `STR_TO_DATE` tells which parts the result has.
+const PARSED: Returns = |a| {
+    let Some(pattern) = a[1].1.map(Value::to_text) else { return Type::DateTime(6) };
+    let digits = if has_any(&pattern, "f") { 6 } else { 0 };
+    match (has_any(&pattern, OF_DATES), has_any(&pattern, "fHhIiklprSsT")) {
+        (true, true) => Type::DateTime(digits),
+        (false, true) => Type::Time(digits),
+        (_, false) => Type::Date,
+    }
+};
+
+/// The specifiers for parts of a date.
+const OF_DATES: &str = "abcDdejMmUvWwxYy";
+
 pub(super) static ALL: &[Function] = &[
     Strict.of("date", 1..=1, DATE, |a| ok(a[0].clone())),
     Strict.of("time", 1..=1, TIME, |a| ok(a[0].clone())),
@@ -46,6 +61,7 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("dayname", 1..=1, TEXT, |a| format(&a[0], "%W")),
     Strict.of("monthname", 1..=1, TEXT, |a| format(&a[0], "%M")),
     Strict.of("date_format", 2..=2, TEXT, |a| format(&a[0], &a[1].to_text())),
+    Strict.of("str_to_date", 2..=2, PARSED, |a| parse(&a[0].to_text(), &a[1].to_text())),
     Strict.of("hour", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / HOUR))),
     Strict.of("minute", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / MINUTE % 60))),
     Strict.of("second", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / SECOND % 60))),
@@ -155,38 +171,99 @@ fn shift(a: &[Value], amount: i64) -> Option<Value> {
     Some(Value::DateTime(from_micros(end)?, 6))
 }
 
-/// Formats a moment by translating MySQL's specifiers to those of `strftime`.
+/// A piece of a pattern of `DATE_FORMAT` or `STR_TO_DATE`.
+#[derive(Clone, Copy, PartialEq)]
+enum Piece {
+    Literal(char),
+    /// The letter after a percent sign.
+    Specifier(char),
+}
+
+fn pieces(pattern: &str) -> impl Iterator<Item = Piece> {
+    let mut letters = pattern.chars();
+    std::iter::from_fn(move || match letters.next()? {
+        '%' => Some(letters.next().map_or(Piece::Literal('%'), Piece::Specifier)),
+        other => Some(Piece::Literal(other)),
+    })
+}
+
+fn has_any(pattern: &str, specifiers: &str) -> bool {
+    pieces(pattern).any(|it| matches!(it, Piece::Specifier(letter) if specifiers.contains(letter)))
+}
+
+impl Piece {
+    /// Translates it for `strftime`, which has no ordinal suffix for `%D`.
+    fn to_strftime(self) -> Result<String> {
+        let specifier = match self {
+            Piece::Specifier(same) if "abdHIjmprSTUwYy".contains(same) => &format!("%{same}"),
+            Piece::Specifier('c') => "%-m",
+            Piece::Specifier('e' | 'D') => "%-d",
+            Piece::Specifier('f') => "%6f",
+            Piece::Specifier('h') => "%I",
+            Piece::Specifier('i') => "%M",
+            Piece::Specifier('k') => "%-H",
+            Piece::Specifier('l') => "%-I",
+            Piece::Specifier('M') => "%B",
+            Piece::Specifier('s') => "%S",
+            Piece::Specifier('v') => "%V",
+            Piece::Specifier('W') => "%A",
+            Piece::Specifier('x') => "%G",
+            Piece::Specifier(other @ ('u' | 'V' | 'X')) => {
+                return Err(Error::unsupported(&format!("%{other} in the pattern of a date")));
+            }
+            Piece::Specifier('%') | Piece::Literal('%') => "%%",
+            Piece::Specifier(other) | Piece::Literal(other) => &other.to_string(),
+        };
+        Ok(specifier.to_owned())
+    }
+}
+
 fn format(value: &Value, pattern: &str) -> Result<Value> {
     let Some(moment) = value.to_datetime() else { return ok(Value::Null) };
-    let (mut text, mut letters) = (String::new(), pattern.chars());
-    while let Some(letter) = letters.next() {
-        let specifier = match if letter == '%' { letters.next() } else { None } {
-            Some(
-                same @ ('a' | 'b' | 'd' | 'H' | 'I' | 'j' | 'm' | 'p' | 'r' | 'S' | 'T' | 'U' | 'w'
-                | 'Y' | 'y'),
-            ) => &format!("%{same}"),
-            Some('c') => "%-m",
-            Some('e') => "%-d",
-            Some('f') => "%6f",
-            Some('h') => "%I",
-            Some('i') => "%M",
-            Some('k') => "%-H",
-            Some('l') => "%-I",
-            Some('M') => "%B",
-            Some('s') => "%S",
-            Some('v') => "%V",
-            Some('W') => "%A",
-            Some('x') => "%G",
-            Some(other @ ('D' | 'u' | 'V' | 'X')) => {
-                return Err(Error::unsupported(&format!("%{other} in DATE_FORMAT")));
-            }
-            other => {
-                text.push(other.unwrap_or(letter));
-                continue;
-            }
-        };
-        write!(text, "{}", moment.format(specifier)).expect("the specifier is valid");
+    let mut text = String::new();
+    for piece in pieces(pattern) {
+        write!(text, "{}", moment.format(&piece.to_strftime()?)).expect("the specifier is valid");
+        if piece == Piece::Specifier('D') {
+            text += match moment.day() {
+                1 | 21 | 31 => "st",
+                2 | 22 => "nd",
+                3 | 23 => "rd",
+                _ => "th",
+            };
+        }
         check_size(text.len())?;
     }
     ok(text)
+}
+
+/// Parses a moment or a time of day. Text after the pattern is ignored, and missing parts of the time are zero.
+fn parse(mut text: &str, pattern: &str) -> Result<Value> {
+    let (mut parsed, mut micros) = (Parsed::new(), 0);
+    for piece in pieces(pattern) {
+        text = text.trim_start();
+        if text.is_empty() {
+            break;
+        }
+        if piece == Piece::Specifier('f') {
+            let digits = text.bytes().take(6).take_while(u8::is_ascii_digit).count();
+            micros = format!("{:0<6}", &text[..digits]).parse().unwrap_or(0);
+            text = &text[digits..];
+            continue;
+        }
+        match parse_and_remainder(&mut parsed, text, StrftimeItems::new(&piece.to_strftime()?)) {
+            Ok(rest) if piece == Piece::Specifier('D') => text = rest.get(2..).unwrap_or_default(),
+            Ok(rest) => text = rest,
+            Err(_) => return ok(Value::Null),
+        }
+    }
+    let [half, hour, minute, second] =
+        [parsed.hour_div_12(), parsed.hour_mod_12(), parsed.minute(), parsed.second()]
+            .map(|it| i64::from(it.unwrap_or(0)));
+    let time = (12 * half + hour) * HOUR + minute * MINUTE + second * SECOND + micros;
+    let moment = || from_micros(to_micros(parsed.to_naive_date().ok()?.into()) + time);
+    match has_any(pattern, OF_DATES) {
+        _ if second > 59 => ok(Value::Null),
+        true => ok(moment().map(|it| Value::DateTime(it, 6))),
+        false => ok(duration(time)),
+    }
 }

@@ -1,9 +1,10 @@
 //! Functions of numbers and bits.
 
 use bigdecimal::RoundingMode;
+use bigdecimal::num_bigint::BigInt;
 
 use super::Class::{Strict, Volatile};
-use super::{DOUBLE, Function, INT, Returns, UNSIGNED, ok};
+use super::{DOUBLE, Function, INT, Returns, TEXT, UNSIGNED, ok};
 use crate::error::Result;
 use crate::value::{Type, Value};
 
@@ -36,6 +37,8 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("truncate", 2..=2, ROUNDED, |a| round(a, RoundingMode::Down)),
     Strict.of("floor", 1..=1, ROUNDED, |a| round(a, RoundingMode::Floor)),
     Strict.of("ceil ceiling", 1..=1, ROUNDED, |a| round(a, RoundingMode::Ceiling)),
+    Strict.of("format", 2..=2, TEXT, |a| ok(with_commas(&a[0], a[1].to_i64().clamp(0, 30)))),
+    Strict.of("conv", 3..=3, TEXT, |a| ok(convert(&a[0].to_text(), a[1].to_i64(), a[2].to_i64()))),
     Strict.of("pow power", 2..=2, DOUBLE, |a| ok(a[0].to_double().powf(a[1].to_double()))),
     Strict.of("sqrt", 1..=1, DOUBLE, |a| ok(a[0].to_double().sqrt())),
     Strict.of("exp", 1..=1, DOUBLE, |a| ok(a[0].to_double().exp())),
@@ -80,6 +83,33 @@ fn negate(value: &Value) -> Value {
 fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
     let digits = arguments.get(1).map_or(0, Value::to_i64).clamp(-400, 400);
     ok(arguments[0].to_decimal().with_scale_round(digits, mode))
+}
+
+/// Rounds a number to `scale` digits, and separates its thousands.
+fn with_commas(value: &Value, scale: i64) -> String {
+    let mut text =
+        value.to_decimal().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string();
+    let (start, end) = (usize::from(text.starts_with('-')), text.find('.').unwrap_or(text.len()));
+    (start + 1..=end).rev().step_by(3).skip(1).for_each(|at| text.insert(at, ','));
+    text
+}
+
+/// Converts a number of 64 bits between bases from 2 to 36. A negative base means that the number is signed.
+fn convert(text: &str, from: i64, to: i64) -> Option<String> {
+    let radix =
+        |base: i64| u32::try_from(base.unsigned_abs()).ok().filter(|it| (2..=36).contains(it));
+    let (from_radix, to_radix) = (radix(from)?, radix(to)?);
+    let text = Some(text.trim_start()).filter(|it| !it.is_empty())?;
+    let digits = text.strip_prefix(['-', '+']).unwrap_or(text).chars();
+    let size = digits.map_while(|it| it.to_digit(from_radix)).fold(0, |sum: u64, digit| {
+        sum.saturating_mul(from_radix.into()).saturating_add(digit.into())
+    });
+    let number = if text.starts_with('-') { -i128::from(size) } else { size.into() };
+    let number =
+        if from < 0 { number.clamp(i64::MIN.into(), i64::MAX.into()) } else { number } as u64;
+    let is_negative = to < 0 && number.cast_signed() < 0;
+    let number = if is_negative { BigInt::from(number.cast_signed()) } else { number.into() };
+    Some(number.to_str_radix(to_radix).to_uppercase())
 }
 
 /// Returns a number in two's complement. A string loses its fraction, while a number is rounded.
