@@ -51,6 +51,8 @@ pub struct Store {
     local: Local,
     /// Hash trees of the partitions with data, also of those that belong to others.
     trees: BTreeMap<u16, HashTree>,
+    /// The store with which the last exchange of hashes may have left differences.
+    resume_with: Option<StoreId>,
     detector: Detector,
 
     /// Number of the last question to another store.
@@ -113,6 +115,7 @@ impl Store {
             storage,
             local: stored.unwrap_or_default(),
             trees: BTreeMap::new(),
+            resume_with: None,
             detector: Detector::default(),
             last_id: rng.random::<u64>() >> 1,
             reads: BTreeMap::new(),

@@ -4,7 +4,7 @@
 # not asked stand still. Prints medians: requests a second, the ratio to raft, and the 99th percentile of latencies.
 #
 #   RUNS=5 SECONDS_EACH=3 CLIENTS="1 16 64" DIR=/data kv/server/bench/leaderless.sh
-#   IDLE=1 kv/server/bench/leaderless.sh            # instead: what the stores cost that nobody asks
+#   IDLE=1 kv/server/bench/leaderless.sh            # instead: what idle stores cost, and what anti-entropy does
 set -eu
 
 RUNS=${RUNS:-3} SECONDS_EACH=${SECONDS_EACH:-3} CLIENTS=${CLIENTS-1 16 64} BIN=${BIN:-target/release}
@@ -47,6 +47,29 @@ if [ -n "${IDLE:-}" ]; then
             printf "%d keys, idle: a store takes %.2f %% of a core with raft, %.2f %% without a leader\n",
                 $6, ($2 - $1) / $5 / 20 / 3 * 100, ($4 - $3) / $5 / 20 / 3 * 100 }'
     done
+
+    # A store returns with an old copy of its folder. No hint and no read tells of what it lacks.
+    cluster() { "$BIN/tinykv" cluster --path "$work/leaderless" "$@"; }
+    pids() { cluster status | awk '$2 == "running" { print $3 }'; }
+    hashes() {
+        for store in $(address leaderless | tr , ' '); do
+            "$BIN/tinykv" --json --addr "$store" ring status | tr -d ' \n' | grep -o '"hashes":[][0-9,]*'
+        done
+    }
+    data=$work/leaderless/store-3/data
+    {
+        cluster kill 3
+        cp -r "$data" "$work/old"
+        cluster restart 3
+        "$BIN/tinykv" --addr "$(address leaderless)" bench --level all --fill --key-prefix new: --keys 10000 --requests 1
+        cluster kill 3
+        rm -r "$data" && mv "$work/old" "$data"
+        cluster restart 3
+    } >/dev/null
+    began=$(date +%s%3N) before=$(ticks leaderless)
+    until [ "$(hashes | uniq -c | awk '{ print $1 }')" = 3 ]; do sleep 0.2; done
+    echo "10000 differences: equal after $(($(date +%s%3N) - began)) ms," \
+        "and $((($(ticks leaderless) - before) * 1000 / hz)) ms of processor time in all stores"
     exit
 fi
 
@@ -64,7 +87,7 @@ measure() {
     echo
     signal CONT $other
 }
-median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)] + a[int(m + 0.5)]) / 2 }'; }
+. "$(dirname "$0")/start.sh"
 
 TARGETS='raft one quorum all'
 printf '%-4s %7s' op clients

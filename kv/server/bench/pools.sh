@@ -71,7 +71,7 @@ while [ "$run" -lt "$RUNS" ]; do
     run=$((run + 1))
 done
 
-median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)] + a[int(m + 0.5)]) / 2 }'; }
+. "$(dirname "$0")/start.sh"
 
 echo "$CORES cores, $KEYS keys, values of $SIZE bytes, $MIX, $CONNECTIONS connections with $PIPELINE lanes, median of $RUNS runs"
 printf '%-16s %12s %12s %8s\n' 'pool,threads' 'requests/s' 'p99.9 us' ratio

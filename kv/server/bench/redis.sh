@@ -63,7 +63,7 @@ measure() {
     echo "$rate $before $after $REQUESTS" | awk '{ printf "%d %.2f\n", $1, ($3 - $2) * 10000 / $4 }'
 }
 
-median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)] + a[int(m + 0.5)]) / 2 }'; }
+. "$(dirname "$0")/start.sh"
 
 printf '%-9s %-4s %-3s %10s %10s %7s %12s %12s\n' \
     sync cmd -P tinykv/s redis/s ratio tinykv-us-cpu redis-us-cpu

@@ -1,5 +1,5 @@
-# For the scripts beside it, which source it: a cluster of stores on this machine, with regions of equal size.
-# It needs BIN, the folder of the programs, and work, a folder for data.
+# For the scripts beside it, which source it: a cluster of stores on this machine, with regions of equal size, and
+# medians. The cluster needs BIN, the folder of the programs, and work, a folder for data.
 
 launcher=''
 

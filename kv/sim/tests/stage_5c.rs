@@ -8,7 +8,7 @@ mod siblings;
 use bytes::Bytes;
 use dynamo::{Error, Level, Object, Options, Seen, Update};
 use engine::{Batch, Cf, Durability, Engine, Range};
-use leaderless::{World, get, put, seeds, texts, update};
+use leaderless::{TICK, World, get, put, seeds, texts, update};
 use proto::dynamo::{Message, Role};
 use proto::peer::StoreId;
 use siblings::Chaos;
@@ -110,6 +110,20 @@ fn hash_trees_find_every_difference() {
         let busy = ["Push", "Digests", "Want", "Fetch", "State"].map(|it| world.sent.get(it));
         assert_eq!(busy, [None; 5], "SEED={seed}");
     }
+}
+
+/// An exchange that reaches its limit is followed by the next at once, not after the usual interval.
+#[test]
+fn many_differences_take_few_intervals() {
+    const INTERVAL: u64 = 10 * SECOND;
+    let mut world = World::with(0, 3, |options| options.exchange_ticks = INTERVAL / TICK);
+    world.kill(3);
+    for n in 0..1200 {
+        world.call(1, put(&key(n), "v", Level::ONE)).unwrap();
+    }
+    world.recover();
+    world.pass(3 * INTERVAL);
+    assert_eq!(world.difference(), None);
 }
 
 /// Any store may lose its disk. It gets everything back, and serves meanwhile.

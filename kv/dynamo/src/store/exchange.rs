@@ -8,6 +8,8 @@
 //!                                           <──   Digests: keys below a leaf that differs
 //!   Push: objects that B lacks or has otherwise, Want: those that A lacks
 //! ```
+//!
+//! An exchange repairs a limited number of leaves. If it reaches that limit, the next one starts a tick later.
 
 use std::collections::BTreeMap;
 
@@ -26,10 +28,11 @@ const NODES: usize = 64;
 
 impl Store {
     pub(super) fn tick_exchange(&mut self) {
-        if !self.tick.is_multiple_of(self.options.exchange_ticks) {
-            return;
-        }
-        let Some(other) = self.living_others().into_iter().choose(&mut self.rng) else { return };
+        let other = match self.tick.is_multiple_of(self.options.exchange_ticks) {
+            true => self.living_others().into_iter().choose(&mut self.rng),
+            false => self.resume_with.take(),
+        };
+        let Some(other) = other else { return };
         let count = self.partitions().map_or(0, |it| it.count);
         let is_shared = |it: &u16| self.owns(*it) && self.replicas(*it).contains(&other);
         let nodes = (0..count).filter(is_shared).map(|it| (it, 0, self.node(it, 0)));
@@ -44,7 +47,8 @@ impl Store {
         self.trees.get(&partition).and_then(|tree| tree.hash(node)).unwrap_or_default()
     }
 
-    /// Compares nodes with those of another store, and goes into the ones that differ.
+    /// Compares nodes with those of another store, and goes into at most [`NODES`] that differ. If those are leaves and
+    /// there may be more, it sets `resume_with`.
     pub(super) fn compare(&mut self, from: StoreId, nodes: &[(u16, u16, u64)]) {
         // stage 5c
         let differs = |(partition, node, hash): &&(u16, u16, u64)| {
@@ -52,6 +56,7 @@ impl Store {
         };
         let different: Vec<(u16, u16)> =
             nodes.iter().filter(differs).take(NODES).map(|(it, node, _)| (*it, *node)).collect();
+        let is_at_limit = different.len() == NODES;
         let mut below = Vec::new();
         for (partition, node) in different {
             let children = HashTree::children(node);
@@ -63,6 +68,8 @@ impl Store {
         }
         if !below.is_empty() {
             self.send(from, Message::Hashes { nodes: below });
+        } else if is_at_limit {
+            self.resume_with = Some(from);
         }
     }
 
