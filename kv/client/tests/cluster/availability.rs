@@ -12,13 +12,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use proto::ring::{Content, Status};
 use tinykv_client::{Client, Error, Level, Options, Ring, Seen, Update};
 use tokio::runtime::Runtime;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 
 use crate::running::{Programs, Running};
@@ -29,8 +30,17 @@ const CLIENTS: u64 = 6;
 /// Requests that are answered before the next thing happens.
 const PROGRESS: u64 = 60;
 
-/// Sets, and as many counters.
+/// Least duration of a fault in the long form: enough for the failure detector to declare a store dead.
+const LONG_FAULT: Duration = Duration::from_secs(10);
+
+/// Interval at which the stores are asked whether they have converged.
+const POLL: Duration = Duration::from_millis(20);
+
+/// Sets that are written at a time, and as many counters.
 const KEYS: u64 = 8;
+
+/// Writes of a client after which it turns to new sets: an object's size is limited.
+const SET_WRITES: u64 = 600;
 
 /// Concurrent values of a key. Their number is limited, so each key gets a few.
 const SIBLINGS: u64 = 4;
@@ -57,9 +67,27 @@ struct Calls {
     failed: AtomicU64,
     /// Duration of the longest call that has ended, in microseconds.
     longest: AtomicU64,
-    /// Number of active clients; the others pause.
-    writers: AtomicU64,
-    is_over: AtomicBool,
+    /// Notified when a call ends.
+    progress: Notify,
+    load: watch::Sender<Load>,
+}
+
+/// What the clients are to do.
+#[derive(Clone, Copy, Default, PartialEq)]
+enum Load {
+    #[default]
+    Write,
+    Pause,
+    Stop,
+}
+
+/// What clients saw during all faults of a kind.
+#[derive(Default)]
+struct Tally {
+    answered: u64,
+    failed: u64,
+    longest_call: Duration,
+    longest_convergence: Duration,
 }
 
 /// Writes by key, and which of them were acknowledged.
@@ -85,17 +113,18 @@ impl Written {
 /// Writes until all is over.
 async fn write(ring: Ring, client: u64, calls: Arc<Calls>) -> Written {
     let mut written = Written::default();
+    let mut load = calls.load.subscribe();
     for number in 0.. {
-        while client >= calls.writers.load(Ordering::Relaxed) {
-            if calls.is_over.load(Ordering::Relaxed) {
-                return written;
-            }
-            tokio::task::yield_now().await;
+        if *load.wait_for(|it| *it != Load::Pause).await.unwrap() == Load::Stop {
+            break;
         }
         let part = Bytes::from(format!("{client}.{number}"));
         let (kind, place) = (number % 3, (client + number / 3) % KEYS);
         let (key, update) = match kind {
-            0 => (format!("set {place}"), Update::AddMembers(vec![part.clone()])),
+            0 => (
+                format!("set {place}.{}", number / SET_WRITES),
+                Update::AddMembers(vec![part.clone()]),
+            ),
             1 => (format!("counter {place}"), Update::Increment { field: None, by: 1 }),
             _ => (format!("value {client}.{}", number / (3 * SIBLINGS)), Update::Put(part.clone())),
         };
@@ -106,6 +135,7 @@ async fn write(ring: Ring, client: u64, calls: Arc<Calls>) -> Written {
         calls.longest.fetch_max(took, Ordering::Relaxed);
         let counted = if outcome.is_ok() { &calls.answered } else { &calls.failed };
         counted.fetch_add(1, Ordering::Relaxed);
+        calls.progress.notify_one();
         match outcome {
             Ok(_) if kind == 1 => written.counters.entry(key).or_default().0 += 1,
             Ok(_) => written.acknowledged.entry(key).or_default().extend([part]),
@@ -118,21 +148,23 @@ async fn write(ring: Ring, client: u64, calls: Arc<Calls>) -> Written {
     written
 }
 
-/// Waits until some more requests are answered.
-async fn progress(calls: &Calls) {
-    let wanted = calls.answered.load(Ordering::Relaxed) + PROGRESS;
-    while calls.answered.load(Ordering::Relaxed) < wanted {
-        tokio::task::yield_now().await;
+/// Waits until some more requests are answered, and at least for `duration`.
+async fn progress(calls: &Calls, duration: Duration) {
+    let (wanted, began) = (calls.answered.load(Ordering::Relaxed) + PROGRESS, Instant::now());
+    while calls.answered.load(Ordering::Relaxed) < wanted || began.elapsed() < duration {
+        calls.progress.notified().await;
     }
 }
 
 /// Has the clients pause, and waits until all stores are there and all replicas have the same data. Returns how long
 /// that took.
 async fn converge(programs: &Programs, calls: &Calls) -> Duration {
-    calls.writers.store(0, Ordering::Relaxed);
-    let began = Instant::now();
-    while !has_converged(&look(programs).await) {}
-    calls.writers.store(CLIENTS, Ordering::Relaxed);
+    calls.load.send_replace(Load::Pause);
+    let (began, mut poll) = (Instant::now(), tokio::time::interval(POLL));
+    while !has_converged(&look(programs).await) {
+        poll.tick().await;
+    }
+    calls.load.send_replace(Load::Write);
     began.elapsed()
 }
 
@@ -180,9 +212,16 @@ async fn check(ring: &Ring, written: &Written) {
     }
 }
 
-/// Causes a fault and ends it, and prints what clients saw meanwhile.
-async fn strike(programs: &Programs, calls: &Calls, fault: usize) {
+/// Causes a fault and ends it, and counts what clients saw meanwhile.
+async fn strike(
+    programs: &Programs,
+    calls: &Calls,
+    fault: usize,
+    duration: Duration,
+    tally: &mut Tally,
+) {
     let (name, causes, ends) = FAULTS[fault];
+    println!("{name}");
     let [answered, failed] = [&calls.answered, &calls.failed].map(|it| it.load(Ordering::Relaxed));
     calls.longest.store(0, Ordering::Relaxed);
     for command in causes {
@@ -191,17 +230,25 @@ async fn strike(programs: &Programs, calls: &Calls, fault: usize) {
             command => drop(programs.ok(command)),
         }
     }
-    progress(calls).await;
-    let answered = calls.answered.load(Ordering::Relaxed) - answered;
-    let failed = calls.failed.load(Ordering::Relaxed) - failed;
-    let longest = Duration::from_micros(calls.longest.load(Ordering::Relaxed));
+    progress(calls, duration).await;
     ends.iter().for_each(|command| drop(programs.ok(command)));
-    let converged = converge(programs, calls).await;
-    println!(
-        "{name:<26} {answered:>6} answered, {failed:>3} not, the longest after {:>5} ms; equal again after {:>5} ms",
-        longest.as_millis(),
-        converged.as_millis()
-    );
+    tally.longest_convergence = tally.longest_convergence.max(converge(programs, calls).await);
+    tally.answered += calls.answered.load(Ordering::Relaxed) - answered;
+    tally.failed += calls.failed.load(Ordering::Relaxed) - failed;
+    let longest = Duration::from_micros(calls.longest.load(Ordering::Relaxed));
+    tally.longest_call = tally.longest_call.max(longest);
+}
+
+fn report(tallies: &[Tally]) {
+    for ((name, ..), it) in FAULTS.iter().zip(tallies) {
+        println!(
+            "{name:<26} {:>6.2} % of {:>6} writes succeed, the longest takes {:>5} ms; equal again within {:>5} ms",
+            100.0 * it.answered as f64 / (it.answered + it.failed) as f64,
+            it.answered + it.failed,
+            it.longest_call.as_millis(),
+            it.longest_convergence.as_millis()
+        );
+    }
 }
 
 async fn run(programs: &Programs, running: &Running<'_>) {
@@ -209,23 +256,25 @@ async fn run(programs: &Programs, running: &Running<'_>) {
         let options = Options { timeout: Duration::from_secs(5), ..Options::default() };
         Client::connect(running.native.clone(), options).await.unwrap().ring(level)
     };
-    let calls = Arc::new(Calls { writers: CLIENTS.into(), ..Calls::default() });
+    let calls = Arc::new(Calls::default());
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         clients.spawn(write(connect(Level::Quorum).await, client, Arc::clone(&calls)));
     }
     let minutes = std::env::var("MINUTES").map_or(0, |text| text.parse().unwrap());
     let began = Instant::now();
+    let duration = if minutes == 0 { Duration::ZERO } else { LONG_FAULT };
+    let mut tallies = FAULTS.map(|_| Tally::default());
     loop {
-        for fault in 0..FAULTS.len() {
-            strike(programs, &calls, fault).await;
+        for (fault, tally) in tallies.iter_mut().enumerate() {
+            strike(programs, &calls, fault, duration, tally).await;
         }
         if began.elapsed() >= Duration::from_secs(60 * minutes) {
             break;
         }
     }
-    calls.is_over.store(true, Ordering::Relaxed);
-    calls.writers.store(0, Ordering::Relaxed);
+    calls.load.send_replace(Load::Stop);
+    report(&tallies);
     let mut written = Written::default();
     clients.join_all().await.into_iter().for_each(|it| written.merge(it));
     let acknowledged: usize = written.acknowledged.values().map(BTreeSet::len).sum();
