@@ -62,7 +62,7 @@ enum Stage {
     /// Waiting for an in-flight slot, or backing off before a retry.
     Waiting(Option<Error>),
     /// In flight.
-    Sent,
+    Sent(Arc<Server>),
 }
 
 impl Client {
@@ -181,10 +181,15 @@ impl Client {
         match tokio::time::timeout_at(deadline, attempts).await {
             Ok(result) => result,
             Err(_) => {
-                let server = only.clone().unwrap_or_else(|| self.inner.servers.current());
+                let Inner { servers, regions, .. } = &*self.inner;
+                let server = match &stage {
+                    Stage::Sent(silent) => Arc::clone(silent),
+                    _ => only.clone().unwrap_or_else(|| servers.current()),
+                };
                 if only.is_none() {
                     // Fail over, so that later requests try another server.
-                    self.inner.servers.leave(&server);
+                    servers.leave(&server);
+                    regions.failed(&server.address);
                 }
                 Err(expired(stage, &server, call.writes, call.timeout))
             }
@@ -194,7 +199,7 @@ impl Client {
     /// Sends a request to one server, retrying on retryable errors.
     async fn attempts_at(
         &self,
-        server: &Server,
+        server: &Arc<Server>,
         message: &Message,
         call: Call<'_>,
         stage: &mut Stage,
@@ -316,7 +321,7 @@ impl Client {
     /// attempt timeout.
     async fn attempt(
         &self,
-        server: &Server,
+        server: &Arc<Server>,
         message: &Message,
         Call { writes, server: only, .. }: Call<'_>,
         stage: &mut Stage,
@@ -324,7 +329,7 @@ impl Client {
         let connection = self.inner.connection(server).await?;
         *stage = Stage::Waiting(None);
         let slot = connection.slot().await;
-        *stage = Stage::Sent;
+        *stage = Stage::Sent(Arc::clone(server));
         let call = slot.call(message);
         let timeout = self.inner.options.attempt_timeout + expected_delay(message);
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {
@@ -382,8 +387,8 @@ fn expired(stage: Stage, server: &Server, writes: bool, timeout: Duration) -> Er
             address: server.address.clone(),
             source: Arc::new(io::ErrorKind::TimedOut.into()),
         },
-        Stage::Sent if writes => Error::Undetermined { cause: Cause::Deadline { timeout } },
-        Stage::Sent | Stage::Waiting(None) => {
+        Stage::Sent(_) if writes => Error::Undetermined { cause: Cause::Deadline { timeout } },
+        Stage::Sent(_) | Stage::Waiting(None) => {
             Error::Unfinished { cause: Cause::Deadline { timeout } }
         }
     }

@@ -264,6 +264,22 @@ async fn a_leader_that_fails_is_replaced_by_the_cluster() {
     written.unwrap();
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_lets_a_write_time_out_is_not_asked_again() {
+    let (client, mut store, mut dock) = connected_by_regions().await;
+    let raw = client.raw();
+    let (written, _silent) = tokio::join!(raw.put("k", "1"), async {
+        locate(&mut store, range(7), "leader").await;
+        dock.greeted().await
+    });
+    assert!(matches!(written, Err(Error::Undetermined { .. })), "{written:?}");
+    let (written, ()) = tokio::join!(raw.put("k", "2"), async {
+        let (id, _) = store.request().await;
+        store.answer(id, Response::Done).await;
+    });
+    written.unwrap();
+}
+
 fn start(folder: &tempfile::TempDir) -> Running {
     let path = format!("--path={}", folder.path().display());
     let args = [
