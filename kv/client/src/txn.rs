@@ -51,7 +51,7 @@ pub use snapshot::{Page, Snapshot};
 ///
 /// Two transactions that change the same key at the same time conflict: the later one fails with
 /// [`Error::Conflict`], and has changed nothing. Run it again from its beginning. With
-/// [`Transaction::get_for_update`] it waits for the other one instead. In a deadlock, one transaction fails.
+/// [`Transaction::get_for_update`] it waits for the other one instead. In a deadlock, one is rolled back.
 ///
 /// Two transactions that each read what the other one writes may both be committed (write skew). Where that matters,
 /// read with [`Transaction::get_for_update`], or begin with [`Isolation::Serializable`].
@@ -62,8 +62,8 @@ pub struct Transaction {
     options: TxnOptions,
     snapshot: Snapshot,
     writes: BTreeMap<Bytes, Change>,
-    /// A key that was inserted over a value of this transaction. The commit fails for it.
-    duplicate: Option<Bytes>,
+    /// Why it can no longer be committed.
+    failure: Option<KeyError>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
     /// Timestamp of the newest pessimistic lock; zero without one.
@@ -168,7 +168,7 @@ impl Transactions {
             options,
             snapshot,
             writes,
-            duplicate: None,
+            failure: None,
             reads,
             for_update_ts,
             primary,
@@ -264,7 +264,7 @@ impl Transaction {
         let key = key.into();
         match self.writes.get(&key).and_then(Change::value) {
             None => self.change(key.clone()).must_be_new = true,
-            Some(Some(_)) => self.duplicate = Some(key.clone()),
+            Some(Some(_)) => self.failure = Some(KeyError::AlreadyExists { key: key.clone() }),
             Some(None) => {}
         }
         self.put(key, value);
@@ -320,6 +320,7 @@ impl Transaction {
         keys: &[Bytes],
         read_ts: Option<Timestamp>,
     ) -> Result<(Timestamp, Vec<Option<Bytes>>)> {
+        self.check_failure()?;
         let txns = self.snapshot.txns().clone();
         let primary = self.primary.as_ref().unwrap_or(&keys[0]).clone();
         let mut patience = Patience::in_queue(self.start_ts()).at_most(self.lock_wait);
@@ -338,7 +339,14 @@ impl Transaction {
             };
             match txns.step(request.into()).await? {
                 Response::Locked { for_update_ts, values } => break (for_update_ts, values),
-                Response::Failed(errors) => txns.resolve(errors, &mut patience).await?,
+                Response::Failed(errors) => match txns.resolve(errors, &mut patience).await {
+                    Err(Error::Conflict { source: deadlock @ KeyError::Deadlock { .. } }) => {
+                        // The others of the cycle must not have to wait until the caller drops it.
+                        txns.roll_back_later(self.take_locked(), self.start_ts());
+                        return Err(self.failure.insert(deadlock).clone().into());
+                    }
+                    resolved => resolved?,
+                },
                 _ => return Err(unexpected()),
             }
         };
@@ -361,6 +369,10 @@ impl Transaction {
         let keys = self.take_locked();
         let txns = self.snapshot.txns().clone();
         txns.roll_back(keys, self.start_ts()).await
+    }
+
+    fn check_failure(&self) -> Result<()> {
+        self.failure.clone().map_or(Ok(()), |failure| Err(failure.into()))
     }
 
     /// Returns the keys with pessimistic locks, once.

@@ -48,6 +48,8 @@ async fn a_dead_client_leaves_all_or_nothing() {
             let (mortal, process) = stores.client(Some(Fault { request, regions, is_death: true }));
             let is_committed =
                 timeout(Duration::from_secs(1), set(&mortal, commit, keys, "new")).await.is_ok();
+            // The last steps run in the background, after the commit is acknowledged.
+            sleep_until(Instant::now() + Duration::from_millis(10)).await;
             if is_committed && process.requests() < request {
                 break;
             }
