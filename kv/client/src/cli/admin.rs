@@ -10,7 +10,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
 use clap::Subcommand;
 use proto::peer::{RegionId, StoreId};
 use proto::scheduler::Operation;
@@ -19,6 +19,7 @@ use tinykv_client::{AdminRequest, AdminResponse, Client, Error, Located, Options
 
 use crate::cli::encoding::escape;
 use crate::cli::output::Output;
+use crate::cli::txn::Maintenance;
 use crate::cli::{Global, REQUEST_TIMEOUT, input, table};
 use placement::{Answer, Placement};
 
@@ -42,7 +43,15 @@ pub(crate) struct Admin {
     #[arg(long, global = true)]
     watch: bool,
     #[command(subcommand)]
-    command: Command,
+    subject: Subject,
+}
+
+#[derive(Subcommand)]
+enum Subject {
+    #[command(flatten)]
+    Cluster(Command),
+    #[command(flatten)]
+    Transactions(Maintenance),
 }
 
 #[derive(Subcommand)]
@@ -86,7 +95,7 @@ enum Command {
         /// The store, which must run
         #[arg(long, value_name = "STORE")]
         store: u64,
-        /// It shall not vote
+        /// It shall not vote; only in a cluster without a scheduler
         #[arg(long)]
         learner: bool,
     },
@@ -120,13 +129,19 @@ enum Command {
 impl Admin {
     pub(super) async fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
         loop {
-            let (answer, columns) = self.command.run(global).await?;
-            table::print(&mut out, &answer, columns, self.watch)?;
+            let has_failed = match &self.subject {
+                Subject::Cluster(command) => {
+                    let (answer, columns) = command.run(global).await?;
+                    table::print(&mut out, &answer, columns, self.watch)?;
+                    consistency::has_failed(&answer)
+                }
+                Subject::Transactions(command) => {
+                    command.run(&global.connect().await?, &mut out).await?;
+                    false
+                }
+            };
             if !self.watch {
-                return Ok(match consistency::has_failed(&answer) {
-                    true => ExitCode::FAILURE,
-                    false => ExitCode::SUCCESS,
-                });
+                return Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS });
             }
             tokio::time::sleep(table::WATCH).await;
         }
@@ -158,6 +173,7 @@ impl Command {
             Command::AddPeer { region, store, learner } => {
                 let (region, store, learner) = (*region, *store, *learner);
                 if let Some(scheduler) = placement::scheduler(global).await? {
+                    ensure!(!learner, "a scheduler makes every peer a voter: leave out --learner");
                     let (region, to) = (RegionId(region), StoreId(store));
                     let operation = Operation::AddPeer { region, to };
                     return placement::change_peer(&scheduler, operation).await;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use clap::{Args, Parser, Subcommand};
 use serde_json::json;
 use tinykv_client::{
-    CommitProtocol, Isolation, LockInfo, Transaction, TxnOptions, Version, Versions,
+    Client, CommitProtocol, Isolation, LockInfo, Transaction, TxnOptions, Version, Versions,
 };
 
 use crate::cli::encoding::Encoding;
@@ -72,6 +72,13 @@ enum TxnCommand {
         #[command(flatten)]
         isolation: IsolationArg,
     },
+    #[command(flatten)]
+    Maintenance(Maintenance),
+}
+
+/// Commands on locks and versions, outside of any transaction. `tinykv admin` has them too.
+#[derive(Subcommand)]
+pub(super) enum Maintenance {
     /// Removes versions that were overwritten long ago, now and not in a few minutes
     Gc {
         /// How long an overwritten version stays, like 10m; no transaction may last longer
@@ -87,6 +94,7 @@ enum TxnCommand {
         limit: usize,
     },
     /// Prints all versions of a key that are left, newest first, and its lock
+    #[command(visible_alias = "mvcc")]
     Versions {
         /// The key
         key: OsString,
@@ -150,32 +158,7 @@ impl TxnArgs {
         out.encoding = self.encoding;
         let mut ending = Ending::Done;
         match self.command {
-            TxnCommand::Versions { key } => {
-                let versions = client.versions(input::decoded(&key, out.encoding)?).await?;
-                print_versions(&versions, &mut out)?;
-            }
-            TxnCommand::Locks { range, limit } => {
-                let range = range.scan(out.encoding)?;
-                for lock in client.locks(range.start, range.end, limit).await? {
-                    match out.json {
-                        true => out.json(&serde_json::to_value(&lock)?)?,
-                        false => {
-                            out.line(&format!("{} {}", out.quoted(&lock.key), holder(&lock, &out)))?
-                        }
-                    }
-                }
-            }
-            TxnCommand::Gc { keep } => {
-                let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
-                let now = client.timestamp().await?;
-                let safe_point = client.collect_garbage(now.before_ms(keep_ms)).await?;
-                match out.json {
-                    true => out.json(&json!({ "safe_point": safe_point.0 }))?,
-                    false => out.line(&format!(
-                        "nothing is left that was overwritten before {safe_point}"
-                    ))?,
-                }
-            }
+            TxnCommand::Maintenance(command) => command.run(&client, &mut out).await?,
             TxnCommand::Step(step) => {
                 let mut txn = client.begin_with(options(Isolation::Snapshot)).await?;
                 ending = step.run(&mut txn, &mut out).await?;
@@ -196,6 +179,40 @@ impl TxnArgs {
         }
         out.flush()?;
         Ok(ending.into())
+    }
+}
+
+impl Maintenance {
+    pub(super) async fn run(&self, client: &Client, out: &mut Output) -> anyhow::Result<()> {
+        match self {
+            Maintenance::Versions { key } => {
+                let versions = client.versions(input::decoded(key, out.encoding)?).await?;
+                print_versions(&versions, out)?;
+            }
+            Maintenance::Locks { range, limit } => {
+                let range = range.scan(out.encoding)?;
+                for lock in client.locks(range.start, range.end, *limit).await? {
+                    match out.json {
+                        true => out.json(&serde_json::to_value(&lock)?)?,
+                        false => {
+                            out.line(&format!("{} {}", out.quoted(&lock.key), holder(&lock, out)))?
+                        }
+                    }
+                }
+            }
+            Maintenance::Gc { keep } => {
+                let keep_ms = u64::try_from(keep.as_millis()).unwrap_or(u64::MAX);
+                let now = client.timestamp().await?;
+                let safe_point = client.collect_garbage(now.before_ms(keep_ms)).await?;
+                match out.json {
+                    true => out.json(&json!({ "safe_point": safe_point.0 }))?,
+                    false => out.line(&format!(
+                        "nothing is left that was overwritten before {safe_point}"
+                    ))?,
+                }
+            }
+        }
+        Ok(out.flush()?)
     }
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn scaling_loses_nothing() {
     // The drained store is left out, and its number is not used again.
     let running = programs.start("");
     assert_eq!(programs.column("member"), ["scheduler", "1", "2", "3"]);
-    assert_eq!(programs.ok("scale 5"), "store 5 is running\nstore 6 is running");
+    assert_eq!(programs.ok("scale --stores 5"), "store 5 is running\nstore 6 is running");
     assert_has_all_keys(&running);
     let printed = programs.ok("scale 2");
     assert!(printed.ends_with("store 6 is removed"), "{printed}");

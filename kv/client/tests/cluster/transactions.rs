@@ -145,6 +145,8 @@ pub(crate) fn the_command_line_has_transactions() {
     assert_eq!(running.client("txn get alice"), "90");
     assert_eq!(running.client("txn locks --prefix alice"), "");
     let versions = running.client("txn versions alice");
+    assert_eq!(running.client("admin mvcc alice"), versions);
+    assert!(running.client("admin members").ends_with("leader"));
     let words: Vec<&str> = versions.lines().map(|line| line.split_once(' ').unwrap().1).collect();
     assert_eq!(words, ["put 90", "put 100"]);
     let bench = "bench --fill --verify --requests 200";
@@ -161,13 +163,14 @@ pub(crate) fn of_two_that_wait_for_each_other_one_fails() {
         let (mut one, mut other) = (client.begin().await.unwrap(), client.begin().await.unwrap());
         one.get_for_update("a").await.unwrap();
         other.get_for_update("b").await.unwrap();
-        // The deadlock victim releases its locks when dropped, and the other transaction proceeds.
-        let finish = async |mut txn: Transaction, key: &'static str| {
-            txn.get_for_update(key).await?;
-            txn.put(key, "v");
+        // Both live on, so the winner gets its lock only if the victim is rolled back at once.
+        let locked = tokio::join!(one.get_for_update("b"), other.get_for_update("a"));
+        let finish = async |mut txn: Transaction| {
+            txn.put("a", "v");
             txn.commit().await.map(drop)
         };
-        let ends = tokio::join!(finish(one, "b"), finish(other, "a"));
+        let ends = tokio::join!(finish(one), finish(other));
+        assert_eq!((locked.0.is_ok(), locked.1.is_ok()), (ends.0.is_ok(), ends.1.is_ok()));
         let is_victim = |end: &Result<()>| match end {
             Err(Error::Conflict { source }) => matches!(source, KeyError::Deadlock { .. }),
             end => panic!("{end:?}"),

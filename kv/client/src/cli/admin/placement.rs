@@ -12,7 +12,7 @@ use proto::scheduler::{
     Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, Status, StoreInfo,
 };
 use serde_json::{Value, json};
-use tinykv_client::{AdminRequest, AdminResponse, Client};
+use tinykv_client::{AdminRequest, AdminResponse, Client, Options};
 
 use crate::cli::encoding::escape;
 use crate::cli::{Global, input};
@@ -33,6 +33,9 @@ const LOST: [(&str, &str); 4] = [
 pub(super) enum Placement {
     /// Whether the cluster is well: what is missing, and what is being moved
     Status,
+    /// The schedulers of the cluster, and which one leads
+    #[command(visible_alias = "schedulers")]
+    Members,
     /// Regions that are being moved, and the last that were, with the reasons
     Operators,
     /// Give up what is being done with a region
@@ -117,14 +120,36 @@ pub(super) enum Placement {
 /// An answer as JSON, and the columns of its table.
 pub(super) type Answer = (Value, &'static [&'static str]);
 
-/// Returns a client of the scheduler of the cluster; `None` if it has none.
-pub(super) async fn scheduler(global: &Global) -> anyhow::Result<Option<Client>> {
-    let client = global.connect().await?;
-    let addresses = match client.admin(AdminRequest::Schedulers).await {
+/// Returns the addresses of the schedulers of the cluster.
+async fn addresses(global: &Global) -> anyhow::Result<Vec<String>> {
+    Ok(match global.connect().await?.admin(AdminRequest::Schedulers).await {
         Ok(AdminResponse::Schedulers(addresses)) => addresses,
         // A store of an older version has none.
         Ok(_) | Err(_) => Vec::new(),
+    })
+}
+
+/// Asks each scheduler for its role in their raft group. A single one has no group, and leads.
+async fn members(global: &Global) -> anyhow::Result<Answer> {
+    let addresses = addresses(global).await?;
+    let role = async |address: &String| {
+        let client = Client::connect(address, Options { retries: 0, ..global.options() }).await?;
+        anyhow::Ok(match addresses.len() {
+            1 => "leader".into(),
+            _ => super::ask(&client, AdminRequest::Regions).await?[0]["role"].clone(),
+        })
     };
+    let mut rows = Vec::new();
+    for address in &addresses {
+        let role = role(address).await.unwrap_or_else(|error| format!("unknown: {error}").into());
+        rows.push(json!({ "address": address, "role": role }));
+    }
+    Ok((rows.into(), &["address", "role"]))
+}
+
+/// Returns a client of the scheduler of the cluster; `None` if it has none.
+pub(super) async fn scheduler(global: &Global) -> anyhow::Result<Option<Client>> {
+    let addresses = addresses(global).await?;
     if addresses.is_empty() {
         return Ok(None);
     }
@@ -142,6 +167,7 @@ impl Placement {
         let operate = |operation| Request::Operate(operation);
         let request = match self {
             Placement::Status => Request::Status,
+            Placement::Members => return members(global).await,
             Placement::Operators => Request::Operators,
             Placement::Cancel { region } => Request::Cancel { region: RegionId(*region) },
             Placement::Drain { store, undo: false } => Request::Drain { store: StoreId(*store) },

@@ -21,16 +21,20 @@ use super::{
 
 /// Add stores to the running cluster, or remove those with the highest numbers once their data is elsewhere
 #[derive(clap::Args)]
+#[group(required = true, multiple = false)]
 pub(super) struct Scale {
     /// Number of stores that there should be
     #[arg(value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
-    stores: u64,
+    count: Option<u64>,
+    /// The same as N
+    #[arg(long, alias = "nodes", value_name = "N", value_parser = clap::value_parser!(u64).range(1..=NODES_MAX))]
+    stores: Option<u64>,
 }
 
 impl Scale {
     pub(super) async fn run(self, path: &Path, mut out: Output) -> anyhow::Result<ExitCode> {
         let members = control::ask(path, control::Request::Status)?;
-        let wanted = self.stores as usize;
+        let wanted = self.count.or(self.stores).expect("one of them is required") as usize;
         let mut stores: Vec<u64> = members.iter().filter_map(|it| it.member.store()).collect();
         let leaving = stores.split_off(wanted.min(stores.len()));
         let Some(it) = members.iter().find(|it| it.member == Member::Scheduler) else {
