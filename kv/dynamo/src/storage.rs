@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use engine::{Batch, Cf, Direction, Engine, Range};
+use engine::{Batch, Cf, Direction, Engine, Range, View};
 use proto::dynamo::State;
 use serde::{Deserialize, Serialize};
 
@@ -121,25 +121,11 @@ impl Storage {
         self.number
     }
 
-    /// Returns durable objects of a range, at most as many, with their places. Damaged ones are left out or
-    /// empty; other replicas have them.
+    /// Returns up to `limit` durable [`objects`] of a range.
     pub(crate) fn scan(&self, range: Range, limit: usize) -> engine::Result<Page> {
         let view = self.engine.view()?;
-        let mut page = Page { objects: Vec::new(), is_full: false };
-        let mut count = 0;
-        for pair in view.iter(Cf::Default, range, Direction::Forward).take(limit) {
-            count += 1;
-            match pair {
-                Ok((place, bytes)) => {
-                    let record = decode(&bytes).unwrap_or_default();
-                    page.objects.push((place, record.object));
-                }
-                Err(engine::Error::Corrupt { .. }) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        page.is_full = count == limit;
-        Ok(page)
+        let objects = objects(&*view, range).take(limit).collect::<engine::Result<Vec<_>>>()?;
+        Ok(Page { is_full: objects.len() == limit, objects })
     }
 
     /// Returns places of tombstones from before a time, with their times, the oldest first.
@@ -203,6 +189,19 @@ fn encode(record: &Record) -> Bytes {
     bytes.put_u64(record.epoch);
     bytes.put(object);
     bytes.freeze()
+}
+
+/// Iterates over the objects of a range with their places. Damaged ones are left out or empty; other replicas have
+/// them.
+pub(crate) fn objects(
+    view: &dyn View,
+    range: Range,
+) -> impl Iterator<Item = engine::Result<(Bytes, Object)>> {
+    view.iter(Cf::Default, range, Direction::Forward).filter_map(|pair| match pair {
+        Ok((place, bytes)) => Some(Ok((place, decode(&bytes).unwrap_or_default().object))),
+        Err(engine::Error::Corrupt { .. }) => None,
+        Err(error) => Some(Err(error)),
+    })
 }
 
 fn decode(bytes: &Bytes) -> Option<Record> {

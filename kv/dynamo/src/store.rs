@@ -25,7 +25,7 @@ use crate::object::{Object, digest};
 use crate::options::Options;
 use crate::ready::{Ready, Write as EngineWrite};
 use crate::ring::{Partitions, key_of, place_of};
-use crate::storage::{Local, Storage};
+use crate::storage::{Local, Storage, objects};
 use crate::tree::HashTree;
 
 pub use admin::{Plan, Refusal};
@@ -132,7 +132,9 @@ impl Store {
             rng,
         };
         store.begin(is_new);
-        for (place, object) in store.storage.scan(Range::all(), usize::MAX)?.objects {
+        let view = store.engine().view()?;
+        for found in objects(&*view, Range::all()) {
+            let (place, object) = found?;
             store.count(&place, None, Some(&object));
         }
         Ok(store)

@@ -99,6 +99,21 @@ fn a_slow_replica_delays_nobody() {
     }
 }
 
+/// Only the first writes are handed to a store that has fallen silent.
+#[test]
+fn a_silent_store_is_avoided_before_it_is_declared_dead() {
+    let mut world = World::with(1, 5, |options| options.suspicion_ticks = 10_000);
+    world.cut(&[4], &[1, 2, 3, 5]);
+    let mut write_all = || {
+        let write = |n: u64| world.request(1 + n % 3, put(&format!("k{n}"), "v", Level::ONE));
+        let tags: Vec<u64> = (0..60).map(write).collect();
+        world.pass(5 * TICK);
+        tags.into_iter().filter(|tag| matches!(world.outcome(*tag), Some(Ok(_)))).count()
+    };
+    write_all();
+    assert_eq!(write_all(), 60);
+}
+
 #[test]
 fn writes_with_one_context_become_siblings() {
     let mut world = World::new(1, 3);

@@ -1,7 +1,7 @@
 //! Requests of clients: who coordinates them, and where outcomes go.
 
 use bytes::Bytes;
-use proto::dynamo::{Message, Receipt};
+use proto::dynamo::{Health, Message, Receipt};
 use proto::peer::StoreId;
 
 use super::Store;
@@ -23,6 +23,9 @@ pub(super) enum Client {
 #[derive(Debug)]
 pub(super) struct Forwarded {
     tag: u64,
+    to: StoreId,
+    /// Tick from which the answer is overdue.
+    overdue: u64,
     deadline: u64,
 }
 
@@ -45,16 +48,25 @@ impl Store {
         let holders = self.holders(job.partition);
         let is_write = matches!(job.request.op, Op::Update { .. });
         let can_write = holders.contains(&self.id()) && self.takes(job.partition);
-        match holders.first() {
-            Some(first) if is_write && !can_write && *first != self.id() => {
-                let id = self.next_id();
-                self.forwarded.insert(id, Forwarded { tag, deadline: job.deadline });
+        let mut responsive = holders.into_iter().filter(|store| self.is_responsive(*store));
+        match (is_write && !can_write).then(|| responsive.next()).flatten() {
+            Some(to) if to != self.id() => {
+                let (id, overdue) = (self.next_id(), self.tick + self.options.retry_ticks);
+                self.forwarded.insert(id, Forwarded { tag, to, overdue, deadline: job.deadline });
                 let request = rmp_serde::to_vec(&job.request);
                 let request = request.expect("writing to memory does not fail").into();
-                self.send(*first, Message::Forward { id, ticks, request });
+                self.send(to, Message::Forward { id, ticks, request });
             }
             _ => self.coordinate(job),
         }
+    }
+
+    /// Whether a store is neither suspected nor late with an answer. A forwarded write cannot be repeated elsewhere,
+    /// so a silent store is avoided long before it is declared dead.
+    fn is_responsive(&self, store: StoreId) -> bool {
+        let mut overdue = self.forwarded.values().take_while(|it| it.overdue <= self.tick);
+        let member = self.local.state.members.get(&store);
+        member.is_some_and(|it| it.health == Health::Alive) && overdue.all(|it| it.to != store)
     }
 
     /// Coordinates a request of another store's client, whoever the replicas are.
