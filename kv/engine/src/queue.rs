@@ -26,6 +26,9 @@ const WAITING: u8 = 0;
 const LEADING: u8 = 1;
 const DONE: u8 = 2;
 
+/// Times that a writer yields before it parks: a group without a sync takes less time than to wake a thread.
+const YIELDS: u32 = 32;
+
 /// A batch that waits to be written.
 #[derive(Debug)]
 pub(crate) struct Request<D> {
@@ -44,6 +47,17 @@ impl<D> Request<D> {
     /// Records a failure; the writer resumes once the group is released.
     pub(crate) fn fail(&self, error: Error) {
         *self.result.lock() = Some(error);
+    }
+
+    /// Waits until it is committed, or its writer is to lead.
+    fn wait(&self) {
+        let mut yields = if self.durability == Durability::Always { 0..0 } else { 0..YIELDS };
+        while self.state.load(Ordering::Acquire) == WAITING {
+            match yields.next() {
+                Some(_) => thread::yield_now(),
+                None => thread::park(),
+            }
+        }
     }
 
     fn release(&self, state: u8) {
@@ -122,9 +136,7 @@ impl<D> Queue<D> {
             !std::mem::replace(&mut waiting.led, true)
         };
         if !leads {
-            while request.state.load(Ordering::Acquire) == WAITING {
-                thread::park();
-            }
+            request.wait();
             if request.state.load(Ordering::Acquire) == DONE {
                 return request.result();
             }
