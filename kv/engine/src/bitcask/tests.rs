@@ -482,6 +482,8 @@ fn a_merge_goes_past_damage_that_nobody_needs() {
     put(&engine, "removed", "old");
     put(&engine, "cut", "old");
     fill(&engine, 1);
+    // It keeps the old values on the disk, so the removals are needed.
+    let view = engine.view().unwrap();
     let mut batch = Batch::new();
     batch.put(Cf::Default, "lost", "value").delete(Cf::Default, "removed");
     batch.delete_range(Cf::Default, Range::new("cut", "cuu")).put(Cf::Default, "kept", "value");
@@ -495,7 +497,7 @@ fn a_merge_goes_past_damage_that_nobody_needs() {
     fill(&engine, 1);
     engine.merge().unwrap();
     assert!(engine.shared.segments.load().get(segment).is_none(), "the damaged segment is gone");
-    drop(engine);
+    drop((view, engine));
     let engine = start(&fs).unwrap();
     for (key, value) in
         [("removed", None), ("cut", None), ("lost", Some("new")), ("kept", Some("value"))]

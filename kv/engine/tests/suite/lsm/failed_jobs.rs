@@ -165,3 +165,11 @@ fn a_folder_is_opened_on_a_disk_that_is_nearly_full() {
     assert_eq!(value.as_deref(), Some(&noise(1, 5_000)[..]));
     write(&engine, &put("another", "value"));
 }
+
+#[test]
+fn a_start_needs_no_room_for_a_whole_step_of_the_log() {
+    let fs = MemFs::new();
+    fs.set_capacity(Some(256 << 10));
+    let options = Options { allocate_bytes: 1 << 20, ..small() };
+    write(&lsm::open(Arc::new(fs), FOLDER, options).unwrap(), &put("key", "value"));
+}

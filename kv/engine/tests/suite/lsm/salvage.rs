@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tinykv_engine::{Batch, Cf, Durability, Engine, Error, Range, lsm};
 use wal::{Damage, Fs, MemFs};
 
-use super::store::{Content, FOLDER, Options, delete, maintain, noise, open, put, small, write};
+use super::store::{Content, FOLDER, delete, noise, open, put, small, write};
 
 /// The folder that is rescued to.
 const OUT: &str = "rescued";
@@ -57,18 +57,16 @@ fn without_a_manifest_the_newest_versions_are_found() {
 #[test]
 fn removed_ranges_are_found_without_the_foot_of_their_table() {
     let fs = MemFs::new();
-    let options = Options { level0_tables: 9, level0_slow: 10, level0_stop: 10, ..small() };
-    let engine = lsm::open(shared(&fs), FOLDER, options).unwrap();
     let mut wanted = Content::default();
-    let mut removal = Batch::new();
+    let (mut old, mut removal) = (put("a", "1"), Batch::new());
+    old.put(Cf::Default, "b", "2").put(Cf::Default, "c", "3");
     removal.delete_range(Cf::Default, Range::new("b", "d")).put(Cf::Default, "c", "again");
-    for batch in [put("a", "1"), put("b", "2"), put("c", "3"), removal] {
-        write(&engine, &batch);
-        engine.rotate().unwrap();
-        maintain(&engine).unwrap();
+    // Each start turns the log into a table, and merges nothing.
+    for batch in [old, removal] {
+        write(&open(shared(&fs)).unwrap(), &batch);
         wanted.apply(&batch);
     }
-    drop(engine);
+    drop(open(shared(&fs)).unwrap());
     let names = fs.list(Path::new(FOLDER)).unwrap();
     let is_table = |name: &PathBuf| name.extension().is_some_and(|it| it == "tab");
     let newest = names.into_iter().rfind(is_table).unwrap();
