@@ -7,8 +7,11 @@ use proto::peer::{RegionId, StoreId};
 
 use crate::regions::Load;
 
-/// Number of regions in a turn.
+/// Least number of regions in a turn.
 const TURN: usize = 8;
+
+/// Turns in which all regions of a store are looked at, however many it has.
+const TURNS_MAX: usize = 64;
 
 /// The regions of each store that were looked at last.
 #[derive(Debug, Default)]
@@ -30,8 +33,9 @@ impl Turns {
 }
 
 fn next(last: &mut RegionId, regions: &BTreeSet<RegionId>) -> Vec<RegionId> {
+    let count = TURN.max(regions.len().div_ceil(TURNS_MAX));
     let after = regions.range((Bound::Excluded(*last), Bound::Unbounded));
-    let next: Vec<RegionId> = after.chain(regions.range(..=*last)).take(TURN).copied().collect();
+    let next: Vec<RegionId> = after.chain(regions.range(..=*last)).take(count).copied().collect();
     *last = next.last().copied().unwrap_or_default();
     next
 }

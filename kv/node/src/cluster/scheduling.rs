@@ -80,7 +80,8 @@ impl<R> Raft<R> {
     /// Sends a heartbeat if it is due, or a region has changed; at most one a tick.
     fn check_heartbeat(&mut self) {
         let scheduling = &mut self.scheduling;
-        let is_due = scheduling.last + HEARTBEAT_TICKS <= self.ticks;
+        // In fixed periods: heartbeats for changes must not put off the report that a peer has caught up.
+        let is_due = scheduling.last / HEARTBEAT_TICKS < self.ticks / HEARTBEAT_TICKS;
         if !scheduling.is_on
             || scheduling.last == self.ticks
             || scheduling.sent.is_some()

@@ -20,4 +20,5 @@ mod large;
 mod leaderless;
 mod lock_queue;
 mod machine;
+mod reports;
 mod room;

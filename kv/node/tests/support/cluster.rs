@@ -59,6 +59,8 @@ pub(crate) struct Cluster {
     pub(crate) timestamp: Option<u64>,
     /// The transaction whose waits the scheduler calls a deadlock.
     pub(crate) victim: Option<Timestamp>,
+    /// The last report of each region to the scheduler.
+    pub(crate) reports: BTreeMap<RegionId, scheduler::RegionReport>,
 }
 
 /// The first key of a region.
@@ -124,6 +126,7 @@ impl Cluster {
             asked: 0,
             timestamp: None,
             victim: None,
+            reports: BTreeMap::new(),
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -242,7 +245,9 @@ impl Cluster {
                         Some(scheduler::Response::Deadlock(vec![wait]))
                     }
                     scheduler::Request::Wait(_) => Some(scheduler::Response::Done),
-                    scheduler::Request::Heartbeat(_) => {
+                    scheduler::Request::Heartbeat(heartbeat) => {
+                        self.reports
+                            .extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
                         Some(scheduler::Response::Heard(Box::default()))
                     }
                     _ => None,

@@ -170,3 +170,27 @@ pub(crate) fn count_held(view: &dyn View) -> engine::Result<usize> {
 fn without_hold(value: Bytes) -> Bytes {
     split_held(&value).map_or(value, |(_, value)| value)
 }
+
+#[cfg(test)]
+mod tests {
+    use engine::Memory;
+    use proto::peer::StoreId;
+
+    use super::*;
+
+    #[test]
+    fn late_steps_of_a_chunk_leave_the_hold_of_another_alone() {
+        let key = || (Cf::Default, Bytes::from("k"));
+        let decide = || HoldAction::Decide { first: key(), changes: Vec::new() };
+        let engine = Memory::new();
+        let mut writer = Writer::new(&engine, Time(1), Default::default(), usize::MAX);
+        let mut step = |job, action| {
+            writer.take_step(&HoldStep { id: HoldId { store: StoreId(1), job }, action }).unwrap()
+        };
+        step(2, HoldAction::Take { first: key(), keys: vec![key()] });
+        assert_eq!(step(1, decide()), Response::Changed(false));
+        step(1, HoldAction::Resolve { first: key() });
+        step(1, HoldAction::Settle { changes: vec![Change { key: key(), value: None }] });
+        assert_eq!(step(2, decide()), Response::Changed(true));
+    }
+}
