@@ -5,7 +5,7 @@ use std::path::Path;
 use raftstore::RegionStatus;
 use tinykv_sim::disk::Disk;
 use tinykv_sim::history::Answer;
-use tinykv_sim::queue::SECOND;
+use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 use wal::{Damage, Fs, OpenMode};
 
@@ -300,6 +300,23 @@ fn writes_go_on_while_damaged_data_is_fetched_again() {
         script.until("it has the last", |script| script.peek(3, "last").as_deref() == Some("two"));
         let missing = (0..rounds).find(|at| script.peek(3, &format!("during {at}")).is_none());
         assert_eq!(missing, None, "seed {seed}: of {rounds}");
+        script.end();
+    }
+}
+
+/// A store that went on applying would find every snapshot older than its data.
+#[test]
+fn a_repair_ends_under_a_steady_stream_of_writes() {
+    for seed in 0..3 {
+        let scenario = Scenario::calm(seed, 3);
+        let mut script = with_damaged_data(&scenario, 3);
+        script.with(3, |program| program.scrub());
+        let is_repaired = (0..2000).any(|_| {
+            script.with(1, |program| program.probe(write("stream", "value"), None));
+            script.pass(MILLI / 2);
+            !is_damaged(&script, 3)
+        });
+        assert!(is_repaired, "seed {seed}");
         script.end();
     }
 }

@@ -4,7 +4,7 @@ use proto::peer::{Region, RegionId};
 use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 
-use crate::cluster::{Cluster, found, get, put};
+use crate::cluster::{Cluster, found, get, put, write};
 
 const ALL: [u64; 3] = [1, 2, 3];
 const SEEDS: u64 = 10;
@@ -183,6 +183,36 @@ fn a_store_that_lacks_much_of_the_source_gets_a_snapshot() {
         script.heal();
         script.until("it has all", |script| script.peek(3, "k1").as_deref() == Some("w"));
         script.until("nothing is left", |script| ids(script, 3) == MERGED);
+        script.end();
+    }
+}
+
+/// The log of a deposed leader is long enough for the merge, but has entries that were never committed.
+#[test]
+fn a_deposed_leader_of_the_source_does_not_apply_its_own_entries() {
+    for seed in 0..SEEDS {
+        let scenario = scenario(seed);
+        let mut script = Cluster::new(&scenario);
+        fill(&mut script, &ALL, "v");
+        let leads = |store: &u64| script.store(*store).regions().unwrap().is_leader(REGIONS[1]);
+        let (deposed, others): (Vec<u64>, Vec<u64>) = ALL.into_iter().partition(leads);
+        script.split(&[&deposed, &others]);
+        for _ in 0..100 {
+            script.with(deposed[0], |store| store.probe(write("k1 lost", "x"), None));
+            script.pass(MILLI);
+        }
+        // Its requests end, and are not forwarded later.
+        script.pass(10 * SECOND);
+        let large = "-".repeat(1500);
+        for _ in 0..60 {
+            script.call(&others, &put("k1", &large));
+        }
+        merge(&mut script, &others, REGIONS[0], REGIONS[1]);
+        script
+            .until("they are merged", |script| others.iter().all(|it| ids(script, *it) == MERGED));
+        script.heal();
+        script.until("it has all", |script| script.peek(deposed[0], "k1").as_ref() == Some(&large));
+        assert_eq!(script.peek(deposed[0], "k1 lost"), None, "seed {seed}");
         script.end();
     }
 }
