@@ -11,7 +11,7 @@ use std::io::{BufRead, BufReader, Write, stdout};
 use std::path::PathBuf;
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -35,14 +35,18 @@ const GETS: usize = 100_000;
 const SCANS: usize = 10_000;
 const SCAN_KEYS: usize = 100;
 
+/// Time without a write after which a backend is taken to have finished its merges.
+const QUIET: Duration = Duration::from_millis(500);
+
 /// The figures that the processes print, with their decimal places. Amplifications are multiples of the user's bytes.
-const COLUMNS: [(&str, usize); 10] = [
+const COLUMNS: [(&str, usize); 11] = [
     ("keys", 0),
     ("puts/s", 0),
     ("fill MiB", 0),
     ("write amp", 2),
     ("space amp", 2),
     ("open ms", 0),
+    ("merge ms", 0),
     ("gets/s", 0),
     ("read amp", 1),
     ("scans/s", 0),
@@ -142,6 +146,15 @@ fn print(name: &str, figure: f64) -> Result<()> {
     Ok(writeln!(stdout(), "{name}={figure}")?)
 }
 
+/// Waits until the process has stopped writing. A quick fill leaves merges undone, which would slow the reads.
+#[expect(clippy::disallowed_methods, reason = "not every backend can tell that it is idle")]
+fn await_merges() {
+    let mut written = None;
+    while written.replace(process::written_bytes()) != written {
+        std::thread::sleep(QUIET);
+    }
+}
+
 impl Limited {
     fn open(&self) -> Result<Arc<dyn Engine>> {
         (self.backend.open)(
@@ -186,6 +199,8 @@ impl Limited {
         let started = Instant::now();
         let engine = self.open()?;
         print("open ms", started.elapsed().as_secs_f64() * 1e3)?;
+        await_merges();
+        print("merge ms", started.elapsed().saturating_sub(QUIET).as_secs_f64() * 1e3)?;
         let mut picker = keys::Picker::new(self.keys, keys::Popularity::Uniform, SEED);
         let (started, read_before) = (Instant::now(), process::thread_read_bytes());
         (0..GETS).try_for_each(|_| self.read(&*engine, picker.pick()))?;

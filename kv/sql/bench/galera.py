@@ -72,6 +72,14 @@ def cpu_seconds(processes):
     return sum(int(stat[13]) + int(stat[14]) for stat in stats) / os.sysconf("SC_CLK_TCK")
 
 
+def wait_until_idle(processes):
+    """Waits for work in the background, such as the removal of a table that ALTER has copied."""
+    before = -1
+    while (now := cpu_seconds(processes)) - before > 0.3:
+        before = now
+        time.sleep(3)
+
+
 def measure(port, processes, workload, threads):
     """Returns transactions a second, their p95 in ms, and the CPU time of one in ms."""
     before = cpu_seconds(processes)
@@ -87,10 +95,11 @@ with Cluster() as cluster:
     cluster.wait_for_copies()
     ours = server.ports["mysql"], [it.child for it in [server, cluster.scheduler, *cluster.stores]]
     systems = [ours, (PORT, [start_galera_node(cluster, number) for number in range(3)])]
-    for port, _ in systems:
+    for port, processes in systems:
         sysbench(port, "read_write", "prepare")
         with pymysql.connect(host="127.0.0.1", port=port, user="root", ssl_disabled=True) as db:
             query(db, "ALTER TABLE test.sbtest1 MODIFY id INT NOT NULL AUTO_INCREMENT")
+        wait_until_idle(processes)
     print(f"{'':21}{'tinysql':>27}{'MariaDB with Galera':>27}")
     print(f"{'workload':14}threads" + "    txn/s   p95 ms   CPU ms" * 2 + "    ratio")
     for workload in WORKLOADS:
