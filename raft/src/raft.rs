@@ -293,6 +293,8 @@ impl<S: Storage> Raft<S> {
             leader.free_quota(freed);
             // since 3a: a joint configuration may be left now
             leader.leave_joint_if_due(&mut self.state);
+        } else if self.state.campaign_due == Some(self.state.term) {
+            self.take_over();
         }
     }
 

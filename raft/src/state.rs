@@ -27,6 +27,8 @@ pub(crate) struct State<S> {
     pub(crate) awaited: Option<NodeId>,
     /// The leader of `term`, if known. A leader is its own leader.
     pub(crate) leader: Option<NodeId>,
+    /// The term whose leader has told this node to campaign, while a membership change was not applied yet.
+    pub(crate) campaign_due: Option<Term>,
     pub(crate) log: RaftLog<S>,
     /// The membership as of the applied index.
     pub(crate) membership: Membership,
@@ -67,6 +69,7 @@ impl<S: Storage> State<S> {
             durable_vote: (hard_state.term, hard_state.vote),
             awaited: None,
             leader: None,
+            campaign_due: None,
             log,
             membership,
             election_elapsed: 0,

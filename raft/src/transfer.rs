@@ -3,7 +3,7 @@
 //! The leader stops taking proposals, brings the target's log up to its own, and tells it to
 //! campaign at once. If the target does not win within an election timeout, the leader goes on.
 
-use crate::error::{StepError, TransferError};
+use crate::error::{CampaignError, StepError, TransferError};
 use crate::leader::Leader;
 use crate::message::Body;
 use crate::raft::Raft;
@@ -34,10 +34,19 @@ impl<S: Storage> Raft<S> {
             return Err(StepError::Malformed("only the leader hands over"));
         }
         if matches!(self.role, Role::Follower) {
-            // If this node cannot campaign now, the transfer times out on the leader.
-            let _ = self.campaign(Campaign::Transfer);
+            self.take_over();
         }
         Ok(())
+    }
+
+    /// Campaigns as the target of a transfer. Transfers often follow a membership change, which the leader applies
+    /// first; the campaign is then repeated as entries are applied. After any other refusal, the transfer times out.
+    pub(crate) fn take_over(&mut self) {
+        let is_early = matches!(
+            self.campaign(Campaign::Transfer),
+            Err(CampaignError::UnappliedChange { .. } | CampaignError::NotVoter)
+        );
+        self.state.campaign_due = is_early.then_some(self.state.term);
     }
 }
 

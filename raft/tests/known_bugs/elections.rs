@@ -60,10 +60,12 @@ fn no_campaign_with_a_committed_change_unapplied() {
     assert_eq!(member.node.campaign(), refused);
     (0..30).for_each(|_| member.node.tick());
     assert_eq!((member.node.role(), member.node.term()), (Follower, Term(1)));
-    member.hear(2, 1, Body::TimeoutNow);
+    let body = Body::TimeoutNow;
+    member.node.step(Message { from: NodeId(2), to: NodeId(1), term: Term(1), body }).unwrap();
     assert_eq!((member.node.role(), member.node.term()), (Follower, Term(1)));
-    // It is applied by now.
-    member.campaign();
+    // It applies the change, and campaigns then.
+    member.work();
+    assert_eq!(member.node.role(), Candidate);
     assert_eq!(member.node.membership().ids(), [NodeId(1), NodeId(2)]);
 }
 

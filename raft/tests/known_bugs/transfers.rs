@@ -1,6 +1,7 @@
 //! Leadership that is handed over.
 
-use tinykv_raft::{Body, NodeId, ReadMode};
+use tinykv_raft::confchange::{Change, Step};
+use tinykv_raft::{Body, Entry, Message, NodeId, Payload, ReadMode, RoleKind};
 
 use crate::cluster::Cluster;
 
@@ -60,4 +61,23 @@ fn nobody_is_told_to_campaign_who_lacks_entries() {
     cluster.heartbeat(1);
     assert_eq!(cluster.node(1).leader(), Some(NodeId(3)));
     assert_eq!(cluster.node(3).last(), cluster.node(1).last());
+}
+
+/// The leader takes no proposals during a transfer, so a dropped request would stall clients for an election timeout.
+#[test]
+fn the_target_campaigns_once_it_has_applied_a_change() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.isolate(2);
+    let target = cluster.member(2);
+    let (term, previous) = (target.node.hard_state().term, target.node.last());
+    let change = Payload::Change(Change::simple(Step::AddLearner(NodeId(4))).into());
+    let entry = Entry { term, index: previous.index.next(), payload: change };
+    let append = Body::Append { prev: previous, commit: entry.index, entries: vec![entry].into() };
+    for body in [append, Body::TimeoutNow] {
+        target.node.step(Message { from: NodeId(1), to: NodeId(2), term, body }).unwrap();
+    }
+    assert_eq!(target.node.hard_state().term, term);
+    target.work();
+    assert_eq!(cluster.role(2), RoleKind::Candidate);
 }

@@ -21,6 +21,8 @@ struct Promise {
     vote: (Term, Option<NodeId>),
     /// The message that is being handled belongs to a hand-over.
     handed_over: bool,
+    /// The term in which a leader has told it to campaign. It may have entries to apply first.
+    successor_in: Option<Term>,
 }
 
 impl LeasePromise {
@@ -38,9 +40,11 @@ impl LeasePromise {
 
     /// Before `message` reaches its receiver.
     pub(crate) fn heard(&mut self, message: &Message) {
-        let handed_over =
-            matches!(message.body, Body::TimeoutNow | Body::RequestVote { transfer: true, .. });
-        self.nodes.entry(message.to.0).or_default().handed_over = handed_over;
+        let promise = self.nodes.entry(message.to.0).or_default();
+        promise.handed_over = matches!(message.body, Body::RequestVote { transfer: true, .. });
+        if message.body == Body::TimeoutNow {
+            promise.successor_in = promise.successor_in.max(message.term.next());
+        }
     }
 
     pub(super) fn on_send(&mut self, message: &Message) {
@@ -56,7 +60,8 @@ impl LeasePromise {
         let vote = (state.term, state.vote);
         let news = std::mem::replace(&mut promise.vote, vote) != vote && state.vote.is_some();
         let handed_over = std::mem::take(&mut promise.handed_over);
-        if !news || handed_over || config.reads != ReadMode::Lease {
+        let succeeds = Some(state.term) == promise.successor_in && state.vote == Some(node.id());
+        if !news || handed_over || succeeds || config.reads != ReadMode::Lease {
             return Ok(());
         }
         match promise.answered {
