@@ -277,6 +277,9 @@ pub struct Heartbeat {
     /// Whether its disk is too full for more data.
     #[serde(default)]
     pub is_short: bool,
+    /// Whether it can apply joint membership changes, which a store of format 1 cannot.
+    #[serde(default)]
+    pub knows_joint: bool,
     /// Bytes of keys and values at which it splits a region; 0 if it does not.
     #[serde(default)]
     pub split_bytes: u64,
@@ -375,6 +378,9 @@ pub enum Action {
     Promote {
         /// The learner.
         peer: Peer,
+        /// A voter that becomes a learner in the same joint change. If it leads, the new voter takes over.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        instead_of: Option<Peer>,
     },
     /// Removes a peer, which is not the leader.
     #[serde(rename = "remove")]

@@ -94,8 +94,9 @@ impl Operator {
                 mark!("an operator ends since its region has changed");
                 return Some(OperatorEnd::RegionChanged);
             }
+            let is_joint = step.and_then(demoted).is_some_and(|old| votes(&report.region, old));
             self.region = report.region.clone();
-            self.done += 1;
+            self.done += usize::from(!is_joint);
             self.adapt(report);
             self.set_deadline(report, now_ms);
         } else if self.adapt(report) {
@@ -167,14 +168,29 @@ impl Operator {
     }
 }
 
-/// Whether a step has made one region of the other.
+/// Returns the voter that a step demotes in a joint change. It votes until the joint configuration is left.
+fn demoted(step: &Action) -> Option<Peer> {
+    match step {
+        Action::Promote { instead_of, .. } => *instead_of,
+        _ => None,
+    }
+}
+
+fn votes(region: &Region, peer: Peer) -> bool {
+    region.peer(peer.id).is_some_and(|it| !it.learner)
+}
+
+/// Whether a step, or the first half of a joint one, has made one region of the other.
 fn is_result(before: &Region, step: &Action, after: &Region) -> bool {
     let mut peers = before.peers.clone();
     match step {
         Action::TransferLeader { .. } => return false,
         Action::AddLearner { peer } => peers.push(*peer),
-        Action::Promote { peer } => {
-            peers.iter_mut().filter(|it| it.id == peer.id).for_each(|it| it.learner = false);
+        Action::Promote { peer, instead_of } => {
+            let is_changed = |id| id == peer.id || instead_of.is_some_and(|old| old.id == id);
+            for it in peers.iter_mut().filter(|it| is_changed(it.id)) {
+                it.learner = it.id != peer.id && !votes(after, *it);
+            }
         }
         Action::Remove { peer } => peers.retain(|it| it.id != peer.id),
         Action::Split { .. } | Action::Merge { .. } => {

@@ -30,6 +30,7 @@ use proto::scheduler::{Action, Operation};
 use crate::error::Error;
 use crate::regions::Known;
 pub(crate) use cluster::Cluster;
+pub(crate) use steps::make_joint;
 use turns::Turns;
 
 /// Time between two rounds.

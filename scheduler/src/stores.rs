@@ -17,6 +17,7 @@ pub(crate) struct Store {
     pub(crate) disk_bytes: u64,
     pub(crate) free_bytes: u64,
     pub(crate) is_short: bool,
+    pub(crate) knows_joint: bool,
     pub(crate) split_limits: SplitLimits,
     /// Number of regions of which it says that it has a peer.
     pub(crate) regions: u64,
@@ -87,6 +88,7 @@ impl Stores {
             disk_bytes: heartbeat.disk_bytes,
             free_bytes: heartbeat.free_bytes,
             is_short: heartbeat.is_short,
+            knows_joint: heartbeat.knows_joint,
             split_limits: SplitLimits { bytes: heartbeat.split_bytes, keys: heartbeat.split_keys },
             regions: heartbeat.regions,
         };

@@ -18,7 +18,7 @@ use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Durability, Engine};
 use mark::mark;
 use proto::peer::{RegionError, RegionId};
-use raft::confchange::{Change, Step};
+use raft::confchange::{self, Change};
 use raft::{Entries, Entry, Payload};
 
 use crate::change::PeerChange;
@@ -391,7 +391,8 @@ fn is_of_region(data: &[u8]) -> bool {
 
 /// Carries out a membership change.
 fn change_members(entry: &Entry, change: &Arc<Change>, state: &mut RegionState) -> Changed {
-    let refused = match try_change(change, state) {
+    let new = if change.leaves_joint() { leave_joint(state) } else { try_change(change, state) };
+    let refused = match new {
         Ok(new) => {
             *state = new;
             None
@@ -426,12 +427,25 @@ fn try_change(change: &Change, state: &RegionState) -> CommandResult<RegionState
         change.apply(&state.membership).map_err(|error| refuse(error.to_string()))?;
     let mut region = state.region.clone();
     region.peers.retain(|peer| peer.id != wanted.peer.id);
-    if !matches!(wanted.step(), Step::Remove(_)) {
+    if !wanted.remove {
         region.peers.push(wanted.peer);
         region.peers.sort_unstable_by_key(|peer| peer.id);
     }
     region.epoch.conf_ver += 1;
     Ok(RegionState { region, membership, merge: MergeState::None, horizon: state.horizon })
+}
+
+/// The region after its joint configuration, in which the outgoing voters are learners.
+fn leave_joint(state: &RegionState) -> CommandResult<RegionState> {
+    mark!("a region leaves a joint configuration");
+    let (membership, _) = confchange::leave_joint(&state.membership)
+        .map_err(|error| RegionError::ServerIsBusy { reason: error.to_string() })?;
+    let mut new = RegionState { membership, ..state.clone() };
+    for peer in &mut new.region.peers {
+        peer.learner = !new.membership.is_voter(peer.id);
+    }
+    new.region.epoch.conf_ver += 1;
+    Ok(new)
 }
 
 /// Puts entries of a region that follow each other into one task.

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use mark::mark;
 use proto::peer::{self, Region, RegionError};
 use raft::{
-    Entries, Entry, EntryId, HardState, Index, Node, NodeId, ProgressState, ProposeError, Proposed,
-    ReadError,
+    Entries, Entry, EntryId, HardState, Index, Membership, Node, NodeId, ProgressState,
+    ProposeError, Proposed, ReadError,
 };
 
 use crate::clock::RegionClock;
@@ -195,6 +195,19 @@ impl<L> Peer<L> {
     /// Whether it has applied its own removal.
     pub(crate) fn was_removed(&self) -> bool {
         self.is_initialised() && self.region.peer(self.me.id).is_none()
+    }
+
+    /// Transfers leadership to the voter that replaces this peer in a joint configuration. Leaving it as the leader
+    /// would cost an election timeout.
+    pub(crate) fn hand_over_if_demoted(&mut self) {
+        let Membership { voters, learners_next, .. } = self.node.membership();
+        let is_demoted = self.node.is_leader() && learners_next.contains(self.me.id);
+        let new = voters.incoming.ids().iter().copied().find(|id| !voters.outgoing.contains(*id));
+        if is_demoted && let Some(new) = new {
+            mark!("a leader hands over to the peer that replaces it");
+            // If that fails, it steps down when the configuration is left.
+            let _ = self.node.transfer_leader(new);
+        }
     }
 
     /// Counts ticks without a leader. Returns whether it is time to ask whether it is still a member.

@@ -62,7 +62,8 @@ fn actions() -> Vec<Action> {
     vec![
         Action::TransferLeader { to: peer },
         Action::AddLearner { peer },
-        Action::Promote { peer },
+        Action::Promote { peer, instead_of: None },
+        Action::Promote { peer, instead_of: Some(Peer::voter(71, 1)) },
         Action::Remove { peer },
         Action::Split { keys: vec![b("g"), b("p")] },
         Action::Merge { source: RegionId(8) },

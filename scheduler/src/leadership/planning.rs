@@ -90,7 +90,7 @@ impl Leadership {
         let mut ids: BTreeMap<StoreId, u64> = BTreeMap::new();
         for step in &mut steps {
             let peer = match step {
-                Action::AddLearner { peer } | Action::Promote { peer } => peer,
+                Action::AddLearner { peer } | Action::Promote { peer, .. } => peer,
                 Action::TransferLeader { to } => to,
                 Action::Remove { .. } | Action::Split { .. } | Action::Merge { .. } => continue,
             };
@@ -99,6 +99,10 @@ impl Leadership {
                 let id = *ids.entry(peer.store).or_insert_with(new);
                 *peer = Peer { learner: peer.learner, ..Peer::voter(id, peer.store.0) };
             }
+        }
+        let mut stores = known.region().peers.iter().map(|peer| peer.store).chain(ids.into_keys());
+        if stores.all(|store| self.stores.get(store).knows_joint) {
+            placement::make_joint(&mut steps);
         }
         self.operators.start(known, reason, steps, self.now_ms)
     }

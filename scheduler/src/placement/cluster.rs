@@ -216,7 +216,7 @@ impl<'a> Cluster<'a> {
             known.is_some_and(|known| known.region().peers.iter().any(|peer| is_lost(peer.store)))
         };
         let needs_lost = |step: &Action| match step {
-            Action::AddLearner { peer } | Action::Promote { peer } => is_lost(peer.store),
+            Action::AddLearner { peer } | Action::Promote { peer, .. } => is_lost(peer.store),
             Action::TransferLeader { to } => is_lost(to.store),
             Action::Merge { source } => is_on_lost(source),
             Action::Remove { .. } | Action::Split { .. } => false,
@@ -249,7 +249,7 @@ impl<'a> Cluster<'a> {
         for step in steps {
             match step {
                 Action::AddLearner { peer } => self.change(peer.store, |row| row.weight += weight),
-                Action::Promote { peer } => {
+                Action::Promote { peer, .. } => {
                     self.change(peer.store, |row| row.receiving += 1);
                     self.change(leader, |row| row.sending += 1);
                 }

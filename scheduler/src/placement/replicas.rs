@@ -28,7 +28,10 @@ fn mend(cluster: &Cluster<'_>, known: &Known) -> Option<(Reason, Vec<Action>)> {
     if let Some(learner) = known.region().peers.iter().find(|peer| peer.learner) {
         return Some(
             match voters.len() < wanted && must_leave(cluster, known, *learner).is_none() {
-                true => (Reason::MissingPeer, vec![Action::Promote { peer: *learner }]),
+                true => (
+                    Reason::MissingPeer,
+                    vec![Action::Promote { peer: *learner, instead_of: None }],
+                ),
                 false => (Reason::ExtraPeer, vec![Action::Remove { peer: *learner }]),
             },
         );

@@ -5,6 +5,7 @@
 //!
 //! ```text
 //!  replace 1 by 4, with 1 leading:   {1*,2,3} -> {1*,2,3,4L} -> {1*,2,3,4} -> {1,2*,3,4} -> {2*,3,4}
+//!  the same after `make_joint`:      {1*,2,3} -> {1*,2,3,4L} -> {1L,2,3,4*} -> {2,3,4*} -> {2*,3,4}
 //! ```
 
 use proto::peer::{Peer, StoreId};
@@ -21,7 +22,7 @@ pub(super) fn new_peer(store: StoreId) -> Peer {
 /// Adds a voter on a store.
 pub(super) fn add(to: StoreId) -> Vec<Action> {
     let peer = new_peer(to);
-    vec![Action::AddLearner { peer }, Action::Promote { peer }]
+    vec![Action::AddLearner { peer }, Action::Promote { peer, instead_of: None }]
 }
 
 /// Removes a peer.
@@ -59,4 +60,20 @@ pub(super) fn take_over(leader: Peer, to: StoreId) -> Vec<Action> {
     steps.push(Action::TransferLeader { to: new_peer(to) });
     steps.push(Action::Remove { peer: leader });
     steps
+}
+
+/// Has each new voter take the vote of the peer that is removed next, so that the number of voters stays.
+pub(crate) fn make_joint(steps: &mut [Action]) {
+    for at in 0..steps.len() {
+        // The new voter takes over from a leader, so the transfer to the planned successor comes last.
+        if let [Action::Promote { .. }, Action::TransferLeader { .. }, Action::Remove { .. }, ..] =
+            steps[at..]
+        {
+            steps.swap(at + 1, at + 2);
+        }
+        if let [Action::Promote { instead_of, .. }, Action::Remove { peer }, ..] = &mut steps[at..]
+        {
+            *instead_of = Some(*peer);
+        }
+    }
 }

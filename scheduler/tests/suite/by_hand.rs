@@ -48,6 +48,21 @@ fn a_leader_is_moved_with_its_peer() {
 }
 
 #[test]
+fn a_move_is_joint_unless_a_store_is_too_old_for_that() {
+    for old in [None, Some(1), Some(3)] {
+        let (mut world, ids, region) = cluster();
+        world.old_stores.extend(old.map(|at| ids[at]));
+        world.run(30_000);
+        operate(&mut world, Operation::MovePeer { region, from: ids[0], to: ids[3] }).unwrap();
+        world.run(60_000);
+        assert_eq!(stores(&world, region), ids[1..]);
+        let operator = world.shell.operators().remove(0);
+        let is_joint = matches!(operator.steps[1], Action::Promote { instead_of: Some(_), .. });
+        assert_eq!((is_joint, operator.end), (old.is_none(), Some(OperatorEnd::Done)));
+    }
+}
+
+#[test]
 fn leadership_is_transferred() {
     let (mut world, ids, region) = cluster();
     let transfer = |to| Operation::TransferLeader { region, to };

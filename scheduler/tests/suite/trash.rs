@@ -86,6 +86,7 @@ fn request(rng: &mut SmallRng) -> Request {
             disk_bytes: number(rng),
             free_bytes: number(rng),
             is_short: rng.random_ratio(1, 10),
+            knows_joint: rng.random(),
             split_bytes: number(rng),
             split_keys: number(rng),
             regions: number(rng),

@@ -80,6 +80,8 @@ pub(crate) struct World {
     pub(crate) transfers: u64,
     /// Size at which the stores say that they split regions.
     pub(crate) split_bytes: u64,
+    /// Stores of a release without joint membership changes.
+    pub(crate) old_stores: BTreeSet<StoreId>,
 }
 
 impl World {
@@ -94,6 +96,7 @@ impl World {
             moves: Vec::new(),
             transfers: 0,
             split_bytes: 0,
+            old_stores: BTreeSet::new(),
         }
     }
 
@@ -281,6 +284,7 @@ impl World {
             generation,
             disk_bytes: DISK_BYTES,
             free_bytes: DISK_BYTES,
+            knows_joint: !self.old_stores.contains(&id),
             split_bytes: self.split_bytes,
             split_keys: self.split_bytes,
             reports,
@@ -332,7 +336,23 @@ impl World {
                 let bytes = it.report.bytes;
                 self.count(peer.store, bytes, true);
             }
-            Action::Promote { peer } => {
+            // The joint configuration has been reported, and is left.
+            Action::Promote { peer, instead_of: Some(old) }
+                if region.peers.contains(&Peer { learner: false, ..*peer }) =>
+            {
+                region
+                    .peers
+                    .iter_mut()
+                    .filter(|it| it.id == old.id)
+                    .for_each(|it| it.learner = true);
+                region.epoch.conf_ver += 1;
+                if it.report.leader.id == old.id {
+                    it.report.leader = Peer { learner: false, ..*peer };
+                    it.report.term += 1;
+                    self.transfers += 1;
+                }
+            }
+            Action::Promote { peer, .. } => {
                 let learner = region.peers.iter_mut().find(|it| it.id == peer.id && it.learner);
                 let is_ready = !it.copying.contains_key(&peer.id.0);
                 let Some(learner) = learner.filter(|it| is_ready && is_alive(it)) else { return };

@@ -181,7 +181,8 @@ impl<R> Raft<R> {
             }
             Ok(Plan::Propose(peer, remove)) => {
                 let epoch = self.store.region(region).map(|known| known.epoch);
-                let change = PeerChange { epoch: epoch.unwrap_or_default(), peer, remove };
+                let change =
+                    PeerChange { epoch: epoch.unwrap_or_default(), peer, remove, demote: None };
                 let job = self.admin_job(JobWork::Change(peer.store), reply);
                 let tag = self.jobs.add(job);
                 self.store.change_peer(tag, region, change, DEADLINE_TICKS);

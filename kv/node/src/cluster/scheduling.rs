@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use mark::mark;
-use proto::peer::{Peer, Region, RegionId};
+use proto::peer::{Peer, RegionId};
 use proto::scheduler::{Action, Heard, Heartbeat, RegionReport, Request, Response, Step};
 use raftstore::PeerChange;
 
@@ -107,6 +107,7 @@ impl<R> Raft<R> {
             generation: if is_all { self.scheduling.generation } else { 0 },
             disk_bytes,
             free_bytes,
+            knows_joint: true,
             is_short: self.room.shortage().is_some(),
             split_bytes: limits.map_or(0, |limits| limits.bytes),
             split_keys: limits.map_or(0, |limits| limits.keys),
@@ -205,19 +206,25 @@ impl<R> Raft<R> {
             mark!("a step of the scheduler comes too late");
             return;
         };
+        let change = PeerChange { epoch: region.epoch, ..PeerChange::default() };
         match step.action {
             Action::TransferLeader { to } => {
                 // On refusal, the scheduler retries the step or cancels it.
                 let _ = self.store.transfer_leader(id, to.id);
             }
             Action::AddLearner { peer } if region.peer(peer.id).is_none() => {
-                self.change_member(&region, Peer { learner: true, ..peer }, false);
+                self.change_member(
+                    id,
+                    PeerChange { peer: Peer { learner: true, ..peer }, ..change },
+                );
             }
-            Action::Promote { peer } if self.may_vote(id, peer.id) => {
-                self.change_member(&region, Peer { learner: false, ..peer }, false);
+            Action::Promote { peer, instead_of } if self.may_vote(id, peer.id) => {
+                let peer = Peer { learner: false, ..peer };
+                let demote = instead_of.and_then(|old| region.peer(old.id)).map(|old| old.id);
+                self.change_member(id, PeerChange { peer, demote, ..change });
             }
             Action::Remove { peer } if self.check_majority_without(&region, peer).is_ok() => {
-                self.change_member(&region, peer, true);
+                self.change_member(id, PeerChange { peer, remove: true, ..change });
             }
             Action::Split { keys } if keys.is_empty() => self.halve(id),
             Action::Split { keys } => self.split_region(id, keys),
@@ -229,9 +236,8 @@ impl<R> Raft<R> {
         }
     }
 
-    fn change_member(&mut self, region: &Region, peer: Peer, remove: bool) {
-        let change = PeerChange { epoch: region.epoch, peer, remove };
+    fn change_member(&mut self, region: RegionId, change: PeerChange) {
         let tag = self.jobs.next_number();
-        self.store.change_peer(tag, region.id, change, DEADLINE_TICKS);
+        self.store.change_peer(tag, region, change, DEADLINE_TICKS);
     }
 }

@@ -93,6 +93,10 @@ fn advance(
         false => Err(RegionError::EpochNotMatch { current: vec![region.clone()] }),
     };
     match decoded {
+        // A merge freezes the members, and the leader must be able to leave.
+        _ if state.membership.voters.is_joint() => {
+            return Err(invalid("the members of the region are changing"));
+        }
         MergeEntry::Begin { epoch, source } => {
             is_present(epoch)?;
             state.merge.check_none()?;

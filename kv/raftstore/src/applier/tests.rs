@@ -101,10 +101,9 @@ fn what_was_checked_against_an_older_range_is_not_carried_out() {
 /// Returns the addition of a learner, meant for a region with `conf_ver`.
 fn add_learner(index: u64, conf_ver: u64, id: u64) -> Task<Keys> {
     let peer = Peer { learner: true, ..Peer::voter(id, id) };
-    let change = PeerChange { epoch: Epoch { conf_ver, version: 4 }, peer, remove: false };
-    let context = format::pack(&change).into();
-    let change = Change { context, ..Change::simple(change.step()) };
-    let payload = Payload::Change(change.into());
+    let change =
+        PeerChange { epoch: Epoch { conf_ver, version: 4 }, peer, ..PeerChange::default() };
+    let payload = Payload::Change(change.to_raft().into());
     let entry = Entry { term: Term(1), index: Index(index), payload };
     Task::Apply { region: REGION, entries: vec![Entries::new(vec![entry])], locals: Vec::new() }
 }

@@ -1,12 +1,10 @@
 //! Changes of members and leaders on request.
 
 use proto::peer::{RegionError, RegionId};
-use raft::confchange::Change;
 use raft::{NodeId, TransferError};
 
 use super::Store;
 use crate::change::PeerChange;
-use crate::format;
 use crate::machine::StateMachine;
 use crate::proposals::Tag;
 use crate::ready::Answer;
@@ -56,9 +54,7 @@ impl<M: StateMachine> Store<M> {
         if !change.remove && taken.is_some_and(|it| it.id != change.peer.id) {
             return busy("the store has a peer of the region already");
         }
-        let context = format::pack(&change).into();
-        let raft = Change { context, ..Change::simple(change.step()) };
-        let id = peer.node.propose_change(raft).map_err(|error| peer.refusal(error))?;
+        let id = peer.node.propose_change(change.to_raft()).map_err(|error| peer.refusal(error))?;
         peer.change = Some((id, tag));
         self.dirty.insert(region);
         Ok(())

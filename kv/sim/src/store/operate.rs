@@ -4,9 +4,9 @@ use bytes::Bytes;
 use engine::{Batch, Cf, Durability, Engine};
 use node::{Node, Op, Outcome, Request};
 use proto::admin;
-use proto::peer::{Epoch, PeerBody, RegionId, StoreId};
+use proto::peer::{Epoch, Peer, PeerBody, RegionId, StoreId};
 use proto::store::StoreMessage;
-use raftstore::format;
+use raftstore::{PeerChange, format};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
@@ -120,6 +120,20 @@ impl Store {
         if let Node::Raft(raft) = &mut self.node {
             raft.store_mut().merge(u64::MAX, target, source, self.deadline_ticks);
         }
+    }
+
+    /// Begins to give the vote of a region's peer on one store to the learner on another, if this store leads it.
+    pub fn replace_voter(&mut self, id: RegionId, from: u64, to: u64) {
+        let Node::Raft(raft) = &mut self.node else { return };
+        let Some(region) = raft.store().region(id) else { return };
+        let Some(learner) = region.peer_on(StoreId(to)) else { return };
+        let change = PeerChange {
+            epoch: region.epoch,
+            peer: Peer { learner: false, ..learner },
+            remove: false,
+            demote: region.peer_on(StoreId(from)).map(|peer| peer.id),
+        };
+        raft.store_mut().change_peer(u64::MAX, id, change, self.deadline_ticks);
     }
 
     /// Takes the answer to an operator.

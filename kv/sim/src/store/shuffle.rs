@@ -75,7 +75,10 @@ impl Shuffle {
             return Some(Step { region: region.id, epoch: region.epoch, action });
         }
         let action = match (region.peers.iter().find(|peer| peer.learner), region.peer_on(store)) {
-            (Some(learner), _) => Action::Promote { peer: *learner },
+            (Some(learner), other) => {
+                let instead_of = other.filter(|peer| !peer.learner && self.rng.random());
+                Action::Promote { peer: *learner, instead_of }
+            }
             (None, None) => Action::AddLearner { peer: self.new_peer(region, store) },
             (None, Some(peer)) if peer.id == leader.id => {
                 let other = region.peers.iter().find(|it| it.id != peer.id)?;

@@ -248,3 +248,47 @@ fn reads_of_a_store_that_loses_the_region_go_elsewhere() {
         script.end();
     }
 }
+
+/// Has the leader begin to give the vote of a store to a new learner on store 4.
+fn replace_by_fourth(script: &mut Cluster<'_>, old: u64) {
+    script.call(&ALL, &put("k1", "v1"));
+    must_be(script, 4, Membership::Learner);
+    script.until("it has come", |script| script.peek(4, "k1").is_some());
+    let leader = script.leader();
+    script.with(leader, |store| store.replace_voter(REGION, old, 4));
+}
+
+/// With four voters, the two that are left would be no majority.
+#[test]
+fn a_move_survives_the_loss_of_the_zone_with_both_peers() {
+    for seed in 0..10 {
+        let scenario = four_stores(seed);
+        let mut script = Cluster::new(&scenario);
+        let old = follower(&mut script);
+        replace_by_fourth(&mut script, old);
+        let others: Vec<u64> = (1..=3).filter(|store| *store != old).collect();
+        script.split(&[&[old, 4], &others]);
+        script.pass(SECOND);
+        script.call(&others, &put("k2", "v2"));
+        script.heal();
+        script.until("the roles are swapped", |script| {
+            [old, 4].map(|store| peer(script, store).map(|it| it.learner))
+                == [Some(true), Some(false)]
+        });
+        script.end();
+    }
+}
+
+#[test]
+fn a_leader_that_is_replaced_hands_over_without_an_election_timeout() {
+    for seed in 0..10 {
+        let scenario = four_stores(seed);
+        let mut script = Cluster::new(&scenario);
+        let old = script.leader();
+        replace_by_fourth(&mut script, old);
+        script.pass(200 * MILLI);
+        assert_eq!(script.leaders(), [4], "seed {seed}");
+        assert!(peer(&script, old).is_some_and(|it| it.learner), "seed {seed}");
+        script.end();
+    }
+}

@@ -340,7 +340,10 @@ fn step(action: &Action) -> String {
     match action {
         Action::TransferLeader { to } => format!("store {} leads", to.store),
         Action::AddLearner { peer } => format!("store {} gets a copy", peer.store),
-        Action::Promote { peer } => format!("store {} votes", peer.store),
+        Action::Promote { peer, instead_of: None } => format!("store {} votes", peer.store),
+        Action::Promote { peer, instead_of: Some(old) } => {
+            format!("store {} votes instead of {}", peer.store, old.store)
+        }
         Action::Remove { peer } => format!("store {} drops its copy", peer.store),
         Action::Split { keys } => format!("split at {} keys", keys.len().max(1)),
         Action::Merge { source } => format!("merge with region {source}"),
