@@ -3,7 +3,7 @@
 pub(crate) mod aggregate;
 pub(crate) mod arithmetic;
 mod date;
-mod json;
+pub(crate) mod json;
 mod logic;
 mod math;
 mod text;

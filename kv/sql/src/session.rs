@@ -5,9 +5,11 @@ mod variables;
 
 mod data;
 mod information_schema;
+mod named;
 mod show;
 mod transaction;
 
+use std::collections::BTreeMap;
 use std::net::TcpStream;
 use std::sync::Arc;
 use std::time::Instant;
@@ -42,6 +44,8 @@ pub struct Session {
     savepoints: Vec<(String, usize)>,
     /// Settings of `SET TRANSACTION` for the next one.
     next_transaction: Option<Variables>,
+    /// The texts of `PREPARE`, by name.
+    named: BTreeMap<String, Vec<u8>>,
     last_insert_id: u64,
     /// Of the last statement.
     affected_rows: u64,
@@ -70,6 +74,7 @@ impl Session {
             is_read_only: false,
             savepoints: Vec::new(),
             next_transaction: None,
+            named: BTreeMap::new(),
             last_insert_id: 0,
             affected_rows: 0,
             warnings: Vec::new(),
@@ -149,6 +154,7 @@ impl Session {
     pub(crate) fn reset(&mut self) {
         self.take_transaction();
         (self.variables, self.next_transaction, self.last_insert_id) = Default::default();
+        self.named.clear();
         self.warnings.clear();
         self.publish(None);
     }
@@ -212,6 +218,10 @@ impl Session {
                 return Err(Error::unsupported(
                     "LOCK TABLES; use a transaction, or mysqldump --single-transaction",
                 ));
+            }
+            Statement::Prepare(name, text) => self.prepare_named(name, text.as_ref(), request)?,
+            Statement::Execute(name, values) => {
+                return self.execute_named(name, values, request, sink);
             }
             Statement::Nothing => {}
         }

@@ -7,7 +7,7 @@ use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::error::Result;
-use crate::function::aggregate::{Accumulator, Aggregate};
+use crate::function::aggregate::Accumulator;
 use crate::plan::{AggregateCall, Expr, Plan, Slot};
 use crate::value::Value;
 
@@ -71,7 +71,7 @@ impl<'a> Executor<'a> {
             return Ok(());
         }
         let sort_key = self.sort_key(&call.order)?;
-        if call.is_distinct || matches!(call.function, Aggregate::Concat(_)) {
+        if call.is_distinct || call.function.collects() {
             memory
                 .add(sort_key.len() + arguments.iter().map(Value::memory_bytes).sum::<usize>())?;
         }

@@ -25,6 +25,10 @@ pub(crate) enum Aggregate {
     },
     /// `GROUP_CONCAT`, with its separator.
     Concat(String),
+    /// Collects documents.
+    JsonArray,
+    /// Joins objects of one member each.
+    JsonObject,
 }
 
 /// State of an aggregate after some values.
@@ -39,6 +43,11 @@ pub(crate) struct Accumulator {
 }
 
 impl Aggregate {
+    /// Whether it keeps all its values.
+    pub(crate) fn collects(&self) -> bool {
+        matches!(self, Aggregate::Concat(_) | Aggregate::JsonArray | Aggregate::JsonObject)
+    }
+
     pub(crate) fn named(name: &str, separator: Option<&str>) -> Option<Aggregate> {
         Some(match name {
             "count" => Aggregate::Count,
@@ -55,6 +64,8 @@ impl Aggregate {
                 is_root: name.starts_with("std"),
             },
             "group_concat" => Aggregate::Concat(separator.unwrap_or(",").to_owned()),
+            "json_arrayagg" => Aggregate::JsonArray,
+            "json_objectagg" => Aggregate::JsonObject,
             _ => return None,
         })
     }
@@ -68,6 +79,7 @@ impl Aggregate {
             Aggregate::BitAnd | Aggregate::BitOr | Aggregate::BitXor => Type::UNSIGNED,
             Aggregate::Variance { .. } => Type::Double,
             Aggregate::Concat(_) => Type::TEXT.unify(argument),
+            Aggregate::JsonArray | Aggregate::JsonObject => Type::Json,
         }
     }
 }
@@ -87,7 +99,11 @@ impl Accumulator {
         self.count += 1;
         match function {
             Aggregate::Count => {}
-            Aggregate::Concat(_) => self.parts.push((sort_key, value)),
+            Aggregate::Concat(_) | Aggregate::JsonArray => self.parts.push((sort_key, value)),
+            Aggregate::JsonObject => {
+                let object = value.to_text();
+                self.parts.push((sort_key, object[1..object.len() - 1].into()));
+            }
             Aggregate::Variance { .. } => {
                 let ((mean, squares), value) = (self.moments, value.to_double());
                 let next = mean + (value - mean) / self.count as f64;
@@ -126,11 +142,15 @@ impl Accumulator {
                 let variance = self.moments.1 / (self.count - u64::from(*is_sample)) as f64;
                 if *is_root { variance.sqrt() } else { variance }.into()
             }
-            Aggregate::Concat(separator) => {
-                self.parts.sort_by(|a, b| a.0.cmp(&b.0));
-                let parts: Vec<Value> = self.parts.iter().map(|(_, part)| part.clone()).collect();
-                text::join(separator.as_bytes(), &parts)?
-            }
+            Aggregate::Concat(separator) => self.join(separator)?,
+            Aggregate::JsonArray => format!("[{}]", self.join(",")?).into(),
+            Aggregate::JsonObject => format!("{{{}}}", self.join(",")?).into(),
         }))
+    }
+
+    fn join(&mut self, separator: &str) -> Result<Value> {
+        self.parts.sort_by(|a, b| a.0.cmp(&b.0));
+        let parts: Vec<Value> = self.parts.iter().map(|(_, part)| part.clone()).collect();
+        text::join(separator.as_bytes(), &parts)
     }
 }

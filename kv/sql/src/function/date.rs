@@ -2,8 +2,9 @@
 
 use std::fmt::Write;
 
+use bigdecimal::BigDecimal;
 use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
-use chrono::{Datelike, Months, NaiveDateTime};
+use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, Weekday};
 
 use super::Class::Strict;
 use super::text::check_size;
@@ -22,9 +23,23 @@ const SHIFTED: Returns = |a| {
         a[0].0 == Type::Date || a[0].1.is_some_and(|it| it.to_text().len() <= "YYYY-MM-DD".len());
     match a[2].1.map(Unit::named) {
         Some(Unit::Micros(1)) => Type::DateTime(6),
+        Some(Unit::Micros(SECOND)) => Type::DateTime(digits(&a[0]).max(digits(&a[1]))),
         Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => Type::Date,
         _ => DATETIME(a),
     }
+};
+
+/// A time stays a time if a duration is added.
+const MOVED: Returns = |a| {
+    let is_time =
+        matches!(a[0].0, Type::Time(_)) || a[0].1.is_some_and(|it| moment_of(it).is_none());
+    let digits = digits(&a[0]).max(digits(&a[1]));
+    if is_time { Type::Time(digits) } else { Type::DateTime(digits) }
+};
+
+const SECONDS: Returns = |a| match digits(&a[0]) {
+    0 => Type::INT,
+    digits => Type::decimal(digits),
 };
 
 /// A constant pattern of `STR_TO_DATE` tells which parts the result has.
@@ -40,6 +55,9 @@ const PARSED: Returns = |a| {
 
 /// The specifiers for parts of a date.
 const OF_DATES: &str = "abcDdejMmUvWwxYy";
+
+/// The bit of a mode of `WEEK` with which there is no week 0: those days belong to the year before.
+const WEEK_FROM_ONE: i64 = 2;
 
 pub(super) static ALL: &[Function] = &[
     Strict.of("date", 1..=1, DATE, |a| ok(a[0].clone())),
@@ -57,7 +75,43 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("last_day", 1..=1, DATE, |a| {
         part(a, |it| it.date().with_day(it.num_days_in_month().into()).map(Value::Date))
     }),
-    Strict.of("week", 1..=1, INT, |a| format(&a[0], "%U")),
+    Strict.of("year_month", 1..=1, INT, |a| part(a, |it| it.year() * 100 + it.month() as i32)),
+    Strict.of("week", 1..=2, INT, |a| {
+        part(a, |it| week(it.date(), a.get(1).map_or(0, Value::to_i64)).1)
+    }),
+    Strict.of("yearweek", 1..=2, INT, |a| {
+        let weeks =
+            |it: NaiveDateTime| week(it.date(), a.get(1).map_or(0, Value::to_i64) | WEEK_FROM_ONE);
+        ok(a[0].to_datetime().map(weeks).map(|(year, week)| i64::from(year) * 100 + week))
+    }),
+    Strict.of("from_days", 1..=1, DATE, |a| ok(day_of_year(1, a[0].to_i64().saturating_sub(365)))),
+    Strict.of("makedate", 2..=2, DATE, |a| {
+        let year = a[0].to_i64();
+        let century = if (0..70).contains(&year) {
+            2000
+        } else if (70..100).contains(&year) {
+            1900
+        } else {
+            0
+        };
+        ok(day_of_year(century + year, a[1].to_i64()))
+    }),
+    Strict.of("maketime", 3..=3, TIME, |a| {
+        let (hours, minutes, micros) =
+            (a[0].to_i64().clamp(-999, 999), a[1].to_i64(), seconds(&a[2]));
+        let is_valid = (0..60).contains(&minutes) && (0..MINUTE).contains(&micros);
+        let sign = if hours < 0 { -1 } else { 1 };
+        ok(is_valid.then(|| duration(hours * HOUR + sign * (minutes * MINUTE + micros))))
+    }),
+    Strict.of("addtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], it)))),
+    Strict.of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it)))),
+    Strict.of("time_format", 2..=2, TEXT, |a| match a[0].to_time() {
+        Some(micros @ 0..DAY) if !has_any(&a[1].to_text(), OF_DATES) => {
+            format(&from_micros(micros).map(|it| Value::DateTime(it, 6)).into(), &a[1].to_text())
+        }
+        Some(..0 | DAY..) => Err(Error::unsupported("TIME_FORMAT of more than a time of day")),
+        _ => ok(Value::Null),
+    }),
     Strict.of("dayname", 1..=1, TEXT, |a| format(&a[0], "%W")),
     Strict.of("monthname", 1..=1, TEXT, |a| format(&a[0], "%M")),
     Strict.of("date_format", 2..=2, TEXT, |a| format(&a[0], &a[1].to_text())),
@@ -68,12 +122,14 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("microsecond", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() % SECOND))),
     Strict.of("time_to_sec", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it / SECOND))),
     Strict.of("sec_to_time", 1..=1, TIME, |a| ok(duration(seconds(&a[0])))),
-    Strict.of("unix_timestamp", 1..=1, INT, |a| part(a, |it| to_micros(it).max(0) / SECOND)),
+    Strict.of("unix_timestamp", 1..=1, SECONDS, |a| {
+        part(a, |it| BigDecimal::new(to_micros(it).max(0).into(), 6))
+    }),
     Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
         ok(from_micros(seconds(&a[0])).map(|it| Value::DateTime(it, 6)))
     }),
-    Strict.of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, a[1].to_i64()))),
-    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, a[1].to_i64().saturating_neg()))),
+    Strict.of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1))),
+    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, -1))),
     Strict.of("datediff", 2..=2, INT, |a| {
         ok(both(a).map(|(end, start)| (end.date() - start.date()).num_days()))
     }),
@@ -102,8 +158,9 @@ enum Unit {
 }
 
 impl Unit {
+    /// Of a compound unit, it is the last part.
     fn named(name: &Value) -> Unit {
-        match &*name.to_text() {
+        match name.to_text().rsplit('_').next().unwrap_or_default() {
             "year" => Unit::Months(12),
             "quarter" => Unit::Months(3),
             "month" => Unit::Months(1),
@@ -155,9 +212,74 @@ fn duration(micros: i64) -> Value {
     Value::Time(micros.clamp(-time::TIME_MAX, time::TIME_MAX), 6)
 }
 
-fn shift(a: &[Value], amount: i64) -> Option<Value> {
-    let start = a[0].to_datetime()?;
-    let end = match Unit::named(&a[2]) {
+/// Returns the moment of a value, unless it is written as a time alone.
+fn moment_of(value: &Value) -> Option<NaiveDateTime> {
+    value.to_datetime().filter(|_| value.to_text().trim_start_matches('-').contains('-'))
+}
+
+fn add_time(start: &Value, micros: i64) -> Option<Value> {
+    match moment_of(start) {
+        Some(moment) => Some(Value::DateTime(from_micros(to_micros(moment) + micros)?, 6)),
+        None => Some(duration(start.to_time()? + micros)),
+    }
+}
+
+/// Returns a day by its number from 1, which may lie in a later year.
+fn day_of_year(year: i64, day: i64) -> Option<Value> {
+    let first = NaiveDate::from_yo_opt(year.try_into().ok()?, 1)?;
+    let date = first.checked_add_days(Days::new(u64::try_from(day).ok()?.checked_sub(1)?))?;
+    (0..=9999).contains(&date.year()).then_some(Value::Date(date))
+}
+
+/// Returns the year and the number of a date's week, in one of the eight modes of `WEEK`.
+fn week(date: NaiveDate, mode: i64) -> (i32, i64) {
+    let first_day = if mode & 1 == 0 { Weekday::Sun } else { Weekday::Mon };
+    // Week 1 is the first with four days in its year, or the first whole one.
+    let day_in_first = if matches!(mode & 7, 1 | 3 | 4 | 6) { 4 } else { 7 };
+    let number = |year| {
+        let day = NaiveDate::from_yo_opt(year, day_in_first).expect("years have four digits");
+        (year, (date - day.week(first_day).first_day()).num_days().div_euclid(7) + 1)
+    };
+    let mut neighbours = [1, 0, -1].into_iter().map(|shift| number(date.year() + shift));
+    let from_one = neighbours.find(|(_, week)| mode & WEEK_FROM_ONE != 0 && *week > 0);
+    from_one.unwrap_or_else(|| number(date.year()))
+}
+
+/// Returns the length of an interval as a number of one unit.
+fn interval(amount: &Value, unit: &Value) -> Option<(i64, Unit)> {
+    let (name, last) = (unit.to_text(), Unit::named(unit));
+    let Some((first, _)) = name.split_once('_') else {
+        return Some(match last {
+            Unit::Micros(SECOND) => (seconds(amount), Unit::Micros(1)),
+            _ => (amount.to_i64(), last),
+        });
+    };
+    let parts = [
+        ("year", 12),
+        ("month", 1),
+        ("day", DAY),
+        ("hour", HOUR),
+        ("minute", MINUTE),
+        ("second", SECOND),
+    ];
+    let (from, to) = (
+        parts.iter().position(|it| it.0 == first)?,
+        parts.iter().position(|it| name.ends_with(it.0))?,
+    );
+    // Missing numbers are those on the left.
+    let (text, mut sizes) = (amount.to_text(), parts[from..=to].iter().rev());
+    let mut numbers = text.rsplit(|it: char| !it.is_ascii_digit()).filter(|it| !it.is_empty());
+    let sum = numbers.try_fold(0_i64, |sum, number| {
+        sum.checked_add(number.parse::<i64>().ok()?.checked_mul(sizes.next()?.1)?)
+    })?;
+    let unit = if first == "year" { Unit::Months(1) } else { Unit::Micros(1) };
+    Some((if text.trim_start().starts_with('-') { -sum } else { sum }, unit))
+}
+
+fn shift(a: &[Value], sign: i64) -> Option<Value> {
+    let (start, (amount, unit)) = (a[0].to_datetime()?, interval(&a[1], &a[2])?);
+    let amount = amount.checked_mul(sign)?;
+    let end = match unit {
         Unit::Micros(micros) => to_micros(start).checked_add(amount.checked_mul(micros)?)?,
         Unit::Months(months) => {
             let months = Months::new(amount.checked_mul(months)?.unsigned_abs().try_into().ok()?);
@@ -222,7 +344,13 @@ fn format(value: &Value, pattern: &str) -> Result<Value> {
     let Some(moment) = value.to_datetime() else { return ok(Value::Null) };
     let mut text = String::new();
     for piece in pieces(pattern) {
-        write!(text, "{}", moment.format(&piece.to_strftime()?)).expect("the specifier is valid");
+        match piece {
+            Piece::Specifier('u') => write!(text, "{:02}", week(moment.date(), 1).1),
+            Piece::Specifier('V') => write!(text, "{:02}", week(moment.date(), WEEK_FROM_ONE).1),
+            Piece::Specifier('X') => write!(text, "{:04}", week(moment.date(), WEEK_FROM_ONE).0),
+            _ => write!(text, "{}", moment.format(&piece.to_strftime()?)),
+        }
+        .expect("the specifier is valid");
         if piece == Piece::Specifier('D') {
             text += match moment.day() {
                 1 | 21 | 31 => "st",

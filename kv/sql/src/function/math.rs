@@ -51,6 +51,7 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("sin", 1..=1, DOUBLE, |a| ok(a[0].to_double().sin())),
     Strict.of("cos", 1..=1, DOUBLE, |a| ok(a[0].to_double().cos())),
     Strict.of("tan", 1..=1, DOUBLE, |a| ok(a[0].to_double().tan())),
+    Strict.of("cot", 1..=1, DOUBLE, |a| ok(a[0].to_double().tan().recip())),
     Strict.of("asin", 1..=1, DOUBLE, |a| ok(a[0].to_double().asin())),
     Strict.of("acos", 1..=1, DOUBLE, |a| ok(a[0].to_double().acos())),
     Strict.of("atan atan2", 1..=2, DOUBLE, |a| {

@@ -1,17 +1,27 @@
 //! Functions of strings. Positions count characters from 1.
 
+use core::net::Ipv4Addr;
 use std::borrow::Cow;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
+use crc::{CRC_32_ISO_HDLC, Crc};
 use md5::Md5;
 use regex_lite::{Regex, RegexBuilder};
 use sha1::Sha1;
-use sha2::{Digest, Sha256, Sha512};
+use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::math::bits;
-use super::{Function, INT, MANY, STRING, TEXT, ok};
-use crate::error::{Error, Result, bail, error};
+use super::{Function, INT, MANY, Returns, STRING, TEXT, ok};
+use crate::error::{Result, bail, error};
 use crate::value::{Collation, PACKET_BYTES_MAX, Type, Value};
+
+const BYTES: Returns = |_| Type::BYTES;
+
+static CRC32: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
+
+/// Bytes that fill a line of 76 characters in Base64.
+const BASE64_LINE_BYTES: usize = 57;
 
 pub(super) static ALL: &[Function] = &[
     Strict.of("concat", 1..=MANY, STRING, |a| join(b"", a)),
@@ -61,6 +71,60 @@ pub(super) static ALL: &[Function] = &[
     Characters.of("regexp_substr", 2..=2, STRING, |a| {
         ok(regex(a)?.find(&a[0].to_text()).map(|it| it.as_str()))
     }),
+    Characters.of("regexp_instr", 2..=2, INT, |a| {
+        let text = a[0].to_text();
+        ok(regex(a)?.find(&text).map_or(0, |it| text[..it.start()].chars().count() + 1))
+    }),
+    Characters.of("regexp_replace", 3..=3, STRING, regexp_replace),
+    Characters.of("insert", 4..=4, STRING, |a| match count(&a[1]).checked_sub(1) {
+        Some(kept) if kept < length(&a[0]) => {
+            let rest =
+                usize::try_from(a[2].to_i64()).map_or(usize::MAX, |it| kept.saturating_add(it));
+            let parts = [slice(&a[0], 0, kept)?, a[3].clone(), slice(&a[0], rest, usize::MAX)?];
+            join(b"", &parts).map(|it| Value::of_string(&it.to_bytes()))
+        }
+        _ => ok(a[0].clone()),
+    }),
+    Total.of("quote", 1..=1, TEXT, |a| {
+        check_size(2 * a[0].to_bytes().len())?;
+        let escapes = [("\\", "\\\\"), ("'", "\\'"), ("\0", "\\0"), ("\x1a", "\\Z")];
+        let text =
+            escapes.iter().fold(a[0].to_text().into_owned(), |text, it| text.replace(it.0, it.1));
+        ok(if a[0].is_null() { "NULL".to_owned() } else { format!("'{text}'") })
+    }),
+    Total.of("char", 1..=MANY, BYTES, |a| {
+        let codes = a.iter().filter(|it| !it.is_null()).map(|it| bits(it) as u32);
+        let bytes = |code: u32| {
+            code.to_be_bytes().into_iter().skip((code | 1).leading_zeros() as usize / 8)
+        };
+        ok(codes.flat_map(bytes).collect::<Vec<u8>>())
+    }),
+    Strict.of("ord", 1..=1, INT, |a| {
+        let bytes = a[0].to_bytes();
+        let width = if let Value::Text(text, _) = &a[0] { text.ceil_char_boundary(1) } else { 1 };
+        ok(bytes.iter().take(width).fold(0, |code, byte| code << 8 | u32::from(*byte)))
+    }),
+    Strict.of("bit_length", 1..=1, INT, |a| ok(8 * a[0].to_bytes().len())),
+    Strict.of("oct", 1..=1, TEXT, |a| ok(format!("{:o}", bits(&a[0])))),
+    Strict.of("crc32", 1..=1, INT, |a| ok(CRC32.checksum(&a[0].to_bytes()))),
+    Strict.of("to_base64", 1..=1, TEXT, |a| {
+        check_size(a[0].to_bytes().len() / 2 * 3)?;
+        let bytes = a[0].to_bytes();
+        ok(bytes
+            .chunks(BASE64_LINE_BYTES)
+            .map(|it| BASE64_STANDARD.encode(it))
+            .collect::<Vec<_>>()
+            .join("\n"))
+    }),
+    Strict.of("from_base64", 1..=1, BYTES, |a| {
+        ok(BASE64_STANDARD.decode(a[0].to_text().split_ascii_whitespace().collect::<String>()).ok())
+    }),
+    Strict.of("inet_aton", 1..=1, INT, |a| {
+        ok(a[0].to_text().parse::<Ipv4Addr>().ok().map(u32::from))
+    }),
+    Strict.of("inet_ntoa", 1..=1, TEXT, |a| {
+        ok(u32::try_from(a[0].to_int()).ok().map(|it| Ipv4Addr::from(it).to_string()))
+    }),
     Strict.of("ascii", 1..=1, INT, |a| ok(a[0].to_bytes().first().copied().unwrap_or(0))),
     Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", bits(&a[0])))),
     Strict.of("hex", 1..=1, TEXT, |a| {
@@ -70,13 +134,15 @@ pub(super) static ALL: &[Function] = &[
         check_size(2 * a[0].to_bytes().len())?;
         ok(hex::encode_upper(a[0].to_bytes()))
     }),
-    Strict.of("unhex", 1..=1, |_| Type::BYTES, |a| ok(hex::decode(a[0].to_bytes()).ok())),
+    Strict.of("unhex", 1..=1, BYTES, |a| ok(hex::decode(a[0].to_bytes()).ok())),
     Strict.of("md5", 1..=1, TEXT, hash::<Md5>),
     Strict.of("sha1 sha", 1..=1, TEXT, hash::<Sha1>),
     Strict.of("sha2", 2..=2, TEXT, |a| match a[1].to_int() {
         0 | 256 => hash::<Sha256>(a),
+        224 => hash::<Sha224>(a),
+        384 => hash::<Sha384>(a),
         512 => hash::<Sha512>(a),
-        bits => Err(Error::unsupported(&format!("SHA2 with {bits} bits"))),
+        _ => ok(Value::Null),
     }),
     Volatile.of("uuid", 0..=0, TEXT, |_| {
         let hex = format!("{:032x}", rand::random::<u128>());
@@ -193,6 +259,17 @@ fn regex(a: &[Value]) -> Result<Regex> {
     let ignores_case = a.iter().all(|it| it.collation() == Collation::Insensitive);
     let built = RegexBuilder::new(&a[1].to_text()).case_insensitive(ignores_case).build();
     built.map_err(|reason| error!(WrongArguments, "Invalid regular expression: {reason}"))
+}
+
+/// Replaces all matches. `$1` in the replacement is the first group.
+fn regexp_replace(a: &[Value]) -> Result<Value> {
+    let (text, replacement, regex) = (a[0].to_text(), a[2].to_text(), regex(a)?);
+    // A group is no longer than its match.
+    let copies = 1 + replacement.matches('$').count();
+    check_size(copies * text.len() + regex.find_iter(&text).count() * replacement.len())?;
+    // Digits end a reference, so that `$1x` is no group named `1x`.
+    let references = Regex::new(r"\$(\d)").expect("it is valid");
+    ok(&*regex.replace_all(&text, &*references.replace_all(&replacement, "$${$1}")))
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.

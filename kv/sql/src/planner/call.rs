@@ -8,6 +8,7 @@ use super::scope::{Clause, Scope};
 use super::source::table_fields;
 use crate::error::{Error, Result, bail, error};
 use crate::function::aggregate::Aggregate;
+use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
 use crate::syntax::ast::{self, Arithmetic, Frame};
 use crate::value::{Type, Value, time};
@@ -41,7 +42,7 @@ impl Planner<'_> {
                 .iter()
                 .map(|it| self.operand(it).map(as_number))
                 .collect::<Result<_>>()?,
-            _ => self.exprs(&call.arguments)?,
+            _ => self.arguments(call)?,
         };
         if let Some(value) = self.session_function(name, &arguments) {
             return Ok(Expr::Constant(value));
@@ -61,6 +62,15 @@ impl Planner<'_> {
             }
             _ => expression::call(name, arguments),
         }
+    }
+
+    fn arguments(&mut self, call: &ast::Call) -> Result<Vec<Expr>> {
+        let convert = |(position, expr): (usize, Expr)| match expr.ty() {
+            _ if !is_json_value(&call.name, position) => Ok(expr),
+            Type::Json => expression::call("ifnull", vec![expr, Expr::Constant("null".into())]),
+            _ => expression::call("to_json", vec![expr]),
+        };
+        self.exprs(&call.arguments)?.into_iter().enumerate().map(convert).collect()
     }
 
     /// Returns the value of a function that is constant during a statement.
@@ -97,10 +107,17 @@ impl Planner<'_> {
             Clause::Row,
         );
         let arguments = match (&function, &call.arguments[..]) {
-            (Aggregate::Sum | Aggregate::Average, [argument]) => vec![self.operand(argument)?],
+            (Aggregate::Sum | Aggregate::Average, [argument]) => {
+                vec![as_number(self.operand(argument)?)]
+            }
             (Aggregate::Concat(_), [_, _, ..]) => {
                 vec![expression::call("concat", self.exprs(&call.arguments)?)?]
             }
+            (Aggregate::JsonArray, [_]) => self.arguments(call)?,
+            (Aggregate::JsonObject, [_, _]) => {
+                vec![expression::call("json_object", self.arguments(call)?)?]
+            }
+            (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
             (_, [argument]) => vec![self.expr(argument)?],
             _ => return Err(argument_count(&call.name)),
@@ -129,10 +146,10 @@ impl Planner<'_> {
         aggregate: Option<Aggregate>,
     ) -> Result<Expr> {
         let window = complete(window, &self.host(&call.name, &[Clause::Output])?.named_windows)?;
-        let arguments = self.exprs(&call.arguments)?;
+        let arguments = self.arguments(call)?;
         let argument = |at: usize| arguments.get(at).map_or(Type::Null, Expr::ty);
         let (ty, function) = match (call.name.as_str(), arguments.len(), aggregate) {
-            (_, 1, Some(function)) => {
+            (_, 1, Some(function)) if function != Aggregate::JsonObject => {
                 (function.result_type(&argument(0)), WindowFunction::Aggregate(function))
             }
             ("row_number", 0, _) => (Type::INT, WindowFunction::RowNumber),
@@ -168,17 +185,14 @@ impl Planner<'_> {
     }
 
     pub(super) fn sort_keys(&mut self, order: &[ast::Order]) -> Result<Vec<SortKey>> {
-        order.iter().map(|it| sort_key(self.expr(&it.expr)?, it.is_descending)).collect()
+        order.iter().map(|it| Ok(sort_key(self.expr(&it.expr)?, it.is_descending))).collect()
     }
 }
 
 /// Returns the key that sorts by an expression. An enum is sorted in the order of its definition.
-pub(super) fn sort_key(mut expr: Expr, is_descending: bool) -> Result<SortKey> {
-    if let Type::Enum(words) = expr.ty() {
-        let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
-        expr = expression::call("field", [expr].into_iter().chain(words).collect())?;
-    }
-    Ok(SortKey { expr, is_descending })
+pub(super) fn sort_key(expr: Expr, is_descending: bool) -> SortKey {
+    let expr = if matches!(expr.ty(), Type::Enum(_)) { as_number(expr) } else { expr };
+    SortKey { expr, is_descending }
 }
 
 /// Adds to a window the clauses of those that it extends.

@@ -80,7 +80,7 @@ impl Planner<'_> {
                 call("unsigned", vec![as_number(self.operand(operand)?)])
             }
             ast::Expr::Cast(operand, ty) if ty.is_number() => {
-                Ok(Expr::Cast(Box::new(self.operand(operand)?), ty.clone()))
+                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
             }
             ast::Expr::Cast(operand, ty) => Ok(self.expr(operand)?.cast(ty)),
             ast::Expr::Call(call) => self.call(call),
@@ -226,11 +226,17 @@ fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
     Ok(Expr::Compare(comparison, Box::new([adapt(left, types.1)?, adapt(right, types.0)?])))
 }
 
-/// Returns a hexadecimal literal as the number that it is in a numeric context, and anything else unchanged.
+/// Converts an operand for a numeric context: a hexadecimal literal is its number, and an enum its position.
 pub(super) fn as_number(expr: Expr) -> Expr {
-    match expr {
-        Expr::Constant(bytes @ Value::Bytes(_)) => Expr::Constant(Type::Bit(64).cast(bytes)),
-        other => other,
+    match (expr.ty(), expr) {
+        (_, Expr::Constant(bytes @ Value::Bytes(_))) => Expr::Constant(Type::Bit(64).cast(bytes)),
+        (Type::Enum(words), expr) => {
+            let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
+            call("field", [expr].into_iter().chain(words).collect())
+                .and_then(|position| call("nullif", vec![position, Expr::Constant(0.into())]))
+                .expect("an enum has a word")
+        }
+        (_, other) => other,
     }
 }
 

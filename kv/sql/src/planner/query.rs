@@ -88,7 +88,7 @@ impl Planner<'_> {
                 || self.expr(&order.expr),
                 |at| Ok(Expr::Field(outputs[at].clone())),
             )?;
-            sort_key(expr, order.is_descending)
+            Ok(sort_key(expr, order.is_descending))
         };
         order.iter().map(key).collect()
     }

@@ -27,6 +27,9 @@ pub(crate) enum Statement {
     },
     CheckTables(Vec<TableName>),
     LockTables,
+    /// Names are in lower case. Without a text, the statement of this name is forgotten.
+    Prepare(String, Option<Expr>),
+    Execute(String, Vec<Expr>),
     /// A comment, or a statement without an effect here, such as `FLUSH PRIVILEGES`.
     Nothing,
 }

@@ -2,12 +2,23 @@
 
 use super::ast::{Arithmetic, Call, Expr, Frame, Window};
 use super::parser::Parser;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::value::Type;
 
 /// Units of time. Each is also the name of the function that extracts it.
 const UNITS: [&str; 9] =
     ["microsecond", "second", "minute", "hour", "day", "week", "month", "quarter", "year"];
+
+/// Units of an interval with several numbers, such as `'1:30' HOUR_MINUTE`.
+const COMPOUND_UNITS: [&str; 7] = [
+    "year_month",
+    "day_hour",
+    "day_minute",
+    "day_second",
+    "hour_minute",
+    "hour_second",
+    "minute_second",
+];
 
 impl Parser<'_> {
     /// Parses what follows the name of a function.
@@ -24,16 +35,7 @@ impl Parser<'_> {
         Ok(match name {
             "row" => Expr::Row(self.list(Self::expr)?),
             "cast" => Expr::Cast(Box::new(self.expr()?), self.after("AS", Self::cast_type)?),
-            "convert" => {
-                let operand = Box::new(self.expr()?);
-                match self.clause("USING", Self::word)? {
-                    Some(charset) if charset.eq_ignore_ascii_case("binary") => {
-                        Expr::Cast(operand, Type::BYTES)
-                    }
-                    Some(_) => Expr::Cast(operand, Type::TEXT),
-                    None => Expr::Cast(operand, self.after(",", Self::cast_type)?),
-                }
-            }
+            "convert" => self.convert()?,
             "if" => {
                 let branches = vec![(self.expr()?, self.after(",", Self::expr)?)];
                 Expr::Case {
@@ -48,6 +50,15 @@ impl Parser<'_> {
             ),
             "count" if self.eat_any(&["*", "ALL *"]) => Expr::call(name, [Expr::literal(1)]),
             "position" => Expr::call("locate", [self.term()?, self.after("IN", Self::expr)?]),
+            "extract" if self.eat("YEAR_MONTH FROM") => Expr::call("year_month", [self.expr()?]),
+            "char" => self.characters()?,
+            "from_unixtime" => {
+                let moment = Expr::call(name, [self.expr()?]);
+                match self.clause(",", Self::expr)? {
+                    Some(pattern) => Expr::call("date_format", [moment, pattern]),
+                    None => moment,
+                }
+            }
             "extract" => Expr::call(self.unit()?, [self.after("FROM", Self::expr)?]),
             "trim" => self.trim()?,
             "substring" | "substr" => {
@@ -80,12 +91,38 @@ impl Parser<'_> {
     /// Parses `INTERVAL amount unit`, or a number of days, as the last arguments of a function.
     pub(super) fn interval(&mut self, function: &str, date: Expr) -> Result<Expr> {
         let (has_unit, amount) = (self.eat("INTERVAL"), self.expr()?);
-        let unit = if has_unit { self.unit()? } else { "day" };
+        let unit = match has_unit {
+            true => {
+                self.choose(COMPOUND_UNITS.map(|it| (it, it))).map_or_else(|| self.unit(), Ok)?
+            }
+            false => "day",
+        };
         Ok(Expr::call(function, [date, amount, Expr::literal(unit)]))
     }
 
     fn unit(&mut self) -> Result<&'static str> {
         self.choose(UNITS.map(|it| (it, it))).ok_or_else(|| self.error())
+    }
+
+    fn convert(&mut self) -> Result<Expr> {
+        let operand = Box::new(self.expr()?);
+        let ty = match self.clause("USING", Self::word)? {
+            Some(charset) if charset.eq_ignore_ascii_case("binary") => Type::BYTES,
+            Some(_) => Type::TEXT,
+            None => self.after(",", Self::cast_type)?,
+        };
+        Ok(Expr::Cast(operand, ty))
+    }
+
+    fn characters(&mut self) -> Result<Expr> {
+        let bytes = Expr::call("char", self.list(Self::expr)?);
+        match self.clause("USING", Self::word)?.map(|it| it.to_ascii_lowercase()) {
+            None => Ok(bytes),
+            Some(charset) if charset.starts_with("utf8") => {
+                Ok(Expr::Cast(Box::new(bytes), Type::TEXT))
+            }
+            Some(_) => Err(Error::unsupported("character sets other than UTF-8")),
+        }
     }
 
     fn trim(&mut self) -> Result<Expr> {

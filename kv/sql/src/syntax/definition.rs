@@ -100,6 +100,8 @@ impl Parser<'_> {
             } else if self.eat_any(IGNORED_OPTIONS) {
                 self.eat("=");
                 self.word()?;
+            } else if self.eat_any(&["KEY_BLOCK_SIZE =", "STATS_PERSISTENT =", "MAX_ROWS ="]) {
+                self.primary()?;
             } else if !self.eat_any(&["DISABLE KEYS", "ENABLE KEYS"]) {
                 return Ok(changes);
             }

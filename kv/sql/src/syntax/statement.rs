@@ -18,6 +18,7 @@ impl Parser<'_> {
         let text = self.text_since(start);
         let summary = match statement {
             Statement::Account(_) => "(account management)",
+            Statement::Prepare(_, Some(_)) => "PREPARE",
             _ => &text[..text.floor_char_boundary(SUMMARY_BYTES_MAX)],
         };
         if !self.is_finished() {
@@ -58,7 +59,13 @@ impl Parser<'_> {
         } else if self.eat_any(&["LOCK TABLES", "LOCK TABLE"]) {
             self.list(|it| it.table_name().map(|_| it.eat_any(&["READ LOCAL", "READ", "WRITE"])))?;
             Statement::LockTables
-        } else if self.eat("ANALYZE TABLE") {
+        } else if self.eat("PREPARE") {
+            Statement::Prepare(self.name()?.to_lowercase(), Some(self.after("FROM", Self::expr)?))
+        } else if self.eat_any(&["DEALLOCATE PREPARE", "DROP PREPARE"]) {
+            Statement::Prepare(self.name()?.to_lowercase(), None)
+        } else if self.eat("EXECUTE") {
+            Statement::Execute(self.name()?.to_lowercase(), self.list_clause("USING", Self::expr)?)
+        } else if self.eat_any(&["ANALYZE TABLE", "OPTIMIZE TABLE"]) {
             self.list(Self::table_name)?;
             Statement::Nothing
         } else if self.is_finished()
@@ -67,7 +74,7 @@ impl Parser<'_> {
         {
             Statement::Nothing
         } else {
-            self.refuse(&["LOAD DATA", "CALL", "XA", "PREPARE", "EXECUTE"])?;
+            self.refuse(&["LOAD DATA", "CALL", "XA"])?;
             Statement::Define(Box::new(self.definition()?))
         })
     }
@@ -88,7 +95,7 @@ impl Parser<'_> {
         } else if let Some(replace) = self.choose([("INSERT", false), ("REPLACE", true)]) {
             Data::Insert(self.insert(replace)?)
         } else if self.eat("UPDATE") {
-            let (ignore, from) = (self.eat("IGNORE"), self.sources()?);
+            let (ignore, from) = (self.modifiers(), self.sources()?);
             let assignments = self.after("SET", |parser| parser.list(Self::assignment))?;
             Data::Update { rows: self.selection(from)?, assignments, ignore }
         } else if self.eat("DELETE") {
@@ -99,7 +106,7 @@ impl Parser<'_> {
     }
 
     fn insert(&mut self, replace: bool) -> Result<Insert> {
-        let ignore = self.eat("IGNORE");
+        let ignore = self.modifiers();
         self.eat("INTO");
         let table = self.table_name()?;
         let (columns, rows) = if self.eat("SET") {
@@ -116,7 +123,15 @@ impl Parser<'_> {
         Ok(Insert { table, columns, rows, alias, on_duplicate, ignore, replace })
     }
 
+    /// Skips the priority of a write. Returns whether `IGNORE` follows.
+    fn modifiers(&mut self) -> bool {
+        while self.eat_any(&["LOW_PRIORITY", "HIGH_PRIORITY"]) {}
+        self.eat("IGNORE")
+    }
+
     fn delete(&mut self) -> Result<Data> {
+        // Without foreign keys, a delete has no error to ignore.
+        self.modifiers();
         let mut targets =
             if self.is_at("FROM") { Vec::new() } else { self.list(Self::table_name)? };
         let mut from = self.after("FROM", Self::sources)?;

@@ -26,16 +26,22 @@ pub(crate) fn print(json: &Json) -> String {
     }
 }
 
-/// Follows a path such as `$.items[0]."unit price"`.
-pub(crate) fn extract<'a>(json: &'a Json, path: &str) -> Result<Option<&'a Json>> {
-    let invalid = || Error::unsupported(&format!("the JSON path '{path}'"));
-    let (mut found, mut rest) = (Some(json), path.trim().strip_prefix('$').ok_or_else(invalid)?);
+/// A step of a path: into an array or into an object.
+#[derive(Clone, Copy)]
+pub(crate) enum Step<'a> {
+    Index(usize),
+    Key(&'a str),
+}
+
+/// Parses a path such as `$.items[0]."unit price"`.
+pub(crate) fn path(text: &str) -> Result<Vec<Step<'_>>> {
+    let invalid = || Error::unsupported(&format!("the JSON path '{text}'"));
+    let (mut steps, mut rest) = (Vec::new(), text.trim().strip_prefix('$').ok_or_else(invalid)?);
     while !rest.is_empty() {
         let step;
         if let Some(index) = rest.strip_prefix('[') {
             (step, rest) = index.split_once(']').ok_or_else(invalid)?;
-            let index: usize = step.trim().parse().map_err(|_| invalid())?;
-            found = found.and_then(|it| it.get(index));
+            steps.push(Step::Index(step.trim().parse().map_err(|_| invalid())?));
             continue;
         }
         let key = rest.strip_prefix('.').filter(|it| !it.starts_with('*')).ok_or_else(invalid)?;
@@ -43,7 +49,16 @@ pub(crate) fn extract<'a>(json: &'a Json, path: &str) -> Result<Option<&'a Json>
             Some(quoted) => quoted.split_once('"').ok_or_else(invalid)?,
             None => key.split_at(key.find(['.', '[']).unwrap_or(key.len())),
         };
-        found = found.and_then(|it| it.get(step));
+        steps.push(Step::Key(step));
     }
-    Ok(found)
+    Ok(steps)
+}
+
+/// Follows a path. As in MySQL, a value that is no array is its own first element.
+pub(crate) fn follow<'a>(json: &'a mut Json, path: &[Step<'_>]) -> Option<&'a mut Json> {
+    path.iter().try_fold(json, |json, step| match *step {
+        Step::Index(0) if !json.is_array() => Some(json),
+        Step::Index(index) => json.get_mut(index),
+        Step::Key(key) => json.get_mut(key),
+    })
 }
