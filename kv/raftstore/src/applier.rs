@@ -330,6 +330,9 @@ impl<M: StateMachine> Applier<M> {
     fn change_region(&mut self, entry: &Entry, loaded: &mut AppliedRegion) -> Option<Changed> {
         let changed = match &entry.payload {
             Payload::Change(change) => {
+                // A removed peer deletes itself on this store's word. Were the change lost here, the group might
+                // need that peer's vote again.
+                self.group.durability = Durability::Always;
                 change_members(entry, change, Arc::make_mut(&mut loaded.state))
             }
             Payload::Normal(data) if Split::is_in(data) => self.split(entry, data, loaded),

@@ -7,11 +7,12 @@
 //!  {1,2,3} and learner 4  ->  {1,2,3} & {2,3,4}  ->  {2,3,4} and learner 1
 //! ```
 //!
-//! The leader proposes the second entry as soon as it has applied the first. In between, the region lists four voters.
+//! A leader that keeps its vote proposes the second entry once it has applied the first. In between, the region lists
+//! four voters.
 
 use proto::peer::{Epoch, Peer};
 use raft::NodeId;
-use raft::confchange::{Change, Step};
+use raft::confchange::{Change, Step, Transition};
 use serde::{Deserialize, Serialize};
 
 use crate::format;
@@ -39,6 +40,7 @@ impl PeerChange {
             (false, false) => Step::AddVoter(self.peer.id),
         };
         let steps = [step].into_iter().chain(self.demote.map(Step::AddLearner)).collect();
-        Change { steps, context: format::pack(&self).into(), ..Change::default() }
+        let transition = self.demote.map_or(Transition::Auto, |_| Transition::JointExplicit);
+        Change { transition, steps, context: format::pack(&self).into() }
     }
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use mark::mark;
 use proto::peer::{self, Region, RegionError};
+use raft::confchange::Change;
 use raft::{
     Entries, Entry, EntryId, HardState, Index, Membership, Node, NodeId, ProgressState,
     ProposeError, Proposed, ReadError,
@@ -197,16 +198,31 @@ impl<L> Peer<L> {
         self.is_initialised() && self.region.peer(self.me.id).is_none()
     }
 
-    /// Transfers leadership to the voter that replaces this peer in a joint configuration. Leaving it as the leader
-    /// would cost an election timeout.
-    pub(crate) fn hand_over_if_demoted(&mut self) {
+    /// Transfers leadership if this peer loses its vote when the joint configuration is left: first to the voter that
+    /// replaces it, and in later attempts to each of the others in turn. Returns whether it has to.
+    pub(crate) fn hand_over_if_demoted(&mut self, attempt: Option<usize>) -> bool {
         let Membership { voters, learners_next, .. } = self.node.membership();
-        let is_demoted = self.node.is_leader() && learners_next.contains(self.me.id);
-        let new = voters.incoming.ids().iter().copied().find(|id| !voters.outgoing.contains(*id));
-        if is_demoted && let Some(new) = new {
+        if !self.node.is_leader() || !learners_next.contains(self.me.id) {
+            return false;
+        }
+        let mut successors = voters.incoming.ids().to_vec();
+        successors.sort_by_key(|id| voters.outgoing.contains(*id));
+        if let Some(attempt) = attempt {
             mark!("a leader hands over to the peer that replaces it");
-            // If that fails, it steps down when the configuration is left.
-            let _ = self.node.transfer_leader(new);
+            // A refused transfer is followed by the next attempt.
+            let _ = self.node.transfer_leader(successors[attempt % successors.len()]);
+        }
+        true
+    }
+
+    /// Has the leader of a joint configuration leave it. A demoted one leaves that to its successor: were it to step
+    /// down, no voter might be able to lead. Writes wait during a transfer, so attempts are spaced.
+    pub(crate) fn tick_joint(&mut self, tick: u64, config: &Config) {
+        let interval = 2 * u64::from(config.election_ticks);
+        let attempt = tick.is_multiple_of(interval).then_some((tick / interval) as usize);
+        if self.node.membership().voters.is_joint() && !self.hand_over_if_demoted(attempt) {
+            // It is refused on followers, and while a change is pending.
+            let _ = self.node.propose_change(Change::leave_joint());
         }
     }
 

@@ -214,6 +214,7 @@ impl<M: StateMachine> Store<M> {
         for id in &self.active {
             let Some(peer) = self.peers.get_mut(id) else { continue };
             peer.node.tick();
+            peer.tick_joint(now, config);
             let idle_ticks = &mut peer.hibernation.idle_ticks;
             *idle_ticks = idle_ticks.saturating_add(1);
             if peer.is_stale(config.stale_ticks) {

@@ -292,3 +292,39 @@ fn a_leader_that_is_replaced_hands_over_without_an_election_timeout() {
         script.end();
     }
 }
+
+/// The successor may be unable to lead, and need a snapshot that only a leader sends.
+#[test]
+fn a_leader_keeps_its_vote_until_another_one_has_taken_over() {
+    for seed in 0..10 {
+        let scenario = four_stores(seed);
+        let mut script = Cluster::new(&scenario);
+        let old = script.leader();
+        replace_by_fourth(&mut script, old);
+        leave_alone(&mut script, 4);
+        let is_demoted = |script: &Cluster<'_>| peer(script, old).is_some_and(|it| it.learner);
+        script.until("it is demoted", |script| {
+            assert!(!script.leaders().is_empty() || !is_demoted(script), "seed {seed}");
+            is_demoted(script)
+        });
+        script.heal();
+        script.end();
+    }
+}
+
+/// Its log does not say durably that the last removal is committed.
+#[test]
+fn the_last_voter_needs_no_removed_peer_after_a_power_loss() {
+    for seed in 0..10 {
+        let scenario = four_stores(seed);
+        let mut script = Cluster::new(&scenario);
+        script.call(&ALL, &put("k1", "v1"));
+        let last = script.leader();
+        for other in (1..=3).filter(|store| *store != last) {
+            must_be(&mut script, other, Membership::None);
+            script.stop(other);
+        }
+        script.crash(last, MILLI);
+        script.until("it leads again", |script| script.leaders() == [last]);
+    }
+}
