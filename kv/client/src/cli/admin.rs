@@ -95,7 +95,7 @@ enum Command {
         /// The store, which must run
         #[arg(long, value_name = "STORE")]
         store: u64,
-        /// It shall not vote; only in a cluster without a scheduler
+        /// Add it without a vote; only in a cluster without a scheduler
         #[arg(long)]
         learner: bool,
     },
