@@ -10,6 +10,7 @@ use proto::outcome::{RequestError, Response};
 use proto::peer::{Epoch, Region, RegionError, RegionId, StoreId};
 use proto::region::{Located, RegionLeader, RegionRange};
 use proto::store::Operation;
+use proto::txn::Read as TxnRead;
 use raftstore::{KeySpan, Proposal};
 
 use super::Raft;
@@ -18,7 +19,7 @@ use super::outbox::{Forward, Outbox};
 use super::room::WriteDecision;
 use super::split::{Place, Split, Target, place};
 use crate::raw::codec::{encode_chunk, encode_scan, encode_writes};
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::span::span_of;
 
 /// Minimum of [`Raft::silence_ticks`].
@@ -60,6 +61,9 @@ impl<R> Raft<R> {
             (JobWork::Commands { chunk, .. }, named) => {
                 let chunk = Arc::clone(chunk);
                 match named {
+                    Some(named) if self.follows_lock_scan(&chunk, named) => {
+                        self.route_lock_scan(number, &chunk, named, outbox);
+                    }
                     Some(named) => self.route_named(number, &chunk, named),
                     None => self.route_commands(number, &chunk, outbox),
                 }
@@ -119,6 +123,33 @@ impl<R> Raft<R> {
             Ok(()) => self.begin_read(number, chunk, named),
             Err(error) => self.finish(number, Err(RequestError::Region(error))),
         }
+    }
+
+    /// Whether a chunk scans for locks in a region that this store follows, at the epoch that the client names.
+    fn follows_lock_scan(&self, chunk: &Chunk, (id, epoch): (RegionId, Epoch)) -> bool {
+        let scans_locks = |command: &Command| matches!(command, Command::Read(Read::Txn(read)) if matches!(**read, TxnRead::ScanLocks { .. }));
+        chunk.commands.iter().all(scans_locks)
+            && !self.store.is_leader(id)
+            && self.store.region(id).is_some_and(|it| it.epoch.version == epoch.version)
+    }
+
+    /// Serves a scan for locks at a follower. After `NotLeader`, TiKV's client for Rust scans all later regions again;
+    /// once many leaders have moved, its requests multiply until its memory is gone.
+    fn route_lock_scan(
+        &mut self,
+        number: u64,
+        chunk: &Arc<Chunk>,
+        (id, epoch): (RegionId, Epoch),
+        outbox: &mut Outbox,
+    ) {
+        let (Some(region), Some(job)) = (self.store.region(id), self.jobs.get_mut(number)) else {
+            return;
+        };
+        if let Err(error) = check_read(region, epoch, &span_of(chunk.commands.iter(), region)) {
+            return self.finish(number, Err(RequestError::Region(error)));
+        }
+        (job.named, job.may_redirect) = (None, false);
+        self.route_commands(number, chunk, outbox);
     }
 
     /// Executes a scan of a client that names the region, which must contain the whole range.

@@ -144,3 +144,23 @@ fn a_forwarded_request_that_waits_delays_no_other() {
     assert_eq!(response(&cluster, 1000), None);
     assert_eq!(response(&cluster, other), Some(txn::Response::Done));
 }
+
+/// A region error would make TiKV's client for Rust scan all later regions again.
+#[test]
+fn a_follower_serves_a_scan_for_locks_that_names_its_region() {
+    let mut cluster = led();
+    let leader = cluster.leader(1);
+    let follower = STORES.into_iter().find(|store| *store != leader).unwrap();
+    let locked = cluster.ask(leader, lock(10, 0));
+    cluster.until("it is locked", |cluster| response(cluster, locked).is_some());
+    let (start, max_ts) = (Bytes::new(), Timestamp(20));
+    let scan = txn::Read::ScanLocks { start, end: None, limit: 10, max_ts };
+    let named = (RegionId(1), cluster.raft(leader).region(RegionId(1)).unwrap().epoch);
+    let call = cluster.ask_in(follower, Chunk::from(vec![scan.into()]), Some(named));
+    cluster.until("it is answered", |cluster| response(cluster, call).is_some());
+    let found = response(&cluster, call);
+    assert!(
+        matches!(&found, Some(txn::Response::Locks { locks, .. }) if locks.len() == 1),
+        "{found:?}"
+    );
+}
