@@ -5,8 +5,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::keys::decode_bounds;
+use crate::keys::{self, decode_bounds};
 use crate::peer::{Epoch, Peer, Region};
+use crate::txn;
 
 /// A region's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,4 +128,15 @@ impl RegionRange {
     pub fn contains(&self, key: &[u8]) -> bool {
         key >= &self.start[..] && self.end.as_ref().is_none_or(|end| key < &end[..])
     }
+}
+
+/// Returns a bound of a region for people: a raw key as it is, and a key of transactions after `txn:`. Raw keys come
+/// first. The result is empty for no bound.
+#[must_use]
+pub fn readable_bound(bound: &Bytes) -> Bytes {
+    if *bound < keys::raw_end() {
+        return keys::decode_key(bound);
+    }
+    let key = txn::keys::decode_key(bound).map(|(key, _)| key).unwrap_or_default();
+    [b"txn:", &key[..]].concat().into()
 }

@@ -147,6 +147,8 @@ pub(crate) fn the_command_line_has_transactions() {
     let versions = running.client("txn versions alice");
     assert_eq!(running.client("admin mvcc alice"), versions);
     assert!(running.client("admin members").ends_with("leader"));
+    running.client("admin split 1 --txn --at bob");
+    while running.client("admin regions").matches("txn:bob").count() < 2 {}
     let words: Vec<&str> = versions.lines().map(|line| line.split_once(' ').unwrap().1).collect();
     assert_eq!(words, ["put 90", "put 100"]);
     let bench = "bench --fill --verify --requests 200";

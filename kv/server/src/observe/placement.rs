@@ -7,9 +7,8 @@ use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
 use node::RequestError;
-use proto::keys::raw_end;
 use proto::peer::{Region, RegionId, StoreId};
-use proto::region::RegionRange;
+use proto::region::readable_bound;
 use proto::scheduler::{OperatorInfo, RegionReport, Request, Response, StoreInfo, StoreState};
 use serde_json::{Value, json};
 
@@ -168,7 +167,7 @@ async fn regions(State(observed): State<Observed>) -> Answer {
         Response::Regions(found) => {
             let rows: Vec<Value> = found.regions.iter().map(region_json).collect();
             let last = found.regions.last().map(|last| &last.region.end);
-            let is_all = last.is_none_or(|end| end.is_empty() || *end >= raw_end());
+            let is_all = last.is_none_or(Bytes::is_empty);
             Ok(Json(json!({ "count": rows.len(), "is_all": is_all, "regions": rows })))
         }
         _ => Err(mismatch()),
@@ -188,12 +187,11 @@ async fn region(State(observed): State<Observed>, Path(id): Path<u64>) -> Answer
 fn region_json(report: &RegionReport) -> Value {
     let peer = |peer: &proto::peer::Peer| json!({ "id": peer.id.0, "store_id": peer.store.0, "is_learner": peer.learner });
     let region: &Region = &report.region;
-    let keys = RegionRange::of(region);
-    let escape = |key: &[u8]| key.escape_ascii().to_string();
+    let escape = |bound| readable_bound(bound).escape_ascii().to_string();
     json!({
         "id": region.id.0,
-        "start_key": keys.as_ref().map(|it| escape(&it.start)),
-        "end_key": keys.as_ref().map(|it| it.end.as_deref().map(escape).unwrap_or_default()),
+        "start_key": escape(&region.start),
+        "end_key": escape(&region.end),
         "epoch": { "conf_ver": region.epoch.conf_ver, "version": region.epoch.version },
         "peers": region.peers.iter().map(peer).collect::<Vec<_>>(),
         "leader": peer(&report.leader),

@@ -5,9 +5,8 @@ use std::ffi::OsString;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::Subcommand;
-use proto::keys::{encode_key, raw_end};
-use proto::peer::{Region, RegionId, StoreId};
-use proto::region::RegionRange;
+use proto::peer::{RegionId, StoreId};
+use proto::region::{EpochInfo, PeerInfo, readable_bound};
 use proto::scheduler::{
     Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, Status, StoreInfo,
 };
@@ -82,6 +81,9 @@ pub(super) enum Placement {
         /// The first key of the new region; can be repeated
         #[arg(long, value_name = "KEY")]
         at: Vec<OsString>,
+        /// The keys are those of transactions
+        #[arg(long)]
+        txn: bool,
     },
     /// Merge a neighbour into a region
     Merge {
@@ -182,8 +184,10 @@ impl Placement {
                 let (region, from, to) = (RegionId(*region), StoreId(*from), StoreId(*to));
                 operate(Operation::MovePeer { region, from, to })
             }
-            Placement::Split { region, at } => {
-                let keys = at.iter().map(|key| encode_key(&input::plain(key))).collect();
+            Placement::Split { region, at, txn } => {
+                let encode =
+                    if *txn { proto::txn::keys::encode_key } else { proto::keys::encode_key };
+                let keys = at.iter().map(|key| encode(&input::plain(key))).collect();
                 operate(Operation::Split { region: RegionId(*region), keys })
             }
             Placement::Merge { region, neighbour } => {
@@ -264,27 +268,27 @@ pub(super) async fn regions(client: &Client) -> anyhow::Result<Answer> {
         let Response::Regions(page) = client.scheduler(request).await? else {
             bail!("the scheduler answered another request");
         };
-        rows.extend(page.regions.iter().filter_map(region_row));
+        rows.extend(page.regions.iter().map(region_row));
         match page.regions.last().map(|last| last.region.end.clone()) {
-            Some(end) if !end.is_empty() && end < raw_end() && end > start => start = end,
+            Some(end) if !end.is_empty() && end > start => start = end,
             _ => return Ok((rows.into(), REGION)),
         }
     }
 }
 
-fn region_row(report: &RegionReport) -> Option<Value> {
-    let region = RegionRange::of(&report.region)?;
-    Some(json!({
-        "id": region.id,
-        "start": escape(&region.start),
-        "end": region.end.as_deref().map(escape).unwrap_or_default(),
-        "epoch": region.epoch,
-        "peers": region.peers,
+fn region_row(report: &RegionReport) -> Value {
+    let region = &report.region;
+    json!({
+        "id": region.id.0,
+        "start": escape(&readable_bound(&region.start)),
+        "end": escape(&readable_bound(&region.end)),
+        "epoch": EpochInfo::from(region.epoch),
+        "peers": region.peers.iter().map(PeerInfo::from).collect::<Vec<_>>(),
         "leader_store": report.leader.store.0,
         "bytes": report.bytes,
         "keys": report.keys,
         "pending": report.pending.len(),
-    }))
+    })
 }
 
 const REGION: &[&str] = &["id", "start", "end", "leader_store", "peers", "keys", "bytes"];
@@ -351,11 +355,8 @@ fn step(action: &Action) -> String {
 }
 
 fn status_row(status: &Status) -> Value {
-    let uncovered = status.uncovered.iter().filter_map(|range| {
-        let (start, end) = (range.start.clone(), range.end.clone());
-        let range = RegionRange::of(&Region { start, end, ..Region::default() })?;
-        let end = range.end.as_deref().map(escape).unwrap_or_default();
-        Some(format!("{}..{end}", escape(&range.start)))
+    let uncovered = status.uncovered.iter().map(|range| {
+        [&range.start, &range.end].map(|bound| escape(&readable_bound(bound))).join("..")
     });
     json!({
         "cluster": status.cluster,
