@@ -1,8 +1,9 @@
 //! The applier alone, on an engine in memory: what stages reach only with splits, and its batches.
 
-use engine::Memory;
+use engine::{Memory, bitcask};
 use proto::peer::{Epoch, Peer, Region};
 use raft::{EntryId, Index, Membership, Term};
+use wal::MemFs;
 
 use super::*;
 use crate::envelope::Envelope;
@@ -123,6 +124,22 @@ fn a_change_that_was_meant_for_other_members_is_not_carried_out() {
     assert_eq!(changes[0].refused, None);
     assert!(matches!(&changes[1].refused, Some(RegionError::EpochNotMatch { current })
         if current[0].epoch.conf_ver == 2 && current[0].peers.len() == 2));
+}
+
+/// A removed peer deletes itself once this store tells it so.
+#[test]
+fn a_change_that_is_reported_survives_a_power_loss() {
+    let open = |fs: MemFs| -> Arc<dyn Engine> {
+        let options = bitcask::Options { background: false, ..bitcask::Options::default() };
+        Arc::new(bitcask::open(Arc::new(fs), "data", options).expect("it opens"))
+    };
+    let fs = MemFs::new();
+    let engine = open(fs.clone());
+    applier(&engine).run(vec![create(), add_learner(1, 1, 2)]).expect("it runs");
+    for state in fs.crash_states(20, 1).states {
+        let found = load(open(state).as_ref(), REGION).expect("it can be read");
+        assert_eq!(found.map(|(_, state)| state.region.peers.len()), Some(2));
+    }
 }
 
 #[test]

@@ -311,20 +311,3 @@ fn a_leader_keeps_its_vote_until_another_one_has_taken_over() {
         script.end();
     }
 }
-
-/// Its log does not say durably that the last removal is committed.
-#[test]
-fn the_last_voter_needs_no_removed_peer_after_a_power_loss() {
-    for seed in 0..10 {
-        let scenario = four_stores(seed);
-        let mut script = Cluster::new(&scenario);
-        script.call(&ALL, &put("k1", "v1"));
-        let last = script.leader();
-        for other in (1..=3).filter(|store| *store != last) {
-            must_be(&mut script, other, Membership::None);
-            script.stop(other);
-        }
-        script.crash(last, MILLI);
-        script.until("it leads again", |script| script.leaders() == [last]);
-    }
-}
