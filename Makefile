@@ -101,7 +101,7 @@ tidy: ## check the source tree: allowed arrows, circles of files, file rules, li
 include docs/course/stages.mk
 
 # What needs programs that this repository does not bring along.
-.PHONY: test-interop test-browser test-tikv test-tikv-clients test-full-disk grpc grpc-check
+.PHONY: test-interop test-browser test-tikv test-tikv-clients test-surrealdb test-full-disk grpc grpc-check
 INTEROP_NODE := target/interop/node_modules
 # One build for all of them. With the packages and programs of `make test`, only the server is compiled again.
 TEST_OUTSIDE = $(CARGO) test --features tinykv-server/interop,tinykv-server/mounts --bins --test suite
@@ -122,6 +122,10 @@ test-tikv: ## run TiKV's clients for Python against a cluster
 test-tikv-clients: ## run the test suites of TiKV's clients for Rust against a cluster (KILL=store|scheduler, ARGS=txn_bank)
 	$(CARGO) build --release --package tinykv-server
 	kv/server/tests/tikv/suites.sh $(ARGS)
+
+test-surrealdb: ## run SurrealDB with its TiKV storage against a cluster (its first build takes minutes)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/tests/tikv/surrealdb.sh
 
 $(INTEROP_NODE)/redis:
 	@command -v npm > /dev/null || { echo 'install node and npm: apt install nodejs npm'; exit 1; }
