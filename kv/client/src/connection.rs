@@ -71,6 +71,8 @@ struct State {
     sent_below: u64,
     /// Whether data arrived since the last keepalive check.
     heard: bool,
+    /// Whether a caller has given up waiting, and no data has arrived since.
+    is_overdue: bool,
     /// Why the connection ended, once it has.
     end: Option<Cause>,
 }
@@ -108,6 +110,7 @@ impl Connection {
                 id_next: 1,
                 sent_below: 1,
                 heard: true,
+                is_overdue: false,
                 end: None,
             }),
             output: Notify::new(),
@@ -122,6 +125,11 @@ impl Connection {
     /// Whether requests are still accepted.
     pub(crate) fn is_open(&self) -> bool {
         self.shared.state.lock().end.is_none()
+    }
+
+    /// Whether the server has been silent since a caller gave up waiting for it.
+    pub(crate) fn is_overdue(&self) -> bool {
+        self.shared.state.lock().is_overdue
     }
 
     /// Waits for a free in-flight slot.
@@ -159,7 +167,8 @@ struct Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         if !self.answered {
-            self.shared.state.lock().in_flight.remove(&self.id);
+            let mut state = self.shared.state.lock();
+            state.is_overdue |= state.in_flight.remove(&self.id).is_some();
         }
     }
 }
@@ -331,7 +340,8 @@ async fn read_answers(
         if let Err(cause) = read(&mut *reader, &mut input).await {
             return cause;
         }
-        shared.state.lock().heard = true;
+        let mut state = shared.state.lock();
+        (state.heard, state.is_overdue) = (true, false);
     }
 }
 

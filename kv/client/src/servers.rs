@@ -1,7 +1,7 @@
 //! The servers that a client knows, and which of them it asks.
 //!
 //! The list starts with the user's addresses. A redirect makes its target the current server. If that is unreachable,
-//! the client fails over to the next one, preferring servers with an open connection.
+//! the client fails over to the next one, preferring servers that are connected and have not been silent.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -58,6 +58,12 @@ impl Server {
 
     fn is_connected(&self) -> bool {
         self.channels.iter().any(Channel::is_open)
+    }
+
+    /// Whether it is connected and owes no response. The connections to a paused process stay open.
+    fn is_responsive(&self) -> bool {
+        let mut open = self.channels.iter().filter_map(Channel::open);
+        self.is_connected() && !open.any(|connection| connection.is_overdue())
     }
 }
 
@@ -134,8 +140,8 @@ impl Servers {
             return;
         }
         let others = (1..count).map(|step| (state.current + step) % count);
-        let connected = others.clone().find(|place| state.known[*place].is_connected());
-        if let Some(next) = connected.or_else(|| others.clone().next()) {
+        let responsive = others.clone().find(|place| state.known[*place].is_responsive());
+        if let Some(next) = responsive.or_else(|| others.clone().next()) {
             state.current = next;
         }
     }

@@ -125,10 +125,25 @@ async fn a_read_without_an_answer_is_asked_elsewhere_and_a_write_is_not() {
     let read = get(&client);
     let mut b = dock.greeted().await;
     b.request().await;
-    let (id, _) = a.request().await;
+    let mut c = dock.greeted().await;
+    let (id, _) = c.request().await;
     assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
-    a.value(id, "value").await;
+    c.value(id, "value").await;
     assert_eq!(read.await.unwrap().unwrap().as_deref(), Some(&b"value"[..]));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_server_is_not_preferred_for_its_open_connection() {
+    let (client, mut a, mut dock) = connected().await;
+    let write = put(&client);
+    a.request().await;
+    write.await.unwrap().unwrap_err();
+    dock.refuse(1);
+    let mut write = put(&client);
+    let mut c = during(&mut write, dock.greeted()).await;
+    assert_eq!(c.address, "c");
+    done(&mut c).await;
+    write.await.unwrap().unwrap();
 }
 
 #[tokio::test(start_paused = true)]
