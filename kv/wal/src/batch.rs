@@ -11,6 +11,8 @@ use crate::record::{Item, Run, RunKind, Stored};
 #[derive(Clone, Debug)]
 pub struct LogBatch<E> {
     ops: Ops,
+    /// Upper bound on the encoded bytes of the items, kept up to date since callers ask after each addition.
+    item_bytes: usize,
     entry: PhantomData<fn(E)>,
 }
 
@@ -24,7 +26,7 @@ pub(crate) struct Ops {
 
 impl<E> Default for LogBatch<E> {
     fn default() -> LogBatch<E> {
-        LogBatch { ops: Ops::default(), entry: PhantomData }
+        LogBatch { ops: Ops::default(), item_bytes: 0, entry: PhantomData }
     }
 }
 
@@ -60,33 +62,42 @@ impl<E: WalEntry> LogBatch<E> {
                 return Err(Error::Gap { group, index, low: next, high: next });
             }
         }
-        for entry in entries {
+        // The last item may be a run that grows.
+        let last = self.ops.items.len().saturating_sub(1);
+        self.item_bytes -= bytes_max(&self.ops.items[last..]);
+        let placed = entries.iter().try_for_each(|entry| {
             let start = self.ops.payload.len();
             entry.encode(&mut self.ops.payload);
             let len = self.ops.payload.len() - start;
-            self.ops.place(kind, group, (entry.index(), entry.term()), len)?;
-        }
-        Ok(())
+            self.ops.place(kind, group, (entry.index(), entry.term()), len)
+        });
+        self.item_bytes += bytes_max(&self.ops.items[last..]);
+        placed
+    }
+
+    fn push(&mut self, item: Item) {
+        self.item_bytes += item.encoded_len_max();
+        self.ops.items.push(item);
     }
 
     /// Sets a key of a group, such as its hard state.
     pub fn put(&mut self, group: GroupId, key: impl Into<Vec<u8>>, value: impl Into<Vec<u8>>) {
-        self.ops.items.push(Item::Put { group, key: key.into(), value: value.into() });
+        self.push(Item::Put { group, key: key.into(), value: value.into() });
     }
 
     /// Removes a key of a group.
     pub fn delete(&mut self, group: GroupId, key: impl Into<Vec<u8>>) {
-        self.ops.items.push(Item::Delete { group, key: key.into() });
+        self.push(Item::Delete { group, key: key.into() });
     }
 
     /// Removes a group's entries below index `to`, so that this is the first one left.
     pub fn compact_to(&mut self, group: GroupId, to: u64) {
-        self.ops.items.push(Item::Compact { group, to });
+        self.push(Item::Compact { group, to });
     }
 
     /// Removes a group with all its entries and keys. It may be created again afterwards.
     pub fn clean(&mut self, group: GroupId) {
-        self.ops.items.push(Item::Clean { group });
+        self.push(Item::Clean { group });
     }
 
     /// Whether there is nothing to write.
@@ -98,12 +109,17 @@ impl<E: WalEntry> LogBatch<E> {
     /// Returns an estimate of the encoded size in bytes.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.ops.bytes_max()
+        (self.item_bytes + self.ops.payload.len()) as u64
     }
 
     pub(crate) fn into_ops(self) -> Ops {
         self.ops
     }
+}
+
+/// Upper bound on the encoded bytes of items, without their payload.
+fn bytes_max(items: &[Item]) -> usize {
+    items.iter().map(Item::encoded_len_max).sum()
 }
 
 impl Ops {
@@ -164,8 +180,7 @@ impl Ops {
 
     /// Upper bound on the bytes that the batch adds to a block.
     pub(crate) fn bytes_max(&self) -> u64 {
-        let items: usize = self.items.iter().map(Item::encoded_len_max).sum();
-        (items + self.payload.len()) as u64
+        (bytes_max(&self.items) + self.payload.len()) as u64
     }
 
     /// Whether the batch only makes the log smaller or records small facts, so that it may use the

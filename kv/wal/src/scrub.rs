@@ -31,16 +31,26 @@ pub struct Scrub {
     pub next: Option<ScrubPosition>,
 }
 
+impl Scrub {
+    /// Returns the work done, in bytes.
+    fn cost(&self) -> u64 {
+        self.bytes.max(self.entries * READ_BYTES_MIN)
+    }
+}
+
+/// Bytes that a read counts as at least: a MiB of tiny entries would take tens of thousands of system calls.
+const READ_BYTES_MIN: u64 = 1024;
+
 /// Entries that are looked up at once, so that the index is not locked for long.
 const LOOKUP: usize = 1024;
 
 impl<E> WalReader<E> {
     /// Checks entries from `position` on (the default is the start) until about `bytes_max` bytes
-    /// are read.
+    /// are read, and at most one entry for each KiB of them.
     #[must_use]
     pub fn scrub(&self, position: ScrubPosition, bytes_max: u64) -> Scrub {
         let mut scrub = Scrub { next: Some(position), ..Scrub::default() };
-        while let Some(position) = scrub.next.filter(|_| scrub.bytes < bytes_max) {
+        while let Some(position) = scrub.next.filter(|_| scrub.cost() < bytes_max) {
             self.scrub_some(position, bytes_max, &mut scrub);
         }
         scrub
@@ -62,7 +72,7 @@ impl<E> WalReader<E> {
         };
         scrub.next = None;
         for ((group, index, term, slot), file) in places {
-            if scrub.bytes >= bytes_max {
+            if scrub.cost() >= bytes_max {
                 scrub.next = Some(ScrubPosition { group, index });
                 return;
             }

@@ -114,3 +114,15 @@ fn the_scrubber_finds_what_nobody_reads() {
     let read = (1..=10).filter(|index| wal.fetch(GroupId(1), *index..index + 1, 0).is_err());
     assert_eq!(read.count(), faulty.len(), "the same as reads find");
 }
+
+#[test]
+fn a_piece_of_the_scrubber_has_a_limited_number_of_reads() {
+    let mut wal = model::open(&MemFs::new(), &model::options()).unwrap().0;
+    let mut batch = LogBatch::new();
+    for group in 1..=20 {
+        batch.append(GroupId(group), &[entry(1, 1, vec![7])]).unwrap();
+    }
+    wal.write(batch, Durability::Synced).unwrap();
+    let scrub = wal.scrub(ScrubPosition::default(), 10 << 10);
+    assert_eq!((scrub.entries, scrub.next.is_some()), (10, true));
+}
