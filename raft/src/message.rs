@@ -120,7 +120,7 @@ pub enum Body {
     },
     /// A member whose log is damaged, and who hears no leader, asks for copies.
     RequestEntries {
-        /// The first damaged entry.
+        /// The first damaged entry, or the one before it.
         first: Index,
     },
     /// The answer to [`Body::RequestEntries`], from a member that need not lead.

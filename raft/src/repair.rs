@@ -10,7 +10,7 @@
 //! ```
 //!
 //! This promises nothing, and changes no term and no role. Another member's log may differ from this one,
-//! so only what is known to be a copy is taken; see `raft_log::damage`.
+//! so `raft_log::damage` decides what may be taken.
 //!
 //! Nothing is ever dropped, not even a last entry of which the disk cannot say that it was durable: it may
 //! have been acknowledged just before the crash, and a commit may rest on that. Where a majority lacks it,
@@ -26,7 +26,7 @@ impl<S: Storage> Raft<S> {
     /// Asks for the first damaged entry and what follows it.
     pub(crate) fn request_entries(&mut self) {
         let state = &mut self.state;
-        let Some(first) = state.log.first_faulty() else { return };
+        let Some(first) = state.log.first_wanted() else { return };
         for id in state.membership.ids() {
             if id != state.id() {
                 state.send(id, Body::RequestEntries { first });
@@ -48,7 +48,7 @@ impl<S: Storage> Raft<S> {
     pub(crate) fn on_entries_response(&mut self, commit: Index, entries: &Entries) {
         let log = &mut self.state.log;
         let first = log.first_faulty();
-        log.repair(entries, commit);
+        log.repair_from_member(entries, commit);
         if log.first_faulty() != first {
             crate::mark!("a damaged entry is fetched without a leader");
             self.request_entries();

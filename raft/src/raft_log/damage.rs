@@ -4,9 +4,9 @@
 //! be committed, if the term is known and the same, or if the neighbours leave no other term. All before an
 //! entry that two logs have in common are copies, too (Log Matching, section 5.3).
 //!
-//! If nothing is known of the log from the damaged place to its end, not even terms, it is enough that the
-//! other member knows the entry to be committed. If another one stood there, a leader would replace it by
-//! this one, and nothing that followed it is left.
+//! If nothing is known of the log from the damaged place to its end, not even terms, the entries need not be copies. It is
+//! enough that the other log has the same entry before that place, and that a leader would have put them there: they are
+//! committed, or lead up to an entry of the latest term that the lost ones can have.
 //!
 //! Entries after a damaged one may have been acknowledged, so they must be kept unless the leader's log
 //! diverges. The next intact entry decides that. Until the leader has sent that far, its entries are held
@@ -123,13 +123,34 @@ impl<S: Storage> RaftLog<S> {
         !is_damaged && self.matches(entry.id()) || self.is_fetched(entry)
     }
 
-    /// Replaces damaged entries by those of another member that are known to be copies. `committed` is
-    /// that member's commit index; a leader lacks nothing that is committed (Leader Completeness, 5.4).
-    pub(crate) fn repair(&mut self, entries: &Entries, committed: Index) {
-        let known = match self.is_unknown_to_the_end() {
-            true => committed,
-            false => committed.min(self.committed),
+    /// Returns the index from which other members are asked for entries, if some are damaged.
+    pub(crate) fn first_wanted(&self) -> Option<Index> {
+        let first = self.first_faulty()?;
+        // The entry before shows whether the other log continues this one.
+        let needs_prev = self.is_unknown_to_the_end() && first.prev() > self.committed;
+        Some(if needs_prev { first.prev() } else { first })
+    }
+
+    /// Replaces damaged entries by those of a member that need not lead, and has committed up to `committed`.
+    pub(crate) fn repair_from_member(&mut self, entries: &Entries, committed: Index) {
+        let known = if self.is_unknown_to_the_end() && self.is_continued_by(entries) {
+            let of_last_term = entries.iter().rfind(|entry| entry.term == self.last.term);
+            of_last_term.map_or(committed, |entry| committed.max(entry.index))
+        } else {
+            committed.min(self.committed)
         };
+        self.repair(entries, known);
+    }
+
+    /// Whether another log agrees with this one on all that is before the first damaged entry.
+    fn is_continued_by(&self, entries: &Entries) -> bool {
+        let prev = self.first_faulty().unwrap_or_default().prev();
+        prev <= self.committed
+            || entries.iter().any(|entry| entry.index == prev && self.is_ours(entry))
+    }
+
+    /// Replaces damaged entries by those up to `known`, and by later ones that are known to be copies.
+    fn repair(&mut self, entries: &Entries, known: Index) {
         let is_same = |entry: &Entry| entry.index <= known || self.is_same(entry);
         let Some(last) = entries.iter().rposition(is_same) else { return };
         for entry in &entries[..=last] {

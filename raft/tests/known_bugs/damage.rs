@@ -277,6 +277,44 @@ fn what_another_member_knows_to_be_committed_replaces_an_unknown_end() {
     );
 }
 
+/// A member in term 3 with the log 1, 1, 1, 1, of which the first entry is committed and the last two are lost.
+fn with_an_unknown_end() -> Member {
+    let mut storage = storage_of(&[1, 2, 3], &[1; 4], hard_state(3, None, 1));
+    [3, 4].into_iter().for_each(|index| storage.damage(Index(index)));
+    Member::new(stage_config(1), storage)
+}
+
+/// Answers the member's request for entries from another log. Returns whether it can campaign then.
+fn is_repaired_by(mut member: Member, commit: u64, terms: &[u64]) -> bool {
+    let requested = std::iter::repeat_with(|| {
+        member.node.tick();
+        member.work()
+    });
+    let first = requested.take(100).flatten().find_map(|message| match message.body {
+        Body::RequestEntries { first } => Some(first.0 as usize),
+        _ => None,
+    });
+    let entries = Entries::new(log_of(terms)[first.unwrap() - 1..].to_vec());
+    member.hear(2, 0, Body::EntriesResponse { commit: Index(commit), entries });
+    member.node.campaign().is_ok()
+}
+
+/// Committed entries behind a stale one would make that one look committed, too.
+#[test]
+fn an_unknown_end_is_not_replaced_from_a_log_that_diverges_before_it() {
+    assert!(is_repaired_by(with_an_unknown_end(), 4, &[1, 1, 2, 2]));
+    assert!(!is_repaired_by(with_an_unknown_end(), 4, &[1, 2, 2, 2]));
+}
+
+/// A leader lost the entries of its own term in a power failure, and only a learner has them. (The simulator of whole
+/// stores found this.)
+#[test]
+fn entries_of_the_last_term_replace_an_unknown_end() {
+    assert!(is_repaired_by(with_an_unknown_end(), 1, &[1, 1, 3, 3]));
+    assert!(!is_repaired_by(with_an_unknown_end(), 1, &[1, 1, 2, 2]), "they may be overwritten");
+    assert!(!is_repaired_by(with_an_unknown_end(), 1, &[1, 2, 3, 3]));
+}
+
 /// Any member answers with what it can read, within the limit of messages, and stays as it is.
 #[test]
 fn any_member_sends_copies() {
