@@ -2,8 +2,8 @@
 //!
 //! It may run on another thread than the [`crate::Store`]; its tasks and its results are passed in
 //! order. Each batch that it writes holds the data and the applied index of a region
-//! together, so that after a crash both are old or both are new. The batches are not synced: the
-//! log has the entries until a [`Task::Flush`] has made them durable.
+//! together, so that after a crash both are old or both are new. Only a batch with a split, a merge or a
+//! change of members is synced; for the others, the log has the entries until a [`Task::Flush`] has made them durable.
 //!
 //! A full disk interrupts its tasks without losing any: see [`Applier::run`].
 

@@ -8,8 +8,8 @@ use mark::mark;
 use proto::peer::{self, Region, RegionError};
 use raft::confchange::Change;
 use raft::{
-    Entries, Entry, EntryId, HardState, Index, Membership, Node, NodeId, ProgressState,
-    ProposeError, Proposed, ReadError,
+    Entries, Entry, EntryId, HardState, Index, Node, NodeId, ProgressState, ProposeError, Proposed,
+    ReadError,
 };
 
 use crate::clock::RegionClock;
@@ -63,8 +63,8 @@ pub(crate) struct Peer<L> {
     pub(crate) strangers: BTreeMap<NodeId, peer::Peer>,
     /// Random number of its question whether it is still a member; 0 if it has not asked.
     pub(crate) question: u64,
-    /// Whether this peer led at the last output.
-    pub(crate) was_leader: bool,
+    /// Ticks for which it has led although it is being demoted.
+    demoted_ticks: u32,
     /// Ticks since it led or received a message of a leader of its term.
     pub(crate) silent_ticks: u32,
     pub(crate) hibernation: Hibernation,
@@ -148,7 +148,7 @@ impl<L> Peer<L> {
             begun: 0,
             strangers: BTreeMap::new(),
             question: 0,
-            was_leader: false,
+            demoted_ticks: 0,
             silent_ticks: 0,
             hibernation: Hibernation::default(),
             log_bytes: 0,
@@ -198,29 +198,38 @@ impl<L> Peer<L> {
         self.is_initialised() && self.region.peer(self.me.id).is_none()
     }
 
-    /// Transfers leadership if this peer loses its vote when the joint configuration is left: first to the voter that
-    /// replaces it, and in later attempts to each of the others in turn. Returns whether it has to.
-    pub(crate) fn hand_over_if_demoted(&mut self, attempt: Option<usize>) -> bool {
-        let Membership { voters, learners_next, .. } = self.node.membership();
-        if !self.node.is_leader() || !learners_next.contains(self.me.id) {
-            return false;
+    /// Whether this peer leads, and loses its vote when the joint configuration is left.
+    fn is_demoted(&self) -> bool {
+        self.node.is_leader() && self.node.membership().learners_next.contains(self.me.id)
+    }
+
+    /// Has a demoted leader transfer leadership: in attempt 0 to the voter that replaces it, and in later ones to each
+    /// of the others in turn.
+    pub(crate) fn hand_over_if_demoted(&mut self, attempt: u32) {
+        if !self.is_demoted() {
+            return;
         }
+        mark!("a leader hands over to the peer that replaces it");
+        let voters = &self.node.membership().voters;
         let mut successors = voters.incoming.ids().to_vec();
         successors.sort_by_key(|id| voters.outgoing.contains(*id));
-        if let Some(attempt) = attempt {
-            mark!("a leader hands over to the peer that replaces it");
-            // A refused transfer is followed by the next attempt.
-            let _ = self.node.transfer_leader(successors[attempt % successors.len()]);
-        }
-        true
+        // A refused transfer is followed by the next attempt.
+        let _ = self.node.transfer_leader(successors[attempt as usize % successors.len()]);
     }
 
     /// Has the leader of a joint configuration leave it. A demoted one leaves that to its successor: were it to step
     /// down, no voter might be able to lead. Writes wait during a transfer, so attempts are spaced.
-    pub(crate) fn tick_joint(&mut self, tick: u64, config: &Config) {
-        let interval = 2 * u64::from(config.election_ticks);
-        let attempt = tick.is_multiple_of(interval).then_some((tick / interval) as usize);
-        if self.node.membership().voters.is_joint() && !self.hand_over_if_demoted(attempt) {
+    pub(crate) fn tick_joint(&mut self, config: &Config) {
+        if self.is_demoted() {
+            self.demoted_ticks = self.demoted_ticks.wrapping_add(1);
+            let interval = 2 * config.election_ticks;
+            if self.demoted_ticks.is_multiple_of(interval) {
+                self.hand_over_if_demoted(self.demoted_ticks / interval);
+            }
+            return;
+        }
+        self.demoted_ticks = 0;
+        if self.node.membership().voters.is_joint() {
             // It is refused on followers, and while a change is pending.
             let _ = self.node.propose_change(Change::leave_joint());
         }

@@ -107,6 +107,8 @@ pub struct Store<M: StateMachine> {
     pub(crate) peers: BTreeMap<RegionId, Box<Peer<M::Local>>>,
     /// Regions that do not hibernate: those that ticks visit.
     pub(crate) active: BTreeSet<RegionId>,
+    /// Regions that this store led at their last output.
+    led: BTreeSet<RegionId>,
     /// The region from which on those that hibernate are asked next whether they are still members.
     check_from: RegionId,
     /// Regions with data on this store, by their first key.
@@ -174,6 +176,7 @@ impl<M: StateMachine> Store<M> {
             now: 0,
             peers: BTreeMap::new(),
             active: BTreeSet::new(),
+            led: BTreeSet::new(),
             check_from: RegionId(0),
             ranges: BTreeMap::new(),
             tombstones: BTreeMap::new(),
@@ -214,7 +217,7 @@ impl<M: StateMachine> Store<M> {
         for id in &self.active {
             let Some(peer) = self.peers.get_mut(id) else { continue };
             peer.node.tick();
-            peer.tick_joint(now, config);
+            peer.tick_joint(config);
             let idle_ticks = &mut peer.hibernation.idle_ticks;
             *idle_ticks = idle_ticks.saturating_add(1);
             if peer.is_stale(config.stale_ticks) {
@@ -440,11 +443,25 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Returns all regions on this store, by id.
-    pub fn regions(&self) -> impl Iterator<Item = RegionId> + '_ {
+    pub fn regions(&self) -> impl ExactSizeIterator<Item = RegionId> + '_ {
         self.peers.keys().copied()
     }
 
-    /// Returns counters and sizes.
+    /// Returns the regions that this store leads, by id, as of the last [`Store::ready`].
+    pub fn led_regions(&self) -> impl ExactSizeIterator<Item = RegionId> + '_ {
+        self.led.iter().copied()
+    }
+
+    /// Whether a region with data on this store has some of the keys of `other`.
+    #[must_use]
+    pub fn overlaps(&self, other: &Region) -> bool {
+        let end =
+            if other.end.is_empty() { Bound::Unbounded } else { Bound::Excluded(&*other.end) };
+        let last = self.ranges.range::<[u8], _>((Bound::Unbounded, end)).next_back();
+        last.and_then(|(_, id)| self.region(*id)).is_some_and(|region| region.overlaps(other))
+    }
+
+    /// Returns counters and sizes. It visits every region.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         let leaders = self.peers.values().filter(|peer| peer.node.is_leader()).count();

@@ -14,7 +14,7 @@ use proto::peer::RegionId;
 use proto::txn::{Read as TxnRead, Timestamp};
 use raft::Index;
 
-use crate::raw::command::{Chunk, Command, Read};
+use crate::raw::command::{Chunk, Command};
 
 /// All is forgotten at this interval in ticks, and when there are this many entries.
 const KEPT_TICKS: u64 = 20;
@@ -59,8 +59,8 @@ impl ConfirmedReads {
 
 /// Returns the timestamp of a read whose result depends on nothing later.
 fn snapshot_of(command: &Command) -> Option<Timestamp> {
-    let Command::Read(Read::Txn(read)) = command else { return None };
+    let read = command.txn_read()?;
     // Clients with signed timestamps ask for the newest state with their largest one.
     let is_fixed = (1..i64::MAX.unsigned_abs()).contains(&read.read_ts().0);
-    (is_fixed && !matches!(**read, TxnRead::ScanLocks { .. })).then(|| read.read_ts())
+    (is_fixed && !matches!(read, TxnRead::ScanLocks { .. })).then(|| read.read_ts())
 }

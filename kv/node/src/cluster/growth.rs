@@ -5,8 +5,8 @@
 //!                                                                  with ids from the scheduler
 //! ```
 //!
-//! Only leaders measure, one region at a time. New ids are allocated in advance, so that a split need not wait for
-//! them.
+//! Only leaders measure, one region at a time: a large one a tick, or many small ones. New ids are allocated in
+//! advance, so that a split need not wait for them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,6 +23,12 @@ use crate::ready::{Notice, Work};
 
 /// Part of the maximum size by which a region may grow before it is measured again: an eighth.
 const GROWTH_PART: u64 = 8;
+
+/// Bytes after which measuring pauses until the next tick.
+const TICK_BYTES: u64 = 1 << 20;
+
+/// Bytes that a region counts as at least.
+const REGION_BYTES_MIN: u64 = 16 << 10;
 
 /// Number of ids below which the scheduler is asked for more.
 const IDS_LOW: u64 = 100;
@@ -44,6 +50,8 @@ pub(super) struct Growth {
     /// Regions that are to be split in any case.
     wanted: BTreeSet<RegionId>,
     is_measuring: bool,
+    /// Bytes that may still be measured in this tick.
+    credit: u64,
     /// Ids that were never used.
     ids: Range<u64>,
 }
@@ -71,6 +79,7 @@ impl Growth {
             due: BTreeSet::new(),
             wanted: BTreeSet::new(),
             is_measuring: false,
+            credit: 0,
             ids: 0..0,
         }
     }
@@ -156,8 +165,14 @@ impl Growth {
 }
 
 impl<R> Raft<R> {
-    /// Measures the next region that may be too large.
+    /// Begins the measurements of a tick.
     pub(super) fn check_growth(&mut self) {
+        self.growth.credit = TICK_BYTES;
+        self.measure_next();
+    }
+
+    /// Measures the next region that may be too large.
+    fn measure_next(&mut self) {
         let Some(limits) = self.growth.limits.filter(|_| !self.growth.is_measuring) else { return };
         let Some(id) = self.growth.wanted.first().or(self.growth.due.first()).copied() else {
             return;
@@ -201,7 +216,11 @@ impl<R> Raft<R> {
         self.growth.sizes.insert(id, Size { bytes, keys, is_measured: true, grown: 0, written });
         self.scheduling.changed(id);
         if !cuts.is_empty() {
-            self.split_region(id, cuts);
+            return self.split_region(id, cuts);
+        }
+        self.growth.credit = self.growth.credit.saturating_sub(bytes.max(REGION_BYTES_MIN));
+        if self.growth.credit > 0 {
+            self.measure_next();
         }
     }
 

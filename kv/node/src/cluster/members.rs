@@ -149,7 +149,7 @@ impl<R> Raft<R> {
 
     /// Returns the regions that this store leads.
     pub(super) fn led_regions(&self) -> Vec<RegionId> {
-        self.store.regions().filter(|region| self.store.is_leader(*region)).collect()
+        self.store.led_regions().filter(|region| self.store.is_leader(*region)).collect()
     }
 
     /// Starts a transfer of a led region's leadership to a connected voter: `turn` chooses which.

@@ -335,12 +335,8 @@ impl<R> Raft<R> {
                 }
                 continue;
             }
-            let is_here = |other: RegionId| {
-                let other = self.store.region(other).filter(|other| !other.peers.is_empty());
-                other.is_some_and(|other| other.overlaps(&region))
-            };
             // The regions of this store result from what was committed; what a message says does not.
-            if self.store.regions().any(is_here) {
+            if self.store.overlaps(&region) {
                 continue;
             }
             is_news |= self.directory.learn(region);

@@ -19,7 +19,7 @@ use super::outbox::{Forward, Outbox};
 use super::room::WriteDecision;
 use super::split::{Place, Split, Target, place};
 use crate::raw::codec::{encode_chunk, encode_scan, encode_writes};
-use crate::raw::command::{Chunk, Command, Read};
+use crate::raw::command::{Chunk, Command};
 use crate::raw::span::span_of;
 
 /// Minimum of [`Raft::silence_ticks`].
@@ -127,7 +127,7 @@ impl<R> Raft<R> {
 
     /// Whether a chunk scans for locks in a region that this store follows, at the epoch that the client names.
     fn follows_lock_scan(&self, chunk: &Chunk, (id, epoch): (RegionId, Epoch)) -> bool {
-        let scans_locks = |command: &Command| matches!(command, Command::Read(Read::Txn(read)) if matches!(**read, TxnRead::ScanLocks { .. }));
+        let scans_locks = |it: &Command| matches!(it.txn_read(), Some(TxnRead::ScanLocks { .. }));
         chunk.commands.iter().all(scans_locks)
             && !self.store.is_leader(id)
             && self.store.region(id).is_some_and(|it| it.epoch.version == epoch.version)

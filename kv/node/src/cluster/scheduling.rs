@@ -99,7 +99,6 @@ impl<R> Raft<R> {
         let is_all = rest.is_none();
         self.scheduling.changed = rest.unwrap_or_default();
         let reports = changed.iter().filter_map(|id| self.report_of(*id)).collect();
-        let metrics = self.store.metrics();
         let (disk_bytes, free_bytes) = self.room.disk();
         let limits = self.options.scheduled;
         let heartbeat = Heartbeat {
@@ -111,8 +110,8 @@ impl<R> Raft<R> {
             is_short: self.room.shortage().is_some(),
             split_bytes: limits.map_or(0, |limits| limits.bytes),
             split_keys: limits.map_or(0, |limits| limits.keys),
-            regions: metrics.regions,
-            leaders: metrics.leaders,
+            regions: self.store.regions().len() as u64,
+            leaders: self.store.led_regions().len() as u64,
             reports,
             ids: self.growth.ids_wanted(),
         };

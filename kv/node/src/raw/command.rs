@@ -358,6 +358,14 @@ impl Command {
         matches!(self, Command::Read(_))
     }
 
+    /// Returns it as the read of a transaction, if it is one.
+    pub(crate) fn txn_read(&self) -> Option<&txn::Read> {
+        match self {
+            Command::Read(Read::Txn(read)) => Some(read),
+            _ => None,
+        }
+    }
+
     /// Bytes of keys and values in it.
     #[must_use]
     pub fn bytes(&self) -> usize {

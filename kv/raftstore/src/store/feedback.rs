@@ -126,7 +126,7 @@ impl<M: StateMachine> Store<M> {
             self.alarm(region, format!("a membership change did not take effect: {error}"));
         }
         let Some(peer) = self.peers.get_mut(&region) else { return };
-        peer.hand_over_if_demoted(Some(0));
+        peer.hand_over_if_demoted(0);
         if let Some((proposed, tag)) = peer.change.take_if(|(it, _)| it.index <= id.index) {
             let result = match (proposed == id, refused) {
                 (true, None) => Ok(now.clone()),

@@ -55,6 +55,7 @@ impl<M: StateMachine> Store<M> {
         }
         self.dirty.remove(&region);
         self.active.remove(&region);
+        self.led.remove(&region);
         self.out.region_changes.push(region);
         let retired =
             LocalState { last: peer.applied, ..LocalState::alive(peer.me, peer.region.clone()) };

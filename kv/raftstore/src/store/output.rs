@@ -178,12 +178,16 @@ impl<M: StateMachine> Store<M> {
         }
         self.out.leader_changes.push(peer.region.id);
         let leads = peer.node.is_leader();
-        if leads && !peer.was_leader {
+        let is_changed = match leads {
+            true => self.led.insert(peer.region.id),
+            false => self.led.remove(&peer.region.id),
+        };
+        if leads && is_changed {
             peer.clock.lead(self.now);
             self.metrics.elections_won += 1;
             peer.silent_ticks = 0;
         }
-        if leads != peer.was_leader {
+        if is_changed {
             peer.hibernation.idle_ticks = 0;
             let mut failed = Vec::new();
             peer.proposals.retain(|index| peer.node.entry_term(index), &mut failed);
@@ -197,7 +201,6 @@ impl<M: StateMachine> Store<M> {
                 peer.comparison = None;
             }
         }
-        peer.was_leader = leads;
     }
 
     /// Adds writes of a region to the batch.
