@@ -203,8 +203,9 @@ fn a_deposed_leader_of_the_source_does_not_apply_its_own_entries() {
         }
         // Its requests end, and are not forwarded later.
         script.pass(10 * SECOND);
+        // Fewer entries than it has, but too large to be repeated in the merge's own entry.
         let large = "-".repeat(1500);
-        for _ in 0..60 {
+        for _ in 0..2 {
             script.call(&others, &put("k1", &large));
         }
         merge(&mut script, &others, REGIONS[0], REGIONS[1]);

@@ -19,6 +19,11 @@ fn epoch(script: &Cluster<'_>, store: u64, region: RegionId) -> Epoch {
     regions.region(region).expect("the region is here").epoch
 }
 
+fn last_entry(script: &Cluster<'_>, store: u64, region: RegionId) -> raft::EntryId {
+    let regions = script.store(store).regions().expect("it is one of a cluster");
+    regions.status(region).expect("the region is here").last
+}
+
 fn region_error(outcome: Option<Outcome>) -> RegionError {
     match outcome {
         Some(Err(RequestError::Region(error))) => error,
@@ -73,8 +78,10 @@ fn region_errors_say_what_is_wrong() {
     let leader = script.leader();
     let now = epoch(&script, leader, REGION);
     let old = Some((REGION, Epoch { version: now.version - 1, ..now }));
+    let before = last_entry(&script, leader, REGION);
     for op in [write("k", "w"), read("k")] {
         let error = region_error(ask(&mut script, leader, op, old));
+        assert_eq!(last_entry(&script, leader, REGION), before, "it is not replicated");
         assert!(
             matches!(&error, RegionError::EpochNotMatch { current } if current[0].id == REGION),
             "{error:?}"
@@ -101,6 +108,7 @@ fn keys_outside_of_the_region_are_refused() {
     script.until("somebody leads", |script| ALL.iter().any(|store| leads(script, *store)));
     let leader = ALL.into_iter().find(|store| leads(&script, *store)).expect("one leads");
     let named = Some((region, epoch(&script, leader, region)));
+    let before = last_entry(&script, leader, region);
     for key in ["a", "k0", "k2", "z"] {
         for op in [write(key, "v"), read(key)] {
             let error = region_error(ask(&mut script, leader, op, named));
@@ -110,6 +118,7 @@ fn keys_outside_of_the_region_are_refused() {
             );
         }
     }
+    assert_eq!(last_entry(&script, leader, region), before, "none of them is replicated");
     let inside = ask(&mut script, leader, read("k1"), named);
     assert!(matches!(inside, Some(Ok(_))), "{inside:?}");
 }
