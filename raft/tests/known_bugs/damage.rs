@@ -294,7 +294,7 @@ fn is_repaired_by(mut member: Member, commit: u64, terms: &[u64]) -> bool {
         Body::RequestEntries { first } => Some(first.0 as usize),
         _ => None,
     });
-    let entries = Entries::new(log_of(terms)[first.unwrap() - 1..].to_vec());
+    let entries = Entries::new(log_of(terms)[first.expect("it asks") - 1..].to_vec());
     member.hear(2, 0, Body::EntriesResponse { commit: Index(commit), entries });
     member.node.campaign().is_ok()
 }
