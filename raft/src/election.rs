@@ -153,6 +153,7 @@ impl<S: Storage> Raft<S> {
     /// leader could lose its term in a crash, win the same term again from voters that repeat their
     /// responses, and reuse an index for a different entry.
     pub(crate) fn on_vote_response(&mut self, voter: NodeId, vote: Vote, pre_vote: bool) {
+        self.tell_committed(voter, vote);
         // stage 2aa
         let votes = match (&mut self.role, pre_vote) {
             (Role::PreCandidate(votes), true) | (Role::Candidate(votes), false) => votes,
@@ -185,6 +186,19 @@ impl<S: Storage> Raft<S> {
             _ if self.learn_committed_change(vote.committed) => {}
             (VoteResult::Pending, _) => {}
             (VoteResult::Lost, _) => self.become_follower(self.state.term, None),
+        }
+    }
+
+    /// Tells a voter that refuses this candidate what is committed, if it knows less. With the longer log it may be the
+    /// only one that can win, and not know that the change which made it a voter is committed.
+    fn tell_committed(&mut self, voter: NodeId, vote: Vote) {
+        let state = &mut self.state;
+        let is_candidate = matches!(self.role, Role::PreCandidate(_) | Role::Candidate(_));
+        // A refusal must not follow a vote that was granted.
+        let may_refuse = is_candidate && state.vote != Some(voter);
+        if may_refuse && !vote.granted && vote.committed.index < state.log.committed() {
+            let refusal = state.vote(false);
+            state.send(voter, Body::VoteResponse(refusal));
         }
     }
 

@@ -120,7 +120,7 @@ pub enum Body {
     },
     /// A member whose log is damaged, and who hears no leader, asks for copies.
     RequestEntries {
-        /// The first damaged entry, or the one before it.
+        /// The first damaged entry.
         first: Index,
     },
     /// The answer to [`Body::RequestEntries`], from a member that need not lead.
@@ -129,6 +129,9 @@ pub enum Body {
         commit: Index,
         /// Entries of its log from the requested one on, at least one.
         entries: Entries,
+        /// The term of the entry before them in that log; zero if it is unknown.
+        #[serde(default)]
+        prev_term: Term,
     },
 }
 

@@ -143,7 +143,9 @@ impl<S: Storage> Raft<S> {
             Body::ReadIndex { token } => self.on_read_index(from, token)?,
             Body::ReadIndexResponse { token, index } => self.on_read_response(from, token, index),
             Body::RequestEntries { first } => self.on_entries_request(from, first),
-            Body::EntriesResponse { commit, entries } => self.on_entries_response(commit, &entries),
+            Body::EntriesResponse { prev_term, commit, entries } => {
+                self.on_entries_response(prev_term, commit, &entries)
+            }
         }
         Ok(())
     }
@@ -213,7 +215,11 @@ impl<S: Storage> Raft<S> {
             Body::Append { .. } | Body::Heartbeat { .. } | Body::Commit { .. } => !heard,
             // The candidate would ask for ever in a term that has passed. A refusal could be taken for the
             // answer to a later request.
-            Body::RequestVote { .. } => state.config.slow_disks,
+            Body::RequestVote { .. } if state.config.slow_disks => true,
+            // This node's own campaigns raise its term, but do not reach a member that it does not know yet.
+            Body::RequestVote { .. } => {
+                state.leader.is_none() && !state.membership.contains(message.from)
+            }
             _ => false,
         };
         match message.body {

@@ -284,7 +284,7 @@ impl<S: Storage> RaftLog<S> {
         let matched = prev.index.plus(entries.len() as u64);
         let conflict = match prev.index == self.last.index {
             true => entries.first(),
-            false => entries.iter().find(|entry| !self.is_ours(entry)),
+            false => entries.iter().find(|entry| !self.is_ours(entry.id())),
         };
         let Some(conflict) = conflict else { return Ok(matched) };
         if conflict.index <= self.committed {

@@ -5,7 +5,7 @@ use crate::entry::Payload;
 use crate::error::ChangeError;
 use crate::leader::Leader;
 use crate::membership::Membership;
-use crate::progress::Progress;
+use crate::progress::{Progress, ProgressState};
 use crate::raft::Raft;
 use crate::role::Role;
 use crate::state::State;
@@ -29,6 +29,23 @@ impl<S: Storage> Raft<S> {
 }
 
 impl Leader {
+    /// Tells members that have not yet acknowledged a change that it is committed. Others are told after their
+    /// acknowledgement, but that is too late for one that the change removes.
+    pub(crate) fn announce_change<S: Storage>(&mut self, state: &mut State<S>) {
+        let change = self.pending_change;
+        if change <= state.log.applied() || change > state.log.committed() {
+            return;
+        }
+        for place in 0..self.progress.len() {
+            let progress = &self.progress[place];
+            let is_in_flight =
+                progress.state == ProgressState::Replicate && progress.matched < change;
+            if progress.id != state.id() && is_in_flight && progress.sent_commit < change {
+                self.send_append(state, place, true);
+            }
+        }
+    }
+
     /// Follows a new membership.
     fn reconfigure<S: Storage>(&mut self, state: &mut State<S>, diff: &Diff) {
         // stage 3a

@@ -20,13 +20,13 @@ use crate::entry::Entries;
 use crate::message::Body;
 use crate::raft::Raft;
 use crate::storage::Storage;
-use crate::types::{Index, NodeId};
+use crate::types::{EntryId, Index, NodeId, Term};
 
 impl<S: Storage> Raft<S> {
     /// Asks for the first damaged entry and what follows it.
     pub(crate) fn request_entries(&mut self) {
         let state = &mut self.state;
-        let Some(first) = state.log.first_wanted() else { return };
+        let Some(first) = state.log.first_faulty() else { return };
         for id in state.membership.ids() {
             if id != state.id() {
                 state.send(id, Body::RequestEntries { first });
@@ -40,15 +40,22 @@ impl<S: Storage> Raft<S> {
         let Ok(entries) = state.log.slice(first, state.config.message_bytes_max) else { return };
         if !entries.is_empty() {
             let commit = state.log.committed();
-            state.send(from, Body::EntriesResponse { commit, entries });
+            let prev_term = state.log.term(first.prev()).unwrap_or_default();
+            state.send(from, Body::EntriesResponse { prev_term, commit, entries });
         }
     }
 
     /// Takes copies of damaged entries from a member that has committed up to `commit`.
-    pub(crate) fn on_entries_response(&mut self, commit: Index, entries: &Entries) {
+    pub(crate) fn on_entries_response(
+        &mut self,
+        prev_term: Term,
+        commit: Index,
+        entries: &Entries,
+    ) {
         let log = &mut self.state.log;
         let first = log.first_faulty();
-        log.repair_from_member(entries, commit);
+        let prev = EntryId { term: prev_term, index: entries.first_index().prev() };
+        log.repair_from_member(prev, entries, commit);
         if log.first_faulty() != first {
             crate::mark!("a damaged entry is fetched without a leader");
             self.request_entries();

@@ -105,6 +105,7 @@ impl Leader {
         if !std::mem::take(&mut self.due) {
             return;
         }
+        self.announce_change(state);
         // stage 2ab
         for place in 0..self.progress.len() {
             self.send_all(state, place);

@@ -30,6 +30,7 @@ fn messages() -> Vec<StoreMessage> {
         PeerBody::Raft(raft_message(Body::Heartbeat { commit: Index(3), round: 9 })),
         PeerBody::Raft(raft_message(Body::RequestEntries { first: Index(5) })),
         PeerBody::Raft(raft_message(Body::EntriesResponse {
+            prev_term: Term(6),
             commit: Index(3),
             entries: Entries::new(vec![entry(5)]),
         })),

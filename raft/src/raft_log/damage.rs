@@ -82,7 +82,7 @@ impl<S: Storage> RaftLog<S> {
         }
         let first = self.first_faulty();
         let mut before = entries.iter().take_while(|entry| Some(entry.index) < first);
-        if !self.matches(prev) || before.any(|entry| !self.is_ours(entry)) {
+        if !self.matches(prev) || before.any(|entry| !self.is_ours(entry.id())) {
             // It is refused, or replaces what is before the damage.
             return Fetched::Ready(prev, entries);
         }
@@ -118,22 +118,20 @@ impl<S: Storage> RaftLog<S> {
     }
 
     /// Returns whether the log holds the leader's entry. An unrepaired damaged entry does not count.
-    pub(super) fn is_ours(&self, entry: &Entry) -> bool {
+    pub(super) fn is_ours(&self, entry: EntryId) -> bool {
         let is_damaged = self.faulty.binary_search(&entry.index).is_ok();
-        !is_damaged && self.matches(entry.id()) || self.is_fetched(entry)
-    }
-
-    /// Returns the index from which other members are asked for entries, if some are damaged.
-    pub(crate) fn first_wanted(&self) -> Option<Index> {
-        let first = self.first_faulty()?;
-        // The entry before shows whether the other log continues this one.
-        let needs_prev = self.is_unknown_to_the_end() && first.prev() > self.committed;
-        Some(if needs_prev { first.prev() } else { first })
+        !is_damaged && self.matches(entry) || self.is_fetched(entry)
     }
 
     /// Replaces damaged entries by those of a member that need not lead, and has committed up to `committed`.
-    pub(crate) fn repair_from_member(&mut self, entries: &Entries, committed: Index) {
-        let known = if self.is_unknown_to_the_end() && self.is_continued_by(entries) {
+    /// In its log they follow `prev`.
+    pub(crate) fn repair_from_member(
+        &mut self,
+        prev: EntryId,
+        entries: &Entries,
+        committed: Index,
+    ) {
+        let known = if self.is_unknown_to_the_end() && self.is_continued_after(prev) {
             let of_last_term = entries.iter().rfind(|entry| entry.term == self.last.term);
             of_last_term.map_or(committed, |entry| committed.max(entry.index))
         } else {
@@ -142,11 +140,10 @@ impl<S: Storage> RaftLog<S> {
         self.repair(entries, known);
     }
 
-    /// Whether another log agrees with this one on all that is before the first damaged entry.
-    fn is_continued_by(&self, entries: &Entries) -> bool {
-        let prev = self.first_faulty().unwrap_or_default().prev();
-        prev <= self.committed
-            || entries.iter().any(|entry| entry.index == prev && self.is_ours(entry))
+    /// Whether another log that has `prev` agrees with this one on all that is before the first damaged entry.
+    fn is_continued_after(&self, prev: EntryId) -> bool {
+        let intact = self.first_faulty().unwrap_or_default().prev();
+        intact <= self.committed || prev.index == intact && self.is_ours(prev)
     }
 
     /// Replaces damaged entries by those up to `known`, and by later ones that are known to be copies.
@@ -192,8 +189,8 @@ impl<S: Storage> RaftLog<S> {
     }
 
     /// Whether this is the fresh copy of a damaged entry, which is not in storage yet.
-    fn is_fetched(&self, entry: &Entry) -> bool {
-        self.repaired.iter().any(|repaired| repaired.id() == entry.id())
+    fn is_fetched(&self, entry: EntryId) -> bool {
+        self.repaired.iter().any(|repaired| repaired.id() == entry)
     }
 
     /// Records that fresh copies of damaged entries are durable.

@@ -234,6 +234,12 @@ fn damaged_logs_are_repaired_without_a_leader() {
     assert!((1..=3).all(|id| cluster.member(id).log()[..4] == log_of(&[1; 4])));
 }
 
+/// Returns an answer with all but the first entry of a log.
+fn after_the_first(commit: u64, terms: &[u64]) -> Body {
+    let entries = Entries::new(log_of(terms)[1..].to_vec());
+    Body::EntriesResponse { prev_term: Term(terms[0]), commit: Index(commit), entries }
+}
+
 /// A non-leader's log may diverge, so an index alone proves nothing, even if it is committed here.
 #[test]
 fn without_a_leader_only_copies_are_taken() {
@@ -242,8 +248,7 @@ fn without_a_leader_only_copies_are_taken() {
         let mut storage = storage_of(&[1, 2, 3], &[1, 2, 3], hard_state(3, None, committed));
         storage.damage(Index(2));
         let mut member = Member::new(stage_config(1), storage);
-        let entries = Entries::new(log_of(terms)[1..].to_vec());
-        member.hear(2, 0, Body::EntriesResponse { commit: Index(commit), entries });
+        member.hear(2, 0, after_the_first(commit, terms));
         assert_eq!(member.node.last(), EntryId::new(3, 3));
         member.node.entry_term(Index(2)).map(|term| term.0)
     };
@@ -264,8 +269,7 @@ fn what_another_member_knows_to_be_committed_replaces_an_unknown_end() {
         damaged.iter().for_each(|index| storage.damage(Index(*index)));
         let mut member = Member::new(stage_config(1), storage);
         let (commit, terms) = answer;
-        let entries = Entries::new(log_of(terms)[1..].to_vec());
-        member.hear(2, 0, Body::EntriesResponse { commit: Index(commit), entries });
+        member.hear(2, 0, after_the_first(commit, terms));
         (member.node.last(), member.node.campaign().is_ok())
     };
     assert_eq!(last(&[2, 3], (3, &[1, 1, 1])), (EntryId::new(1, 3), true));
@@ -284,18 +288,22 @@ fn with_an_unknown_end() -> Member {
     Member::new(stage_config(1), storage)
 }
 
-/// Answers the member's request for entries from another log. Returns whether it can campaign then.
+/// Has another member answer the requests for entries, one entry at a time. Returns whether `member` can campaign then.
 fn is_repaired_by(mut member: Member, commit: u64, terms: &[u64]) -> bool {
-    let requested = std::iter::repeat_with(|| {
+    let mut config = stage_config(2);
+    config.message_bytes_max = 1;
+    let mut other = Member::new(config, storage_of(&[1, 2, 3], terms, hard_state(3, None, commit)));
+    for _ in 0..100 {
         member.node.tick();
-        member.work()
-    });
-    let first = requested.take(100).flatten().find_map(|message| match message.body {
-        Body::RequestEntries { first } => Some(first.0 as usize),
-        _ => None,
-    });
-    let entries = Entries::new(log_of(terms)[first.expect("it asks") - 1..].to_vec());
-    member.hear(2, 0, Body::EntriesResponse { commit: Index(commit), entries });
+        let mut sent = member.work();
+        while let Some(request) = sent.pop() {
+            if matches!(request.body, Body::RequestEntries { .. }) {
+                for answer in other.hear(1, 0, request.body) {
+                    sent.extend(member.hear(2, 0, answer.body));
+                }
+            }
+        }
+    }
     member.node.campaign().is_ok()
 }
 
@@ -325,8 +333,7 @@ fn any_member_sends_copies() {
     let mut member = Member::new(config, storage);
     member.work();
     let mut answers = |first| member.hear(2, 0, Body::RequestEntries { first: Index(first) });
-    let entries = Entries::new(log_of(&[1, 1])[1..].to_vec());
-    assert_eq!(answers(2)[0].body, Body::EntriesResponse { commit: Index(1), entries });
+    assert_eq!(answers(2)[0].body, after_the_first(1, &[1, 1]));
     assert!([0, 3, 5, u64::MAX].into_iter().all(|first| answers(first).is_empty()));
     assert_eq!((member.node.term(), member.node.role()), (Term(1), RoleKind::Follower));
 }

@@ -7,7 +7,7 @@ use tinykv_raft::{
     Payload, Term, Vote,
 };
 
-use crate::cluster::{Cluster, Member, granted, hard_state, stage_config, storage_of};
+use crate::cluster::{Cluster, Member, granted, hard_state, log_of, stage_config, storage_of};
 
 /// A member that asks before it campaigns.
 fn with_pre_vote(voters: &[u64], terms: &[u64]) -> Member {
@@ -83,6 +83,32 @@ fn an_answer_teaches_a_committed_change() {
     assert_eq!(member.node.membership().ids(), [NodeId(2)]);
     member.campaign();
     assert_eq!(member.node.role(), Leader);
+}
+
+/// A sole voter added a second one, and both lost power. The new one has the longer log, but takes itself for no voter.
+#[test]
+fn a_refused_candidate_teaches_a_committed_change() {
+    let member = |id, commit, terms: &[u64]| {
+        let mut storage = storage_of(&[1], &[], hard_state(1, Some(1), commit));
+        storage.append(&log_with(Change::simple(Step::AddVoter(NodeId(2)))));
+        storage.append(&Entries::new(log_of(terms)[1..].to_vec()));
+        let mut config = stage_config(id);
+        config.pre_vote = true;
+        Member::new(config, storage)
+    };
+    let mut cluster = Cluster::from_members([member(1, 1, &[1, 1]), member(2, 0, &[1, 1, 1])]);
+    cluster.all_ticks(100);
+    assert_eq!(cluster.roles(), [Follower, Leader]);
+}
+
+/// A member that lags campaigns among former members. The only one that can win must learn how far its term has risen.
+#[test]
+fn an_unknown_candidate_is_told_the_term() {
+    let storage = storage_of(&[1, 2, 3], &[1], hard_state(9, None, 0));
+    let mut member = Member::new(stage_config(3), storage);
+    let request = Body::RequestVote { last: EntryId::new(1, 5), transfer: false };
+    let sent = member.hear(4, 5, request);
+    assert_eq!(sent.iter().map(|it| (it.to, it.term)).collect::<Vec<_>>(), [(NodeId(4), Term(9))]);
 }
 
 /// A learner votes too: the candidate may know of its promotion before it does itself.

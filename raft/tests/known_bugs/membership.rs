@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use tinykv_raft::RoleKind::{Follower, Leader};
 use tinykv_raft::confchange::{Change, Step};
-use tinykv_raft::{NodeId, Payload};
+use tinykv_raft::{NodeId, Payload, SendPolicy};
 
 use crate::cluster::{Cluster, Member, hard_state, stage_config, storage_of};
 
@@ -76,4 +76,16 @@ fn a_removed_leader_steps_down() {
         assert_eq!(cluster.node(1).membership().ids(), [NodeId(2), NodeId(3)]);
         assert_eq!(cluster.role(1), role);
     }
+}
+
+/// The others commit a removal before the removed member's acknowledgement arrives. Its store would go on sending
+/// requests to a leader that no longer speaks to it.
+#[test]
+fn a_slow_member_learns_of_its_removal() {
+    let mut cluster = Cluster::configured(3, |config| config.send = SendPolicy::Coalesce);
+    cluster.campaign(1);
+    cluster.cut_one_way(3, 1);
+    cluster.member(1).node.propose_change(Change::simple(Step::Remove(NodeId(3)))).unwrap();
+    cluster.settle();
+    assert_eq!(cluster.node(3).membership().ids(), [NodeId(1), NodeId(2)]);
 }

@@ -153,7 +153,11 @@ impl Hostile {
             15 => Body::RequestEntries { first: self.index() },
             16 => {
                 let prev = self.id();
-                Body::EntriesResponse { commit: self.index(), entries: self.entries(prev) }
+                Body::EntriesResponse {
+                    prev_term: prev.term,
+                    commit: self.index(),
+                    entries: self.entries(prev),
+                }
             }
             _ => Body::ReadIndexResponse { token: self.index().0, index: self.index() },
         }

@@ -63,7 +63,11 @@ fn body(rng: &mut SmallRng) -> Body {
         10 => Body::Snapshot(Box::default()),
         11 => Body::TimeoutNow,
         12 => Body::RequestEntries { first: Index(number(rng)) },
-        13 => Body::EntriesResponse { commit: Index(number(rng)), entries: entries(rng) },
+        13 => Body::EntriesResponse {
+            prev_term: id(rng).term,
+            commit: Index(number(rng)),
+            entries: entries(rng),
+        },
         _ => Body::ReadIndexResponse { token: number(rng), index: Index(number(rng)) },
     }
 }
