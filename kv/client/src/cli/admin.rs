@@ -165,7 +165,16 @@ impl Command {
                 _ => (AdminRequest::Stores, &STORE),
             },
             Command::Region { id } => (AdminRequest::Region { id: *id }, &REGION),
-            Command::Locate { key } => (AdminRequest::Locate { key: input::plain(key) }, &LOCATED),
+            Command::Locate { key } => {
+                let key = input::plain(key);
+                // A store without a peer of the region knows only what its last request found.
+                if let Some(scheduler) = placement::scheduler(global).await?
+                    && let Some(located) = placement::locate(&scheduler, &key).await?
+                {
+                    return Ok((row(&located), &LOCATED));
+                }
+                (AdminRequest::Locate { key }, &LOCATED)
+            }
             Command::TransferLeader { region, to } => {
                 let request = AdminRequest::TransferLeader { region: *region, store: *to };
                 (request, &["region", "asked_to_lead", "leads"])

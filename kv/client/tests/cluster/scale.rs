@@ -21,6 +21,10 @@ pub(crate) fn scaling_loses_nothing() {
     }
     running.client("admin drain 4");
     while !running.client("admin stores").contains("tombstone") {}
+    for key in 0..40 {
+        let located = running.client(&format!("--json admin locate key{key}"));
+        assert!(located.contains(r#""store":"#) && !located.contains(r#""store":4"#), "{located}");
+    }
     assert!(running.end(Signal::TERM));
 
     // The drained store is left out, and its number is not used again.

@@ -5,8 +5,9 @@ use std::ffi::OsString;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::Subcommand;
+use proto::keys::encode_key;
 use proto::peer::{RegionId, StoreId};
-use proto::region::{EpochInfo, PeerInfo, readable_bound};
+use proto::region::{EpochInfo, Located, PeerInfo, RegionLeader, RegionRange, readable_bound};
 use proto::scheduler::{
     Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, Status, StoreInfo,
 };
@@ -274,6 +275,20 @@ pub(super) async fn regions(client: &Client) -> anyhow::Result<Answer> {
             _ => return Ok((rows.into(), REGION)),
         }
     }
+}
+
+/// The region of a key of the raw API, if its leader has reported it.
+pub(super) async fn locate(client: &Client, key: &[u8]) -> anyhow::Result<Option<Located>> {
+    let request = Request::RegionOfKey { key: encode_key(key) };
+    let Response::Regions(found) = client.scheduler(request).await? else {
+        bail!("the scheduler answered another request");
+    };
+    Ok(found.regions.first().and_then(|report| {
+        let store = found.stores.iter().find(|it| it.store == report.leader.store);
+        let address = store.and_then(|it| it.addresses.native.clone());
+        let leader = Some(RegionLeader { store: report.leader.store.0, address });
+        Some(Located { region: RegionRange::of(&report.region)?, leader })
+    }))
 }
 
 fn region_row(report: &RegionReport) -> Value {
