@@ -29,6 +29,9 @@ const HEAD_BYTES: u64 = 12;
 /// Plain bytes after which a block ends.
 const BLOCK_BYTES: usize = 256 << 10;
 
+/// Bytes after which the file is synced. A store on the same disk would wait behind a larger sync.
+const SYNC_BYTES: u64 = 8 << 20;
+
 /// Maximum length of a block in bytes: the largest value fits.
 const BLOCK_BYTES_MAX: usize = 1 << 30;
 
@@ -89,6 +92,10 @@ impl Writer {
         self.block = rmp_serde::to_vec_named(manifest).expect("writing to memory does not fail");
         self.end_block()?;
         self.append(&[&offset.to_le_bytes()])?;
+        self.sync()
+    }
+
+    fn sync(&self) -> Result<()> {
         self.file.sync_data().map_err(Error::io(&self.path))
     }
 
@@ -105,7 +112,11 @@ impl Writer {
     fn append(&mut self, parts: &[&[u8]]) -> Result<()> {
         let bytes = parts.concat();
         self.file.write_all_at(&bytes, self.offset).map_err(Error::io(&self.path))?;
+        let before = self.offset;
         self.offset += bytes.len() as u64;
+        if before / SYNC_BYTES < self.offset / SYNC_BYTES {
+            return self.sync();
+        }
         Ok(())
     }
 }
