@@ -464,11 +464,11 @@ impl<M: StateMachine> Store<M> {
     /// Returns counters and sizes. It visits every region.
     #[must_use]
     pub fn metrics(&self) -> Metrics {
-        let leaders = self.peers.values().filter(|peer| peer.node.is_leader()).count();
+        let leaders = self.led.len() as u64;
         let regions = self.peers.len() as u64;
         let hibernating = regions - self.active.len() as u64;
         let damaged = self.peers.values().filter(|peer| peer.repair.is_some()).count() as u64;
-        Metrics { regions, leaders: leaders as u64, hibernating, damaged, ..self.metrics }
+        Metrics { regions, leaders, hibernating, damaged, ..self.metrics }
     }
 
     /// Returns the number of truncations of logs since it was opened.
