@@ -120,7 +120,7 @@ test-tikv: ## run TiKV's clients for Python against a cluster
 	$(TEST_OUTSIDE) interop::programs::tikv_client $(ARGS)
 
 test-tikv-clients: ## run the test suites of TiKV's clients for Rust against a cluster (KILL=store|scheduler, ARGS=txn_bank)
-	$(CARGO) build --release --package tinykv-server
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/tests/tikv/suites.sh $(ARGS)
 
 test-surrealdb: ## run SurrealDB with its TiKV storage against a cluster (its first build takes minutes)

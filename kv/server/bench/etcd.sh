@@ -34,8 +34,8 @@ stop() {
 trap 'stop; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
 
-# etcd, on ports that the system gives to nobody else for now.
-base=$((21000 + $$ % 20000))
+# etcd, below the ports that the system hands out.
+base=$((21000 + $$ % 11000))
 cluster=''
 for n in 1 2 3; do cluster="$cluster,m$n=http://127.0.0.1:$((base + 10 * n))"; done
 for n in 1 2 3; do

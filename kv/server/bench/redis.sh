@@ -29,7 +29,7 @@ trap 'exit 1' INT TERM
 
 # A port that nobody listens at.
 free_port() {
-    port=$((20000 + $$ % 20000))
+    port=$((20000 + $$ % 12000))
     while redis-cli -p $port ping >/dev/null 2>&1; do port=$((port + 1)); done
     echo $port
 }

@@ -273,8 +273,8 @@ pub struct Config {
     #[arg(long, value_name = "N", default_value = "100000", value_parser = values::count(2, 1_000_000_000))]
     pub raft_log_entries: usize,
 
-    /// Interval at which 1 MiB of the log and 1 MiB of the data are read again and checked for damage; 0
-    /// for never.
+    /// Interval at which 1 MiB of the log (at most 1,024 entries) and 1 MiB of the data are read again and
+    /// checked for damage; 0 for never.
     #[arg(long, value_name = "TIME", default_value = "1s")]
     pub log_scrub_interval: Period,
 

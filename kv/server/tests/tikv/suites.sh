@@ -70,13 +70,23 @@ stop() {
 } 2> /dev/null
 trap stop EXIT
 
+leader() { pd leader | sed 's/.*"member_id":\([0-9]\).*/\1/'; }
+
+# The suites ask the first scheduler by HTTP, and try no other one. So it hands over before the leader is killed.
+other_leader() {
+    until [[ $(leader) == [23] ]]; do
+        "$BIN/tinykv" --addr "${PD_ADDRS%%,*}" admin transfer-leader 1 --to 2 >&2 || sleep 0.2
+    done
+    leader
+}
+
 # Kills a server every ten seconds while a process runs, and starts it again after three.
 disturb() {
     local kills=0 n
     while sleep 7 && kill -0 "$1" 2> /dev/null; do
         case $KILL in
             store) n=$((kills % 3 + 1)) ;;
-            scheduler) n=$(pd leader | sed 's/.*"member_id":\([0-9]\).*/\1/') ;;
+            scheduler) n=$(other_leader) ;;
         esac
         { kill -9 "${pids[$KILL$n]}"; wait "${pids[$KILL$n]}" || true; } 2> /dev/null
         sleep 3
