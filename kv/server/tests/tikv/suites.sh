@@ -75,7 +75,7 @@ leader() { pd leader | sed 's/.*"member_id":\([0-9]\).*/\1/'; }
 # The suites ask the first scheduler by HTTP, and try no other one. So it hands over before the leader is killed.
 other_leader() {
     until [[ $(leader) == [23] ]]; do
-        "$BIN/tinykv" --addr "${PD_ADDRS%%,*}" admin transfer-leader 1 --to 2 >&2 || sleep 0.2
+        "$BIN/tinykv" --addr "${PD_ADDRS%%,*}" admin transfer-leader 1 --to 2 > /dev/null || sleep 0.2
     done
     leader
 }
