@@ -207,7 +207,8 @@ impl<R> Raft<R> {
         };
         let change = PeerChange { epoch: region.epoch, ..PeerChange::default() };
         match step.action {
-            Action::TransferLeader { to } => {
+            // Writes wait during a transfer, and the scheduler notices a dead store only after many seconds.
+            Action::TransferLeader { to } if self.may_take_over(id, to) => {
                 // On refusal, the scheduler retries the step or cancels it.
                 let _ = self.store.transfer_leader(id, to.id);
             }
@@ -231,8 +232,16 @@ impl<R> Raft<R> {
                 let tag = self.jobs.next_number();
                 self.store.merge(tag, id, source, DEADLINE_TICKS);
             }
-            Action::AddLearner { .. } | Action::Promote { .. } | Action::Remove { .. } => {}
+            Action::TransferLeader { .. }
+            | Action::AddLearner { .. }
+            | Action::Promote { .. }
+            | Action::Remove { .. } => {}
         }
+    }
+
+    /// Whether a peer can be reached, and lacks few entries.
+    fn may_take_over(&self, region: RegionId, peer: Peer) -> bool {
+        self.stores.is_connected(peer.store) && self.may_vote(region, peer.id)
     }
 
     fn change_member(&mut self, region: RegionId, change: PeerChange) {

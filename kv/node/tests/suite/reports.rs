@@ -1,7 +1,9 @@
 //! Reports of a store to the scheduler.
 
-use proto::peer::{RegionId, StoreId};
+use proto::peer::{Epoch, Peer, RegionId, StoreId};
+use proto::scheduler::{Action, Step};
 use raft::ReadMode;
+use tinykv_node::Report;
 
 use crate::cluster::{Cluster, UNLIMITED};
 
@@ -27,4 +29,20 @@ fn a_peer_that_has_caught_up_is_reported_while_other_regions_keep_changing() {
         hand_over(&mut cluster, 2, 1 + round % 2);
     }
     assert_eq!(cluster.reports[&RegionId(1)].pending, []);
+}
+
+/// Writes would wait until the transfer is given up, and again after each heartbeat.
+#[test]
+fn leadership_is_not_handed_to_a_lost_store() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    hand_over(&mut cluster, 1, 1);
+    let store = StoreId(3);
+    cluster.node(1).report(Report::Disconnected(store));
+    let action = Action::TransferLeader { to: Peer::voter(3, 3) };
+    cluster.steps = vec![Step { region: RegionId(1), epoch: Epoch::FIRST, action }];
+    cluster.ticks(50);
+    assert_eq!(cluster.leader(1), 1);
+    cluster.node(1).report(Report::Connected { store, native: None, peer: "peer-3".to_owned() });
+    cluster.until("the step is taken", |cluster| cluster.leader(1) == 3);
 }

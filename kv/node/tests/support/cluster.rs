@@ -61,6 +61,8 @@ pub(crate) struct Cluster {
     pub(crate) victim: Option<Timestamp>,
     /// The last report of each region to the scheduler.
     pub(crate) reports: BTreeMap<RegionId, scheduler::RegionReport>,
+    /// The steps with which the scheduler answers each heartbeat.
+    pub(crate) steps: Vec<scheduler::Step>,
 }
 
 /// The first key of a region.
@@ -127,6 +129,7 @@ impl Cluster {
             timestamp: None,
             victim: None,
             reports: BTreeMap::new(),
+            steps: Vec::new(),
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -248,7 +251,9 @@ impl Cluster {
                     scheduler::Request::Heartbeat(heartbeat) => {
                         self.reports
                             .extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
-                        Some(scheduler::Response::Heard(Box::default()))
+                        let heard =
+                            scheduler::Heard { steps: self.steps.clone(), ..Default::default() };
+                        Some(scheduler::Response::Heard(Box::new(heard)))
                     }
                     _ => None,
                 };
