@@ -512,3 +512,91 @@ fn next_grows_with_what_was_sent() {
     propose(&mut leader, b"somedata");
     assert_eq!(leader.node.status().progress[1].next, before.next());
 }
+
+/// An acknowledgement of an earlier term says nothing of this term's entries.
+#[test]
+fn an_old_acknowledgement_does_not_count() {
+    let mut leader = member_with(1, &VOTERS, &[1, 1], hard_state(1, None, 0));
+    leader.lead();
+    leader.hear(2, 1, Body::AppendAccepted { index: Index(3) });
+    assert_eq!(leader.node.committed(), Index(0));
+    leader.hear(2, 2, Body::AppendAccepted { index: Index(3) });
+    assert_eq!(leader.node.committed(), Index(3));
+}
+
+/// A refusal from before the follower caught up comes late, to a leader that probes again.
+#[test]
+fn what_matches_is_not_sent_again() {
+    let mut leader = Member::of(1, &[1, 2]);
+    leader.lead();
+    leader.hear(2, 1, Body::AppendAccepted { index: Index(1) });
+    leader.node.report_unreachable(NodeId(2));
+    let (rejected, hint) = (Index(1), EntryId::default());
+    leader.hear(2, 1, Body::AppendRejected { rejected, hint, damaged: false });
+    let progress = &leader.node.status().progress[1];
+    assert_eq!((progress.matched, progress.next), (Index(1), Index(2)));
+}
+
+/// The message with which a follower would learn that its last entry is committed is lost. It has
+/// all entries, so nothing but a heartbeat will tell it.
+#[test]
+fn a_lost_commit_index_is_told_again() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.ignore(|body| match body {
+        Body::Append { entries, .. } => entries.is_empty(),
+        body => matches!(body, Body::Commit { .. }),
+    });
+    cluster.propose(1, "x");
+    assert_eq!((cluster.committed(1), cluster.committed(2)), (2, 1));
+    cluster.recover();
+    cluster.heartbeat(1);
+    assert_eq!((cluster.committed(2), cluster.committed(3)), (2, 2));
+}
+
+/// Entry 1 of term 1 is being written when a new leader replaces it. The report that it is durable
+/// says nothing of the replacement.
+#[test]
+fn the_report_of_an_overtaken_write_says_nothing() {
+    let mut member = Member::of(2, &[1, 2, 3]);
+    let append = |term, commit| {
+        let payload = Payload::Normal(Bytes::from(format!("of term {term}")));
+        let entries = Entries::new(vec![Entry { term: Term(term), index: Index(1), payload }]);
+        Body::Append { prev: EntryId::default(), commit: Index(commit), entries }
+    };
+    let message =
+        |from, term, body| Message { from: NodeId(from), to: NodeId(2), term: Term(term), body };
+    member.node.step(message(1, 1, append(1, 0))).unwrap();
+    let first = member.node.ready();
+    member.write(&first);
+    member.node.step(message(3, 2, append(2, 1))).unwrap();
+    let second = member.node.ready();
+    assert_eq!(second.committed().count(), 0, "the replacement is not durable");
+    member.node.persisted(first.number);
+    assert_eq!(member.node.ready().committed().count(), 0, "still not");
+    member.write(&second);
+    member.node.persisted(second.number);
+    let applied = member.node.ready().committed().map(Entry::id).collect::<Vec<_>>();
+    assert_eq!(applied, [EntryId::new(2, 1)]);
+}
+
+/// With one follower's acknowledgement, the leader's own disk completes the majority.
+#[test]
+fn a_leader_counts_its_entry_once_it_is_durable() {
+    let mut leader = leader_of(3);
+    leader.node.propose(Bytes::from_static(b"x")).unwrap();
+    let unwritten = leader.node.ready();
+    let body = Body::AppendAccepted { index: Index(2) };
+    leader.node.step(Message { from: NodeId(2), to: NodeId(1), term: Term(1), body }).unwrap();
+    assert_eq!(leader.node.committed(), Index(1), "only one disk has entry 2");
+    leader.finish(&unwritten);
+    assert_eq!(leader.node.committed(), Index(2));
+}
+
+#[test]
+fn a_proposal_succeeds_only_by_the_entry_of_its_term() {
+    let proposed = leader_of(3).node.propose(Bytes::from_static(b"x")).unwrap();
+    assert_eq!(proposed.outcome(EntryId::new(1, 1)), None, "an earlier entry decides nothing");
+    assert_eq!(proposed.outcome(EntryId::new(1, 2)), Some(true));
+    assert_eq!(proposed.outcome(EntryId::new(2, 2)), Some(false), "another leader wrote that one");
+}

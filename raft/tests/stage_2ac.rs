@@ -4,8 +4,10 @@
 mod cluster;
 
 use bytes::Bytes;
-use cluster::{Member, commands, hard_state, stage_config, storage_of};
-use tinykv_raft::{Body, Index, Message, NodeId, Payload, Ready, RoleKind, Term, Vote};
+use cluster::{Member, commands, hard_state, log_of, stage_config, storage_of};
+use tinykv_raft::{
+    Body, Entries, EntryId, Index, Message, NodeId, Payload, Ready, RoleKind, Term, Vote,
+};
 
 /// Does all work of a portion before the next is taken; returns the commands that are applied.
 fn work(member: &mut Member, ready: &Ready) -> Vec<Bytes> {
@@ -81,4 +83,23 @@ fn states_are_told_once_and_synced_if_they_promise() {
     let ready = member.node.ready();
     assert_eq!((ready.hard_state, ready.must_sync), (Some(hard_state(1, Some(1), 1)), false));
     work(&mut member, &ready);
+}
+
+/// Were the entries of a term on disk before the term, a crash between would leave a member that has
+/// them and does not know that it must not vote in an earlier term.
+#[test]
+fn a_term_is_written_with_its_entries() {
+    let mut member = Member::of(2, &[1, 2, 3]);
+    let body = Body::Append {
+        prev: EntryId::default(),
+        commit: Index(0),
+        entries: Entries::new(log_of(&[1, 5])),
+    };
+    let message = Message { from: NodeId(1), to: NodeId(2), term: Term(5), body };
+    member.node.step(message).unwrap();
+    let ready = member.node.ready();
+    work(&mut member, &ready);
+    assert_eq!(ready.entries().count(), 2);
+    assert_eq!(ready.hard_state.map(|state| state.term), Some(Term(5)));
+    assert!(ready.must_sync);
 }

@@ -4,10 +4,13 @@
 mod cluster;
 
 use bytes::Bytes;
-use cluster::{Cluster, Member, hard_state, stage_config, storage_of};
-use tinykv_raft::RoleKind::{Follower, Leader};
-use tinykv_raft::confchange::{Change, Step};
-use tinykv_raft::{Body, ChangeError, EntryId, Index, NodeId, Payload, TransferError, Vote};
+use cluster::{Cluster, Member, granted, hard_state, stage_config, storage_of};
+use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
+use tinykv_raft::confchange::{Change, Step, Transition};
+use tinykv_raft::{
+    Body, ChangeError, Entries, Entry, EntryId, Index, Membership, NodeId, Payload, ProposeError,
+    Term, TransferError, Vote,
+};
 
 fn ids(member: &Member) -> Vec<u64> {
     member.node.membership().ids().iter().map(|id| id.0).collect()
@@ -224,4 +227,147 @@ fn adding_a_node_twice_is_harmless() {
         [1, 1, 2].map(|id| Payload::Change(add(id).into())).into_iter().collect();
     assert_eq!(changes, expected);
     assert_eq!(ids(&member), [1, 2]);
+}
+
+fn changes(member: &Member) -> Vec<Change> {
+    let of_entry = |payload| match payload {
+        Payload::Change(change) => Some(Change::clone(&change)),
+        Payload::Normal(_) => None,
+    };
+    member.log().into_iter().filter_map(|entry| of_entry(entry.payload)).collect()
+}
+
+/// A change of two members goes through a joint configuration, which the leader leaves once.
+#[test]
+fn a_joint_configuration_is_left_by_itself() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    let steps = vec![Step::Remove(NodeId(3)), Step::AddLearner(NodeId(4))];
+    let change = Change { steps, ..Change::default() };
+    cluster.member(1).node.propose_change(change.clone()).unwrap();
+    cluster.settle();
+    cluster.heartbeat(1);
+    for id in [1, 2] {
+        assert_eq!(cluster.node(id).membership().to_string(), "voters=(1 2) learners=(4)");
+        assert_eq!(changes(&cluster.members[&id]), [change.clone(), Change::leave_joint()]);
+    }
+}
+
+/// Between the joint configuration and its end further entries are applied, one by one.
+#[test]
+fn a_joint_configuration_is_left_once() {
+    let mut config = stage_config(1);
+    config.applying_bytes_max = 1;
+    let mut member = Member::new(config, storage_of(&[1], &[], hard_state(0, None, 0)));
+    member.lead();
+    let steps = vec![Step::AddLearner(NodeId(2)), Step::AddLearner(NodeId(3))];
+    let change = Change { steps, ..Change::default() };
+    member.node.propose_change(change.clone()).unwrap();
+    let batch = ["x", "y", "z"].map(|data| Bytes::from_static(data.as_bytes()));
+    member.node.propose_batch(batch).unwrap();
+    member.work();
+    assert_eq!(changes(&member), [change, Change::leave_joint()]);
+    assert!(!member.node.membership().voters.is_joint());
+}
+
+/// A leader that is removed steps down when it applies that, if it is told to.
+#[test]
+fn a_removed_leader_steps_down() {
+    for (steps_down, role) in [(true, Follower), (false, Leader)] {
+        let mut cluster = Cluster::configured(3, |config| config.step_down_on_removal = steps_down);
+        cluster.campaign(1);
+        let change = Change::simple(Step::Remove(NodeId(1)));
+        cluster.member(1).node.propose_change(change).unwrap();
+        cluster.settle();
+        assert_eq!(cluster.node(1).membership().ids(), [NodeId(2), NodeId(3)]);
+        assert_eq!(cluster.role(1), role);
+    }
+}
+
+/// A learner votes too: the candidate may know of its promotion before it does itself.
+#[test]
+fn a_learner_votes() {
+    let mut member = Member::of(1, &[2, 3]);
+    member.node.apply_change(&Change::simple(Step::AddLearner(NodeId(1)))).unwrap();
+    let last = EntryId::new(1, 1);
+    let sent = member.hear(2, 2, Body::RequestVote { last, transfer: false });
+    assert_eq!(granted(&sent[0].body), Some(true));
+}
+
+/// Of two nodes one removed itself, committed that, and fell silent. The other has the change, but
+/// does not know that it is committed; the answer of the removed one tells.
+#[test]
+fn an_answer_teaches_a_committed_change() {
+    let mut storage = storage_of(&[1, 2], &[], hard_state(1, None, 0));
+    let change = Change::simple(Step::Remove(NodeId(1)));
+    let (after, _) = change.apply(&Membership::of_voters([1, 2])).unwrap();
+    let payload = Payload::Change(change.into());
+    storage.append(&Entries::new(vec![Entry { term: Term(1), index: Index(1), payload }]));
+    let mut member = Member::new(stage_config(2), storage);
+    member.campaign();
+    let vote = Vote { granted: false, committed: EntryId::new(1, 1) };
+    member.hear(1, 2, Body::VoteResponse(vote));
+    assert_eq!(member.node.committed(), Index(1));
+    assert_eq!(*member.node.membership(), after);
+    member.campaign();
+    assert_eq!(member.node.role(), Leader);
+}
+
+/// The election that a leader asks for is not held up by those who hear the leader.
+#[test]
+fn a_transfer_need_not_wait_for_the_lease() {
+    let mut cluster = Cluster::configured(3, |config| config.check_quorum = true);
+    cluster.campaign(1);
+    cluster.heartbeat(1);
+    transfer(&mut cluster, 1, 2).unwrap();
+    assert_leader(&cluster, 2);
+}
+
+#[test]
+fn proposals_are_refused_until_a_transfer_is_given_up() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.isolate(3);
+    transfer(&mut cluster, 1, 3).unwrap();
+    let refused = cluster.member(1).node.propose(Bytes::from_static(b"refused"));
+    assert_eq!(refused, Err(ProposeError::Transferring { target: NodeId(3) }));
+    cluster.ticks(1, 2 * stage_config(1).election_ticks);
+    cluster.propose(1, "taken");
+    assert_eq!(cluster.member(1).applied, ["taken"]);
+}
+
+#[test]
+fn a_change_is_refused_until_the_last_one_is_applied() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    let add = |id| Change::simple(Step::AddLearner(NodeId(id)));
+    cluster.member(1).node.propose_change(add(4)).unwrap();
+    let pending = ChangeError::PendingAt { index: Index(2) };
+    assert_eq!(cluster.member(1).node.propose_change(add(5)), Err(ProposeError::Change(pending)));
+    cluster.settle();
+    cluster.member(1).node.propose_change(add(5)).unwrap();
+}
+
+/// In the joint configuration of {1,2,3} and {1,4,5}, node 1 needs one more node of each half.
+#[test]
+fn elections_and_commits_need_both_halves_of_a_joint_configuration() {
+    let removed = [2, 3].map(|id| Step::Remove(NodeId(id)));
+    let added = [4, 5].map(|id| Step::AddVoter(NodeId(id)));
+    let steps = [removed, added].concat();
+    let joint = Change { transition: Transition::JointExplicit, steps, ..Change::default() };
+    for (half, other) in [([2, 3], 4), ([4, 5], 2)] {
+        let mut member = Member::of(1, &[1, 2, 3]);
+        member.node.apply_change(&joint).unwrap();
+        member.campaign();
+        let hear = |member: &mut Member, ids: &[u64], body: Body| {
+            ids.iter().for_each(|id| drop(member.hear(*id, 1, body.clone())));
+            (member.node.role(), member.node.committed().0)
+        };
+        let vote = Body::VoteResponse(Vote::GRANTED);
+        assert_eq!(hear(&mut member, &half, vote.clone()), (Candidate, 0), "votes of {half:?}");
+        assert_eq!(hear(&mut member, &[other], vote), (Leader, 0));
+        let accepted = Body::AppendAccepted { index: Index(1) };
+        assert_eq!(hear(&mut member, &half, accepted.clone()), (Leader, 0), "{half:?} have it");
+        assert_eq!(hear(&mut member, &[other], accepted), (Leader, 1));
+    }
 }

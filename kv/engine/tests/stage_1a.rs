@@ -15,7 +15,7 @@ use std::thread;
 use tempfile::TempDir;
 use tinykv_engine::bitcask::{self, Bitcask, Options};
 use tinykv_engine::{Batch, Cf, Durability, Engine, Error};
-use wal::{Fs, MemFs, OpenMode, RealFs};
+use wal::{ErrFs, Failure, Fault, Fs, FsOp, MemFs, OpenMode, RealFs};
 
 /// Segments small enough that a test fills several.
 fn options() -> Options {
@@ -369,6 +369,39 @@ fn a_merge_may_be_interrupted() {
             assert!(has(&engine, "d", &large) && has(&engine, "filler", &large), "{after}");
         }
     }
+}
+
+/// The put is in a segment that is too full of live values to be merged; its removal is in one that is mostly garbage.
+#[test]
+fn a_removal_outlives_the_put_that_it_hides() {
+    let fs = MemFs::new();
+    let engine = in_memory(Arc::new(fs.clone())).unwrap();
+    set(&engine, "removed", "value");
+    let large = "x".repeat(10_000);
+    (0..20).for_each(|key| set(&engine, &format!("live{key}"), &large));
+    (0..20).for_each(|_| set(&engine, "garbage", &large));
+    remove(&engine, "removed");
+    (0..20).for_each(|_| set(&engine, "garbage", &large));
+    let before = fs.used();
+    assert!((0..100_000).any(|_| !engine.merge_step().unwrap()), "merging does not end");
+    assert!(fs.used() < before, "nothing was merged");
+    drop(engine);
+    assert_eq!(get(&in_memory(Arc::new(fs)).unwrap(), "removed"), None);
+}
+
+/// A second sync would report success for bytes that the first one has lost.
+#[test]
+fn no_write_succeeds_after_a_failed_sync() {
+    let fs = ErrFs::over_memory(MemFs::new());
+    let engine = in_memory(Arc::new(fs.clone())).unwrap();
+    let mut batch = Batch::new();
+    batch.put(Cf::Default, "key", "value");
+    engine.write(batch.clone(), Durability::Always).unwrap();
+    fs.inject(Fault::nth(FsOp::SyncData, 0, Failure::Io));
+    engine.write(batch.clone(), Durability::Always).unwrap_err();
+    fs.heal();
+    let again = engine.write(batch, Durability::Always);
+    assert!(matches!(again, Err(Error::Poisoned(_))), "{again:?}");
 }
 
 #[test]

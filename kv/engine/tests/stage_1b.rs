@@ -177,6 +177,21 @@ fn a_batch_is_there_as_a_whole_after_a_restart() {
     assert_eq!(view.get(Cf::Write, b"key").unwrap(), None);
 }
 
+/// The merge keeps the put for the view, so it must keep the removal too.
+#[test]
+fn a_key_that_a_view_kept_is_still_deleted_after_a_restart() {
+    let fs = MemFs::new();
+    let engine = bitcask_in(&fs);
+    put(&*engine, Cf::Default, "key", "value");
+    let view = engine.view().unwrap();
+    delete(&*engine, Cf::Default, "key");
+    engine.merge().unwrap();
+    assert_eq!(view.get(Cf::Default, b"key").unwrap(), Some("value".into()));
+    for state in fs.crash_states(5, 1).states {
+        assert_eq!(bitcask_in(&state).get(Cf::Default, b"key").unwrap(), None);
+    }
+}
+
 #[test]
 fn a_removed_range_ends_before_its_end() {
     for engine in engines() {

@@ -184,3 +184,13 @@ fn what_nobody_can_see_leaves_the_disk() {
     store.engine.merge().unwrap();
     assert_eq!(store.counter("tables"), 0);
 }
+
+#[test]
+fn a_merge_shows_a_view_nothing_that_came_after_it() {
+    let mut store = Store::new();
+    store.put(0..10);
+    store.take_view();
+    store.put(5..20);
+    store.engine.merge().unwrap();
+    store.check_gets();
+}

@@ -1,5 +1,5 @@
-//! Stage 1b: the raw API of a standalone store, the ten scenarios of TinyKV's project 1, on each
-//! engine.
+//! Stage 1b: the raw API of a standalone store, on each engine. The first ten tests are the
+//! scenarios of TinyKV's project 1.
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
@@ -12,7 +12,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Cf, Direction, Durability, Engine, Memory, Range, bitcask};
 use solo::Store;
-use tinykv_node::{Expiry, Read, Response, Scan, Time, Write};
+use tinykv_node::{Chunk, Expiry, Read, Report, Request, Response, Scan, Time, Write};
 
 const NOW: Time = Time(1_000_000);
 
@@ -171,5 +171,34 @@ fn a_view_from_before_a_delete_sees_the_key() {
         let found = view.iter(Cf::Default, Range::all(), Direction::Forward).count();
         assert_eq!(found, 1);
         assert_eq!(store.get(Cf::Default, "99"), None);
+    });
+}
+
+/// No sweep runs here, so the engine still has the key.
+#[test]
+fn a_key_is_missing_once_it_has_expired() {
+    on_each_engine(|store| {
+        let (key, value) = (bytes("1"), bytes("233-1"));
+        store.run(Write::Put { cf: Cf::Default, key, value, expiry: Expiry::After(10) });
+        store.now = Time(NOW.0 + 9);
+        assert_eq!(store.get(Cf::Default, "1").as_deref(), Some("233-1"));
+        store.now = Time(NOW.0 + 11);
+        assert_eq!(store.get(Cf::Default, "1"), None);
+        assert_eq!(store.scan(10), []);
+    });
+}
+
+#[test]
+fn a_put_is_answered_after_the_engine_has_written_it() {
+    on_each_engine(|store| {
+        let (key, value) = (bytes("99"), bytes("42"));
+        let put = Write::Put { cf: Cf::Default, key, value, expiry: Expiry::Never };
+        store.node.request(Request::new(Chunk::from(vec![put.into()]).into(), 1, 0));
+        let ready = store.node.ready();
+        assert!(ready.answers.is_empty(), "nothing is written yet");
+        let write = ready.write.unwrap();
+        let written = store.engine.write(write.batch, write.durability);
+        store.node.report(Report::Written(write.number, written));
+        assert_eq!(store.node.ready().answers, [(0, Ok(vec![Response::Done]))]);
     });
 }

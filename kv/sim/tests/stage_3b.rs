@@ -1,6 +1,6 @@
 //! 3b: regions that split, and whose peers come and go, and what clients saw of it
 //!
-//! The sixteen scenarios of the course. Ids and moves come from a stand-in for the scheduler, which is the
+//! The sixteen scenarios of the course, and one more. Ids and moves come from a stand-in for the scheduler, which is the
 //! next stage.
 
 #[path = "support/cluster.rs"]
@@ -8,10 +8,14 @@ mod cluster;
 #[path = "support/stages.rs"]
 mod stages;
 
-use cluster::{Cluster, REGION, ask, four_stores, get, is_gone, must_be, operate, peer, put, read};
+use cluster::{
+    Cluster, REGION, ask, four_stores, get, is_gone, must_be, operate, peer, put, read, write,
+};
 use node::RequestError;
 use proto::admin::{Membership, Request};
-use proto::peer::{Region, RegionError};
+use proto::peer::{Region, RegionError, RegionId};
+use raft::NodeId;
+use raftstore::{NewRegion, Split};
 use stages::{SEEDS, Stage, seeds};
 use tinykv_sim::history::Answer;
 use tinykv_sim::queue::{MILLI, SECOND};
@@ -93,11 +97,13 @@ fn split_conf_change_snapshot_unreliable_recover_concurrent_partition() {
     Stage { partitions: true, ..BOTH }.run();
 }
 
+/// Each member leads in turn, also one that has just been added.
 #[test]
 fn transfer_leader() {
-    let scenario = Scenario::calm(2, 5);
+    let scenario = four_stores(2);
     let mut script = Cluster::new(&scenario);
-    let all = [1, 2, 3, 4, 5];
+    must_be(&mut script, 4, Membership::Voter);
+    let all = [1, 2, 3, 4];
     script.call(&all, &put("k", "v"));
     for target in all {
         let leader = script.leader();
@@ -215,6 +221,26 @@ fn one_split() {
         script.heal();
         script.until("the last store has all", |script| script.peek(5, "k129").is_some());
         script.end();
+    }
+}
+
+/// The write passes the check before it is proposed, and its key has another region when it is applied.
+#[test]
+fn a_write_behind_a_split_is_refused() {
+    for seed in seeds(SEEDS) {
+        let scenario = Scenario::calm(seed, 3);
+        let mut script = Cluster::new(&scenario);
+        script.call(&[1, 2, 3], &put("h", "before"));
+        let leader = script.leader();
+        let epoch = region(&script, leader, "h").expect("there is one region").epoch;
+        let (start, peers) = (node::format::encode_key(b"g"), (101..=103).map(NodeId).collect());
+        let split = Split { epoch, parts: vec![NewRegion { id: RegionId(100), start, peers }] };
+        script.with(leader, |store| store.split_region(REGION, &split));
+        let outcome = ask(&mut script, leader, write("h", "behind"), Some((REGION, epoch)));
+        let Some(Err(RequestError::Region(RegionError::EpochNotMatch { .. }))) = outcome else {
+            panic!("seed {seed}: {outcome:?}");
+        };
+        assert_eq!(script.peek(leader, "h").as_deref(), Some("before"), "seed {seed}");
     }
 }
 

@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tinykv_wal::{
-    Durability, ErrFs, Error, Failure, Fault, FsOp, GroupId, LogBatch, MemFs, Options, RawEntry,
-    Seeded, SharedWal, Wal,
+    Damage, Durability, ErrFs, Error, Failure, Fault, Fs, FsOp, GroupId, LogBatch, MemFs, OpenMode,
+    Options, RawEntry, Seeded, SharedWal, Wal,
 };
 
 fn options() -> Options {
@@ -166,6 +166,63 @@ fn what_was_acknowledged_survives_every_crash() {
         let wal = open(&fs);
         assert_eq!(wal.fetch(GroupId(1), 1..6, u64::MAX).unwrap(), entries(1..6, 1));
     }
+}
+
+/// A sync covers all writes before it, also those in the previous segment.
+#[test]
+fn a_segment_is_durable_before_the_next_one_is() {
+    let memory = MemFs::new();
+    let fs = ErrFs::over_memory(memory.clone());
+    let (mut wal, _) = Wal::open(Arc::new(fs.clone()), Path::new("log"), options()).unwrap();
+    append(&mut wal, 1, &entries(1..2, 1));
+    // Segments get no footers now, whose sync would hide a missing one.
+    fs.inject(Fault::sticky(FsOp::Len, Failure::Io));
+    let mut next = 2;
+    while wal.metrics().segments < 2 {
+        let mut batch = LogBatch::new();
+        batch.append(GroupId(1), &entries(next..next + 4, 1)).unwrap();
+        wal.write(batch, Durability::Deferred).unwrap();
+        next += 4;
+    }
+    wal.sync().unwrap();
+    for seed in 0..20 {
+        let wal = open(&memory.crash(&mut Seeded::new(seed)));
+        assert_eq!(wal.fetch(GroupId(1), 1..next, u64::MAX).unwrap(), entries(1..next, 1));
+    }
+}
+
+/// Later blocks prove that all three entries were durable, so no bad checksum is the end of the log.
+#[test]
+fn damage_is_named_or_refused_and_cuts_nothing_off() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    (1..=3).for_each(|index| append(&mut wal, 1, &entries(index..index + 1, 1)));
+    wal.mark().unwrap();
+    drop(wal);
+    let mut named = 0;
+    for name in fs.list(Path::new("log")).unwrap() {
+        let path = Path::new("log").join(name);
+        let file = fs.open(&path, OpenMode::Read).unwrap();
+        let mut bytes = vec![0; file.len().unwrap() as usize];
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        for offset in (0..bytes.len() as u64).filter(|at| bytes[*at as usize] != 0).step_by(7) {
+            let fs = fs.fork();
+            Damage::FlipBit { offset, bit: 0 }.apply(&fs, &path).unwrap();
+            let opened = Wal::<RawEntry>::open(Arc::new(fs), Path::new("log"), options());
+            let Ok((wal, _)) = opened else { continue };
+            let place = format!("byte {offset} of {}", path.display());
+            assert_eq!(wal.last_index(GroupId(1)), Some(3), "{place}");
+            for index in 1..=3 {
+                match wal.fetch(GroupId(1), index..index + 1, u64::MAX) {
+                    Err(Error::Faulty { index: faulty, term: 1, .. }) if faulty == index => {
+                        named += 1
+                    }
+                    found => assert_eq!(found.unwrap(), entries(index..index + 1, 1), "{place}"),
+                }
+            }
+        }
+    }
+    assert!(named > 0, "a damaged entry is no reason to refuse the log");
 }
 
 #[test]

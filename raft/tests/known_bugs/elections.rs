@@ -3,8 +3,7 @@
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader, PreCandidate};
 use tinykv_raft::confchange::{Change, Step};
 use tinykv_raft::{
-    Body, CampaignError, Entries, Entry, EntryId, Index, MemStorage, Membership, Message, NodeId,
-    Payload, Term, Vote,
+    Body, CampaignError, Entries, Entry, EntryId, Index, Message, NodeId, Payload, Term, Vote,
 };
 
 use crate::cluster::{Cluster, Member, granted, hard_state, log_of, stage_config, storage_of};
@@ -69,22 +68,6 @@ fn no_campaign_with_a_committed_change_unapplied() {
     assert_eq!(member.node.membership().ids(), [NodeId(1), NodeId(2)]);
 }
 
-/// Of two nodes one removed itself, committed that, and fell silent. The other has the change, but
-/// does not know that it is committed; the answer of the removed one tells.
-#[test]
-fn an_answer_teaches_a_committed_change() {
-    let mut storage = storage_of(&[1, 2], &[], hard_state(1, None, 0));
-    storage.append(&log_with(Change::simple(Step::Remove(NodeId(1)))));
-    let mut member = Member::new(stage_config(2), storage);
-    member.campaign();
-    let vote = Vote { granted: false, committed: EntryId::new(1, 1) };
-    member.hear(1, 2, Body::VoteResponse(vote));
-    assert_eq!(member.node.committed(), Index(1));
-    assert_eq!(member.node.membership().ids(), [NodeId(2)]);
-    member.campaign();
-    assert_eq!(member.node.role(), Leader);
-}
-
 /// A sole voter added a second one, and both lost power. The new one has the longer log, but takes itself for no voter.
 #[test]
 fn a_refused_candidate_teaches_a_committed_change() {
@@ -109,16 +92,6 @@ fn an_unknown_candidate_is_told_the_term() {
     let request = Body::RequestVote { last: EntryId::new(1, 5), transfer: false };
     let sent = member.hear(4, 5, request);
     assert_eq!(sent.iter().map(|it| (it.to, it.term)).collect::<Vec<_>>(), [(NodeId(4), Term(9))]);
-}
-
-/// A learner votes too: the candidate may know of its promotion before it does itself.
-#[test]
-fn a_learner_votes() {
-    let membership = Membership::of_voters([2, 3]).with_learners([1]);
-    let mut member = Member::new(stage_config(1), MemStorage::with_membership(membership));
-    let last = EntryId::new(1, 1);
-    let sent = member.hear(2, 2, Body::RequestVote { last, transfer: false });
-    assert_eq!(granted(&sent[0].body), Some(true));
 }
 
 /// A member that misses its leader does not believe in it any more: it would refuse the others that

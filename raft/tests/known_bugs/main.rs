@@ -1,7 +1,8 @@
 //! Bugs that other libraries have shipped, each as the smallest scenario that shows it.
 //!
 //! Each is in the list `raft/mutants.toml`: `make mutants ARGS='-p tinykv-raft'` demands that a test
-//! notices, and prints which; `make sim-raft-mutants` prints the seed with which the simulator does.
+//! notices, and prints which; `make sim-raft-mutants` prints the seed with which the simulator does. Scenarios
+//! that a learner must pass are in the suites of the stages instead.
 
 #[path = "../support/cluster.rs"]
 mod cluster;
@@ -12,5 +13,4 @@ mod leases_and_reads;
 mod membership;
 mod replication;
 mod restarts;
-mod snapshots;
 mod transfers;

@@ -34,17 +34,6 @@ fn a_leader_that_hands_over_has_no_lease() {
     assert_eq!(leader.reads.len(), 1, "a read was served without a quorum");
 }
 
-/// The election that a leader asks for is not held up by those who hear the leader.
-#[test]
-fn a_transfer_need_not_wait_for_the_lease() {
-    let mut cluster = with_lease();
-    cluster.member(1).node.transfer_leader(NodeId(2)).unwrap();
-    // The leader's own vote is not needed, only that of node 3.
-    cluster.settle();
-    assert_eq!(cluster.node(2).leader(), Some(NodeId(2)));
-    assert_eq!(cluster.node(3).leader(), Some(NodeId(2)));
-}
-
 /// The target lacks an entry when the transfer begins; it is told to campaign only when it has it.
 #[test]
 fn nobody_is_told_to_campaign_who_lacks_entries() {

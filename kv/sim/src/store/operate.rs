@@ -6,7 +6,7 @@ use node::{Node, Op, Outcome, Request};
 use proto::admin;
 use proto::peer::{Epoch, Peer, PeerBody, RegionId, StoreId};
 use proto::store::StoreMessage;
-use raftstore::{PeerChange, format};
+use raftstore::{PeerChange, Split, format};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
@@ -112,6 +112,13 @@ impl Store {
     pub fn campaign(&mut self, region: RegionId) {
         if let Node::Raft(raft) = &mut self.node {
             raft.store_mut().campaign(region);
+        }
+    }
+
+    /// Begins to split a region, if this store leads it.
+    pub fn split_region(&mut self, region: RegionId, split: &Split) {
+        if let Node::Raft(raft) = &mut self.node {
+            raft.store_mut().split(u64::MAX, region, split, self.deadline_ticks);
         }
     }
 
