@@ -14,7 +14,7 @@
 //! them beside the suite of the stage.
 //!
 //! `cargo course tidy` compares the lists with the source, so that a change of the source cannot leave
-//! a bug without its place.
+//! a bug without its place, and a bug in a learner's code cannot be left without a stage.
 
 mod list;
 mod page;
@@ -144,7 +144,7 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
         println!("your own tests catch {own} of {}", tried.len());
     }
     if options.book {
-        page::write(metadata, &tried, !options.names.is_empty())?;
+        page::write(metadata, &lists, &tried, !options.names.is_empty())?;
     }
     Ok(survived == 0 && red == 0)
 }
@@ -162,8 +162,8 @@ fn choose<'a>(metadata: &'a Metadata, lists: &'a Lists, options: &Options) -> Ve
             continue;
         };
         let is_named = |name: &String, bug: &Bug| {
-            let stage = bug.stage.as_ref().is_some_and(|stage| options.names.contains(stage));
-            options.names.is_empty() || stage || !options.book && options.names.contains(name)
+            let names = |it: &String| options.names.is_empty() || options.names.contains(it);
+            bug.stage.as_ref().is_some_and(names) || !options.book && names(name)
         };
         let bugs =
             list.bugs.iter().filter(|(name, bug)| bug.with == options.with && is_named(name, bug));

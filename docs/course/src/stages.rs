@@ -107,6 +107,11 @@ pub(crate) fn tested(metadata: &Metadata) -> Result<Tested> {
     Ok(Tested { tree, lists: solution.files, has_own: true })
 }
 
+/// Returns the part of a source file that a learner is given.
+pub(crate) fn given(source: &str) -> Result<String> {
+    Ok(markers::Marked::read(source)?.at(|_| false))
+}
+
 /// Lists the stages, and how much there is to write in each.
 pub(crate) fn list(metadata: &Metadata) -> Result<()> {
     let solution = Solution::read(metadata)?;

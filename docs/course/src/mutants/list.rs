@@ -9,6 +9,8 @@
 //! new = "false"
 //! ```
 //!
+//! A bug in code that a learner writes has a `stage`, or names a subject that no stage asks for: `beyond = "leases"`.
+//!
 //! `[designs.NAME]` is the same for a change that is no bug.
 //!
 //! A bug that takes several edits has `edits = [{ file = .., old = .., new = .. }]`, or a table
@@ -42,6 +44,8 @@ pub(crate) struct Bug {
     pub(crate) story: String,
     /// The stage of the course whose suite must notice; `None` if any test may.
     pub(crate) stage: Option<String>,
+    /// Its subject, if it is in code that a learner writes, but no stage asks for that subject.
+    pub(crate) beyond: Option<String>,
     /// The packages whose tests must notice; empty for the crate's own.
     pub(crate) suites: Vec<String>,
     /// The feature without which the code is not built; the suites are built with it too.
@@ -68,6 +72,7 @@ pub(crate) struct Edit {
 struct Table {
     story: String,
     stage: Option<String>,
+    beyond: Option<String>,
     #[serde(default)]
     suites: Vec<String>,
     with: Option<String>,
@@ -82,14 +87,15 @@ impl TryFrom<Table> for Bug {
     type Error = anyhow::Error;
 
     fn try_from(table: Table) -> Result<Bug> {
-        let Table { story, stage, suites, with, file, old, new, mut edits } = table;
+        let Table { story, stage, beyond, suites, with, file, old, new, mut edits } = table;
         match (file, old, new) {
             (Some(file), Some(old), Some(new)) => edits.push(Edit { file, old, new }),
             (None, None, None) => {}
             _ => bail!("`file`, `old` and `new` belong together"),
         }
         ensure!(!edits.is_empty(), "it changes nothing: give `file`, `old` and `new`");
-        Ok(Bug { story, stage, suites, with, edits })
+        ensure!(stage.is_none() || beyond.is_none(), "give `stage` or `beyond`, not both");
+        Ok(Bug { story, stage, beyond, suites, with, edits })
     }
 }
 

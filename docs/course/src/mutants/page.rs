@@ -6,7 +6,7 @@ use std::fs;
 
 use anyhow::{Context as _, Result};
 
-use super::Tried;
+use super::{Lists, Tried};
 use crate::workspace::Metadata;
 
 /// The page.
@@ -27,11 +27,20 @@ cargo course mutants 2ab
 This page is written by `cargo course mutants --book`, which takes the tests anew.
 ";
 
+/// The heading after the tables of the stages.
+const BEYOND: &str = "\n## What no stage asks for\n";
+
 /// Writes the page. With `keeps_others`, stages of which no bug was tried stay as they are.
-pub(super) fn write(metadata: &Metadata, tried: &[Tried], keeps_others: bool) -> Result<()> {
+pub(super) fn write(
+    metadata: &Metadata,
+    lists: &Lists,
+    tried: &[Tried],
+    keeps_others: bool,
+) -> Result<()> {
     let file = metadata.workspace_root.join(PAGE);
     let old = if keeps_others { fs::read_to_string(&file).context(PAGE)? } else { String::new() };
-    fs::write(&file, page(&old, tried)).context(PAGE)?;
+    let old = old.split(BEYOND).next().unwrap_or_default();
+    fs::write(&file, page(old, tried) + &beyond(lists)).context(PAGE)?;
     println!("{PAGE}: {} bugs", tried.len());
     Ok(())
 }
@@ -59,6 +68,25 @@ fn section(stage: &str, tried: &[Tried]) -> String {
         let test = it.verdict.strip_prefix("caught by ").and_then(|it| it.split_once(' '));
         let test = test.map_or("nothing".to_owned(), |(_, test)| format!("`{test}`"));
         let _ = writeln!(section, "| {} `{}` | {} | {test} |", it.package, it.name, it.bug.story);
+    }
+    section
+}
+
+/// Returns the section of the bugs in a learner's code that are beyond the course.
+fn beyond(lists: &Lists) -> String {
+    let mut subjects: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+    for (name, bug) in lists.all.iter().flat_map(|(_, list)| &list.bugs) {
+        if let Some(subject) = &bug.beyond {
+            subjects.entry(subject).or_default().push(format!("`{name}`"));
+        }
+    }
+    let mut section = format!(
+        "{BEYOND}\nThe solution does more in some functions than their stage demands. These are the known bugs there.\n\
+         The suite of a stage need not notice them; `make mutants` tries them on the solution's other tests.\n\n\
+         | subject | bugs |\n|---|---|\n"
+    );
+    for (subject, names) in subjects {
+        let _ = writeln!(section, "| {subject} | {} |", names.join(", "));
     }
     section
 }

@@ -12,6 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::list::{FILE, List};
 use super::weave::{Fault, Replacement, weave};
 use crate::files::{self, Files};
+use crate::stages;
 use crate::workspace::{Metadata, cargo};
 
 /// All lists of the workspace.
@@ -23,7 +24,7 @@ pub(crate) struct Lists {
     folders: Vec<PathBuf>,
 }
 
-/// A bug that cannot be woven in.
+/// A bug that does not fit the source.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Misfit {
     /// The list.
@@ -92,6 +93,31 @@ impl Lists {
             }
         }
         if misfits.is_empty() { Ok(woven) } else { Err(misfits) }
+    }
+
+    /// Finds the bugs that a learner can write, and that no stage's suite has to notice. The bugs must fit the tree.
+    pub(crate) fn without_stage(&self, tree: &Files) -> Result<Vec<Misfit>> {
+        let mut given = BTreeMap::new();
+        let mut misfits = Vec::new();
+        for ((_, list), folder) in self.all.iter().zip(&self.folders) {
+            let bugs = list.bugs.iter().filter(|(_, it)| it.stage.is_none() && it.beyond.is_none());
+            for (bug, edit) in bugs.flat_map(|(bug, it)| it.edits.iter().map(move |it| (bug, it))) {
+                let file = folder.join(&edit.file);
+                if !given.contains_key(&file) {
+                    given.insert(file.clone(), stages::given(std::str::from_utf8(&tree[&file])?)?);
+                }
+                if !given[&file].contains(edit.old.trim()) {
+                    let what = "a learner writes its code: name the `stage` whose suite notices it, or the \
+                        subject `beyond` the course that it is about";
+                    misfits.push(Misfit {
+                        list: folder.join(FILE),
+                        bug: bug.clone(),
+                        what: what.into(),
+                    });
+                }
+            }
+        }
+        Ok(misfits)
     }
 }
 
@@ -167,6 +193,19 @@ mod tests {
         let woven = lists(&[ONE]).weave(&tree).unwrap();
         assert_eq!(woven.len(), 1);
         assert!(woven[Path::new("0/src/x.rs")].contains("it == \"a\""), "{woven:?}");
+    }
+
+    #[test]
+    fn a_bug_that_a_learner_can_write_needs_a_stage() {
+        let count = |list: &str, source: &str| {
+            let tree = Files::from([("0/src/x.rs".into(), source.into())]);
+            lists(&[list]).without_stage(&tree).unwrap().len()
+        };
+        let stub = "fn f() {\n    // stage 1a\n    g(b);\n}\n";
+        assert_eq!(count(ONE, stub), 1);
+        assert_eq!(count(ONE, "fn f() {\n    g(b);\n}\n"), 0);
+        assert_eq!(count(&format!("{ONE}stage = \"1a\""), stub), 0);
+        assert_eq!(count(&format!("{ONE}beyond = \"leases\""), stub), 0);
     }
 
     #[test]

@@ -17,10 +17,13 @@ pub(super) fn check(metadata: &Metadata, tree: &Files) -> Result<Vec<Finding>> {
         let manifest = folder.join("Cargo.toml");
         findings.extend(versions(&manifest, text(tree, &manifest)?)?);
     }
-    if let Err(misfits) = Lists::read(metadata, tree)?.weave(tree) {
-        for it in &misfits {
-            findings.push(misfit(text(tree, &it.list)?, it));
-        }
+    let lists = Lists::read(metadata, tree)?;
+    let misfits = match lists.weave(tree) {
+        Ok(_) => lists.without_stage(tree)?,
+        Err(misfits) => misfits,
+    };
+    for it in &misfits {
+        findings.push(misfit(text(tree, &it.list)?, it));
     }
     Ok(findings)
 }
