@@ -373,10 +373,13 @@ impl Process for Store {
     }
 
     fn log_entries(&self) -> u64 {
-        let Some(store) = self.regions() else { return 0 };
+        let (Some(store), Some(wal)) = (self.regions(), &self.disk.wal) else { return 0 };
         let lens = store.regions().filter_map(|region| {
-            let status = store.status(region)?;
-            Some(status.applied.index.0.saturating_sub(status.truncated.index.0))
+            // A snapshot is applied before the log is replaced, so its entries count only if the wal has them.
+            let (status, group) = (store.status(region)?, raftstore::format::group(region));
+            let first = wal.reader().first_index(group)?.max(status.truncated.index.0 + 1);
+            let last = wal.reader().last_index(group)?.min(status.applied.index.0);
+            Some((last + 1).saturating_sub(first))
         });
         lens.max().unwrap_or(0)
     }
