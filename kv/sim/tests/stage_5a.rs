@@ -202,10 +202,12 @@ fn a_broken_link_kills_nobody() {
     }
 }
 
+/// A suspect is told once in each period of probes, and one such round trip in five is lost. With eight periods to
+/// refute, a living store is practically never declared dead; with the two of the other tests it sometimes is.
 #[test]
 fn lost_messages_kill_nobody() {
     for seed in seeds(5) {
-        let mut world = World::new(seed, 5);
+        let mut world = World::with(seed, 5, |it| it.suspicion_ticks = 4 * it.probe_ticks);
         world.network.conditions = Conditions { loss: 100, twice: 50, ..Conditions::GOOD };
         for _ in 0..600 {
             world.pass(TICK);
