@@ -1,8 +1,10 @@
 //! Runs a stage's suite with many seeds, on the tests as they were given.
 
+use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use rayon::prelude::*;
 
@@ -15,14 +17,20 @@ use crate::workspace::Metadata;
 /// Failing seeds that are printed.
 const FAILURES_MAX: usize = 10;
 
+/// Seeds between two lines of progress.
+const PROGRESS_SEEDS: u64 = 250;
+
 /// What to run, and how often.
 #[derive(Debug, Args)]
 pub(crate) struct CheckOptions {
     /// The stage, as in 2ab
     stage: String,
-    /// Run it with the seeds 0, 1, .. up to this many
+    /// Run it with this many seeds
     #[arg(long, default_value_t = 100, value_name = "N")]
     seeds: u64,
+    /// The first seed; the others count up from it
+    #[arg(long, default_value_t = 0, value_name = "SEED")]
+    first: u64,
     /// Build with optimisations: worth it for many seeds
     #[arg(long)]
     release: bool,
@@ -30,6 +38,7 @@ pub(crate) struct CheckOptions {
 
 /// Runs the suite of a stage with many seeds; true if all pass.
 pub(crate) fn run(metadata: &Metadata, options: &CheckOptions) -> Result<bool> {
+    let end = options.first.checked_add(options.seeds).context("--first is too large")?;
     let solution = Solution::read(metadata)?;
     let mut tree = files::read(&metadata.workspace_root)?;
     let changed = give_back_tests(&solution, &mut tree);
@@ -48,7 +57,7 @@ pub(crate) fn run(metadata: &Metadata, options: &CheckOptions) -> Result<bool> {
     built.complaints.iter().for_each(|complaint| print!("{complaint}"));
     ensure!(built.is_good, "it does not compile");
 
-    let failed = search(&built.programs, options.seeds)?;
+    let failed = search(&built.programs, options.first..end)?;
     let passed = options.seeds - failed.len() as u64;
     println!("{}: {passed} of {} seeds pass", stage.name, options.seeds);
     for (seed, test, why) in failed.iter().take(FAILURES_MAX) {
@@ -78,16 +87,32 @@ fn give_back_tests(solution: &Solution, tree: &mut Files) -> Vec<PathBuf> {
 }
 
 /// Runs the programs with each seed, on all cores; returns the seeds that fail, and the first test that
-/// does.
-fn search(programs: &[Program], seeds: u64) -> Result<Vec<(u64, String, String)>> {
-    let seeds = (0..seeds).into_par_iter();
-    seeds.filter_map(|seed| first_failure(programs, seed).transpose()).collect()
+/// does. A search may take hours, so it takes the seeds in order, and reports progress and failures as it goes.
+fn search(programs: &[Program], seeds: Range<u64>) -> Result<Vec<(u64, String, String)>> {
+    let (tried, failures) = (AtomicU64::new(0), AtomicU64::new(0));
+    let try_seed = |seed| {
+        let failure = first_failure(programs, seed).transpose();
+        if let Some(Ok((_, test, _))) = &failure
+            && failures.fetch_add(1, Ordering::Relaxed) < FAILURES_MAX as u64
+        {
+            println!("seed {seed} fails in {test}");
+        }
+        let tried = tried.fetch_add(1, Ordering::Relaxed) + 1;
+        if tried % PROGRESS_SEEDS == 0 {
+            println!("{tried} seeds tried, {} fail", failures.load(Ordering::Relaxed));
+        }
+        failure
+    };
+    let mut failed: Vec<_> = seeds.par_bridge().filter_map(try_seed).collect::<Result<_>>()?;
+    failed.sort();
+    Ok(failed)
 }
 
 fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(u64, String, String)>> {
     let text = seed.to_string();
     for program in programs {
-        let variables = [("SEED", &*text)];
+        // The seeds keep all cores busy already.
+        let variables = [("SEED", &*text), ("RUST_TEST_THREADS", "1")];
         if suite::passes(program, &variables)? {
             continue;
         }
