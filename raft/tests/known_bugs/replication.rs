@@ -1,7 +1,7 @@
 //! Entries, acknowledgements and the commit index.
 
 use bytes::Bytes;
-use tinykv_raft::{Body, Entries, EntryId, Index, Message, NodeId, Term};
+use tinykv_raft::{Body, Entries, EntryId, Index, Message, NodeId, ProgressState, Term};
 
 use crate::cluster::{Cluster, Member, hard_state, log_of, stage_config, storage_of};
 
@@ -30,6 +30,23 @@ fn a_divergent_tail_is_found_in_few_probes() {
     let is_refusal = |body: &Body| matches!(body, Body::AppendRejected { .. });
     let refusals = cluster.seen.iter().filter(|message| is_refusal(&message.body)).count();
     assert!((1..=3).contains(&refusals), "{refusals} refusals");
+}
+
+/// The answer to a snapshot tells where the follower's log ends, so no probe is needed after it.
+#[test]
+fn a_restored_follower_is_not_probed() {
+    let mut cluster = Cluster::of(3);
+    let state = |cluster: &Cluster| cluster.node(1).status().progress[2].state;
+    cluster.campaign(1);
+    cluster.isolate(3);
+    cluster.propose(1, "x");
+    cluster.compact(1);
+    cluster.recover();
+    cluster.ignore(|body| matches!(body, Body::Snapshot(_)));
+    cluster.heartbeat(1);
+    assert_eq!(state(&cluster), ProgressState::Snapshot(Index(2)));
+    cluster.send(3, 1, 1, Body::AppendAccepted { index: Index(2) });
+    assert_eq!(state(&cluster), ProgressState::Replicate);
 }
 
 /// A late append whose entries are all there cuts nothing off.

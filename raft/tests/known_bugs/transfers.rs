@@ -34,6 +34,15 @@ fn a_leader_that_hands_over_has_no_lease() {
     assert_eq!(leader.reads.len(), 1, "a read was served without a quorum");
 }
 
+/// The election that a leader asks for is not held up by the lease that the followers have granted.
+#[test]
+fn a_transfer_overrides_a_standing_lease() {
+    let mut cluster = with_lease();
+    cluster.member(1).node.transfer_leader(NodeId(2)).unwrap();
+    cluster.settle();
+    assert_eq!([2, 3].map(|id| cluster.node(id).leader()), [Some(NodeId(2)); 2]);
+}
+
 /// The target lacks an entry when the transfer begins; it is told to campaign only when it has it.
 #[test]
 fn nobody_is_told_to_campaign_who_lacks_entries() {
