@@ -16,7 +16,7 @@ WITH_ROCKSDB = { test -n "$$LIBCLANG_PATH" || ldconfig -p | grep -Eq 'libclang(-
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
 	@$(foreach stage,$(STAGES),printf '  %-16s %s\n' 'project$(stage)' \
-	  "$$(sed -n '1s|^//! *||p' $(firstword $(filter %/stage_$(stage).rs,$(STAGE_FILES))))";)
+	  "$$(sed -n '1s|^[^:]*: *||p' $(firstword $(filter %/stage_$(stage).rs,$(STAGE_FILES))))";)
 	@$(foreach group,$(GROUPS_HERE),printf '  %-16s %s\n' 'project$(group)' 'stages $(filter-out $(group),$(filter $(group)%,$(STAGES)))';)
 
 run: ## build and start a store in ./data (ENGINE=lsm|memory|rocksdb, ARGS='--sync interval' and the like)

@@ -10,7 +10,7 @@ ARGS ?=
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
 	@$(foreach stage,$(STAGES),printf '  %-12s %s\n' 'project$(stage)' \
-	  "$$(sed -n '1s|^//! *||p' $(firstword $(filter %/stage_$(stage).rs,$(STAGE_FILES))))";)
+	  "$$(sed -n '1s|^[^:]*: *||p' $(firstword $(filter %/stage_$(stage).rs,$(STAGE_FILES))))";)
 
 progress: ## run all suites, and say how far you are
 	$(CARGO) course progress

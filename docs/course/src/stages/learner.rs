@@ -91,6 +91,9 @@ fn learners_file(file: &Path, bytes: &[u8], at: Option<&str>) -> Result<Option<V
     if LEFT_OUT.iter().any(|it| file.starts_with(it)) || is_about_the_solution(file) {
         return Ok(None);
     }
+    if file.ends_with("Cargo.toml") {
+        return Ok(Some(without_tests(std::str::from_utf8(bytes)?).into_bytes()));
+    }
     if !is_source(file) {
         return Ok(Some(bytes.to_vec()));
     }
@@ -107,4 +110,30 @@ fn is_about_the_solution(file: &Path) -> bool {
     let is_test = has("tests") || file.ends_with("tests.rs");
     let is_shared = has("support") || file.ends_with("support.rs");
     file.ends_with("mutants.toml") || is_test && !is_shared && stage_of_suite(file).is_none()
+}
+
+/// Returns a manifest without its `[[test]]` tables and their comments. A learner's tree lacks those files, so
+/// `cargo test` would fail; the suites of stages need no table.
+fn without_tests(manifest: &str) -> String {
+    let is_kept = |paragraph: &&str| !paragraph.lines().any(|line| line == "[[test]]");
+    manifest.split_inclusive("\n\n").filter(is_kept).collect::<String>().trim_end().to_owned()
+        + "\n"
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::learners_file;
+
+    #[test]
+    fn a_manifest_names_no_test_that_is_left_out() {
+        let (package, test) =
+            ("[package]\nname = \"a\"\n", "# Why.\n[[test]]\npath = \"tests/b.rs\"\n");
+        let given =
+            |file: &str, text: &str| learners_file(Path::new(file), text.as_bytes(), None).unwrap();
+        assert_eq!(given("a/tests/b.rs", ""), None);
+        assert_eq!(given("a/Cargo.toml", &format!("{package}\n{test}")), Some(package.into()));
+        assert_eq!(given("a/Cargo.toml", &format!("{test}\n{package}")), Some(package.into()));
+    }
 }
