@@ -10,7 +10,8 @@ use bytes::Bytes;
 use cluster::{Cluster, Member, commands, hard_state, log_of, stage_config, storage_of};
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
 use tinykv_raft::{
-    Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, Ready, Term, Vote,
+    Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, ProposeError,
+    Proposed, Ready, Term, Vote,
 };
 
 const VOTERS: [u64; 3] = [1, 2, 3];
@@ -599,4 +600,29 @@ fn a_proposal_succeeds_only_by_the_entry_of_its_term() {
     assert_eq!(proposed.outcome(EntryId::new(1, 1)), None, "an earlier entry decides nothing");
     assert_eq!(proposed.outcome(EntryId::new(1, 2)), Some(true));
     assert_eq!(proposed.outcome(EntryId::new(2, 2)), Some(false), "another leader wrote that one");
+}
+
+/// A follower returns the leader's id, or forwards if configured to (section 8).
+#[test]
+fn a_follower_names_the_leader() {
+    let mut cluster = Cluster::configured(3, |config| config.forward_proposals = false);
+    let propose = |cluster: &mut Cluster| cluster.member(2).node.propose(Bytes::from_static(b"x"));
+    assert_eq!(propose(&mut cluster), Err(ProposeError::NoLeader));
+    cluster.campaign(1);
+    let leader = NodeId(1);
+    assert_eq!(propose(&mut cluster), Err(ProposeError::NotLeader { leader }));
+
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    assert_eq!(propose(&mut cluster), Ok(Proposed::Forwarded { leader }));
+    cluster.settle();
+    assert_eq!(cluster.member(1).applied, ["x"]);
+}
+
+/// A seed replays a run only if nothing else decides it, such as the order of a `HashMap`.
+#[test]
+fn the_same_inputs_give_the_same_messages() {
+    let run = || propose(&mut leader_of(5), b"x");
+    let first = run();
+    (0..20).for_each(|_| assert_eq!(run(), first));
 }

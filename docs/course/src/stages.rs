@@ -14,7 +14,7 @@ mod solution;
 mod suite;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
 
@@ -107,9 +107,10 @@ pub(crate) fn tested(metadata: &Metadata) -> Result<Tested> {
     Ok(Tested { tree, lists: solution.files, has_own: true })
 }
 
-/// Returns the part of a source file that a learner is given.
-pub(crate) fn given(source: &str) -> Result<String> {
-    Ok(markers::Marked::read(source)?.at(|_| false))
+/// Returns the part of each source file that a learner is given.
+pub(crate) fn given(tree: &Files) -> Result<BTreeMap<PathBuf, String>> {
+    let given = |(file, marked): (&Path, markers::Marked<'_>)| (file.into(), marked.at(|_| false));
+    solution::marked(tree).map(|marked| marked.map(given)).collect()
 }
 
 /// Lists the stages, and how much there is to write in each.
@@ -132,7 +133,7 @@ pub(crate) fn list(metadata: &Metadata) -> Result<()> {
     Ok(())
 }
 
-/// Checks the markers and the hints of a tree.
+/// Checks the markers of a tree, and that its chapters and hints agree with them.
 pub(crate) fn tidy(tree: &Files) -> Result<Vec<Finding>> {
     let stages = solution::stages(tree);
     let mut findings = Vec::new();
@@ -143,6 +144,19 @@ pub(crate) fn tidy(tree: &Files) -> Result<Vec<Finding>> {
             let what = format!("a marker names the stage `{name}`, which has no suite");
             Finding::new(file, 0, what)
         }));
+        for stage in &stages {
+            let Some(page) = progress::page(tree, &stage.name) else { continue };
+            let text = String::from_utf8_lossy(&tree[page]);
+            let changed: BTreeSet<&str> = marked.changed(&stage.name).collect();
+            let untold = changed.into_iter().filter(|name| !text.contains(&format!("`{name}`")));
+            findings.extend(untold.map(|name| {
+                Finding::new(
+                    page,
+                    0,
+                    format!("the stage changes `{name}`, which is no stub: name it"),
+                )
+            }));
+        }
     }
     findings.extend(hint::tidy(tree, &stages)?);
     Ok(findings)

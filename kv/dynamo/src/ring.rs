@@ -90,7 +90,7 @@ pub(crate) fn holders(
     partition: u16,
     is_alive: impl Fn(StoreId) -> bool,
 ) -> Vec<StoreId> {
-    // stage 5a
+    // stage 5b
     let copies = ring.replicas[usize::from(partition)].len();
     let mut holders: Vec<StoreId> = Vec::with_capacity(copies);
     for store in clockwise(ring, partition) {

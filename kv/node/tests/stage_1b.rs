@@ -12,7 +12,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Cf, Direction, Durability, Engine, Memory, Range, bitcask};
 use solo::Store;
-use tinykv_node::{Chunk, Expiry, Read, Report, Request, Response, Scan, Time, Write};
+use tinykv_node::format::KEY_BYTES_MAX;
+use tinykv_node::{
+    Chunk, Condition, Expiry, Failure, Read, Report, Request, Response, Scan, Time, When, Write,
+};
 
 const NOW: Time = Time(1_000_000);
 
@@ -185,6 +188,88 @@ fn a_key_is_missing_once_it_has_expired() {
         store.now = Time(NOW.0 + 11);
         assert_eq!(store.get(Cf::Default, "1"), None);
         assert_eq!(store.scan(10), []);
+    });
+}
+
+#[test]
+fn many_keys_are_put_all_or_none() {
+    on_each_engine(|store| {
+        let put = |keys: [&str; 2]| {
+            let pairs = keys.map(|key| (bytes(key), bytes(&format!("233-{key}")))).into();
+            Write::PutMany { cf: Cf::Default, pairs, expiry: Expiry::Never }
+        };
+        assert_eq!(store.run(put(["1", "2"])), Response::Done);
+        let refused = store.run(put(["3", &"4".repeat(KEY_BYTES_MAX + 1)]));
+        assert!(matches!(refused, Response::Failed(Failure::KeyTooLong { .. })), "{refused:?}");
+        assert_eq!(store.scan(10), pairs(&[1, 2]));
+    });
+}
+
+/// Both clients want to replace the same value, and the engine gets their writes in one batch.
+#[test]
+fn a_compare_and_swap_sees_the_writes_of_its_group() {
+    on_each_engine(|store| {
+        store.put(Cf::Default, "1", "old");
+        let swap = |value: &str| {
+            let (key, value, condition) =
+                (bytes("1"), bytes(value), Condition::Equals(bytes("old")));
+            vec![
+                Write::PutIf { cf: Cf::Default, key, value, expiry: Expiry::Never, condition }
+                    .into(),
+            ]
+        };
+        let found = |stored, value| [Response::Stored { stored, previous: Some(bytes(value)) }];
+        let responses = store.group(vec![swap("first"), swap("second")]);
+        assert_eq!(responses, [found(true, "old"), found(false, "first")]);
+        assert_eq!(store.get(Cf::Default, "1").as_deref(), Some("first"));
+    });
+}
+
+#[test]
+fn a_deleted_range_keeps_its_end() {
+    on_each_engine(|store| {
+        for n in [1, 2, 3, 4, 5] {
+            store.put(Cf::Default, &n.to_string(), &format!("233-{n}"));
+        }
+        let delete = |start: &str, end: Option<&str>| Write::DeleteRange {
+            cf: Cf::Default,
+            start: bytes(start),
+            end: end.map(bytes),
+        };
+        assert_eq!(store.run(delete("2", Some("4"))), Response::Done);
+        assert_eq!(store.scan(10), pairs(&[1, 4, 5]));
+        assert_eq!(store.run(delete("4", None)), Response::Done);
+        assert_eq!(store.scan(10), pairs(&[1]));
+    });
+}
+
+#[test]
+fn a_sum_that_fails_changes_nothing() {
+    on_each_engine(|store| {
+        let add = |key: &str, delta| Write::Add { cf: Cf::Default, key: bytes(key), delta };
+        assert_eq!(store.run(add("1", 5)), Response::Integer(5));
+        assert_eq!(store.run(add("1", -2)), Response::Integer(3));
+        assert_eq!(store.run(add("1", i64::MAX)), Response::Failed(Failure::Overflow));
+        assert_eq!(store.get(Cf::Default, "1").as_deref(), Some("3"));
+        store.put(Cf::Default, "2", "text");
+        assert_eq!(store.run(add("2", 1)), Response::Failed(Failure::NotInteger));
+    });
+}
+
+#[test]
+fn an_append_keeps_the_expiry_that_was_set() {
+    on_each_engine(|store| {
+        let (cf, key) = (Cf::Default, bytes("1"));
+        let append = |tail| Write::Append { cf, key: key.clone(), tail: bytes(tail) };
+        let (expiry, when) = (Expiry::After(10), When::default());
+        let expire = || Write::SetExpiry { cf, key: key.clone(), expiry, when };
+        assert_eq!(store.run(expire()), Response::Changed(false), "there is no such key");
+        assert_eq!(store.run(append("23")), Response::Count(2));
+        assert_eq!(store.run(expire()), Response::Changed(true));
+        assert_eq!(store.run(append("3-1")), Response::Count(5));
+        assert_eq!(store.scan(10), pairs(&[1]));
+        store.now = Time(NOW.0 + 11);
+        assert_eq!(store.get(cf, "1"), None);
     });
 }
 

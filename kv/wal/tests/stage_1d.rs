@@ -168,7 +168,7 @@ fn what_was_acknowledged_survives_every_crash() {
     }
 }
 
-/// A sync covers all writes before it, also those in the previous segment.
+/// A sync covers all writes before it, also those in the previous segment (raft-engine 219).
 #[test]
 fn a_segment_is_durable_before_the_next_one_is() {
     let memory = MemFs::new();
@@ -185,7 +185,7 @@ fn a_segment_is_durable_before_the_next_one_is() {
         next += 4;
     }
     wal.sync().unwrap();
-    for seed in 0..20 {
+    for seed in 0..200 {
         let wal = open(&memory.crash(&mut Seeded::new(seed)));
         assert_eq!(wal.fetch(GroupId(1), 1..next, u64::MAX).unwrap(), entries(1..next, 1));
     }
@@ -237,6 +237,25 @@ fn the_durable_position_is_reported() {
     assert_eq!(wal.synced_lsn(), durable);
     assert_eq!(wal.sync().unwrap(), written);
     assert_eq!(wal.synced_lsn(), written);
+}
+
+#[test]
+fn a_position_is_synced_only_if_it_is_not_durable_yet() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    let mut batch = LogBatch::new();
+    batch.append(GroupId(1), &entries(1..2, 1)).unwrap();
+    let written = wal.write(batch, Durability::Deferred).unwrap();
+    assert_eq!(wal.sync_to(written).unwrap(), written);
+    assert_eq!(wal.synced_lsn(), written);
+    assert!(matches!(wal.sync_to(written.next()), Err(Error::NotWritten { .. })));
+
+    let mut batch = LogBatch::new();
+    batch.append(GroupId(1), &entries(2..3, 1)).unwrap();
+    wal.write(batch, Durability::Deferred).unwrap();
+    let operations = fs.operations();
+    assert_eq!(wal.sync_to(written).unwrap(), written);
+    assert_eq!(fs.operations(), operations, "the disk is left alone");
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use super::list::{FILE, List};
+use super::list::{Edit, FILE, List};
 use super::weave::{Fault, Replacement, weave};
 use crate::files::{self, Files};
 use crate::stages;
@@ -97,24 +97,22 @@ impl Lists {
 
     /// Finds the bugs that a learner can write, and that no stage's suite has to notice. The bugs must fit the tree.
     pub(crate) fn without_stage(&self, tree: &Files) -> Result<Vec<Misfit>> {
-        let mut given = BTreeMap::new();
+        let given = stages::given(tree)?;
         let mut misfits = Vec::new();
         for ((_, list), folder) in self.all.iter().zip(&self.folders) {
+            let is_given = |edit: &Edit| {
+                let text = given.get(&folder.join(&edit.file));
+                text.is_none_or(|text| text.contains(edit.old.trim()))
+            };
             let bugs = list.bugs.iter().filter(|(_, it)| it.stage.is_none() && it.beyond.is_none());
-            for (bug, edit) in bugs.flat_map(|(bug, it)| it.edits.iter().map(move |it| (bug, it))) {
-                let file = folder.join(&edit.file);
-                if !given.contains_key(&file) {
-                    given.insert(file.clone(), stages::given(std::str::from_utf8(&tree[&file])?)?);
-                }
-                if !given[&file].contains(edit.old.trim()) {
-                    let what = "a learner writes its code: name the `stage` whose suite notices it, or the \
-                        subject `beyond` the course that it is about";
-                    misfits.push(Misfit {
-                        list: folder.join(FILE),
-                        bug: bug.clone(),
-                        what: what.into(),
-                    });
-                }
+            for (bug, _) in bugs.filter(|(_, it)| !it.edits.iter().all(is_given)) {
+                let what = "a learner writes its code: name the `stage` whose suite notices it, or the \
+                    subject `beyond` the course that it is about";
+                misfits.push(Misfit {
+                    list: folder.join(FILE),
+                    bug: bug.clone(),
+                    what: what.into(),
+                });
             }
         }
         Ok(misfits)

@@ -6,26 +6,36 @@
 //! - pass every test of the stages that are done;
 //! - fail every single test of the stages to come, by a stub and by nothing else: a test that passes
 //!   there would ask for nothing, and one that fails otherwise would say the wrong thing.
+//!
+//! And each suite must reach every stub of its stage. Otherwise a learner passes with code left to write, and meets
+//! it in a later stage.
 
 use std::path::PathBuf;
 use std::time::Instant;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 
 use super::learner;
 use super::solution::{Solution, Stage};
-use super::suite::{self, Outcome, Place};
-use crate::files;
+use super::suite::{self, Built, Outcome, Place, Todo};
+use crate::files::{self, Files};
+use crate::programs::Program;
 use crate::workspace::{Metadata, Package};
 
 /// The name of the tree in which no stage is done.
 const START: &str = "start";
 
+/// The name of the tree in which the code of each stub records that it has run.
+const STUBS: &str = "stubs";
+
+/// The environment variable with the folder for these records: an empty file for each stub, named by its number.
+const RECORDS: &str = "TINYKV_STUBS";
+
 /// Which trees to try.
 #[derive(Debug, Args)]
 pub(crate) struct GateOptions {
-    /// Trees after these stages, as in `start 1a 2c`; all if none is named
+    /// Trees after these stages, as in `start 1a 2c`, or `stubs` to see that the suites reach them all; all if none is named
     stages: Vec<String>,
     /// Only the suites of these packages, as in `-p tinykv-txn`
     #[arg(short, long)]
@@ -43,14 +53,15 @@ pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
     let all = std::iter::once(START).chain(solution.stages.iter().map(|stage| &*stage.name));
     let mut chosen: Vec<&str> = options.stages.iter().map(|name| &**name).collect();
     if chosen.is_empty() {
-        chosen = all.collect();
+        chosen = all.chain([STUBS]).collect();
     }
     for name in chosen {
-        let at = match name {
-            START => None,
-            name => Some(&*solution.stage(name)?.name),
+        let try_at = |at| try_tree(metadata, &solution, at, &suites, options.compile);
+        is_good &= match name {
+            START => try_at(None)?,
+            STUBS => options.compile || try_stubs(metadata, &solution, &suites)?,
+            name => try_at(Some(&solution.stage(name)?.name))?,
         };
-        is_good &= try_tree(metadata, &solution, at, &suites, options.compile)?;
     }
     Ok(is_good)
 }
@@ -76,21 +87,13 @@ fn try_tree(
 ) -> Result<bool> {
     let started = Instant::now();
     let name = at.unwrap_or(START);
-    let root = metadata.target_directory.join("course");
-    files::write(&root, &learner::tree(solution, at)?)?;
-    let place = Place { metadata, root: &root, built: &metadata.target_directory };
-    let suites: Vec<&Stage> = suites.iter().collect();
-    let built = if compile { place.check(&suites)? } else { place.build(&suites, &[])? };
-    if !built.complaints.is_empty() {
-        built.complaints.iter().for_each(|complaint| print!("{complaint}"));
-        println!("{name}: {} complaints of the compiler", built.complaints.len());
-    }
+    let built = build(metadata, name, &learner::tree(solution, at)?, suites, compile)?;
     if compile || !built.is_good {
         return Ok(built.is_good && built.complaints.is_empty());
     }
     let (mut passed, mut stopped, mut wrong) = (0, 0, 0);
     for program in &built.programs {
-        let stage = program.name.trim_start_matches("stage_");
+        let stage = stage_of(program);
         let is_done = at.is_some_and(|at| stage <= at);
         for test in suite::run(program, &[])? {
             let test_name = format!("{name}: {} {stage} {}", test.package, test.name);
@@ -113,4 +116,86 @@ fn try_tree(
         started.elapsed().as_secs()
     );
     Ok(wrong == 0 && built.complaints.is_empty())
+}
+
+/// Runs each suite on the solution, and reports the stubs of its stage whose code has not run.
+fn try_stubs(metadata: &Metadata, solution: &Solution, suites: &[Stage]) -> Result<bool> {
+    let started = Instant::now();
+    let (tree, stubs) = traced(solution)?;
+    let built = build(metadata, STUBS, &tree, suites, false)?;
+    if !built.is_good {
+        return Ok(false);
+    }
+    let (mut reached, mut wrong) = (0, 0);
+    // With only a part of a suite, nothing can be said about its stage.
+    for stage in suites.iter().filter(|it| solution.stages.contains(it)) {
+        let records = tempfile::tempdir()?;
+        let folder = records.path().to_string_lossy();
+        for program in built.programs.iter().filter(|it| stage_of(it) == stage.name) {
+            let passes = suite::passes(program, &[(RECORDS, &folder)])?;
+            ensure!(passes, "the suite of {} fails in {}", stage.name, program.package);
+        }
+        for (number, stub) in stubs.iter().enumerate().filter(|(_, it)| it.stage == stage.name) {
+            if records.path().join(number.to_string()).exists() {
+                reached += 1;
+            } else {
+                println!(
+                    "{STUBS}: the suite of {} never runs {}, at {}",
+                    stub.stage, stub.name, stub.at
+                );
+                wrong += 1;
+            }
+        }
+    }
+    let seconds = started.elapsed().as_secs();
+    println!(
+        "{STUBS}: {reached} are reached by the suite of their stage, {wrong} are not, {seconds} s"
+    );
+    Ok(wrong == 0)
+}
+
+/// Returns the tree after the last stage, with a statement that records each stub, and the stubs by number.
+fn traced(solution: &Solution) -> Result<(Files, Vec<Todo>)> {
+    let mut stubs = Vec::new();
+    let mut traced = solution.clone();
+    for marked in solution.marked() {
+        let (file, marked) = marked?;
+        let text = marked.traced(|stage, name, line| {
+            let number = stubs.len();
+            let at = format!("{}:{line}", file.display());
+            stubs.push(Todo { stage: stage.to_owned(), name: name.to_owned(), at });
+            format!(
+                "{{ static ONCE: ::std::sync::Once = ::std::sync::Once::new(); ONCE.call_once(|| \
+                 ::std::fs::write(::std::env::var({RECORDS:?}).unwrap() + \"/{number}\", []).unwrap()); }}"
+            )
+        });
+        traced.files.insert(file.to_path_buf(), text.into_bytes());
+    }
+    let last = solution.stages.last().map(|stage| &*stage.name);
+    Ok((learner::tree(&traced, last)?, stubs))
+}
+
+/// Writes a tree and builds its suites, or only checks that they `compile`. Prints what the compiler complains of.
+fn build(
+    metadata: &Metadata,
+    name: &str,
+    tree: &Files,
+    suites: &[Stage],
+    compile: bool,
+) -> Result<Built> {
+    let root = metadata.target_directory.join("course");
+    files::write(&root, tree)?;
+    let place = Place { metadata, root: &root, built: &metadata.target_directory };
+    let suites: Vec<&Stage> = suites.iter().collect();
+    let built = if compile { place.check(&suites)? } else { place.build(&suites, &[])? };
+    if !built.complaints.is_empty() {
+        built.complaints.iter().for_each(|complaint| print!("{complaint}"));
+        println!("{name}: {} complaints of the compiler", built.complaints.len());
+    }
+    Ok(built)
+}
+
+/// The stage whose suite a program belongs to.
+fn stage_of(program: &Program) -> &str {
+    program.name.trim_start_matches("stage_")
 }

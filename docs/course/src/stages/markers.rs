@@ -63,6 +63,8 @@ struct Part {
     before: Vec<String>,
     /// The function that is a stub before; none if something else stands there, or nothing.
     stub: Option<String>,
+    /// The function that the stage changes although it has no `todo!` there.
+    changed: Option<String>,
 }
 
 /// A file of the solution with its markers.
@@ -160,6 +162,27 @@ impl<'a> Marked<'a> {
     pub(crate) fn stubs<'m>(&'m self, stage: &'m str) -> impl Iterator<Item = &'m str> {
         let parts = self.parts.iter().filter(move |part| part.stage == stage);
         parts.filter_map(|part| part.stub.as_deref())
+    }
+
+    /// The functions that a stage changes without a `todo!`, so that no test leads a learner to them.
+    pub(crate) fn changed<'m>(&'m self, stage: &'m str) -> impl Iterator<Item = &'m str> {
+        let parts = self.parts.iter().filter(move |part| part.stage == stage);
+        parts.filter_map(|part| part.changed.as_deref())
+    }
+
+    /// Returns the file with a statement at the beginning of each stub's code. `statement` gets the stub's stage,
+    /// function and line.
+    pub(crate) fn traced(&self, mut statement: impl FnMut(&str, &str, usize) -> String) -> String {
+        let mut text = String::new();
+        for (number, line) in (1..).zip(&self.lines) {
+            for part in self.parts.iter().filter(|part| *part.lines.start() == number) {
+                text.extend(
+                    part.stub.iter().map(|stub| statement(&part.stage, stub, number) + "\n"),
+                );
+            }
+            text.extend([line, "\n"]);
+        }
+        text
     }
 
     /// Returns the solution's code for the stubs of this name.
@@ -304,6 +327,7 @@ impl Layout {
                     stage: stage.clone(),
                     before,
                     stub: None,
+                    changed: scope.function.clone(),
                 }])
             }
             (Kind::Before(value), Some(name)) => {
@@ -314,6 +338,7 @@ impl Layout {
                     stage: stage.clone(),
                     before,
                     stub: Some(name.clone()),
+                    changed: Some(name.clone()),
                 }])
             }
             (Kind::Before(_), None) => bail!("`before` is for code in a function"),
@@ -325,6 +350,7 @@ impl Layout {
                     stage: stage.clone(),
                     before,
                     stub: Some(name.clone()),
+                    changed: None,
                 }])
             }
             (Kind::Stage, None) => self.stubs_after(marker, all, scope),
@@ -350,7 +376,7 @@ impl Layout {
             let stage = marker.stage.clone();
             let before = vec![format!("{}todo!(\"{stage}: {name}\")", " ".repeat(indent + 4))];
             let lines = body.start() + 1..=body.end() - 1;
-            Ok(Part { lines, stage, before, stub: Some(name.clone()) })
+            Ok(Part { lines, stage, before, stub: Some(name.clone()), changed: None })
         });
         parts.collect()
     }
@@ -512,6 +538,7 @@ mod tests {
         let expected =
             "fn a() -> bool {\n    // 2c: cut\n    // 2c: a is more than this\n    false\n}\n";
         assert_eq!(at(text, "2b"), expected);
+        assert_eq!(Marked::read(text).unwrap().changed("2c").collect::<Vec<_>>(), ["a", "a"]);
     }
 
     #[test]
@@ -528,6 +555,15 @@ mod tests {
         let text = "fn a() {\n    // stage 2a\n    b();\n    // since 2c: cut\n    c();\n}\n";
         assert_eq!(at(text, "1a"), "fn a() {\n    // later, 2c: cut\n    todo!(\"2a: a\")\n}\n");
         assert_eq!(at(text, "2a"), "fn a() {\n    b();\n    // 2c: cut\n}\n");
+    }
+
+    #[test]
+    fn the_code_of_each_stub_is_traced() {
+        let text =
+            "// stage 2a\nfn a() {\n    if b {\n        // since 2c\n        c();\n    }\n}\n";
+        let traced =
+            Marked::read(text).unwrap().traced(|stage, f, line| format!("{stage} {f} {line}"));
+        assert_eq!(traced, text.replace("{\n    if", "{\n2a a 3\n    if"));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use super::solution::{Solution, Stage};
 use super::suite::{self, Outcome, Place, Test};
+use crate::files::Files;
 use crate::workspace::Metadata;
 
 /// Seeds used to distinguish a flaky test from a consistently failing one.
@@ -91,7 +92,7 @@ pub(super) fn advise(solution: &Solution, stage: &Stage, report: &Report) {
     if let Some((test, why)) = &report.first {
         println!("\n{test}\n  {why}");
     }
-    if let Some(page) = page(solution, &stage.name) {
+    if let Some(page) = page(&solution.files, &stage.name) {
         println!(
             "\nRead {}; run `make project{1}`; ask `cargo course hint {1}`.",
             page.display(),
@@ -158,8 +159,8 @@ fn complaint(stage: &Stage, test: &Test) -> Option<(String, String)> {
 }
 
 /// The chapter of a stage: its name begins with that of the stage, or of those that it belongs to.
-pub(super) fn page<'a>(solution: &'a Solution, stage: &str) -> Option<&'a Path> {
-    let pages = || solution.files.keys().filter(|file| file.starts_with("docs/book/src"));
+pub(super) fn page<'a>(tree: &'a Files, stage: &str) -> Option<&'a Path> {
+    let pages = || tree.keys().filter(|file| file.starts_with("docs/book/src"));
     (1..=stage.len()).rev().find_map(|length| {
         let names = [format!("{}.md", &stage[..length]), format!("{}-", &stage[..length])];
         pages().map(|file| &**file).find(|file| {

@@ -30,7 +30,7 @@ impl Stage {
 }
 
 /// The solution and its stages.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Solution {
     pub(crate) files: Files,
     /// In the order of the course.

@@ -67,7 +67,7 @@ impl<M: StateMachine> Store<M> {
     /// [`RegionError::NotLeader`] while no leader is known, or the reason why the peer cannot lead. After
     /// `Ok` the transfer may still fail: observe the leader.
     pub fn transfer_leader(&mut self, region: RegionId, to: NodeId) -> Result<(), RegionError> {
-        // before 3a: Err(RegionError::NotLeader { region, leader: None })
+        // before 3b: Err(RegionError::NotLeader { region, leader: None })
         let not_found = RegionError::RegionNotFound { region };
         self.wake(region);
         let peer = self.peers.get_mut(&region).ok_or(not_found)?;

@@ -1,27 +1,10 @@
 //! Paper 8 and thesis 6.4: what clients may rely on.
 
 use bytes::Bytes;
-use tinykv_raft::{Entry, Index, NodeId, ProposeError, Proposed, ReadError};
+use tinykv_raft::{Entry, Index, ReadError};
 
 use super::{accepted, leader, member_with};
 use crate::cluster::{Cluster, Member};
-
-/// A follower returns the leader's id, or forwards if configured to.
-#[test]
-fn a_follower_names_the_leader() {
-    let mut cluster = Cluster::configured(3, |config| config.forward_proposals = false);
-    let propose = |cluster: &mut Cluster| cluster.member(2).node.propose(Bytes::from_static(b"x"));
-    assert_eq!(propose(&mut cluster), Err(ProposeError::NoLeader));
-    cluster.campaign(1);
-    let leader = NodeId(1);
-    assert_eq!(propose(&mut cluster), Err(ProposeError::NotLeader { leader }));
-
-    let mut cluster = Cluster::of(3);
-    cluster.campaign(1);
-    assert_eq!(propose(&mut cluster), Ok(Proposed::Forwarded { leader }));
-    cluster.settle();
-    assert_eq!(cluster.member(3).applied, ["x"]);
-}
 
 /// A proposal is known by term and index. Another leader's entry may stand at the index.
 #[test]
