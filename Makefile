@@ -273,7 +273,7 @@ mutants: ## switch on each known bug, and demand that a test fails (ARGS='-p tin
 designs: ## try other designs that are right: the suites of the stages must pass with each
 	$(CARGO) course mutants --designs $(ARGS)
 
-course-gate: ## make the tree of each stage: suites up to it pass, all later tests reach a stub (ARGS='start 2ab')
+course-gate: ## make the tree of each stage: suites up to it pass, all later tests reach a stub (ARGS='start 2ab', ARGS=--compile)
 	$(CARGO) course gate $(ARGS)
 
 book: ## build the book into docs/book/book (needs mdbook: cargo install --locked mdbook)

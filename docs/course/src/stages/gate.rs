@@ -40,8 +40,8 @@ pub(crate) struct GateOptions {
     /// Only the suites of these packages, as in `-p tinykv-txn`
     #[arg(short, long)]
     package: Vec<String>,
-    /// See that they compile, and run nothing
-    #[arg(long)]
+    /// See that the trees compile as a whole, with examples and benches, and run nothing
+    #[arg(long, conflicts_with = "package")]
     compile: bool,
 }
 
@@ -187,7 +187,7 @@ fn build(
     files::write(&root, tree)?;
     let place = Place { metadata, root: &root, built: &metadata.target_directory };
     let suites: Vec<&Stage> = suites.iter().collect();
-    let built = if compile { place.check(&suites)? } else { place.build(&suites, &[])? };
+    let built = if compile { place.check()? } else { place.build(&suites, &[])? };
     if !built.complaints.is_empty() {
         built.complaints.iter().for_each(|complaint| print!("{complaint}"));
         println!("{name}: {} complaints of the compiler", built.complaints.len());

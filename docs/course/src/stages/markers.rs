@@ -235,7 +235,9 @@ impl<'a> Marked<'a> {
                 out.extend(part.before.iter().map(|line| Cow::Borrowed(&**line)));
                 line = part.lines.end() + 1;
             } else {
-                if !self.markers.contains(&line) {
+                // What unit tests use in the place of such an item has gone with them.
+                let is_condition = self.lines[line - 1].trim() == "#[cfg(not(test))]";
+                if !self.markers.contains(&line) && !is_condition {
                     out.push(Cow::Borrowed(self.lines[line - 1]));
                 }
                 line += 1;
@@ -570,6 +572,8 @@ mod tests {
     fn unit_tests_stay_behind() {
         let text = "fn a() {}\n\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\n";
         assert_eq!(at(text, ""), "fn a() {}\n");
+        let text = "#[cfg(not(test))]\nuse a::Lock;\n#[cfg(test)]\nuse b::Lock;\n";
+        assert_eq!(at(text, ""), "use a::Lock;\n");
     }
 
     #[test]

@@ -79,9 +79,9 @@ impl Place<'_> {
         self.cargo(&["test", "--no-run"], stages, arguments)
     }
 
-    /// Sees that the suites of some stages compile, without making programs of them.
-    pub(crate) fn check(&self, stages: &[&Stage]) -> Result<Built> {
-        self.cargo(&["check"], stages, &[])
+    /// Sees that the whole tree compiles, with its tests, examples and benches, without making programs.
+    pub(crate) fn check(&self) -> Result<Built> {
+        self.cargo(&["check"], &[], &["--all-targets"])
     }
 
     fn cargo(&self, subcommand: &[&str], stages: &[&Stage], arguments: &[&str]) -> Result<Built> {
