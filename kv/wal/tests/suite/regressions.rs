@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use tinykv_wal::{
-    Damage, Durability, Error, Fs, GroupId, LogBatch, MemFs, OpenMode, Options, RawEntry, Seeded,
-    TailPolicy, Wal,
+    Damage, Durability, ErrFs, Error, Failure, Fault, Fs, FsOp, GroupId, LogBatch, MemFs, OpenMode,
+    Options, RawEntry, Seeded, TailPolicy, Wal,
 };
 
 use crate::model::{self, DIR, entry};
@@ -143,6 +143,34 @@ fn a_purge_that_did_not_happen_hides_no_earlier_one() {
             let opened = model::open(&fs, &options);
             assert!(opened.is_ok(), "seed {seed} after {}: {:?}", point.what, opened.err());
         }
+    }
+}
+
+#[test]
+fn raft_engine_219_the_old_segment_is_durable_before_the_next_is_used() {
+    let options = model::options();
+    let memory = MemFs::new();
+    let fs = ErrFs::over_memory(memory.clone());
+    let mut wal = model::open(&fs, &options).unwrap().0;
+    // The footer, which is only for speed, cannot be written: its sync must not be what helps.
+    fs.inject(Fault::sticky(FsOp::Len, Failure::Io));
+    let mut index = 1;
+    while wal.metrics().segments < 2 {
+        let mut batch = LogBatch::new();
+        batch.append(GroupId(1), &[entry(index, 1, vec![1; 900])]).unwrap();
+        let last = wal.metrics().segments;
+        wal.write(batch, Durability::Deferred).unwrap();
+        if wal.metrics().segments > last && last > 0 {
+            break;
+        }
+        index += 1;
+    }
+    put(&mut wal, 1, index + 1, 1, 10);
+    for seed in 0..200 {
+        let crashed = memory.crash(&mut Seeded::new(seed));
+        let (wal, _) = model::open(&crashed, &options).unwrap();
+        assert_eq!(wal.last_index(GroupId(1)), Some(index + 1), "seed {seed}");
+        assert_eq!(wal.fetch(GroupId(1), 1..index + 2, u64::MAX).unwrap().len() as u64, index + 1);
     }
 }
 
