@@ -136,6 +136,11 @@ pub(crate) fn list(metadata: &Metadata) -> Result<()> {
 /// Checks the markers of a tree, and that its chapters and hints agree with them.
 pub(crate) fn tidy(tree: &Files) -> Result<Vec<Finding>> {
     let stages = solution::stages(tree);
+    let chapters = stages.iter().filter_map(|stage| {
+        let page = progress::page(tree, &stage.name)?;
+        Some((&stage.name, page, String::from_utf8_lossy(&tree[page])))
+    });
+    let chapters: Vec<_> = chapters.collect();
     let mut findings = Vec::new();
     for marked in solution::marked(tree) {
         let (file, marked) = marked?;
@@ -144,10 +149,8 @@ pub(crate) fn tidy(tree: &Files) -> Result<Vec<Finding>> {
             let what = format!("a marker names the stage `{name}`, which has no suite");
             Finding::new(file, 0, what)
         }));
-        for stage in &stages {
-            let Some(page) = progress::page(tree, &stage.name) else { continue };
-            let text = String::from_utf8_lossy(&tree[page]);
-            let changed: BTreeSet<&str> = marked.changed(&stage.name).collect();
+        for (stage, page, text) in &chapters {
+            let changed: BTreeSet<&str> = marked.changed(stage).collect();
             let untold = changed.into_iter().filter(|name| !text.contains(&format!("`{name}`")));
             findings.extend(untold.map(|name| {
                 Finding::new(
