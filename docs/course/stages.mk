@@ -6,7 +6,7 @@ sim-raft: ## search SEEDS seeds of the raft simulator for a violation (SEEDS=100
 	$(CARGO) run --release --package tinykv-raft --example sim -- --seeds $(SEEDS)
 
 sim: ## search SEEDS seeds of the simulated cluster for a failure (SEEDS=10000, ARGS='--first 5000')
-	$(CARGO) run --release --package tinykv-sim -- --seeds $(SEEDS) $(ARGS)
+	$(CARGO) run --release --package tinykv-sim --features marks -- --seeds $(SEEDS) $(ARGS)
 
 sim-placement: ## placement by the scheduler with 10, 100 and 1,000 simulated stores (ARGS='--stores 100 --seed 7')
 	$(CARGO) run --release --package tinykv-scheduler --example placement -- $(ARGS)

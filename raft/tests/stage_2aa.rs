@@ -3,12 +3,10 @@
 //! Pre-vote, check-quorum and leases are off, as the stage wants it.
 #![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
-#[path = "support/cluster.rs"]
-mod cluster;
-
 use std::collections::BTreeSet;
 
-use cluster::{Cluster, Member, hard_state, stage_config, storage_of};
+use raft_testkit::cluster;
+use raft_testkit::cluster::{Cluster, Member, hard_state, stage_config, storage_of};
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};

@@ -3,11 +3,10 @@
 //! Pre-vote, check-quorum and leases are off, as the stage wants it.
 #![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
-#[path = "support/cluster.rs"]
-mod cluster;
-
 use bytes::Bytes;
-use cluster::{Cluster, Member, commands, hard_state, log_of, stage_config, storage_of};
+use raft_testkit::cluster::{
+    Cluster, Member, commands, hard_state, log_of, stage_config, storage_of,
+};
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
 use tinykv_raft::{
     Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, ProposeError,

@@ -1,10 +1,7 @@
 //! Stage 2ac: the loop around a node: what is ready, and that it ends.
 
-#[path = "support/cluster.rs"]
-mod cluster;
-
 use bytes::Bytes;
-use cluster::{Member, commands, hard_state, log_of, stage_config, storage_of};
+use raft_testkit::cluster::{Member, commands, hard_state, log_of, stage_config, storage_of};
 use tinykv_raft::{
     Body, Entries, EntryId, Index, Message, NodeId, Payload, Ready, RoleKind, Term, Vote,
 };

@@ -1,10 +1,7 @@
 //! Stage 2c: snapshots and compaction (section 7).
 
-#[path = "support/cluster.rs"]
-mod cluster;
-
 use bytes::Bytes;
-use cluster::{Cluster, Member, hard_state, stage_config, storage_of};
+use raft_testkit::cluster::{Cluster, Member, hard_state, stage_config, storage_of};
 use tinykv_raft::{
     Body, Entries, Entry, EntryId, Index, MemStorage, Membership, Message, NodeId, Payload,
     ProgressState, Snapshot, Storage, Term,

@@ -1,10 +1,7 @@
 //! Stage 3a: leader transfer (thesis 3.10) and membership changes (section 6).
 
-#[path = "support/cluster.rs"]
-mod cluster;
-
 use bytes::Bytes;
-use cluster::{Cluster, Member, granted, hard_state, stage_config, storage_of};
+use raft_testkit::cluster::{Cluster, Member, granted, hard_state, stage_config, storage_of};
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
 use tinykv_raft::confchange::{Change, Step, Transition};
 use tinykv_raft::{

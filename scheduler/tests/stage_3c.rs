@@ -5,26 +5,21 @@
 
 #[path = "support/balance.rs"]
 mod balance;
-#[path = "support/history.rs"]
-mod history;
-#[path = "support/shell.rs"]
-mod shell;
-#[path = "support/world.rs"]
-mod world;
 
 use std::collections::BTreeSet;
 
 use balance::{Balance, stores_of};
 use bytes::Bytes;
-use history::History;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Heartbeat, RegionReport, Request, Response};
 use rand::rngs::SmallRng;
 use rand::seq::{IndexedMutRandom as _, IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
-use shell::Shell;
+use scheduler_testkit::history::History;
+use scheduler_testkit::shell;
+use scheduler_testkit::shell::Shell;
+use scheduler_testkit::world::World;
 use tinykv_scheduler::Options;
-use world::World;
 
 const MIB: u64 = 1 << 20;
 

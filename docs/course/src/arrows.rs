@@ -6,6 +6,7 @@
 //! reading the architecture from the bottom.
 
 mod circles;
+mod features;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -62,7 +63,10 @@ pub(crate) fn check(metadata: &Metadata) -> Result<Vec<Finding>> {
     let order: Vec<&str> = metadata.ours().map(|package| package.short()).collect();
     let arrows = arrows(metadata, &order);
     let mut findings = compare(&table, &order, &arrows);
-    findings.extend(native(&table, &workspace::built()?));
+    let plain_build = workspace::tree("normal,build", &[])?;
+    let built = plain_build.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned);
+    findings.extend(native(&table, &built.collect()));
+    findings.extend(features::check(metadata, &plain_build)?);
     let files = files::list(&metadata.workspace_root)?;
     let read = |file: &Path| {
         std::fs::read_to_string(metadata.workspace_root.join(file))
@@ -74,7 +78,7 @@ pub(crate) fn check(metadata: &Metadata) -> Result<Vec<Finding>> {
         crate::note(&format!("{TABLE}: `{folder}` may have circles of files but has none"));
     }
     for file in &files {
-        let free = ["tests", "tests.rs", "benches", "examples", "fuzz"];
+        let free = ["tests", "tests.rs", "testkit", "benches", "examples", "fuzz", "build.rs"];
         let ships =
             file.components().all(|part| !free.iter().any(|name| part.as_os_str() == *name));
         if file.extension().is_some_and(|extension| extension == "rs") && ships {
@@ -116,7 +120,8 @@ fn compare(table: &Table, order: &[&str], arrows: &[Arrow]) -> Vec<Finding> {
     for Arrow { from, to, dev, ours } in arrows {
         let listed = |lists: &Lists| lists.get(from).is_some_and(|list| list.contains(to));
         if *ours {
-            let allowed = listed(&table.arrows) || (*dev && listed(&table.dev_arrows));
+            let is_kit = to == "testkit" || to.strip_suffix("-testkit") == Some(from);
+            let allowed = listed(&table.arrows) || (*dev && (is_kit || listed(&table.dev_arrows)));
             // A crate may name itself, to switch on a feature for its tests.
             if !allowed && from != to {
                 findings.push(at(format!(

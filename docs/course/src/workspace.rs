@@ -1,6 +1,5 @@
 //! Workspace metadata from cargo.
 
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -75,14 +74,13 @@ pub(crate) fn cargo() -> String {
     std::env::var("CARGO").unwrap_or_else(|_| "cargo".into())
 }
 
-/// The names of all packages that a plain build compiles: those of the default members, with
-/// their default features, without tests.
-pub(crate) fn built() -> Result<BTreeSet<String>> {
+/// Returns the output of `cargo tree` for these kinds of dependencies, with a line `NAME VERSION|FEATURES` for each crate.
+pub(crate) fn tree(edges: &str, selection: &[&str]) -> Result<String> {
     let output = Command::new(cargo())
-        .args(["tree", "--edges", "normal,build", "--prefix", "none", "--format", "{p}"])
+        .args(["tree", "--edges", edges, "--prefix", "none", "--format", "{p}|{f}"])
+        .args(selection)
         .output()
         .context("cannot run cargo tree")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let lines = String::from_utf8(output.stdout)?;
-    Ok(lines.lines().filter_map(|line| line.split(' ').next()).map(str::to_owned).collect())
+    Ok(String::from_utf8(output.stdout)?)
 }

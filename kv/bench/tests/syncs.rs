@@ -8,10 +8,7 @@ use tinykv_bench::syncs;
 
 #[test]
 fn every_durable_write_is_synced() {
-    if !syncs::can_trace() {
-        println!("skipped: strace is not installed, or may not trace");
-        return;
-    }
+    assert!(syncs::can_trace(), "strace is not installed, or may not trace");
     let program = Path::new(env!("CARGO_BIN_EXE_tinykv-bench"));
     for backend in backend::all().into_iter().filter(|backend| backend.persistent) {
         for level in Level::ALL {

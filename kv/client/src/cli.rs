@@ -43,7 +43,8 @@ use crate::cli::output::Output;
 
 /// Reads and writes a tinykv server.
 #[derive(Parser)]
-#[command(name = "tinykv", version, arg_required_else_help = true, max_term_width = 100, after_help = EXAMPLES)]
+#[command(name = "tinykv", version, long_version = version::LINE)]
+#[command(arg_required_else_help = true, max_term_width = 100, after_help = EXAMPLES)]
 struct Args {
     #[command(flatten)]
     global: Global,

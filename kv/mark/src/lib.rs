@@ -6,10 +6,9 @@
 //! mark!("an entry is overtaken");
 //! ```
 //!
-//! A crate that has marks depends on this one and has an empty feature `marks`, which is never a
-//! default. Without the feature a mark is the constant `false` in an `if`, so that nothing of it is
-//! left in the program. `kv/sim` switches the feature on, and its campaigns tell which marks no seed
-//! left.
+//! Marks are recorded in debug builds, and with the feature `record`, which tests and `make sim` ask for.
+//! Otherwise a mark is the constant `false` in an `if`, so that nothing of it is left in the program.
+//! The campaigns of `kv/sim` tell which marks no seed left.
 //!
 //! A mark is also a fault injection point: a simulator [`arm`]s one to cut the power exactly there.
 //!
@@ -18,11 +17,14 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-/// Leaves a mark if the calling crate is built with its feature `marks`.
+/// Whether this build records marks.
+pub const ARE_RECORDED: bool = cfg!(any(debug_assertions, feature = "record"));
+
+/// Leaves a mark if this build records them.
 #[macro_export]
 macro_rules! mark {
     ($name:literal) => {
-        if cfg!(feature = "marks") {
+        if $crate::ARE_RECORDED {
             $crate::leave($name);
         }
     };
@@ -39,7 +41,7 @@ struct Armed {
     hook: Box<dyn FnOnce()>,
 }
 
-/// Leaves a mark. Use [`mark!`], which compiles to nothing in a normal build.
+/// Leaves a mark. Use [`mark!`], which compiles to nothing in a release build.
 pub fn leave(name: &'static str) {
     LEFT.with_borrow_mut(|left| left.insert(name));
     let armed = ARMED.with_borrow_mut(|armed| armed.take_if(|it| it.name == name));
@@ -97,12 +99,8 @@ mod tests {
     }
 
     #[test]
-    fn without_the_feature_nothing_is_left() {
-        // This crate has no feature `marks`, as a crate in a shipped build has it off.
-        #[expect(unexpected_cfgs, reason = "the feature belongs to the crate that asks")]
-        {
-            mark!("a");
-        }
-        assert!(take().is_empty());
+    fn tests_record_marks() {
+        mark!("a");
+        assert!(take().contains("a"));
     }
 }

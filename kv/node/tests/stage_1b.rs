@@ -3,15 +3,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
-#[path = "support/solo.rs"]
-#[expect(dead_code, reason = "shared with the tests of commands")]
-mod solo;
-
 use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Cf, Direction, Durability, Engine, Memory, Range, bitcask};
-use solo::Store;
+use node_testkit::solo::Store;
 use tinykv_node::format::KEY_BYTES_MAX;
 use tinykv_node::{
     Chunk, Condition, Expiry, Failure, Read, Report, Request, Response, Scan, Time, When, Write,
@@ -19,7 +15,15 @@ use tinykv_node::{
 
 const NOW: Time = Time(1_000_000);
 
-impl Store {
+/// The calls of TinyKV's raw API.
+trait RawApi {
+    fn put(&mut self, cf: Cf, key: &str, value: &str);
+    fn get(&mut self, cf: Cf, key: &str) -> Option<String>;
+    fn delete(&mut self, cf: Cf, key: &str) -> Response;
+    fn scan(&mut self, limit: usize) -> Vec<(String, String)>;
+}
+
+impl RawApi for Store {
     fn put(&mut self, cf: Cf, key: &str, value: &str) {
         let (key, value) = (bytes(key), bytes(value));
         let put = Write::Put { cf, key, value, expiry: Expiry::Never };

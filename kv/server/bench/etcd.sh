@@ -14,7 +14,7 @@
 set -eu
 
 RUNS=${RUNS:-3} SECONDS_EACH=${SECONDS_EACH:-5} CLIENTS=${CLIENTS-1 64 256} READ_CLIENTS=${READ_CLIENTS-64} REGIONS=${REGIONS:-1}
-TINYKV_FLAGS=${TINYKV_FLAGS:-} BIN=${BIN:-target/release} LOAD=${LOAD:-target/cluster-bench/release/tinykv-cluster-bench}
+TINYKV_FLAGS=${TINYKV_FLAGS:-} BIN=${BIN:-target/release} LOAD=${LOAD:-target/rivals/release/tinykv-cluster-bench}
 
 for program in etcd etcdctl; do
     command -v $program >/dev/null || { echo "install etcd: apt install etcd-server etcd-client" >&2; exit 1; }

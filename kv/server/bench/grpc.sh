@@ -7,7 +7,7 @@
 set -eu
 
 RUNS=${RUNS:-3} SECONDS_EACH=${SECONDS_EACH:-3} CLIENTS=${CLIENTS:-50} OPS=${OPS:-get put two-phase update timestamp}
-BIN=${BIN:-target/release} TOOLS=${TOOLS:-target/cluster-bench/release}
+BIN=${BIN:-target/release} TOOLS=${TOOLS:-target/rivals/release}
 
 work=$(mktemp -d "${DIR:-${TMPDIR:-/tmp}}/tinykv-grpc.XXXXXX")
 . "$(dirname "$0")/start.sh"

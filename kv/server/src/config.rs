@@ -30,6 +30,7 @@ pub use values::{
 #[command(
     name = "tinykv-server",
     version,
+    long_version = version::LINE,
     about = "Runs one tinykv store: a durable key-value server that speaks Redis.",
     args_override_self = true
 )]
@@ -443,6 +444,7 @@ impl Default for Config {
 #[command(
     name = "tinykv-server",
     version,
+    long_version = version::LINE,
     about = "Runs one tinykv store: a durable key-value server that speaks Redis.",
     args_override_self = true
 )]

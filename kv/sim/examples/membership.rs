@@ -7,16 +7,13 @@
 //! ```
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
-#[path = "../tests/support/leaderless.rs"]
-mod leaderless;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use dynamo::{Claim, Options, Start, claim};
-use leaderless::{TICK, World, options};
 use proto::dynamo::{Health, Ring};
 use proto::peer::StoreId;
+use sim_testkit::leaderless::{TICK, World, options};
 use tinykv_sim::network::Conditions;
 use tinykv_sim::queue::{MILLI, Micros, SECOND};
 

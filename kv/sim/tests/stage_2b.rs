@@ -3,12 +3,9 @@
 //! The eleven scenarios of the course in virtual time, with power failures that lose what was not
 //! synced, faults on the way to clients too, and keys that all clients share.
 
-#[path = "support/stages.rs"]
-mod stages;
-
 use engine::Cf;
 use node::{Chunk, Write};
-use stages::{SEEDS, Stage, seeds};
+use sim_testkit::stages::{SEEDS, Stage, seeds};
 use tinykv_sim::Script;
 use tinykv_sim::history::{Answer, Op};
 use tinykv_sim::queue::SECOND;

@@ -2,10 +2,7 @@
 //!
 //! The six scenarios of the course, as in 2b.
 
-#[path = "support/stages.rs"]
-mod stages;
-
-use stages::{SEEDS, Stage, seeds};
+use sim_testkit::stages::{SEEDS, Stage, seeds};
 use tinykv_sim::Script;
 use tinykv_sim::history::Op;
 use tinykv_sim::queue::SECOND;

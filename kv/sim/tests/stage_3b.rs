@@ -3,20 +3,15 @@
 //! The sixteen scenarios of the course, and one more. Ids and moves come from a stand-in for the scheduler, which is the
 //! next stage.
 
-#[path = "support/cluster.rs"]
-mod cluster;
-#[path = "support/stages.rs"]
-mod stages;
-
-use cluster::{
-    Cluster, REGION, ask, four_stores, get, is_gone, must_be, operate, peer, put, read, write,
-};
 use node::RequestError;
 use proto::admin::{Membership, Request};
 use proto::peer::{Region, RegionError, RegionId};
 use raft::NodeId;
 use raftstore::{NewRegion, Split};
-use stages::{SEEDS, Stage, seeds};
+use sim_testkit::cluster::{
+    Cluster, REGION, ask, four_stores, get, is_gone, must_be, operate, peer, put, read, write,
+};
+use sim_testkit::stages::{SEEDS, Stage, seeds};
 use tinykv_sim::history::Answer;
 use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;

@@ -1,14 +1,11 @@
 //! 5a: the ring and the members of a leaderless cluster
 
-#[path = "support/leaderless.rs"]
-mod leaderless;
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo::{Claim, Refusal, Start, claim};
-use leaderless::{TICK, World, options, seeds};
 use proto::dynamo::{Health, Ring, Role};
 use proto::peer::StoreId;
+use sim_testkit::leaderless::{TICK, World, options, seeds};
 use tinykv_sim::network::Conditions;
 use tinykv_sim::queue::{MILLI, SECOND};
 

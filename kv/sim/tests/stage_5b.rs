@@ -1,16 +1,11 @@
 //! 5b: quorums and versions: no acknowledged write is lost
 
-#[path = "support/leaderless.rs"]
-mod leaderless;
-#[path = "support/siblings.rs"]
-mod siblings;
-
 use bytes::Bytes;
 use dynamo::{Error, Level, Quorum, Reply, Request, Seen, Update};
-use leaderless::{TICK, World, get, put, seeds, texts, update};
 use proto::dynamo::Message;
 use proto::peer::StoreId;
-use siblings::Chaos;
+use sim_testkit::leaderless::{TICK, World, get, put, seeds, texts, update};
+use sim_testkit::siblings::Chaos;
 use tinykv_sim::queue::{MILLI, SECOND};
 
 fn put_after(key: &str, value: &str, reply: &Reply) -> Request {

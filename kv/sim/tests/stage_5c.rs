@@ -1,17 +1,12 @@
 //! 5c: repair and handoff: replicas that were away, lost or given away
 
-#[path = "support/leaderless.rs"]
-mod leaderless;
-#[path = "support/siblings.rs"]
-mod siblings;
-
 use bytes::Bytes;
 use dynamo::{Error, Level, Object, Options, Seen, Update};
 use engine::{Batch, Cf, Durability, Engine, Range};
-use leaderless::{TICK, World, get, put, seeds, texts, update};
 use proto::dynamo::{Message, Role};
 use proto::peer::StoreId;
-use siblings::Chaos;
+use sim_testkit::leaderless::{TICK, World, get, put, seeds, texts, update};
+use sim_testkit::siblings::Chaos;
 use tinykv_sim::queue::{MILLI, SECOND};
 
 const KEYS: usize = 60;

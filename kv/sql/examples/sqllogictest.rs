@@ -2,15 +2,12 @@
 
 #![expect(clippy::print_stdout, reason = "it reports to a person")]
 
-#[expect(dead_code, reason = "the suite uses the rest")]
-#[path = "../tests/support/cluster.rs"]
-mod cluster;
-
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
 use md5::{Digest, Md5};
 use sql::{Session, Value};
+use sql_testkit::cluster;
 
 /// The number of failures of each kind that are shown for a file.
 const SHOWN: usize = 3;

@@ -21,7 +21,7 @@ const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
 /// A MySQL server that keeps its tables in a tinykv cluster. Any number of them can serve the same cluster.
 #[derive(Parser)]
-#[command(name = "tinysql-server", version)]
+#[command(name = "tinysql-server", version, long_version = version::LINE)]
 #[command(
     after_help = "TINYSQL_ROOT_PASSWORD is the password that root gets from the first SQL server of a cluster."
 )]

@@ -2,12 +2,9 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
-#[path = "support/store.rs"]
-mod store;
-
 use proto::txn::{LockKind, RecordKind};
-use store::{Store, b, text, ts};
 use txn::{Lock, MvccTxn, Reader, Record};
+use txn_testkit::store::{Store, b, text, ts};
 
 /// Lets a transaction change something, and applies that.
 fn change(store: &Store, start_ts: u64, f: impl FnOnce(&mut MvccTxn<'_>)) {

@@ -1,13 +1,10 @@
 //! 4b: the two phases of a commit, and reads that respect locks
 
-#[path = "support/store.rs"]
-mod store;
-
 use proto::txn::{
     Assertion, ConflictReason, KeyError, LockKind, Mutation, Op, Prewrite, Read, ReadPoint,
     RecordKind, Response,
 };
-use store::{
+use txn_testkit::store::{
     PREWRITTEN, Store, b, commit, delete, keys, mutation, only_error, prewrite, put, rollback,
     text, ts,
 };

@@ -1,13 +1,10 @@
 //! 4c: scans, and what to do about transactions whose clients are gone
 
-#[path = "support/store.rs"]
-mod store;
-
 use proto::txn::{
     CheckTxnStatus, KeyError, Read, ReadPoint, RecordKind, Response, StatusAction, Timestamp,
     TxnStatus, Write,
 };
-use store::{
+use txn_testkit::store::{
     Store, b, commit, delete, only_error, prewrite, put, rollback, rolled_back, status, ts,
 };
 

@@ -24,7 +24,9 @@ fn main() -> Result<()> {
     for entry in std::fs::read_dir(&made)? {
         let entry = entry?;
         let code = format!("{HEAD}{}", std::fs::read_to_string(entry.path())?);
-        let target = proto.join("../kv/server/src/doors/grpc/api").join(entry.file_name());
+        // A file is named after its protobuf package, and a module's name has no dots.
+        let name = entry.file_name().to_string_lossy().replace("grpc.health.v1", "health");
+        let target = proto.join("grpc/src").join(name);
         if is_check {
             let present = std::fs::read_to_string(&target).unwrap_or_default();
             ensure!(present == code, "{} is not what `make grpc` makes", target.display());

@@ -4,9 +4,6 @@
 //! notices, and prints which; `make sim-raft-mutants` prints the seed with which the simulator does. Scenarios
 //! that a learner must pass are in the suites of the stages instead.
 
-#[path = "../support/cluster.rs"]
-mod cluster;
-
 mod damage;
 mod elections;
 mod leases_and_reads;
@@ -14,3 +11,5 @@ mod membership;
 mod replication;
 mod restarts;
 mod transfers;
+
+use raft_testkit::cluster;

@@ -3,11 +3,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
-#[path = "../support/cluster.rs"]
-mod cluster;
-
 mod hostile_peer;
 mod paper;
 mod safety;
 mod scripts;
 mod simulation;
+
+use raft_testkit::cluster;

@@ -11,14 +11,11 @@
 
 mod rate;
 mod scenario;
-#[path = "../../tests/support/shell.rs"]
-mod shell;
-#[path = "../../tests/support/world.rs"]
-mod world;
 
 use std::process::ExitCode;
 
 use scenario::Event;
+use scheduler_testkit::world;
 
 /// Sizes of clusters.
 const STORES: [usize; 3] = [10, 100, 1000];

@@ -1,5 +1,4 @@
 //! Regions that split, merge, and change their members and leaders, as their leaders would report them.
-#![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
 use bytes::Bytes;
 use proto::peer::{Peer, RegionId};
@@ -9,7 +8,7 @@ use rand::rngs::SmallRng;
 
 /// All regions, in the order of their keys.
 #[derive(Debug)]
-pub(crate) struct History {
+pub struct History {
     regions: Vec<RegionReport>,
     /// The last id that was used.
     last_id: u64,
@@ -17,18 +16,18 @@ pub(crate) struct History {
 
 impl History {
     /// Begins with one region, which has all keys from now on.
-    pub(crate) fn new(mut first: RegionReport) -> History {
+    pub fn new(mut first: RegionReport) -> History {
         first.region.start = Bytes::new();
         first.region.end = Bytes::new();
         History { regions: vec![first], last_id: 10_000 }
     }
 
-    pub(crate) fn regions(&self) -> Vec<RegionReport> {
+    pub fn regions(&self) -> Vec<RegionReport> {
         self.regions.clone()
     }
 
     /// Splits a region in the middle.
-    pub(crate) fn split(&mut self, at: usize) {
+    pub fn split(&mut self, at: usize) {
         let report = &mut self.regions[at];
         let middle = middle(&report.region.start, &report.region.end);
         report.region.epoch.version += 1;
@@ -49,7 +48,7 @@ impl History {
     }
 
     /// Merges a region into the next one.
-    pub(crate) fn merge(&mut self, at: usize) {
+    pub fn merge(&mut self, at: usize) {
         if at + 1 < self.regions.len() {
             let gone = self.regions.remove(at);
             let into = &mut self.regions[at];
@@ -61,7 +60,7 @@ impl History {
     }
 
     /// Does something to one of the regions.
-    pub(crate) fn change(&mut self, rng: &mut SmallRng) {
+    pub fn change(&mut self, rng: &mut SmallRng) {
         let at = rng.random_range(0..self.regions.len());
         match rng.random_range(0..6) {
             0 | 1 => self.split(at),

@@ -1,6 +1,4 @@
 //! A shell around a scheduler, as the server has one: it stores what is to be saved, and proves who leads.
-#![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
-#![allow(dead_code, reason = "every program uses a part")]
 
 use bytes::Bytes;
 use proto::outcome::Time;
@@ -9,18 +7,18 @@ use proto::scheduler::{
     Addresses, Heard, Heartbeat, OperatorInfo, RegionReport, Regions, Registered, Registration,
     Request, Response, Status, StoreInfo,
 };
-use tinykv_scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
+use scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
 
 /// The time at which tests begin, in 2023.
-pub(crate) const START: Time = Time(1_700_000_000_000);
+pub const START: Time = Time(1_700_000_000_000);
 
 /// The value that all schedulers of a cluster share.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Stored(pub(crate) Option<Bytes>);
+pub struct Stored(pub Option<Bytes>);
 
 impl Stored {
     /// Replaces the value if it is the expected one. Returns whether it was.
-    pub(crate) fn save(&mut self, save: &Save) -> bool {
+    pub fn save(&mut self, save: &Save) -> bool {
         let is_ours = self.0 == save.before;
         if is_ours {
             self.0 = Some(save.after.clone());
@@ -31,17 +29,17 @@ impl Stored {
 
 /// A scheduler that leads, whose saves succeed at once.
 #[derive(Debug)]
-pub(crate) struct Shell {
-    pub(crate) scheduler: Scheduler,
-    pub(crate) stored: Stored,
-    pub(crate) notices: Vec<Notice>,
+pub struct Shell {
+    pub scheduler: Scheduler,
+    pub stored: Stored,
+    pub notices: Vec<Notice>,
     /// The garbage collection that was due last.
-    pub(crate) collect: Option<Collect>,
+    pub collect: Option<Collect>,
     tags: u64,
 }
 
 impl Shell {
-    pub(crate) fn new(options: Options, seed: u64) -> Shell {
+    pub fn new(options: Options, seed: u64) -> Shell {
         let mut scheduler = Scheduler::new(options, seed);
         scheduler.set_time(START);
         scheduler.lead(None).unwrap();
@@ -52,7 +50,7 @@ impl Shell {
     }
 
     /// Does all work that there is, and returns the answers.
-    pub(crate) fn work(&mut self) -> Vec<(u64, Result<Response, Error>)> {
+    pub fn work(&mut self) -> Vec<(u64, Result<Response, Error>)> {
         let mut all = Vec::new();
         while self.scheduler.has_ready() {
             let Ready { save, confirm, answers, notices, collect } = self.scheduler.ready();
@@ -70,7 +68,7 @@ impl Shell {
     }
 
     /// Sends a request and returns its answer.
-    pub(crate) fn ask(&mut self, request: Request) -> Result<Response, Error> {
+    pub fn ask(&mut self, request: Request) -> Result<Response, Error> {
         self.tags += 1;
         self.scheduler.request(self.tags, request);
         let mut answers = self.work();
@@ -81,7 +79,7 @@ impl Shell {
     }
 
     /// Registers a new store.
-    pub(crate) fn register(&mut self, nonce: u64, labels: &[(&str, &str)]) -> Registered {
+    pub fn register(&mut self, nonce: u64, labels: &[(&str, &str)]) -> Registered {
         let labels = labels.iter().map(|(name, value)| ((*name).into(), (*value).into()));
         let registration = Registration {
             nonce,
@@ -95,7 +93,7 @@ impl Shell {
         }
     }
 
-    pub(crate) fn heartbeat(&mut self, heartbeat: Heartbeat) -> Heard {
+    pub fn heartbeat(&mut self, heartbeat: Heartbeat) -> Heard {
         match self.ask(Request::Heartbeat(Box::new(heartbeat))).unwrap() {
             Response::Heard(heard) => *heard,
             other => panic!("{other:?}"),
@@ -103,12 +101,12 @@ impl Shell {
     }
 
     /// Has the leader of a region report it.
-    pub(crate) fn report(&mut self, report: RegionReport) -> Heard {
+    pub fn report(&mut self, report: RegionReport) -> Heard {
         let store = report.leader.store;
         self.heartbeat(Heartbeat { store, reports: vec![report], ..Heartbeat::default() })
     }
 
-    pub(crate) fn regions(&mut self, request: Request) -> Regions {
+    pub fn regions(&mut self, request: Request) -> Regions {
         match self.ask(request).unwrap() {
             Response::Regions(regions) => regions,
             other => panic!("{other:?}"),
@@ -116,7 +114,7 @@ impl Shell {
     }
 
     /// Returns all regions in the order of their keys.
-    pub(crate) fn all_regions(&mut self) -> Vec<RegionReport> {
+    pub fn all_regions(&mut self) -> Vec<RegionReport> {
         let mut all: Vec<RegionReport> = Vec::new();
         loop {
             let start = match all.last() {
@@ -132,25 +130,25 @@ impl Shell {
         }
     }
 
-    pub(crate) fn stores(&mut self) -> Vec<StoreInfo> {
+    pub fn stores(&mut self) -> Vec<StoreInfo> {
         match self.ask(Request::Stores).unwrap() {
             Response::Stores(stores) => stores,
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn store(&mut self, store: StoreId) -> StoreInfo {
+    pub fn store(&mut self, store: StoreId) -> StoreInfo {
         self.stores().into_iter().find(|it| it.store == store).unwrap()
     }
 
-    pub(crate) fn operators(&mut self) -> Vec<OperatorInfo> {
+    pub fn operators(&mut self) -> Vec<OperatorInfo> {
         match self.ask(Request::Operators).unwrap() {
             Response::Operators(operators) => operators,
             other => panic!("{other:?}"),
         }
     }
 
-    pub(crate) fn status(&mut self) -> Status {
+    pub fn status(&mut self) -> Status {
         match self.ask(Request::Status).unwrap() {
             Response::Status(status) => *status,
             other => panic!("{other:?}"),

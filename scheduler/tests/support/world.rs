@@ -2,15 +2,13 @@
 //!
 //! Stores keep no data, only regions with their peers and sizes. A new peer needs time to get its copy, a store that
 //! dies takes its leaders with it until the others have elected new ones, and what changes is reported at once.
-#![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
-#![allow(dead_code, reason = "every program uses a part")]
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Heartbeat, RegionReport, Request, Response, Step};
-use tinykv_scheduler::{Error, Options};
+use scheduler::{Error, Options};
 
 use crate::shell::Shell;
 
@@ -35,7 +33,7 @@ const DISK_BYTES: u64 = 1 << 44;
 
 /// A store.
 #[derive(Debug)]
-pub(crate) struct SimStore {
+pub struct SimStore {
     /// When it died, if it has.
     dead_since_ms: Option<u64>,
     /// Regions that it has to report.
@@ -44,48 +42,48 @@ pub(crate) struct SimStore {
     next_ms: u64,
     generation: u64,
     /// Number of its peers, and their bytes.
-    pub(crate) peers: usize,
-    pub(crate) bytes: u64,
+    pub peers: usize,
+    pub bytes: u64,
 }
 
 /// A region.
 #[derive(Debug)]
-pub(crate) struct SimRegion {
+pub struct SimRegion {
     /// The report that its leader would send now.
-    pub(crate) report: RegionReport,
+    pub report: RegionReport,
     /// Peers without all data, and when they will have it.
     copying: BTreeMap<u64, u64>,
 }
 
 /// A peer that was added.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Move {
-    pub(crate) at_ms: u64,
-    pub(crate) region: RegionId,
-    pub(crate) to: StoreId,
+pub struct Move {
+    pub at_ms: u64,
+    pub region: RegionId,
+    pub to: StoreId,
 }
 
 /// Stores, regions and their scheduler.
 #[derive(Debug)]
-pub(crate) struct World {
-    pub(crate) shell: Shell,
-    pub(crate) now_ms: u64,
-    pub(crate) stores: BTreeMap<StoreId, SimStore>,
-    pub(crate) regions: BTreeMap<RegionId, SimRegion>,
+pub struct World {
+    pub shell: Shell,
+    pub now_ms: u64,
+    pub stores: BTreeMap<StoreId, SimStore>,
+    pub regions: BTreeMap<RegionId, SimRegion>,
     /// Heartbeats to come.
     heartbeats: BTreeSet<(u64, StoreId)>,
     /// Regions to look at later: a copy will be complete, or an election over.
     timers: BTreeSet<(u64, RegionId)>,
-    pub(crate) moves: Vec<Move>,
-    pub(crate) transfers: u64,
+    pub moves: Vec<Move>,
+    pub transfers: u64,
     /// Size at which the stores say that they split regions.
-    pub(crate) split_bytes: u64,
+    pub split_bytes: u64,
     /// Stores of a release without joint membership changes.
-    pub(crate) old_stores: BTreeSet<StoreId>,
+    pub old_stores: BTreeSet<StoreId>,
 }
 
 impl World {
-    pub(crate) fn new(config: Config, seed: u64) -> World {
+    pub fn new(config: Config, seed: u64) -> World {
         World {
             shell: Shell::new(Options { config }, seed),
             now_ms: 0,
@@ -101,7 +99,7 @@ impl World {
     }
 
     /// Starts a new store.
-    pub(crate) fn add_store(&mut self, labels: &[(&str, &str)]) -> StoreId {
+    pub fn add_store(&mut self, labels: &[(&str, &str)]) -> StoreId {
         let nonce = 1000 + self.stores.len() as u64;
         let registered = self.shell.register(nonce, labels);
         let store = registered.store;
@@ -124,7 +122,7 @@ impl World {
     }
 
     /// Replaces all regions by as many as there are places: each has the stores of its peers, the leader first.
-    pub(crate) fn fill(&mut self, places: &[Vec<StoreId>], bytes: impl Fn(usize) -> u64) {
+    pub fn fill(&mut self, places: &[Vec<StoreId>], bytes: impl Fn(usize) -> u64) {
         self.regions.clear();
         self.stores.values_mut().for_each(|store| (store.peers, store.bytes) = (0, 0));
         let count = places.len() * 5;
@@ -197,13 +195,13 @@ impl World {
     }
 
     /// Writes to a region, whose size stays the same.
-    pub(crate) fn write(&mut self, region: RegionId, bytes: u64) {
+    pub fn write(&mut self, region: RegionId, bytes: u64) {
         self.regions.get_mut(&region).unwrap().report.written_bytes += bytes;
         self.touch(region);
     }
 
     /// Kills a store for good.
-    pub(crate) fn kill(&mut self, store: StoreId) {
+    pub fn kill(&mut self, store: StoreId) {
         let dead = self.stores.get_mut(&store).unwrap();
         dead.dead_since_ms = Some(self.now_ms);
         self.heartbeats.remove(&(dead.next_ms, store));
@@ -216,13 +214,13 @@ impl World {
     }
 
     /// Returns the number of peers on stores that are dead.
-    pub(crate) fn lost_peers(&self) -> usize {
+    pub fn lost_peers(&self) -> usize {
         let dead = self.stores.values().filter(|store| store.dead_since_ms.is_some());
         dead.map(|store| store.peers).sum()
     }
 
     /// Lets time pass.
-    pub(crate) fn run(&mut self, ms: u64) {
+    pub fn run(&mut self, ms: u64) {
         let end_ms = self.now_ms + ms;
         while self.now_ms < end_ms {
             let tick_ms = (self.now_ms / TICK_MS + 1) * TICK_MS;
@@ -395,13 +393,13 @@ impl World {
     }
 
     /// Returns the bytes of each store that is alive.
-    pub(crate) fn sizes(&self) -> BTreeMap<StoreId, u64> {
+    pub fn sizes(&self) -> BTreeMap<StoreId, u64> {
         let alive = self.stores.iter().filter(|(_, store)| store.dead_since_ms.is_none());
         alive.map(|(id, store)| (*id, store.bytes)).collect()
     }
 
     /// Returns the number of regions that each living store leads.
-    pub(crate) fn leaders(&self) -> BTreeMap<StoreId, u64> {
+    pub fn leaders(&self) -> BTreeMap<StoreId, u64> {
         let mut leaders: BTreeMap<StoreId, u64> =
             self.sizes().into_keys().map(|store| (store, 0)).collect();
         for it in self.regions.values() {

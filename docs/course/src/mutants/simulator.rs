@@ -63,7 +63,7 @@ impl Simulator {
         let mut command = woven.cargo("build");
         command.arg("--release");
         command.args(match self {
-            Simulator::Cluster => ["--package", "tinykv-sim", "--bin", "tinykv-sim"],
+            Simulator::Cluster => ["--package", "tinykv-sim", "--features", "marks"],
             Simulator::Raft => ["--package", "tinykv-raft", "--example", "sim"],
         });
         let built = woven.build(&mut command)?;

@@ -13,9 +13,10 @@ use crate::files::{self, Files};
 pub(crate) const OVERLAY: &str = "docs/course/start";
 
 /// Files and folders that are for those who work on the solution.
-const LEFT_OUT: [&str; 10] = [
+const LEFT_OUT: [&str; 11] = [
     ".ci",
     "deny.toml",
+    "kv/bench/rivals",
     "kv/server/bench",
     "kv/sim/corpus.txt",
     "kv/sql/bench",
@@ -37,6 +38,17 @@ unused_mut = \"allow\"
 unused_variables = \"allow\"
 ";
 
+/// Settings of the solution's manifest, and those of a learner, who needs backtraces and edits every crate.
+const PROFILE: [(&str, &str); 3] = [
+    (
+        "# Panics name their line without it. For backtraces or a debugger, set CARGO_PROFILE_DEV_DEBUG=true.\n\
+         debug = false\n",
+        "debug = \"line-tables-only\"\n",
+    ),
+    ("# Incremental builds gain little with optimisation, and take a gigabyte.\n", ""),
+    ("codegen-units = 16\nincremental = false\n", ""),
+];
+
 /// Returns the tree after the stage `at` and all before it; `None` is the beginning.
 pub(crate) fn tree(solution: &Solution, at: Option<&str>) -> Result<Files> {
     let mut tree = Files::new();
@@ -51,6 +63,11 @@ pub(crate) fn tree(solution: &Solution, at: Option<&str>) -> Result<Files> {
         if let Ok(file) = file.strip_prefix(OVERLAY) {
             tree.insert(file.to_path_buf(), bytes.clone());
         }
+    }
+    if let Some(manifest) = tree.get_mut(Path::new("Cargo.toml")) {
+        let text = String::from_utf8(std::mem::take(manifest))?;
+        *manifest =
+            PROFILE.iter().fold(text, |text, (old, new)| text.replace(old, new)).into_bytes();
     }
     let is_complete = solution.stages.last().map(|stage| &*stage.name) == at;
     if let (false, Some(manifest)) = (is_complete, tree.get_mut(Path::new("Cargo.toml"))) {

@@ -2,13 +2,10 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
-extern crate node as tinykv_node;
-
-#[expect(dead_code, reason = "the tests of the node use the rest")]
-#[path = "../../../node/tests/support/cluster.rs"]
-mod cluster;
 mod world;
 
 mod capture;
 mod files;
 mod recover;
+
+use node_testkit::cluster;

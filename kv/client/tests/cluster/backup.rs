@@ -1,5 +1,7 @@
 //! Backups of clusters, and the ways out of a lost majority and a lost scheduler.
 
+use testkit::wait_until;
+
 use crate::monitoring::exchange;
 use crate::running::Programs;
 
@@ -64,7 +66,9 @@ pub(crate) fn a_leaderless_backup_keeps_siblings() {
     };
     redis(&old, "INCRBY n 5\nSADD s a\nHSET h f v\nHINCRBY h c 2");
     for address in running.native.split(',') {
-        while !running.client_at(address, "ring status --json").contains("\"incomplete\":0") {}
+        wait_until("no partition is incomplete", || {
+            running.client_at(address, "ring status --json").contains("\"incomplete\":0")
+        });
     }
     old.ok("kill 1");
     running.client(&format!("backup {path}"));

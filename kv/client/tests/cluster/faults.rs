@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use rustix::process::Signal;
+use testkit::wait_until;
 
 use crate::running::Programs;
 
@@ -45,9 +46,7 @@ pub(crate) fn all_processes_end_with_start() {
         let line = std::fs::read(Path::new("/proc").join(pid.to_string()).join("cmdline"));
         line.is_ok_and(|line| !line.is_empty())
     };
-    while pids.iter().any(runs) {
-        std::thread::yield_now();
-    }
+    wait_until("all processes have ended", || !pids.iter().any(runs));
     let _again = programs.start("");
     assert_eq!(programs.column("member"), ["scheduler", "1", "2"]);
 }

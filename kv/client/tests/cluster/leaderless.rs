@@ -1,6 +1,7 @@
 //! A leaderless cluster whose stores fail and come back.
 
 use serde_json::Value;
+use testkit::wait_until;
 
 use crate::running::Programs;
 
@@ -27,7 +28,7 @@ pub(crate) fn a_leaderless_store_is_missed_by_nobody() {
         let stores = status["stores"].as_array().unwrap();
         stores.iter().all(|store| store["health"] == "alive")
     };
-    while !is_alive(&status(second)) {}
+    wait_until("the store is alive again", || is_alive(&status(second)));
     // A read at this level is answered once every replica has the result on its disk.
     assert_eq!(running.client_at(second, "ring get before --level all"), "1\n2");
     assert_eq!(running.client_at(second, "ring get meanwhile --level all"), "3");

@@ -1,5 +1,7 @@
 //! A network that is cut between the stores.
 
+use testkit::wait_until;
+
 use crate::running::Programs;
 
 pub(crate) fn a_leader_that_is_cut_off_is_replaced() {
@@ -15,7 +17,9 @@ pub(crate) fn a_leader_that_is_cut_off_is_replaced() {
         let cut = programs.ok(&format!("partition {}", members[leader].as_str().unwrap()));
         assert!(cut.starts_with("the network is cut: "), "{cut}");
         // The others elect a new leader and continue. The old leader steps down.
-        while leads(&programs.column("leaders")).is_none_or(|it| it == leader) {}
+        wait_until("another store leads", || {
+            leads(&programs.column("leaders")).is_some_and(|it| it != leader)
+        });
         let addresses = programs.column("native_address");
         let [old, new] = [leader, leads(&programs.column("leaders")).unwrap()]
             .map(|place| addresses[place].as_str().unwrap());

@@ -1,6 +1,7 @@
 //! Clusters that grow and shrink.
 
 use rustix::process::Signal;
+use testkit::wait_until;
 
 use crate::running::{Programs, Running};
 
@@ -20,7 +21,7 @@ pub(crate) fn scaling_loses_nothing() {
         running.client(&format!("set key{key} value{key}"));
     }
     running.client("admin drain 4");
-    while !running.client("admin stores").contains("tombstone") {}
+    wait_until("the store has left", || running.client("admin stores").contains("tombstone"));
     for key in 0..40 {
         let located = running.client(&format!("--json admin locate key{key}"));
         assert!(located.contains(r#""store":"#) && !located.contains(r#""store":4"#), "{located}");

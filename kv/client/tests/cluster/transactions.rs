@@ -1,6 +1,7 @@
 //! Transactions over several regions.
 
 use bytes::Bytes;
+use testkit::{Wait, wait_until};
 use tinykv_client::{Client, Error, KeyError, Options, Result, Transaction};
 use tokio::runtime::Runtime;
 
@@ -128,7 +129,10 @@ pub(crate) fn old_versions_are_removed() {
         txn.commit().await.unwrap();
         assert_eq!(versions(&client, "account 0").await, 2);
         running.client("admin config gc_keep_ms=1");
-        while versions(&client, "account 0").await > 1 {}
+        let mut wait = Wait::new("old versions are removed");
+        while versions(&client, "account 0").await > 1 {
+            wait.pause();
+        }
     });
 }
 
@@ -148,13 +152,17 @@ pub(crate) fn the_command_line_has_transactions() {
     assert_eq!(running.client("admin mvcc alice"), versions);
     assert!(running.client("admin members").ends_with("leader"));
     running.client("admin split 1 --txn --at bob");
-    while running.client("admin regions").matches("txn:bob").count() < 2 {}
+    wait_until("the region is split", || {
+        running.client("admin regions").matches("txn:bob").count() >= 2
+    });
     let words: Vec<&str> = versions.lines().map(|line| line.split_once(' ').unwrap().1).collect();
     assert_eq!(words, ["put 90", "put 100"]);
     let bench = "bench --fill --verify --requests 200";
     let one = "--connections 1 --keys 100 --mix update,get --update-keys 5";
     running.client(&format!("{bench} --txn async {one}"));
-    running.client(&format!("{bench} --txn two-phase --locks --keys 1 --mix update,get"));
+    // Few enough wait for the one key that none runs into the lock timeout on a busy machine.
+    let contended = "--connections 8 --keys 1 --mix update,get";
+    running.client(&format!("{bench} --txn two-phase --locks {contended}"));
 }
 
 pub(crate) fn of_two_that_wait_for_each_other_one_fails() {

@@ -44,8 +44,8 @@ fn no_arguments_fail_and_show_the_help() {
 
 #[test]
 fn version() {
-    let run = start().run(&["-V"]);
-    assert_eq!((run.code, run.out()), (0, concat!("tinykv ", env!("CARGO_PKG_VERSION"), "\n")));
+    let run = start().run(&["--version"]);
+    assert_eq!((run.code, run.out()), (0, &*format!("tinykv {}\n", version::LINE)));
 }
 
 #[test]

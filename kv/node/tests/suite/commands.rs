@@ -21,8 +21,17 @@ fn new_store() -> Store {
     Store::new(Arc::new(Memory::new()), Time(1_000))
 }
 
-impl Store {
+/// Ways to look at a store.
+trait Inspect {
     /// Number of keys in a column family, including expired ones.
+    fn stored(&self, cf: Cf) -> usize;
+    fn scan(&mut self, keys_only: bool) -> Vec<Bytes>;
+    /// Reads beside the node.
+    fn read(&self, read: Read) -> Response;
+    fn read_nowait(&self, read: &Read) -> Option<Response>;
+}
+
+impl Inspect for Store {
     fn stored(&self, cf: Cf) -> usize {
         self.engine.view().unwrap().keys(cf, Range::all(), Direction::Forward).count()
     }
@@ -31,7 +40,6 @@ impl Store {
         self.page(all(keys_only)).0.into_iter().map(|(key, _)| key).collect()
     }
 
-    /// Reads beside the node.
     fn read(&self, read: Read) -> Response {
         let direct = DirectReads::of(&self.node).unwrap();
         let op = Op::from(Chunk::from(vec![read.into()]));

@@ -2,14 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 
-#[path = "../support/cluster.rs"]
-mod cluster;
-#[path = "../support/heap.rs"]
 mod heap;
-#[path = "../support/raft.rs"]
-mod raft_store;
-#[path = "../support/solo.rs"]
-mod solo;
 
 mod commands;
 mod commit_ts;
@@ -22,3 +15,5 @@ mod lock_queue;
 mod machine;
 mod reports;
 mod room;
+
+use node_testkit::{cluster, raft_store, solo};

@@ -7,30 +7,30 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Engine, Memory};
+use node::format::encode_key;
+use node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request};
 use proto::outcome::{Outcome, Time};
 use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
 use proto::scheduler::{self, Timestamp};
 use proto::store::StoreMessage;
 use raft::{Body, ReadMode};
 use raftstore::{Applier, Config, LogEntry};
-use tinykv_node::format::encode_key;
-use tinykv_node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request};
 use wal::{Durability, MemFs, Wal};
 
 /// Limits of a cluster with a scheduler whose regions never split.
-pub(crate) const UNLIMITED: RegionLimits =
+pub const UNLIMITED: RegionLimits =
     RegionLimits { bytes: u64::MAX, keys: u64::MAX, counts_all: true };
 
-pub(crate) const STORES: [u64; 3] = [1, 2, 3];
+pub const STORES: [u64; 3] = [1, 2, 3];
 
 /// Ticks without a request after which regions hibernate here.
-pub(crate) const HIBERNATE_TICKS: u32 = 15;
+pub const HIBERNATE_TICKS: u32 = 15;
 
 /// Ticks in which each peer that hibernates asks whether it is still a member.
-pub(crate) const CHECK_TICKS: u64 = 1000;
+pub const CHECK_TICKS: u64 = 1000;
 
 /// Ticks after which a request is given up.
-pub(crate) const DEADLINE_TICKS: u32 = 200;
+pub const DEADLINE_TICKS: u32 = 200;
 
 /// A node with its log, engine and applier.
 struct Store {
@@ -41,36 +41,36 @@ struct Store {
 }
 
 /// Three stores with some regions on all of them.
-pub(crate) struct Cluster {
+pub struct Cluster {
     stores: BTreeMap<u64, Store>,
     /// Messages on their way: from, to.
-    pub(crate) messages: Vec<(u64, u64, StoreMessage)>,
+    pub messages: Vec<(u64, u64, StoreMessage)>,
     /// Raft messages, and others between peers, that were sent.
-    pub(crate) peer_messages: u64,
+    pub peer_messages: u64,
     /// Stores that are isolated in both directions.
-    pub(crate) silent: BTreeSet<u64>,
+    pub silent: BTreeSet<u64>,
     /// A store whose messages to another one are lost.
-    pub(crate) mute: Option<(u64, u64)>,
+    pub mute: Option<(u64, u64)>,
     /// Stores to which no entries come.
-    pub(crate) starved: BTreeSet<u64>,
-    pub(crate) answers: BTreeMap<u64, Outcome>,
+    pub starved: BTreeSet<u64>,
+    pub answers: BTreeMap<u64, Outcome>,
     asked: u64,
     /// The next timestamp that the scheduler allocates, if it responds.
-    pub(crate) timestamp: Option<u64>,
+    pub timestamp: Option<u64>,
     /// The transaction whose waits the scheduler calls a deadlock.
-    pub(crate) victim: Option<Timestamp>,
+    pub victim: Option<Timestamp>,
     /// The last report of each region to the scheduler.
-    pub(crate) reports: BTreeMap<RegionId, scheduler::RegionReport>,
+    pub reports: BTreeMap<RegionId, scheduler::RegionReport>,
     /// The steps with which the scheduler answers each heartbeat.
-    pub(crate) steps: Vec<scheduler::Step>,
+    pub steps: Vec<scheduler::Step>,
 }
 
 /// The first key of a region.
-pub(crate) fn key(region: u64) -> String {
+pub fn key(region: u64) -> String {
     format!("{region:04}")
 }
 
-pub(crate) fn region(id: u64, count: u64) -> Region {
+pub fn region(id: u64, count: u64) -> Region {
     let bound = |id: u64| encode_key(key(id).as_bytes());
     Region {
         id: RegionId(id),
@@ -83,7 +83,7 @@ pub(crate) fn region(id: u64, count: u64) -> Region {
 
 impl Cluster {
     /// Opens a cluster with `regions` regions, and waits until all of them hibernate.
-    pub(crate) fn hibernating(regions: u64, reads: ReadMode) -> Cluster {
+    pub fn hibernating(regions: u64, reads: ReadMode) -> Cluster {
         let mut cluster = Cluster::open(regions, reads, None);
         cluster.until("all regions hibernate", |cluster| {
             STORES.iter().all(|store| cluster.hibernating_on(*store) == regions)
@@ -92,7 +92,7 @@ impl Cluster {
     }
 
     /// Opens a cluster with `regions` regions. Given size limits, it also has a scheduler.
-    pub(crate) fn open(regions: u64, reads: ReadMode, scheduled: Option<RegionLimits>) -> Cluster {
+    pub fn open(regions: u64, reads: ReadMode, scheduled: Option<RegionLimits>) -> Cluster {
         let open = |store: u64| {
             let (segment_bytes, pool_segments) = (4 << 20, 1);
             let options = wal::Options { segment_bytes, pool_segments, ..wal::Options::default() };
@@ -143,49 +143,49 @@ impl Cluster {
     }
 
     /// Takes a node out, and passes it on while its log and its engine still exist.
-    pub(crate) fn end<T>(&mut self, store: u64, last: impl FnOnce(Node<u64>) -> T) -> T {
+    pub fn end<T>(&mut self, store: u64, last: impl FnOnce(Node<u64>) -> T) -> T {
         let Store { node, wal: _wal, applier: _applier, .. } = self.stores.remove(&store).unwrap();
         last(node)
     }
 
     /// Returns the engine of a store, and a copy of the disk with its log.
     #[allow(dead_code, reason = "for the tests of backups")]
-    pub(crate) fn disk(&self, store: u64) -> (Arc<dyn Engine>, MemFs) {
+    pub fn disk(&self, store: u64) -> (Arc<dyn Engine>, MemFs) {
         let store = &self.stores[&store];
         (Arc::clone(store.applier.engine()), store.fs.fork())
     }
 
-    pub(crate) fn node(&mut self, store: u64) -> &mut Node<u64> {
+    pub fn node(&mut self, store: u64) -> &mut Node<u64> {
         &mut self.stores.get_mut(&store).unwrap().node
     }
 
-    pub(crate) fn raft(&self, store: u64) -> &raftstore::Store<RawMachine> {
+    pub fn raft(&self, store: u64) -> &raftstore::Store<RawMachine> {
         match &self.stores[&store].node {
             Node::Raft(raft) => raft.store(),
             Node::Solo(_) | Node::Dynamo(_) => panic!("it has regions"),
         }
     }
 
-    pub(crate) fn raft_mut(&mut self, store: u64) -> &mut raftstore::Store<RawMachine> {
+    pub fn raft_mut(&mut self, store: u64) -> &mut raftstore::Store<RawMachine> {
         match self.node(store) {
             Node::Raft(raft) => raft.store_mut(),
             Node::Solo(_) | Node::Dynamo(_) => panic!("it has regions"),
         }
     }
 
-    pub(crate) fn hibernating_on(&self, store: u64) -> u64 {
+    pub fn hibernating_on(&self, store: u64) -> u64 {
         self.raft(store).metrics().hibernating
     }
 
     /// The store that leads a region in the highest term.
-    pub(crate) fn leader(&self, id: u64) -> u64 {
+    pub fn leader(&self, id: u64) -> u64 {
         let id = RegionId(id);
         let leads = STORES.into_iter().filter(|store| self.raft(*store).is_leader(id));
         leads.max_by_key(|store| self.raft(*store).status(id).map(|it| it.term)).unwrap()
     }
 
     /// Does all that can be done without a tick.
-    pub(crate) fn settle(&mut self) {
+    pub fn settle(&mut self) {
         loop {
             for store in STORES {
                 self.drain(store);
@@ -201,7 +201,7 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn arrives(&self, from: u64, to: u64, message: &StoreMessage) -> bool {
+    pub fn arrives(&self, from: u64, to: u64, message: &StoreMessage) -> bool {
         let is_append = matches!(message, StoreMessage::Peer(message)
             if matches!(&message.body, PeerBody::Raft(raft)
                 if matches!(raft.body, Body::Append { .. })));
@@ -212,7 +212,7 @@ impl Cluster {
     }
 
     /// Does what a store wants done.
-    pub(crate) fn drain(&mut self, store: u64) {
+    pub fn drain(&mut self, store: u64) {
         let it = self.stores.get_mut(&store).unwrap();
         while it.node.has_ready() {
             let ready = it.node.ready();
@@ -263,24 +263,24 @@ impl Cluster {
         }
     }
 
-    pub(crate) fn tick(&mut self) {
+    pub fn tick(&mut self) {
         for store in STORES {
             self.node(store).tick();
         }
         self.settle();
     }
 
-    pub(crate) fn ticks(&mut self, count: u64) {
+    pub fn ticks(&mut self, count: u64) {
         (0..count).for_each(|_| self.tick());
     }
 
     /// Asks a store for something.
-    pub(crate) fn ask(&mut self, store: u64, op: impl Into<Op>) -> u64 {
+    pub fn ask(&mut self, store: u64, op: impl Into<Op>) -> u64 {
         self.ask_in(store, op, None)
     }
 
     /// Asks a store as a client that may name the region.
-    pub(crate) fn ask_in(
+    pub fn ask_in(
         &mut self,
         store: u64,
         op: impl Into<Op>,
@@ -295,7 +295,7 @@ impl Cluster {
     }
 
     /// Lets ticks pass until something is so, and returns how many.
-    pub(crate) fn until(&mut self, what: &str, is_so: impl Fn(&Cluster) -> bool) -> u64 {
+    pub fn until(&mut self, what: &str, is_so: impl Fn(&Cluster) -> bool) -> u64 {
         for ticks in 0..500 {
             if is_so(self) {
                 return ticks;

@@ -3,33 +3,33 @@
 use std::sync::Arc;
 
 use engine::{Cf, Durability, Engine};
-use tinykv_node::{
+use node::{
     Chunk, Command, EngineWrite, Node, Op, Outcome, ReadDone, Report, Request, Response, Scan,
     Time, Write,
 };
 
 /// A store and its time.
-pub(crate) struct Store {
-    pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) now: Time,
-    pub(crate) node: Node<usize>,
+pub struct Store {
+    pub engine: Arc<dyn Engine>,
+    pub now: Time,
+    pub node: Node<usize>,
     /// The number of batches that were written, and the operations of the largest.
-    pub(crate) batches: (usize, usize),
+    pub batches: (usize, usize),
 }
 
 impl Store {
-    pub(crate) fn new(engine: Arc<dyn Engine>, now: Time) -> Store {
+    pub fn new(engine: Arc<dyn Engine>, now: Time) -> Store {
         let node = Node::solo(Arc::clone(&engine), Durability::Always).expect("it opens");
         Store::of(node, engine, now)
     }
 
     /// A store of any mode that has no others.
-    pub(crate) fn of(node: Node<usize>, engine: Arc<dyn Engine>, now: Time) -> Store {
+    pub fn of(node: Node<usize>, engine: Arc<dyn Engine>, now: Time) -> Store {
         Store { engine, now, node, batches: (0, 0) }
     }
 
     /// Executes requests that come at once; returns their outcomes.
-    pub(crate) fn outcomes(&mut self, ops: Vec<Op>) -> Vec<Outcome> {
+    pub fn outcomes(&mut self, ops: Vec<Op>) -> Vec<Outcome> {
         let mut outcomes: Vec<Option<Outcome>> = vec![None; ops.len()];
         self.node.set_time(self.now);
         for (reply, op) in ops.into_iter().enumerate() {
@@ -63,7 +63,7 @@ impl Store {
     }
 
     /// Executes chunks as one group, in order; returns the responses of each.
-    pub(crate) fn group(&mut self, chunks: Vec<Vec<Command>>) -> Vec<Vec<Response>> {
+    pub fn group(&mut self, chunks: Vec<Vec<Command>>) -> Vec<Vec<Response>> {
         let lens: Vec<usize> = chunks.iter().map(Vec::len).collect();
         let op = |mut commands: Vec<Command>| {
             // A chunk of reads alone would be executed before the writes that wait.
@@ -80,19 +80,19 @@ impl Store {
     }
 
     /// Executes an operation alone.
-    pub(crate) fn one(&mut self, op: Op) -> Response {
+    pub fn one(&mut self, op: Op) -> Response {
         let mut outcomes = self.outcomes(vec![op]);
         let responses = outcomes.remove(0).expect("memory can be written");
         responses.into_iter().next().expect("there is a response to each command")
     }
 
     /// Executes a command alone.
-    pub(crate) fn run(&mut self, command: impl Into<Command>) -> Response {
+    pub fn run(&mut self, command: impl Into<Command>) -> Response {
         self.one(Chunk::from(vec![command.into()]).into())
     }
 
     /// Reads a page: its pairs, and whether there are more.
-    pub(crate) fn page(&mut self, scan: Scan) -> (Vec<(bytes::Bytes, bytes::Bytes)>, bool) {
+    pub fn page(&mut self, scan: Scan) -> (Vec<(bytes::Bytes, bytes::Bytes)>, bool) {
         match self.one(Op::Scan(scan)) {
             Response::Page { pairs, has_more } => (pairs, has_more),
             other => panic!("a scan was answered with {other:?}"),
@@ -101,7 +101,7 @@ impl Store {
 
     /// Removes what has expired. Returns the number of batches that it took, and the operations of
     /// the largest.
-    pub(crate) fn sweep(&mut self) -> (usize, usize) {
+    pub fn sweep(&mut self) -> (usize, usize) {
         self.batches = (0, 0);
         self.node.set_time(self.now);
         self.node.tick();

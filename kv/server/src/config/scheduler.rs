@@ -14,6 +14,7 @@ use super::{
 #[command(
     name = "tinyscheduler-server",
     version,
+    long_version = version::LINE,
     about = "Runs a scheduler of a tinykv cluster: it places regions, and gives out numbers and timestamps.",
     after_help = "--config FILE reads a TOML file whose keys are the names of the flags. The flags and keys of pd-server are understood too.",
     args_override_self = true

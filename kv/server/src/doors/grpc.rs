@@ -9,9 +9,8 @@
 //! - [`auth`]: the user of a connection.
 //! - [`keys`]: keys and regions as each kind of client writes them. [`refusal`]: errors.
 //!
-//! `proto/tikv` has the messages, and `make grpc` makes [`api`] from them.
+//! `proto/tikv` has the messages, and `make grpc` makes the crate [`grpc`] from them.
 
-mod api;
 mod auth;
 mod health;
 mod intake;
@@ -43,12 +42,12 @@ use tonic::{Code, Status};
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::service::Mailbox;
-use api::etcdserverpb::kv_server::KvServer;
-use api::health::health_server::HealthServer;
-use api::keyspacepb::keyspace_server::KeyspaceServer;
-use api::pdpb::pd_server::PdServer;
-use api::tikvpb::tikv_server::TikvServer;
 use auth::Authentication;
+use grpc::etcdserverpb::kv_server::KvServer;
+use grpc::health::health_server::HealthServer;
+use grpc::keyspacepb::keyspace_server::KeyspaceServer;
+use grpc::pdpb::pd_server::PdServer;
+use grpc::tikvpb::tikv_server::TikvServer;
 use health::Checks;
 use placement::Placement;
 use store::Store;

@@ -17,7 +17,7 @@ use wal::{Durability, SharedWal, TailPolicy};
 
 use super::backend;
 use crate::HOW_TO_REPLACE;
-use crate::config::{Config, EngineKind, Join};
+use crate::config::{Config, EngineKind, Join, Size};
 use crate::error::StartError;
 use crate::peer::Disks;
 use crate::service::Reply;
@@ -95,6 +95,7 @@ pub(crate) fn open(
         // store could lead with it. In memory, reading a GiB takes 2.3 times as long (`make bench-wal`).
         verify_all: true,
         progress: Some(progress()),
+        segment_bytes: segment_bytes()?,
         ..wal::Options::default()
     };
     let disk_bytes = backend::disk_bytes(&config.path);
@@ -208,6 +209,24 @@ fn layout_of(store: &Store<RawMachine>) -> u64 {
         }
     }
     hash
+}
+
+/// The size of the log's files. A store writes three of them when it first starts, so short-lived stores
+/// choose smaller ones through the environment. The largest entry is 5/32 of a file.
+fn segment_bytes() -> Result<u64, StartError> {
+    const NAME: &str = "TINYKV_WAL_SEGMENT_SIZE";
+    let default = wal::Options::default().segment_bytes;
+    let Some(text) = std::env::var_os(NAME) else { return Ok(default) };
+    match text.to_string_lossy().parse() {
+        Ok(Size(bytes)) if (1 << 20..=default).contains(&bytes) && bytes % (1 << 20) == 0 => {
+            Ok(bytes)
+        }
+        _ => Err(StartError::Cluster {
+            reason: format!(
+                "{NAME} is {text:?}, and must be a whole number of MiB from 1MiB to 64MiB"
+            ),
+        }),
+    }
 }
 
 fn options_of(config: &Config) -> raftstore::Config {

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use client::AdminRequest;
+use testkit::{Wait, wait_until};
 
 use crate::support::cluster::Cluster;
 use crate::support::members::admin;
@@ -75,12 +76,12 @@ fn a_leader_that_sleeps_is_replaced_and_does_not_answer_with_the_past() {
     cluster.wait_ready(1);
     let leader = cluster.leader(&[1]);
     let mut sleeper = cluster.client(leader);
-    while sleeper.run("SET key old") != "OK" {}
+    wait_until("a write succeeds", || sleeper.run("SET key old") == "OK");
     cluster.signal(leader, "STOP");
     let awake = others(leader);
     let mut client = cluster.client(awake[0]);
     // One that was on its way to the sleeper has no known outcome.
-    while client.run("SET key new") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key new") == "OK");
     assert_ne!(cluster.leader(&awake), leader);
     // It is asked while it sleeps, and answers when it wakes.
     sleeper.send(&[b"GET", b"key"]);
@@ -88,7 +89,7 @@ fn a_leader_that_sleeps_is_replaced_and_does_not_answer_with_the_past() {
     let answer = sleeper.receive().map(|value| resp::show(&value));
     assert_eq!(answer.as_deref(), Some("\"new\""), "it was asked after the write was answered");
     // Until it learns of the new leader, its writes are undetermined.
-    while sleeper.run("SET key newer") != "OK" {}
+    wait_until("a write succeeds", || sleeper.run("SET key newer") == "OK");
     assert_eq!(client.run("GET key"), "\"newer\"");
 }
 
@@ -102,7 +103,7 @@ fn a_leader_that_hears_nobody_answers_no_read() {
     cluster.wait_ready(1);
     let leader = cluster.leader(&[1]);
     let mut client = cluster.client(leader);
-    while client.run("SET key value") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key value") == "OK");
     assert_eq!(client.run("GET key"), "\"value\"");
     cluster.isolate(leader, true);
     let answer = client.run("GET key");
@@ -163,8 +164,10 @@ fn pipelines_keep_their_order_while_leaders_change() {
         }
         for round in 0..6 {
             let to = rest[round % 2];
+            let mut wait = Wait::new("leadership is handed over");
             while cluster.leader(&rest) != to {
                 admin(&cluster, &AdminRequest::TransferLeader { region: 1, store: to });
+                wait.pause();
             }
         }
         done.store(true, Ordering::SeqCst);
@@ -175,17 +178,17 @@ fn pipelines_keep_their_order_while_leaders_change() {
 fn a_minority_answers_with_an_error_and_not_with_the_past() {
     let cluster = Cluster::start(3, &["--request-timeout=300ms"]);
     let mut client = cluster.client(1);
-    while client.run("SET key 1") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
     cluster.isolate(1, true);
     // As long as it thinks that there is a leader, the outcome is unknown; then there is none.
-    let mut last = String::new();
-    while !last.starts_with("(error) CLUSTERDOWN") {
-        last = client.run("SET key 2");
-        assert!(last.starts_with("(error) "), "{last}");
-    }
-    while !client.run("GET key").starts_with("(error) CLUSTERDOWN") {}
+    wait_until("writes are refused", || {
+        let answer = client.run("SET key 2");
+        assert!(answer.starts_with("(error) "), "{answer}");
+        answer.starts_with("(error) CLUSTERDOWN")
+    });
+    wait_until("reads are refused", || client.run("GET key").starts_with("(error) CLUSTERDOWN"));
     cluster.isolate(1, false);
-    while client.run("GET key").starts_with("(error)") {}
+    wait_until("reads are served again", || !client.run("GET key").starts_with("(error)"));
     let found = client.run("GET key");
     assert!(found == "\"1\"" || found == "\"2\"", "{found}");
 }

@@ -5,6 +5,8 @@
 
 use std::process::Command;
 
+use testkit::wait_until;
+
 use crate::support::cluster::Cluster;
 use crate::support::program::{Program, complaint};
 use crate::support::resp::Resp;
@@ -28,8 +30,8 @@ fn a_leader_whose_disk_fails_ends_and_another_one_leads() {
     assert_eq!(client.run("SET z 1"), "OK");
     fail_disk(&cluster.stores[&leader]);
     // Writes that the old leader accepted but did not persist are undetermined.
-    while client.run("SET a 2") != "OK" {}
-    while client.run("SET z 2") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET a 2") == "OK");
+    wait_until("a write succeeds", || client.run("SET z 2") == "OK");
     let (status, log) = cluster.stores.remove(&leader).unwrap().wait();
     assert_eq!(status.code(), Some(1), "{log}");
     assert!(log.contains("Look at the disk"), "{log}");
@@ -95,7 +97,9 @@ fn no_write_that_is_refused_has_been_carried_out() {
     };
     let clients: Vec<_> = (0..24).map(count).collect();
     let mut witness = cluster.client(leader);
-    while witness.run("GET n").trim_matches('"').parse::<u64>().unwrap_or(0) < 500 {}
+    wait_until("the counter grows", || {
+        witness.run("GET n").trim_matches('"').parse::<u64>().unwrap_or(0) >= 500
+    });
     fail_disk(&cluster.stores[&leader]);
     let results: Vec<_> = clients.into_iter().map(|client| client.join().unwrap()).collect();
     let done: u64 = results.iter().map(|(done, ..)| done).sum();

@@ -10,6 +10,8 @@
 
 use std::time::{Duration, Instant};
 
+use testkit::wait_until;
+
 use crate::support::cluster::Cluster;
 use crate::support::timestamps::Timestamps;
 
@@ -23,10 +25,10 @@ fn writes_go_on_after_the_leader_has_died() {
         let leader = cluster.leader(&[1, 2, 3]);
         let witness = (1..=3).find(|id| *id != leader).unwrap();
         let mut client = cluster.client(witness);
-        while client.run(&format!("SET key {round}")) != "OK" {}
+        wait_until("a write succeeds", || client.run(&format!("SET key {round}")) == "OK");
         cluster.kill(leader);
         let died = Instant::now();
-        while client.run(&format!("SET key {round}")) != "OK" {}
+        wait_until("a write succeeds", || client.run(&format!("SET key {round}")) == "OK");
         gaps.push(died.elapsed());
         cluster.start_store(leader);
     }

@@ -42,6 +42,7 @@ use plan::{Fault, Phase, Plan, Side, Whom};
 use proto::scheduler::{Request, Response};
 use rand::RngExt;
 use record::Recorder;
+use testkit::Wait;
 use transactions::Transactions;
 
 use crate::failover;
@@ -139,15 +140,17 @@ fn run(cluster: Cluster, phases: &[(Side, Phase)]) {
 /// Waits until every region has all its copies: the first one begins on a single store.
 async fn wait_copies(schedulers: &str) {
     let client = Client::connect(schedulers, Options::default()).await.unwrap();
+    let mut wait = Wait::new("every region has all its copies");
     loop {
         // Without a leader of the schedulers there is no answer.
         let Ok(Response::Status(status)) = client.scheduler(Request::Status).await else {
+            wait.pause();
             continue;
         };
         if status.regions > 0 && status.missing_peers == 0 {
             return;
         }
-        tokio::task::yield_now().await;
+        wait.pause();
     }
 }
 

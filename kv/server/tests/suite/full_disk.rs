@@ -2,6 +2,7 @@
 //! one can. What a disk without any room does is tried by `full_disk_mounted.rs`.
 
 use proto::admin::EventKind;
+use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::events::{has_alarm, has_event};
@@ -14,9 +15,9 @@ const FLAGS: [&str; 2] = ["--request-timeout=60s", "--raft-election-ticks=40"];
 
 /// Waits until a store knows how much room it has.
 fn wait_short(cluster: &Cluster, id: u64, short: f64) {
-    while cluster.metric(id, "tinykv_disk_short") != short {
-        std::thread::yield_now();
-    }
+    wait_until("the store notices its free space", || {
+        cluster.metric(id, "tinykv_disk_short") == short
+    });
 }
 
 #[test]
@@ -31,7 +32,9 @@ fn a_leader_without_room_has_another_store_lead() {
     cluster.start_store(leader);
     wait_short(&cluster, leader, 1.0);
     assert!(has_alarm(&cluster.stores[&leader], "disk"));
-    while !has_event(&cluster.stores[&leader], EventKind::Disk, "the disk is") {}
+    wait_until("the event is recorded", || {
+        has_event(&cluster.stores[&leader], EventKind::Disk, "the disk is")
+    });
     // Whoever leads: a write through any store is carried out, and the short one does not keep
     // leadership.
     for round in 0..10 {
@@ -69,5 +72,5 @@ fn where_no_store_has_room_writes_are_refused_and_reads_and_removals_go_on() {
         cluster.start_store(id);
     }
     assert_eq!(cluster.client(1).run("MGET a b c new"), "[(nil), (nil), (nil), (nil)]");
-    while cluster.client(1).run("SET new 1") != "OK" {}
+    wait_until("a write succeeds", || cluster.client(1).run("SET new 1") == "OK");
 }

@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 
+use testkit::wait_until;
+
 use crate::support::cluster::Cluster;
 use crate::support::http;
 use crate::support::program::Program;
@@ -18,9 +20,7 @@ fn status(store: &Program) -> SocketAddr {
 
 /// Waits until a store tells this.
 fn wait_for(store: &Program, expected: [u16; 3]) {
-    while codes(store) != expected {
-        std::thread::yield_now();
-    }
+    wait_until("the expected status codes", || codes(store) == expected);
 }
 
 #[test]
@@ -75,7 +75,9 @@ fn a_scheduler_counts_stores_and_regions_under_the_names_of_pd() {
     let metric = |name: &str| http::metric(status, name);
     // It knows its stores at once, and the first region once that is reported.
     assert_eq!(metric("pd_cluster_status{type=\"store_up_count\"}"), 2.0);
-    while metric("pd_cluster_status{type=\"leader_count\"}") < 1.0 {}
+    wait_until("the scheduler knows a leader", || {
+        metric("pd_cluster_status{type=\"leader_count\"}") >= 1.0
+    });
     // Two stores cannot hold three copies.
     assert_eq!(metric("pd_regions_status{type=\"miss-peer-region-count\"}"), 1.0);
     let address = cluster.doors[&1][0].address;

@@ -17,6 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 use proto::resp::Value;
+use testkit::wait_until;
 
 use crate::support::program::Program;
 use crate::support::resp::{Resp, encode};
@@ -114,9 +115,7 @@ fn kill_again_and_again(path: &Path, sync: &str, seed: u64) {
                 let total = &total;
                 scope.spawn(move || write(address, writer, progress, total));
             }
-            while total.load(Ordering::SeqCst) < after {
-                thread::yield_now();
-            }
+            wait_until("enough writes are answered", || total.load(Ordering::SeqCst) >= after);
             server.process.kill();
         });
     }

@@ -5,6 +5,7 @@ use std::net::{SocketAddr, TcpStream};
 
 use bytes::{Bytes, BytesMut};
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use testkit::wait_until;
 use tinykv_server::Running;
 
 use crate::support::program::Program;
@@ -31,7 +32,9 @@ fn connections_beyond_the_limit_hear_why() {
     // A place that is given up is free for the next.
     assert_eq!(first.run("QUIT"), "OK");
     assert_eq!(first.receive(), None);
-    while http::metric(server.addresses().status.unwrap(), "tinykv_connections_open") > 1.0 {}
+    wait_until("the connections are closed", || {
+        http::metric(server.addresses().status.unwrap(), "tinykv_connections_open") <= 1.0
+    });
     assert_eq!(Resp::connect(start::resp(&server)).run("PING"), "PONG");
 }
 
@@ -56,7 +59,9 @@ fn idle_connections_leave_file_descriptors_to_the_data() {
     }
     // Whoever goes away makes room for others.
     drop(idle);
-    while Resp::connect(server.resp()).run("EXISTS key199") != "1" {}
+    wait_until("the last write is executed", || {
+        Resp::connect(server.resp()).run("EXISTS key199") == "1"
+    });
 }
 
 #[test]
@@ -79,9 +84,10 @@ fn an_idle_connection_is_closed_and_a_busy_one_is_not() {
     let mut busy = Resp::connect(start::resp(&server));
     slow.send_raw(b"*1\r\n$4\r\nPI");
     // Talks until the others are gone.
-    while rejected(&server, "idle") < 2.0 {
+    wait_until("the idle clients are dropped", || {
         assert_eq!(busy.run("PING"), "PONG");
-    }
+        rejected(&server, "idle") >= 2.0
+    });
     assert_eq!(idle.receive(), None);
     assert_eq!(slow.receive(), None);
     assert_eq!(busy.run("PING"), "PONG");
@@ -93,7 +99,7 @@ fn a_client_that_takes_no_answers_is_closed() {
     let mut client = Resp::connect(start::resp(&server));
     client.run_words(&[b"SET", b"large", &vec![b'x'; 4 << 20]]);
     client.send_raw(&encode(&[b"GET", b"large"]).repeat(20));
-    while rejected(&server, "slow") < 1.0 {}
+    wait_until("the slow client is dropped", || rejected(&server, "slow") >= 1.0);
 }
 
 /// Has connections ask for 64 MiB each without taking any of it, until one is closed; those before
@@ -117,7 +123,9 @@ fn ask_without_reading(door: impl Fn(&Running) -> SocketAddr, ask: &[u8]) {
     // A disconnect releases the client's buffers.
     drop(silent);
     let status = server.addresses().status.unwrap();
-    while http::metric(status, "tinykv_pending_answer_bytes") > 0.0 {}
+    wait_until("no answer is pending", || {
+        http::metric(status, "tinykv_pending_answer_bytes") <= 0.0
+    });
     assert_eq!(client.run("STRLEN large"), (4 << 20).to_string());
 }
 
@@ -158,7 +166,9 @@ fn begin_without_ending(door: impl Fn(&Running) -> SocketAddr, begun: &[u8]) {
     // A disconnect releases the client's buffers.
     drop(others);
     assert_eq!(client.run_words(&[b"SET", b"large", &vec![b'x'; 3 << 20]]), "OK");
-    while http::metric(status, "tinykv_pending_request_bytes") > 0.0 {}
+    wait_until("no request is pending", || {
+        http::metric(status, "tinykv_pending_request_bytes") <= 0.0
+    });
 }
 
 #[test]

@@ -10,11 +10,7 @@ mod fail_stop;
 mod failover;
 mod faults;
 mod full_disk;
-#[cfg(feature = "mounts")]
-mod full_disk_mounted;
 mod health;
-#[cfg(feature = "interop")]
-mod interop;
 mod kill;
 mod leaderless;
 mod limits;

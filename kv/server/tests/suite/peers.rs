@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use net::transport::{Incoming, Peers, PeersOptions};
+use testkit::Wait;
 use tokio::runtime::{Builder, Runtime};
 
 use crate::support::proxy::{Proxy, Way};
@@ -160,9 +161,10 @@ fn a_store_of_another_cluster_is_refused() {
     let (one, two) = (start(stranger), start(options(2, &proxies[1])));
     proxies[0].set_target(two.peers.address());
     let refused = |store: &Store| store.peers.metrics().refused.get();
+    let mut wait = Wait::new("the other store reacts");
     while refused(&two) < 3 {
         assert!(one.events.try_recv().is_err(), "it is connected");
-        std::thread::yield_now();
+        wait.pause();
     }
     assert_eq!(one.peers.send(2, vec![number(1)]).len(), 1);
     assert!(two.events.try_recv().is_err());
@@ -177,12 +179,13 @@ fn an_exchange_of_two_stores_under_cuts_ends_with_the_last_word() {
             proxies[usize::from(round % 2 == 0)].cut();
         }
         let mut heard = false;
+        let mut wait = Wait::new("the other store reacts");
         while !heard {
             one.peers.send(2, vec![number(round)]);
             heard = std::iter::from_fn(|| two.events.try_recv().ok()).any(|event| {
                 matches!(event, Incoming::Messages { messages, .. } if messages.contains(&number(round)))
             });
-            std::thread::yield_now();
+            wait.pause();
         }
     }
 }

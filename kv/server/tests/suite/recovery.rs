@@ -13,6 +13,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use client::AdminRequest;
+use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::members::{add, admin, region_of};
@@ -84,9 +85,7 @@ impl Load {
     /// Waits until `more` further writes are acknowledged.
     fn wait(&self, more: u64) {
         let target = self.written() + more;
-        while self.written() < target {
-            std::thread::yield_now();
-        }
+        wait_until("more writes are answered", || self.written() >= target);
     }
 
     /// Writes a second from one moment to another, on the whole and in the worst moment.
@@ -117,7 +116,9 @@ impl Load {
 /// Waits until a store has applied what was committed when this was called.
 fn wait_caught_up(cluster: &Cluster, store: u64, witness: u64) {
     let committed = region_of(cluster, witness)["committed"].as_u64().unwrap();
-    while region_of(cluster, store)["applied"].as_u64().is_none_or(|applied| applied < committed) {}
+    wait_until("the store has caught up", || {
+        region_of(cluster, store)["applied"].as_u64().is_some_and(|applied| applied >= committed)
+    });
 }
 
 /// Checks that a store has the data, by a sample.
@@ -157,7 +158,9 @@ fn a_store_comes_back_with_all_its_data() {
     load.wait(usual);
     cluster.kill(back);
     let last = region_of(&cluster, witness)["last_index"].as_u64().unwrap();
-    while region_of(&cluster, witness)["first_index"].as_u64().unwrap() <= last {}
+    wait_until("the log is compacted", || {
+        region_of(&cluster, witness)["first_index"].as_u64().unwrap() > last
+    });
     let begin = now();
     cluster.start_store(back);
     wait_caught_up(&cluster, back, witness);

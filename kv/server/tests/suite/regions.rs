@@ -12,6 +12,7 @@ use proto::raw::{Request as Raw, Response as Answer};
 use proto::refusal::Refusal;
 use proto::region::{Located, NamedRegion, RegionLeader};
 use proto::{Error, InRegion, Message, Request, Response};
+use testkit::{Wait, wait_for, wait_until};
 
 use crate::support::cluster::Cluster;
 use crate::support::resp::Resp;
@@ -82,16 +83,12 @@ impl Native {
 
     /// Locates a key, once the store is connected to the leader of its region.
     fn locate(&mut self, key: &str) -> Located {
-        loop {
-            match self.admin(Admin::Locate { key: b(key) }) {
-                AdminResponse::Located(located) => {
-                    if located.leader.as_ref().is_some_and(|leader| leader.address.is_some()) {
-                        return located;
-                    }
-                }
-                other => panic!("{other:?} is no place"),
+        wait_for("the leader's address", || match self.admin(Admin::Locate { key: b(key) }) {
+            AdminResponse::Located(located) => {
+                located.leader.as_ref()?.address.is_some().then_some(located)
             }
-        }
+            other => panic!("{other:?} is no place"),
+        })
     }
 
     /// Returns the leader of each region, as the store knows it.
@@ -111,6 +108,7 @@ fn b(text: &str) -> Bytes {
 fn spread(cluster: &Cluster) {
     for (region, store) in [(1, 1), (2, 2), (3, 3), (4, 1)] {
         let mut asked = false;
+        let mut wait = Wait::new("all stores know the new leader");
         while cluster
             .stores
             .keys()
@@ -122,7 +120,7 @@ fn spread(cluster: &Cluster) {
                 // One that loses it meanwhile is asked again.
                 asked = Native::connect(cluster, leader).call(Request::Admin(request)).is_ok();
             }
-            std::thread::yield_now();
+            wait.pause();
         }
     }
 }
@@ -442,7 +440,7 @@ fn regions_whose_leader_dies_get_another_one_and_the_rest_go_on() {
     assert_eq!(client.run("SET n old"), "OK", "store 3 leads its region");
     cluster.kill(3);
     // One of the requests on their way has no known outcome.
-    while client.run("SET n new") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET n new") == "OK");
     assert_eq!(client.run("SET a 1"), "OK");
     let mut other = cluster.client(2);
     assert_eq!(other.run("MGET a n"), "[\"1\", \"new\"]");
@@ -463,8 +461,8 @@ fn keys_expire_in_all_regions() {
     // Not only hidden, but removed, on every store; where keys are not counted, they are hidden.
     for id in 1..=3 {
         let mut client = cluster.client(id);
-        while program::counts_keys() && client.run("DBSIZE") != "0" {}
-        while client.run("EXISTS a e n z") != "0" {}
+        wait_until("no key is counted", || !program::counts_keys() || client.run("DBSIZE") == "0");
+        wait_until("the keys have expired", || client.run("EXISTS a e n z") == "0");
     }
 }
 

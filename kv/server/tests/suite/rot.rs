@@ -5,6 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use proto::admin::EventKind;
+use testkit::{Wait, wait_until};
 
 use crate::support::cluster::Cluster;
 use crate::support::events::{has_alarm, has_event};
@@ -26,7 +27,7 @@ const FILLER_BYTES: usize = 8000;
 
 /// Writes the value and enough to seal its segment.
 fn fill(client: &mut Resp) {
-    while client.run(&format!("SET key {VALUE}")) != "OK" {}
+    wait_until("a write succeeds", || client.run(&format!("SET key {VALUE}")) == "OK");
     let filler = "-".repeat(FILLER_BYTES);
     for round in 0..200 {
         assert_eq!(client.run(&format!("SET filler:{round} {filler}")), "OK");
@@ -45,6 +46,7 @@ fn is_at_rest(path: &Path) -> bool {
 
 /// Flips a bit of the value in the data files of a folder, once the value is in a file at rest.
 fn rot(folder: &Path) {
+    let mut wait = Wait::new("the value is in a file at rest");
     loop {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
@@ -58,7 +60,7 @@ fn rot(folder: &Path) {
                 return;
             }
         }
-        std::thread::yield_now();
+        wait.pause();
     }
 }
 
@@ -79,7 +81,9 @@ fn with_rot(victim: impl Fn(u64) -> u64, scrub: &str) -> (Cluster, u64) {
 /// Waits until the damage is repaired, and checks that it was told, that writes which need the value
 /// work, and that the store starts again.
 fn check_repaired(mut cluster: Cluster, victim: u64) {
-    while cluster.metric(victim, "tinykv_raft_regions_repaired_total") == 0.0 {}
+    wait_until("the region is repaired", || {
+        cluster.metric(victim, "tinykv_raft_regions_repaired_total") > 0.0
+    });
     assert!(cluster.metric(victim, "tinykv_raft_damage_found_total") >= 1.0);
     let log = std::fs::read_to_string(cluster.log_file(victim)).unwrap();
     assert!(log.contains("data of a region is damaged"), "{log}");
@@ -119,7 +123,7 @@ fn stores_compare_their_data_and_agree() {
     let cluster = Cluster::start(3, &["--consistency-check-interval=100ms", SEGMENTS]);
     fill(&mut cluster.client(1));
     let sum = |name: &str| (1..=3).map(|id| cluster.metric(id, name)).sum::<f64>();
-    while sum("tinykv_raft_comparisons_total") < 3.0 {}
+    wait_until("the peers are compared", || sum("tinykv_raft_comparisons_total") >= 3.0);
     assert_eq!(sum("tinykv_raft_comparisons_differing_total"), 0.0);
     assert_eq!(sum("tinykv_raft_damage_found_total"), 0.0);
 }
@@ -134,9 +138,9 @@ fn a_store_alone_tells_of_damaged_data_and_goes_on() {
     fill(&mut client);
     rot(&path);
     let status = program.field("status").parse().unwrap();
-    while http::metric(status, "tinykv_engine_damaged_keys") == 0.0 {}
+    wait_until("the damage is found", || http::metric(status, "tinykv_engine_damaged_keys") > 0.0);
     assert!(has_alarm(&program, "damage"));
-    while !has_event(&program, EventKind::Damage, "") {}
+    wait_until("the event is recorded", || has_event(&program, EventKind::Damage, ""));
     let (code, health) = http::get(status, "/health");
     assert!(code == 200 && health.contains("damaged"), "{code} {health}");
     for command in ["GET key", "APPEND key more"] {
@@ -151,5 +155,5 @@ fn a_store_alone_tells_of_damaged_data_and_goes_on() {
     assert_eq!(client.run("SET key new"), "OK");
     assert_eq!(client.run("GET key"), found("new"));
     let status = program.field("status").parse().unwrap();
-    while !http::get(status, "/health").1.contains("ok\n") {}
+    wait_until("the store is healthy", || http::get(status, "/health").1.contains("ok\n"));
 }

@@ -3,6 +3,8 @@
 use std::net::TcpStream;
 use std::process::Command;
 
+use testkit::wait_until;
+
 use crate::support::process::Process;
 use crate::support::program::Program;
 use crate::support::resp::{Resp, encode, show};
@@ -90,7 +92,7 @@ fn a_store_ends_with_the_process_that_started_it() {
     assert_eq!(client.run("SET key 1"), "OK");
     parent.kill();
     assert_eq!(client.receive(), None);
-    while TcpStream::connect(&address).is_ok() {}
+    wait_until("the listener is closed", || !TcpStream::connect(&address).is_ok());
 }
 
 #[test]

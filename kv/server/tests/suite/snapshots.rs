@@ -4,6 +4,7 @@
 //! region, and a store with another number comes instead.
 
 use client::AdminRequest;
+use testkit::{Wait, wait_until};
 
 use crate::support::cluster::Cluster;
 use crate::support::members::{add, admin, refusal, region_of};
@@ -18,12 +19,13 @@ const INSTALLED: &str = "tinykv_snapshots_installed_total";
 
 /// Waits until the first index of a store's log exceeds `after`, and returns it.
 fn wait_cut(cluster: &Cluster, store: u64, after: u64) -> u64 {
+    let mut wait = Wait::new("the log is compacted");
     loop {
         let first = region_of(cluster, store)["first_index"].as_u64();
         if let Some(first) = first.filter(|first| *first > after) {
             return first;
         }
-        std::thread::yield_now();
+        wait.pause();
     }
 }
 
@@ -44,7 +46,7 @@ fn a_store_that_was_away_gets_a_snapshot_while_clients_write() {
         wait_cut(&cluster, *store, last);
     }
     cluster.start_store(away);
-    while cluster.metric(away, INSTALLED) == 0.0 {}
+    wait_until("a snapshot is installed", || cluster.metric(away, INSTALLED) > 0.0);
     cluster.wait_ready(away);
     through.iter().for_each(|writer| writer.wait(20));
     check(&cluster, through);
@@ -54,23 +56,23 @@ fn a_store_that_was_away_gets_a_snapshot_while_clients_write() {
 fn a_store_that_lost_its_disk_does_not_come_back_under_its_number() {
     let mut cluster = Cluster::start(3, &["--request-timeout=300ms"]);
     let mut client = cluster.client(1);
-    while client.run("SET key 1") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
     (1..=3).for_each(|id| cluster.wait_ready(id));
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_store(2);
     let refused = |id| cluster.metric(id, "tinykv_peer_refused_total");
-    while refused(1) == 0.0 || refused(3) == 0.0 {}
+    wait_until("both stores refuse it", || refused(1) > 0.0 && refused(3) > 0.0);
     // It would answer that there is nothing.
     assert!(cluster.client(2).run("GET key").starts_with("(error) CLUSTERDOWN"));
-    while client.run("GET key") != "\"1\"" {}
+    wait_until("the value is read", || client.run("GET key") == "\"1\"");
 }
 
 #[test]
 fn a_store_that_lost_its_log_and_not_its_name_does_not_start() {
     let mut cluster = Cluster::start(3, &["--request-timeout=300ms"]);
     let mut client = cluster.client(1);
-    while client.run("SET key 1") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
     (1..=3).for_each(|id| cluster.wait_ready(id));
     cluster.kill(2);
     for folder in ["wal", "engine"] {
@@ -85,23 +87,23 @@ fn a_store_that_lost_its_log_and_not_its_name_does_not_start() {
 fn a_store_that_is_removed_gives_its_data_up_and_can_come_back() {
     let cluster = Cluster::start(3, &["--request-timeout=1s", "--raft-election-ticks=40"]);
     let mut client = cluster.client(1);
-    while client.run("SET key 1") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
     let leader = cluster.leader(&[1]);
     let leaves = leader % 3 + 1;
     for round in 0..3 {
         let request = AdminRequest::RemovePeer { region: 1, store: leaves };
         assert_eq!(admin(&cluster, &request)["is"], "none");
         assert_eq!(admin(&cluster, &request)["is"], "none", "it is not there twice");
-        while !region_of(&cluster, leaves).is_null() {}
+        wait_until("the region has left the store", || region_of(&cluster, leaves).is_null());
         // Without the region it has others answer.
         let mut gone = cluster.client(leaves);
-        while gone.run(&format!("SET key {round}")) != "OK" {}
+        wait_until("a write succeeds", || gone.run(&format!("SET key {round}")) == "OK");
         assert_eq!(gone.run("GET key"), format!("\"{round}\""));
         assert_eq!(gone.run("SCAN 0"), "[\"0\", [\"key\"]]");
         let size = gone.run("DBSIZE");
         assert!(size == "1" || !program::counts_keys(), "{size}");
         add(&cluster, leaves);
-        while gone.run("GET key") != format!("\"{round}\"") {}
+        wait_until("the value is read", || gone.run("GET key") == format!("\"{round}\""));
     }
     let (_, status) =
         http::get(cluster.stores[&leaves].field("status").parse().unwrap(), "/status");
@@ -126,7 +128,7 @@ fn nobody_is_removed_without_whom_there_is_no_majority() {
         let status: serde_json::Value = serde_json::from_str(&text).unwrap();
         status["cluster"]["stores"].clone()
     };
-    while is_connected(natives(&cluster)) {}
+    wait_until("the store is disconnected", || !is_connected(natives(&cluster)));
     let remove = |store| AdminRequest::RemovePeer { region: 1, store };
     let refused = refusal(&cluster, leader, &remove(up));
     assert!(refused.contains("would have no majority"), "{refused}");

@@ -12,6 +12,7 @@ use proto::store::{Operation, StoreMessage};
 use raft::{Body, Index, Message, NodeId, Term};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
+use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::{http, members};
@@ -52,13 +53,13 @@ fn open_files(cluster: &Cluster) -> usize {
 fn survives(what: impl FnOnce(&Cluster)) {
     let cluster = Cluster::start(1, &[]);
     let mut client = cluster.client(1);
-    while client.run("SET key 1") != "OK" {}
+    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
     let before = open_files(&cluster);
     what(&cluster);
     assert_eq!(client.run("GET key"), "\"1\"");
     assert_eq!(client.run("SET key 2"), "OK");
     // The strangers' sockets are closed again.
-    while open_files(&cluster) > before {}
+    wait_until("the connections are closed", || open_files(&cluster) <= before);
     assert_eq!(http::get(cluster.stores[&1].field("status").parse().unwrap(), "/health").0, 200);
 }
 
@@ -146,7 +147,7 @@ fn many_strangers_at_once_do_not_use_up_the_store() {
         let crowd: Vec<TcpStream> =
             (0..500).map(|_| TcpStream::connect(door(cluster)).unwrap()).collect();
         // All but some are turned away at once.
-        while open_files(cluster) > before + 64 {}
+        wait_until("the connections are closed", || open_files(cluster) <= before + 64);
         drop(crowd);
     });
 }

@@ -11,6 +11,7 @@ use net::tls::{Authority, Role, Subject, Tls, TlsFiles};
 use proto::peer_frame::PeerFrame;
 use proto::scheduler::{Addresses, Registration, Request};
 use tempfile::TempDir;
+use testkit::Wait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -210,9 +211,13 @@ async fn all_keys_of_a_cluster_are_rotated_under_load() {
     let cluster = cluster(&authority, 3, &["--request-timeout=1m", "--raft-election-ticks=30"]);
     let anonymous = Tls::open(authority.trust()).unwrap();
     let raw = client(&cluster.stores[&1], anonymous.clone()).await.raw();
-    while raw.put("key", "value").await.is_err() {}
+    let mut wait = Wait::new("a write succeeds");
+    while raw.put("key", "value").await.is_err() {
+        wait.pause();
+    }
     for (id, new) in [1, 2, 3].map(|id| (id, tls(&authority, &store(id)).certificate())) {
         let address = cluster.stores[&id].field("resp");
+        let mut wait = Wait::new("the new certificate is used");
         loop {
             // Each read needs a majority. A write might be undetermined by an election on a busy machine.
             assert_eq!(raw.get("key").await.unwrap().unwrap(), "value");
@@ -221,6 +226,7 @@ async fn all_keys_of_a_cluster_are_rotated_under_load() {
             {
                 break;
             }
+            wait.pause();
         }
     }
 }

@@ -2,13 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
-#[path = "../support/cluster.rs"]
-mod cluster;
-#[path = "../support/histories.rs"]
 mod histories;
-#[path = "../support/stages.rs"]
-mod stages;
-#[path = "../support/toy.rs"]
 mod toy;
 
 mod atomic;
@@ -27,3 +21,5 @@ mod merge;
 mod regions;
 mod room;
 mod world;
+
+use sim_testkit::{cluster, stages};

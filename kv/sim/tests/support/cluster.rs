@@ -1,55 +1,53 @@
 //! Helpers for suites that script a cluster.
 
-#![allow(dead_code, reason = "every program uses a part")]
-
 use node::{Op as NodeOp, Outcome, Response};
 use proto::admin::{self, Member, Membership};
 use proto::peer::{Epoch, Peer, RegionId, StoreId};
-use tinykv_sim::Script;
-use tinykv_sim::history::{Answer, Op};
-use tinykv_sim::queue::{MILLI, SECOND};
-use tinykv_sim::scenario::Scenario;
-use tinykv_sim::store::Store;
+use sim::Script;
+use sim::history::{Answer, Op};
+use sim::queue::{MILLI, SECOND};
+use sim::scenario::Scenario;
+use sim::store::Store;
 
-pub(crate) type Cluster<'a> = Script<'a, Store>;
+pub type Cluster<'a> = Script<'a, Store>;
 
 /// The region that most scenarios have.
-pub(crate) const REGION: RegionId = RegionId(1);
+pub const REGION: RegionId = RegionId(1);
 
 /// Three stores with a region, and a fourth without one.
-pub(crate) fn four_stores(seed: u64) -> Scenario {
+pub fn four_stores(seed: u64) -> Scenario {
     let mut scenario = Scenario::calm(seed, 4);
     scenario.features.insert("spread".to_owned(), 2);
     scenario
 }
 
-pub(crate) fn put(key: &str, value: &str) -> Op {
+pub fn put(key: &str, value: &str) -> Op {
     Op::Put { key: key.to_owned(), value: value.to_owned() }
 }
 
-pub(crate) fn get(key: &str) -> Op {
+pub fn get(key: &str) -> Op {
     Op::Get { key: key.to_owned() }
 }
 
 /// A write as a client of the node sends it.
-pub(crate) fn write(key: &str, value: &str) -> NodeOp {
+pub fn write(key: &str, value: &str) -> NodeOp {
     let (key, value) = (key.to_owned().into(), value.to_owned().into());
     let put = node::Write::Put { cf: engine::Cf::Default, key, value, expiry: node::Expiry::Never };
     node::Chunk::from(vec![put.into()]).into()
 }
 
 /// A read as a client of the node sends it.
-pub(crate) fn read(key: &str) -> NodeOp {
+pub fn read(key: &str) -> NodeOp {
     let get = node::Read::Get { cf: engine::Cf::Default, key: key.to_owned().into() };
     node::Chunk::from(vec![get.into()]).into()
 }
 
-pub(crate) fn found(value: &str) -> Answer {
+pub fn found(value: &str) -> Answer {
     Answer::Value(Some(value.to_owned()))
 }
 
 /// Lets a store become the leader of a region that has none yet.
-pub(crate) fn lead(script: &mut Cluster<'_>, store: u64) {
+pub fn lead(script: &mut Cluster<'_>, store: u64) {
     for _ in 0..50 {
         // Its vote requests are lost until it is connected.
         script.pass(100 * MILLI);
@@ -62,30 +60,30 @@ pub(crate) fn lead(script: &mut Cluster<'_>, store: u64) {
 }
 
 /// Whether a store has the region.
-pub(crate) fn has_region(script: &Cluster<'_>, store: u64) -> bool {
+pub fn has_region(script: &Cluster<'_>, store: u64) -> bool {
     let regions = script.store(store).regions().expect("it is one of a cluster");
     regions.region(REGION).is_some()
 }
 
 /// The peer of the region on a store.
-pub(crate) fn peer(script: &Cluster<'_>, store: u64) -> Option<Peer> {
+pub fn peer(script: &Cluster<'_>, store: u64) -> Option<Peer> {
     let regions = script.store(store).regions().expect("it is one of a cluster");
     Some(regions.status(REGION)?.peer)
 }
 
 /// Whether a store runs and no longer has the region.
-pub(crate) fn is_gone(script: &Cluster<'_>, store: u64) -> bool {
+pub fn is_gone(script: &Cluster<'_>, store: u64) -> bool {
     script.is_up(store) && !has_region(script, store)
 }
 
 /// Returns one of stores 1 to 3 that leads no region.
-pub(crate) fn follower(script: &mut Cluster<'_>) -> u64 {
+pub fn follower(script: &mut Cluster<'_>) -> u64 {
     let leader = script.leader();
     (1..=3).find(|store| *store != leader).expect("one of three leads")
 }
 
 /// Asks a store, and waits for the outcome.
-pub(crate) fn ask(
+pub fn ask(
     script: &mut Cluster<'_>,
     store: u64,
     op: NodeOp,
@@ -105,16 +103,12 @@ pub(crate) fn ask(
 }
 
 /// Makes an operator's request to a store.
-pub(crate) fn operate(
-    script: &mut Cluster<'_>,
-    store: u64,
-    request: admin::Request,
-) -> Option<Outcome> {
+pub fn operate(script: &mut Cluster<'_>, store: u64, request: admin::Request) -> Option<Outcome> {
     ask(script, store, NodeOp::Admin(request), None)
 }
 
 /// Changes what a store is to the region until it is that.
-pub(crate) fn must_be(script: &mut Cluster<'_>, store: u64, wanted: Membership) {
+pub fn must_be(script: &mut Cluster<'_>, store: u64, wanted: Membership) {
     for _ in 0..200 {
         for leader in script.leaders() {
             let region = script.store(leader).regions().and_then(|it| it.region(REGION)).cloned();
@@ -153,10 +147,10 @@ fn member_of(outcome: Option<Outcome>) -> Option<Member> {
 }
 
 /// Splits the four stores.
-pub(crate) fn leave_alone(script: &mut Cluster<'_>, far: u64) {
+pub fn leave_alone(script: &mut Cluster<'_>, far: u64) {
     let others: Vec<u64> = (1..=4).filter(|store| *store != far).collect();
     script.split(&[&[far], &others]);
 }
 
 /// Long enough for an election, and for a member to ask whether it is still one.
-pub(crate) const LONG: u64 = 8 * SECOND;
+pub const LONG: u64 = 8 * SECOND;

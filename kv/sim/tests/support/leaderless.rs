@@ -6,8 +6,6 @@
 //! A disk is an engine in memory, and the batches that are on their way to it. A crash keeps the first few of
 //! these, and loses the others.
 
-#![allow(dead_code, reason = "each suite uses a part of it")]
-
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -20,12 +18,12 @@ use proto::dynamo::{Health, Message};
 use proto::peer::StoreId;
 use rand::RngExt;
 use rand::rngs::SmallRng;
-use tinykv_sim::network::{Conditions, Network};
-use tinykv_sim::queue::{MILLI, Micros, Queue, SECOND};
-use tinykv_sim::random::stream;
+use sim::network::{Conditions, Network};
+use sim::queue::{MILLI, Micros, Queue, SECOND};
+use sim::random::stream;
 
 /// Time between two ticks.
-pub(crate) const TICK: Micros = 50 * MILLI;
+pub const TICK: Micros = 50 * MILLI;
 
 /// Ticks that a client waits.
 const PATIENCE: u32 = 20;
@@ -39,36 +37,36 @@ enum Event {
 }
 
 /// A machine with its disk, and its store while that runs.
-pub(crate) struct Machine {
-    pub(crate) options: Options,
-    pub(crate) disk: Arc<Memory>,
+pub struct Machine {
+    pub options: Options,
+    pub disk: Arc<Memory>,
     /// Batches that are not durable yet.
     writing: VecDeque<(u64, Batch)>,
-    pub(crate) store: Option<Store>,
+    pub store: Option<Store>,
     life: u64,
     /// Requests that it has not answered.
     tags: BTreeSet<u64>,
     /// When the last of these batches is.
     disk_free_at: Micros,
     /// The longest time that a batch takes.
-    pub(crate) disk_takes: Micros,
+    pub disk_takes: Micros,
 }
 
 /// A run.
-pub(crate) struct World {
-    pub(crate) seed: u64,
-    pub(crate) rng: SmallRng,
+pub struct World {
+    pub seed: u64,
+    pub rng: SmallRng,
     queue: Queue<Event>,
-    pub(crate) network: Network,
-    pub(crate) machines: BTreeMap<u64, Machine>,
+    pub network: Network,
+    pub machines: BTreeMap<u64, Machine>,
     outcomes: BTreeMap<u64, Result<Reply>>,
     last_tag: u64,
     /// Messages by name, to see that stores are idle.
-    pub(crate) sent: BTreeMap<&'static str, u64>,
+    pub sent: BTreeMap<&'static str, u64>,
 }
 
 /// The seeds that the environment asks for (`SEED=7` or `SEEDS=1000`), or the first few.
-pub(crate) fn seeds(count: u64) -> std::ops::Range<u64> {
+pub fn seeds(count: u64) -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().and_then(|it| it.parse::<u64>().ok());
     match number("SEED") {
         Some(seed) => seed..seed + 1,
@@ -77,7 +75,7 @@ pub(crate) fn seeds(count: u64) -> std::ops::Range<u64> {
 }
 
 /// Settings of a small cluster, in which everything happens soon.
-pub(crate) fn options(store: u64, start: Start) -> Options {
+pub fn options(store: u64, start: Start) -> Options {
     Options {
         rack: format!("rack {store}"),
         address: format!("store-{store}:1"),
@@ -95,13 +93,13 @@ pub(crate) fn options(store: u64, start: Start) -> Options {
 
 impl World {
     /// Stores 1 to `count`, which found a cluster together.
-    pub(crate) fn new(seed: u64, count: u64) -> World {
+    pub fn new(seed: u64, count: u64) -> World {
         World::with(seed, count, |_| {})
     }
 
     /// As [`World::new`], with other settings.
     #[expect(clippy::print_stderr, reason = "a test that fails shows it")]
-    pub(crate) fn with(seed: u64, count: u64, change: impl Fn(&mut Options)) -> World {
+    pub fn with(seed: u64, count: u64, change: impl Fn(&mut Options)) -> World {
         let test = std::thread::current().name().unwrap_or_default().to_owned();
         eprintln!("replay with: SEED={seed} cargo test -p tinykv-sim {test}");
         let network = Network::new(stream(seed, "network", 0), Conditions::GOOD);
@@ -126,7 +124,7 @@ impl World {
     }
 
     /// Adds a machine with an empty disk, and starts it.
-    pub(crate) fn add(&mut self, options: Options) {
+    pub fn add(&mut self, options: Options) {
         let store = options.store.0;
         let machine = Machine {
             options,
@@ -143,11 +141,11 @@ impl World {
     }
 
     /// Adds a store that joins by asking store 1.
-    pub(crate) fn join(&mut self, store: u64) {
+    pub fn join(&mut self, store: u64) {
         self.add(options(store, Start::Join(vec![StoreId(1)])));
     }
 
-    pub(crate) fn start(&mut self, store: u64) {
+    pub fn start(&mut self, store: u64) {
         let (seed, now) = (self.seed, self.queue.now() / MILLI);
         let machine = self.machines.get_mut(&store).expect("it was added");
         if machine.store.is_some() {
@@ -166,7 +164,7 @@ impl World {
     }
 
     /// The power of a store fails. It loses what was not durable, and comes back after a while; never if `None`.
-    pub(crate) fn crash(&mut self, store: u64, down: Option<Micros>) {
+    pub fn crash(&mut self, store: u64, down: Option<Micros>) {
         let machine = self.machines.get_mut(&store).expect("it was added");
         let kept = self.rng.random_range(0..=machine.writing.len());
         for (_, batch) in machine.writing.drain(..).take(kept) {
@@ -183,7 +181,7 @@ impl World {
     }
 
     /// A store loses its disk, and comes back with an empty one.
-    pub(crate) fn lose_disk(&mut self, store: u64) {
+    pub fn lose_disk(&mut self, store: u64) {
         self.crash(store, None);
         let others = self.machines.keys().filter(|it| **it != store);
         let others = others.map(|it| StoreId(*it)).collect();
@@ -194,35 +192,35 @@ impl World {
     }
 
     /// Cuts the network between two groups of stores.
-    pub(crate) fn cut(&mut self, one: &[u64], other: &[u64]) {
+    pub fn cut(&mut self, one: &[u64], other: &[u64]) {
         for (a, b) in one.iter().flat_map(|a| other.iter().map(move |b| (*a, *b))) {
             self.network.cut(a, b);
             self.network.cut(b, a);
         }
     }
 
-    pub(crate) fn now(&self) -> Micros {
+    pub fn now(&self) -> Micros {
         self.queue.now()
     }
 
-    pub(crate) fn store(&mut self, store: u64) -> &mut Store {
+    pub fn store(&mut self, store: u64) -> &mut Store {
         let machine = self.machines.get_mut(&store).expect("it was added");
         machine.store.as_mut().expect("it runs")
     }
 
-    pub(crate) fn running(&self) -> Vec<u64> {
+    pub fn running(&self) -> Vec<u64> {
         self.machines.iter().filter(|(_, it)| it.store.is_some()).map(|(id, _)| *id).collect()
     }
 
     /// Does something to a store, and then what it wants.
-    pub(crate) fn with_store<T>(&mut self, store: u64, what: impl FnOnce(&mut Store) -> T) -> T {
+    pub fn with_store<T>(&mut self, store: u64, what: impl FnOnce(&mut Store) -> T) -> T {
         let result = what(self.store(store));
         self.settle(store);
         result
     }
 
     /// Lets time pass.
-    pub(crate) fn pass(&mut self, time: Micros) {
+    pub fn pass(&mut self, time: Micros) {
         let end = self.queue.now() + time;
         while let Some(event) = self.queue.next_until(end) {
             self.happen(event);
@@ -230,7 +228,7 @@ impl World {
     }
 
     /// Lets time pass until something is so; fails if it never is.
-    pub(crate) fn until(&mut self, what: &str, done: impl Fn(&mut World) -> bool) {
+    pub fn until(&mut self, what: &str, done: impl Fn(&mut World) -> bool) {
         let end = self.queue.now() + 120 * SECOND;
         while !done(self) {
             assert!(self.queue.now() < end, "SEED={}: never: {what}", self.seed);
@@ -305,7 +303,7 @@ impl World {
     }
 
     /// Sends a request to a store, and returns the number under which its outcome comes.
-    pub(crate) fn request(&mut self, store: u64, request: Request) -> u64 {
+    pub fn request(&mut self, store: u64, request: Request) -> u64 {
         self.last_tag += 1;
         let tag = self.last_tag;
         let machine = self.machines.get_mut(&store).expect("it was added");
@@ -324,19 +322,19 @@ impl World {
     }
 
     /// Takes the outcome of a request, if there is one.
-    pub(crate) fn outcome(&mut self, tag: u64) -> Option<Result<Reply>> {
+    pub fn outcome(&mut self, tag: u64) -> Option<Result<Reply>> {
         self.outcomes.remove(&tag)
     }
 
     /// Sends a request, and waits for its outcome.
-    pub(crate) fn call(&mut self, store: u64, request: Request) -> Result<Reply> {
+    pub fn call(&mut self, store: u64, request: Request) -> Result<Reply> {
         let tag = self.request(store, request);
         self.until("it is answered", |world| world.outcomes.contains_key(&tag));
         self.outcomes.remove(&tag).expect("it is there")
     }
 
     /// Returns a description of a store whose state differs from that of the others.
-    pub(crate) fn disagreement(&mut self) -> Option<String> {
+    pub fn disagreement(&mut self) -> Option<String> {
         let running = self.running();
         let state = self.store(*running.first()?).state().clone();
         let other = running.into_iter().find(|id| *self.store(*id).state() != state)?;
@@ -345,7 +343,7 @@ impl World {
 
     /// Why the cluster has not converged; `None` if all replicas are equal, byte by byte, no store keeps
     /// data for others, and all stores know the same.
-    pub(crate) fn difference(&mut self) -> Option<String> {
+    pub fn difference(&mut self) -> Option<String> {
         if let Some(why) = self.disagreement() {
             return Some(why);
         }
@@ -368,7 +366,7 @@ impl World {
     }
 
     /// Ends all faults, and waits until all stores know the same.
-    pub(crate) fn recover(&mut self) {
+    pub fn recover(&mut self) {
         self.network.heal();
         self.network.conditions = Conditions::GOOD;
         for store in self.machines.keys().copied().collect::<Vec<_>>() {
@@ -378,7 +376,7 @@ impl World {
     }
 
     /// Ends all faults, and demands that the cluster converges.
-    pub(crate) fn converge(&mut self) {
+    pub fn converge(&mut self) {
         self.recover();
         let end = self.now() + 120 * SECOND;
         while let Some(why) = self.difference() {
@@ -388,19 +386,19 @@ impl World {
     }
 
     /// Returns the running stores that have something of a key.
-    pub(crate) fn holders(&mut self, key: &str) -> Vec<u64> {
+    pub fn holders(&mut self, key: &str) -> Vec<u64> {
         let mut holders = self.running();
         holders.retain(|id| self.store(*id).replica(key.as_bytes()) != Object::default());
         holders
     }
 
     /// Returns the values of a key on one store.
-    pub(crate) fn values_on(&mut self, store: u64, key: &str) -> Vec<String> {
+    pub fn values_on(&mut self, store: u64, key: &str) -> Vec<String> {
         texts(self.store(store).replica(key.as_bytes()).siblings())
     }
 
     /// Crashes a store for good, and waits until the others know.
-    pub(crate) fn kill(&mut self, store: u64) {
+    pub fn kill(&mut self, store: u64) {
         self.crash(store, None);
         self.until("the others know that it is dead", |world| {
             let others = world.running();
@@ -424,23 +422,23 @@ fn name(message: &Message) -> &'static str {
 }
 
 /// A read at a level.
-pub(crate) fn get(key: &str, level: Level) -> Request {
+pub fn get(key: &str, level: Level) -> Request {
     Request { key: key.to_owned().into(), op: Op::Get, quorum: Quorum::any(level) }
 }
 
 /// An update of which the client has seen something.
-pub(crate) fn update(key: &str, update: Update, seen: Seen, level: Level) -> Request {
+pub fn update(key: &str, update: Update, seen: Seen, level: Level) -> Request {
     let op = Op::Update { update, seen };
     Request { key: key.to_owned().into(), op, quorum: Quorum::any(level) }
 }
 
 /// A write of a value by a client that has seen nothing.
-pub(crate) fn put(key: &str, value: &str, level: Level) -> Request {
+pub fn put(key: &str, value: &str, level: Level) -> Request {
     update(key, Update::Put(value.to_owned().into()), Seen::Nothing, level)
 }
 
 /// Values as texts, in order.
-pub(crate) fn texts(values: impl IntoIterator<Item = Bytes>) -> Vec<String> {
+pub fn texts(values: impl IntoIterator<Item = Bytes>) -> Vec<String> {
     let text = |value: Bytes| String::from_utf8(value.to_vec()).expect("tests write texts");
     let mut texts: Vec<String> = values.into_iter().map(text).collect();
     texts.sort();

@@ -8,16 +8,14 @@
 //! - A counter is between the acknowledged additions and all that may have happened.
 //! - A set has what was added, unless a removal was sent, and nothing whose removal was acknowledged.
 
-#![allow(dead_code, reason = "each suite uses a part of it")]
-
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo::{Error, Level, Op, Options, Quorum, Reply, Request, Result, Seen, Update};
 use proto::peer::StoreId;
 use rand::RngExt;
 use rand::seq::IndexedRandom;
-use tinykv_sim::network::Conditions;
-use tinykv_sim::queue::{MILLI, SECOND};
+use sim::network::Conditions;
+use sim::queue::{MILLI, SECOND};
 
 use crate::leaderless::{TICK, World, get, texts};
 
@@ -25,24 +23,24 @@ const CLIENTS: usize = 5;
 
 /// Faults of a run, and additional checks.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Chaos {
+pub struct Chaos {
     /// Messages are lost, late, repeated and overtaken.
-    pub(crate) unreliable: bool,
+    pub unreliable: bool,
     /// The stores are split, in one direction or both.
-    pub(crate) partitions: bool,
+    pub partitions: bool,
     /// Stores lose power, and what was not durable.
-    pub(crate) crashes: bool,
+    pub crashes: bool,
     /// A store loses its disk, once.
-    pub(crate) lost_disk: bool,
+    pub lost_disk: bool,
     /// Stores join and leave.
-    pub(crate) moves: bool,
+    pub moves: bool,
     /// Clients also change a counter and a set.
-    pub(crate) types: bool,
+    pub types: bool,
     /// All replicas must become equal in the end.
-    pub(crate) converges: bool,
+    pub converges: bool,
     /// Reads and writes demand a majority of the partition's own stores. So each read must see what was
     /// acknowledged, or read, before it began.
-    pub(crate) strict: bool,
+    pub strict: bool,
 }
 
 /// A write as its client knows it. Removals are writes too.
@@ -147,25 +145,25 @@ struct Client {
 }
 
 /// All clients, and what they know.
-pub(crate) struct Clients {
+pub struct Clients {
     chaos: Chaos,
     clients: Vec<Client>,
     registers: BTreeMap<String, Register>,
     counter: Counter,
     set: Set,
     last: u64,
-    pub(crate) acknowledged: u64,
-    pub(crate) failed: u64,
+    pub acknowledged: u64,
+    pub failed: u64,
 }
 
 impl Chaos {
     /// Runs clients and faults for a while, lets the cluster converge, and judges.
-    pub(crate) fn run(self, seed: u64) -> Clients {
+    pub fn run(self, seed: u64) -> Clients {
         self.run_with(seed, |_| {})
     }
 
     /// As [`Chaos::run`], with other settings.
-    pub(crate) fn run_with(self, seed: u64, change: impl Fn(&mut Options)) -> Clients {
+    pub fn run_with(self, seed: u64, change: impl Fn(&mut Options)) -> Clients {
         let mut world = World::with(seed, 5, change);
         let mut clients = Clients::new(self);
         let end = 20 * SECOND;

@@ -4,18 +4,17 @@
 //! `SEED=7` runs one seed, `SEEDS=1000` as many.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use rand::RngExt;
-use tinykv_sim::bundle::bundle;
-use tinykv_sim::fault::{Fault, Planned, Target};
-use tinykv_sim::network::Conditions;
-use tinykv_sim::outcome::Failure;
-use tinykv_sim::queue::{MILLI, Micros, SECOND};
-use tinykv_sim::random::stream;
-use tinykv_sim::run;
-use tinykv_sim::scenario::{Clients, Scenario};
-use tinykv_sim::store::Store;
+use sim::bundle::bundle;
+use sim::fault::{Fault, Planned, Target};
+use sim::network::Conditions;
+use sim::outcome::Failure;
+use sim::queue::{MILLI, Micros, SECOND};
+use sim::random::stream;
+use sim::run;
+use sim::scenario::{Clients, Scenario};
+use sim::store::Store;
 
 /// Number of keys above which a region is split, where regions are.
 const REGION_KEYS: u64 = 5;
@@ -25,30 +24,30 @@ const ROUND: Micros = 3 * SECOND;
 
 /// The workload and faults of a stage test.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Stage {
-    pub(crate) clients: u64,
+pub struct Stage {
+    pub clients: u64,
     /// Messages, requests and answers are lost, late and overtaken; messages come twice.
-    pub(crate) unreliable: bool,
+    pub unreliable: bool,
     /// Stores lose power at any time, and all at once twice in each round. What they had not synced is lost
     /// or torn.
-    pub(crate) crash: bool,
+    pub crash: bool,
     /// Every half second or so the stores are split in another way, now and then in one direction.
-    pub(crate) partitions: bool,
+    pub partitions: bool,
     /// Maximum number of applied entries in a log before compaction.
-    pub(crate) log_max: Option<u64>,
+    pub log_max: Option<u64>,
     /// Reads rely on the lease of the leader.
-    pub(crate) lease: bool,
+    pub lease: bool,
     /// Regions come and go on stores by chance.
-    pub(crate) moves: bool,
+    pub moves: bool,
     /// Regions with more than a few keys are split.
-    pub(crate) splits: bool,
+    pub splits: bool,
 }
 
 /// Number of seeds of a test, unless the environment asks for others.
-pub(crate) const SEEDS: u64 = 8;
+pub const SEEDS: u64 = 8;
 
 /// The seeds that the environment asks for, or the first few.
-pub(crate) fn seeds(count: u64) -> std::ops::Range<u64> {
+pub fn seeds(count: u64) -> std::ops::Range<u64> {
     let number = |name: &str| std::env::var(name).ok().and_then(|it| it.parse::<u64>().ok());
     match number("SEED") {
         Some(seed) => seed..seed + 1,
@@ -58,7 +57,7 @@ pub(crate) fn seeds(count: u64) -> std::ops::Range<u64> {
 
 /// Writes what helps to understand a failure; returns where.
 fn write_bundle(scenario: &Scenario, failure: &Failure) -> String {
-    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("seed-{}", scenario.seed));
+    let folder = testkit::output_folder().join(format!("seed-{}", scenario.seed));
     let written = std::fs::create_dir_all(&folder).and_then(|()| {
         let mut files = bundle::<Store>(scenario, failure)?.into_iter();
         files.try_for_each(|(name, content)| std::fs::write(folder.join(name), content))
@@ -71,7 +70,7 @@ fn write_bundle(scenario: &Scenario, failure: &Failure) -> String {
 
 impl Stage {
     /// Runs it for all seeds.
-    pub(crate) fn run(self) {
+    pub fn run(self) {
         let seeds = seeds(SEEDS);
         let mut marks = BTreeSet::new();
         for seed in seeds.clone() {

@@ -2,11 +2,10 @@
 
 #![cfg(test)]
 
-#[path = "../support/cluster.rs"]
-mod cluster;
-
 mod limits;
 mod plans;
 mod protocol;
 mod schema_change;
 mod scripts;
+
+use sql_testkit::cluster;

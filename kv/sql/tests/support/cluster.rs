@@ -16,13 +16,12 @@ use tokio::runtime::Runtime;
 use tokio::sync::Notify;
 
 /// Time to live of all locks in milliseconds. It replaces the heartbeats of their owners.
-pub(crate) const LOCK_TTL_MS: u64 = 1 << 32;
+pub const LOCK_TTL_MS: u64 = 1 << 32;
 
-pub(crate) static RUNTIME: LazyLock<Runtime> =
-    LazyLock::new(|| Runtime::new().expect("threads start"));
+pub static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| Runtime::new().expect("threads start"));
 
 /// The stores and the scheduler.
-pub(crate) struct Stores {
+pub struct Stores {
     engine: Memory,
     /// Maximum number of pairs of a response, as at the end of a region.
     page: u32,
@@ -33,7 +32,7 @@ pub(crate) struct Stores {
 }
 
 /// The next action of a server.
-pub(crate) enum Event<'a> {
+pub enum Event<'a> {
     /// It sends a request, which is lost unless the observer returns true.
     Send(&'a Request),
     /// It waits for a lock. If the observer returns true, its thread blocks; otherwise time passes.
@@ -46,7 +45,7 @@ struct Link<F> {
 }
 
 impl Stores {
-    pub(crate) fn new(page: u32) -> Arc<Stores> {
+    pub fn new(page: u32) -> Arc<Stores> {
         let now = Mutex::new(Timestamp::of_ms(1000));
         Arc::new(Stores {
             engine: Memory::new(),
@@ -58,7 +57,7 @@ impl Stores {
     }
 
     /// Starts a server.
-    pub(crate) fn server(
+    pub fn server(
         self: &Arc<Stores>,
         options: Options,
         observe: impl Fn(Event<'_>) -> bool + Send + Sync + 'static,
@@ -68,18 +67,18 @@ impl Stores {
     }
 
     /// Starts a server that never blocks, and connects to it.
-    pub(crate) fn connect(self: &Arc<Stores>) -> Session {
+    pub fn connect(self: &Arc<Stores>) -> Session {
         connect(&self.server(Options::default(), |event| matches!(event, Event::Send(_))))
     }
 
-    pub(crate) fn advance(&self, ms: u64) {
+    pub fn advance(&self, ms: u64) {
         let mut now = self.now.lock();
         *now = now.after_ms(ms);
         self.changed.notify_waiters();
     }
 
     /// Returns the number of rows and index entries of all tables, including dropped ones.
-    pub(crate) fn table_keys(&self) -> usize {
+    pub fn table_keys(&self) -> usize {
         let point = txn::ReadPoint { ts: *self.now.lock(), ..txn::ReadPoint::default() };
         let scan = txn::Read::Scan {
             start: "t".into(),
@@ -181,7 +180,7 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
 }
 
 /// Opens a session of `root` in the database `test`.
-pub(crate) fn connect(server: &Arc<Instance>) -> Session {
+pub fn connect(server: &Arc<Instance>) -> Session {
     let mut session = Session::open(server, None).expect("room for a session");
     session.log_in("root", &[], &[]).expect("no password");
     execute(&mut session, "USE test").expect("the first database");
@@ -189,7 +188,7 @@ pub(crate) fn connect(server: &Arc<Instance>) -> Session {
 }
 
 /// Executes statements, and returns the result of the last one.
-pub(crate) fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, sql::Done)> {
+pub fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, sql::Done)> {
     let mut script = Script::new(text.as_bytes())?;
     loop {
         let mut rows = Rows::default();
@@ -201,7 +200,7 @@ pub(crate) fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, s
 }
 
 /// Executes statements, and returns the result of the last one as lines.
-pub(crate) fn run(session: &mut Session, text: &str) -> String {
+pub fn run(session: &mut Session, text: &str) -> String {
     let line = |row: &Vec<sql::Value>| {
         row.iter().map(ToString::to_string).collect::<Vec<_>>().join(" | ").trim_end().to_owned()
     };
@@ -219,7 +218,7 @@ pub(crate) fn run(session: &mut Session, text: &str) -> String {
 }
 
 /// Runs a function on a thread that can hold a session, also from within an observer.
-pub(crate) fn on_thread<T: Send>(function: impl FnOnce() -> T + Send) -> T {
+pub fn on_thread<T: Send>(function: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
             .stack_size(Session::STACK_BYTES)

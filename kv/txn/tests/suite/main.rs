@@ -1,11 +1,10 @@
 //! Tests of what the course leaves to the reader, and of the whole against a model.
 
-#[path = "../support/store.rs"]
-mod store;
-
 mod async_commit;
 mod encodings;
 mod garbage;
 mod model;
 mod one_phase;
 mod pessimistic;
+
+use txn_testkit::store;

@@ -1,8 +1,5 @@
 //! A replica of one region, in memory: commands go through their encoding and the engine.
 
-#![allow(dead_code, reason = "each suite uses a part of it")]
-#![allow(clippy::unwrap_used, reason = "a helper that fails fails its test")]
-
 use std::fmt::Debug;
 use std::sync::Arc;
 
@@ -17,57 +14,57 @@ use serde::de::DeserializeOwned;
 use txn::{Command, Executed, MvccTxn, Record, execute, read};
 
 /// The engine of a replica, and what its leader knows.
-pub(crate) struct Store {
+pub struct Store {
     engine: Memory,
     /// The largest timestamp at which anybody has read.
-    pub(crate) max_read_ts: Option<Timestamp>,
+    pub max_read_ts: Option<Timestamp>,
 }
 
-pub(crate) fn ts(number: u64) -> Timestamp {
+pub fn ts(number: u64) -> Timestamp {
     Timestamp(number)
 }
 
-pub(crate) fn b(text: &str) -> Bytes {
+pub fn b(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-pub(crate) fn keys(keys: &[&str]) -> Vec<Bytes> {
+pub fn keys(keys: &[&str]) -> Vec<Bytes> {
     keys.iter().map(|key| b(key)).collect()
 }
 
-pub(crate) fn text(value: Option<Bytes>) -> Option<String> {
+pub fn text(value: Option<Bytes>) -> Option<String> {
     value.map(|value| String::from_utf8(value.to_vec()).unwrap())
 }
 
-pub(crate) fn mutation(key: &str, op: Op) -> Mutation {
+pub fn mutation(key: &str, op: Op) -> Mutation {
     Mutation { key: b(key), op, is_locked: false, assertion: None }
 }
 
-pub(crate) fn put(key: &str, value: &str) -> Mutation {
+pub fn put(key: &str, value: &str) -> Mutation {
     mutation(key, Op::Put(b(value)))
 }
 
-pub(crate) fn delete(key: &str) -> Mutation {
+pub fn delete(key: &str) -> Mutation {
     mutation(key, Op::Delete)
 }
 
 /// A prewrite with two phases, whose first key is the primary one.
-pub(crate) fn prewrite(start_ts: u64, mutations: Vec<Mutation>) -> Prewrite {
+pub fn prewrite(start_ts: u64, mutations: Vec<Mutation>) -> Prewrite {
     let primary = mutations.first().map(|it| it.key.clone()).unwrap_or_default();
     let start_ts = ts(start_ts);
     Prewrite { mutations, primary, start_ts, ttl_ms: 1000, ..Prewrite::default() }
 }
 
-pub(crate) fn commit(start_ts: u64, commit_ts: u64, names: &[&str]) -> Write {
+pub fn commit(start_ts: u64, commit_ts: u64, names: &[&str]) -> Write {
     Write::Commit { keys: keys(names), start_ts: ts(start_ts), commit_ts: ts(commit_ts) }
 }
 
-pub(crate) fn rollback(start_ts: u64, names: &[&str]) -> Write {
+pub fn rollback(start_ts: u64, names: &[&str]) -> Write {
     Write::Rollback { keys: keys(names), start_ts: ts(start_ts) }
 }
 
 /// Builds a transaction status check at `now_ms`, from a caller that is not a reader.
-pub(crate) fn status(primary: &str, start_ts: Timestamp, now_ms: u64) -> CheckTxnStatus {
+pub fn status(primary: &str, start_ts: Timestamp, now_ms: u64) -> CheckTxnStatus {
     CheckTxnStatus {
         primary: b(primary),
         start_ts,
@@ -77,10 +74,9 @@ pub(crate) fn status(primary: &str, start_ts: Timestamp, now_ms: u64) -> CheckTx
     }
 }
 
-pub(crate) const PREWRITTEN: Response =
-    Response::Prewritten { min_commit_ts: None, commit_ts: None };
+pub const PREWRITTEN: Response = Response::Prewritten { min_commit_ts: None, commit_ts: None };
 
-pub(crate) fn rolled_back(action: StatusAction) -> Response {
+pub fn rolled_back(action: StatusAction) -> Response {
     Response::Status { status: TxnStatus::RolledBack, action }
 }
 
@@ -92,52 +88,52 @@ fn send<T: Serialize + DeserializeOwned + PartialEq + Debug>(message: &T) -> T {
 }
 
 impl Store {
-    pub(crate) fn new() -> Store {
+    pub fn new() -> Store {
         Store { engine: Memory::new(), max_read_ts: Some(ts(0)) }
     }
 
-    pub(crate) fn view(&self) -> Arc<dyn View> {
+    pub fn view(&self) -> Arc<dyn View> {
         self.engine.view().unwrap()
     }
 
-    pub(crate) fn apply(&self, batch: Batch) {
+    pub fn apply(&self, batch: Batch) {
         self.engine.write(batch, Durability::Never).unwrap();
     }
 
     /// Executes a command without applying it.
-    pub(crate) fn execute(&self, write: impl Into<Write>) -> Executed {
+    pub fn execute(&self, write: impl Into<Write>) -> Executed {
         let command = Command { write: write.into(), max_read_ts: self.max_read_ts };
         let logged = command.encode();
         assert_eq!(Command::decode(&logged), Some(command));
         execute(&*self.view(), &Command::decode(&logged).unwrap()).unwrap()
     }
 
-    pub(crate) fn run(&mut self, write: impl Into<Write>) -> Response {
+    pub fn run(&mut self, write: impl Into<Write>) -> Response {
         let Executed { batch, response } = self.execute(write);
         self.apply(batch);
         send(&response)
     }
 
     /// Executes a command that must succeed.
-    pub(crate) fn must(&mut self, write: impl Into<Write>) -> Response {
+    pub fn must(&mut self, write: impl Into<Write>) -> Response {
         let response = self.run(write);
         assert!(!matches!(response, Response::Failed(_)), "{response:?}");
         response
     }
 
     /// Executes a command that must fail at one key and change nothing.
-    pub(crate) fn error(&self, write: impl Into<Write>) -> KeyError {
+    pub fn error(&self, write: impl Into<Write>) -> KeyError {
         let Executed { batch, response } = self.execute(write);
         assert!(batch.is_empty(), "it failed, and changed something");
         only_error(response)
     }
 
-    pub(crate) fn read(&self, request: &Read) -> Response {
+    pub fn read(&self, request: &Read) -> Response {
         send(&read(&*self.view(), &send(request)).unwrap())
     }
 
     /// Reads a key that is not locked.
-    pub(crate) fn get(&self, key: &str, at: u64) -> Option<String> {
+    pub fn get(&self, key: &str, at: u64) -> Option<String> {
         match self.read(&Read::Get { key: b(key), point: ReadPoint::at(ts(at)) }) {
             Response::Value(value) => text(value),
             other => panic!("the get of {key} at {at} was answered with {other:?}"),
@@ -145,7 +141,7 @@ impl Store {
     }
 
     /// Reads a key that is locked.
-    pub(crate) fn get_locked(&self, key: &str, at: u64) -> LockInfo {
+    pub fn get_locked(&self, key: &str, at: u64) -> LockInfo {
         let point = ReadPoint::at(ts(at));
         match only_error(self.read(&Read::Get { key: b(key), point })) {
             KeyError::Locked(lock) => lock,
@@ -153,7 +149,7 @@ impl Store {
         }
     }
 
-    pub(crate) fn versions(&self, key: &str) -> Versions {
+    pub fn versions(&self, key: &str) -> Versions {
         match self.read(&Read::Versions { key: b(key) }) {
             Response::Versions(versions) => versions,
             other => panic!("{other:?}"),
@@ -161,22 +157,22 @@ impl Store {
     }
 
     /// The records of a key, newest first: commit timestamp, start timestamp and kind.
-    pub(crate) fn records(&self, key: &str) -> Vec<(u64, u64, RecordKind)> {
+    pub fn records(&self, key: &str) -> Vec<(u64, u64, RecordKind)> {
         let record = |it: Version| (it.commit_ts.0, it.start_ts.0, it.kind);
         self.versions(key).versions.into_iter().map(record).collect()
     }
 
-    pub(crate) fn is_locked(&self, key: &str) -> bool {
+    pub fn is_locked(&self, key: &str) -> bool {
         self.versions(key).lock.is_some()
     }
 
     /// The number of values that are stored apart from locks and records.
-    pub(crate) fn long_values(&self) -> usize {
+    pub fn long_values(&self) -> usize {
         self.view().keys(Cf::Default, Range::all(), Direction::Forward).count()
     }
 
     /// Lets a transaction set or remove a key, without the commands.
-    pub(crate) fn write(&mut self, key: &str, start_ts: u64, commit_ts: u64, value: Option<&str>) {
+    pub fn write(&mut self, key: &str, start_ts: u64, commit_ts: u64, value: Option<&str>) {
         let view = self.view();
         let mut txn = MvccTxn::new(&*view, ts(start_ts));
         let record = match value {
@@ -192,7 +188,7 @@ impl Store {
 }
 
 /// The only error of a response.
-pub(crate) fn only_error(response: Response) -> KeyError {
+pub fn only_error(response: Response) -> KeyError {
     match response {
         Response::Failed(mut errors) if errors.len() == 1 => errors.remove(0),
         other => panic!("one error was expected, not {other:?}"),

@@ -1,4 +1,4 @@
-//! The same rules on what strace sees of a process of its own, where strace can be had: that each
+//! The same rules on what strace sees of a process of its own: that each
 //! operation of the log is the system call that it should be.
 
 use std::collections::BTreeMap;
@@ -45,10 +45,7 @@ fn child() {
 fn the_system_calls_are_in_order() {
     let mut tried = Command::new("strace");
     let tried = tried.args(["-o", "/dev/null", "true"]).stderr(Stdio::null()).status();
-    if !tried.is_ok_and(|status| status.success()) {
-        println!("skipped: strace is not installed, or may not trace");
-        return;
-    }
+    assert!(tried.is_ok_and(|it| it.success()), "strace is not installed, or may not trace");
     let folder = tempfile::tempdir().unwrap();
     let (log, output) = (folder.path().join("log"), folder.path().join("calls"));
     let calls = "openat,pwrite64,fdatasync,fsync,?rename,renameat,renameat2,?unlink,unlinkat,write";

@@ -5,13 +5,12 @@
 
 use axum::Router;
 use axum::body::Body;
+use grpc::health::health_check_response::ServingStatus;
+use grpc::health::health_server::Health;
+use grpc::health::{HealthCheckRequest, HealthCheckResponse};
 use hyper::Request;
 use tonic::codegen::Service;
 use tonic::{Request as Call, Response, Status};
-
-use super::api::health::health_check_response::ServingStatus;
-use super::api::health::health_server::Health;
-use super::api::health::{HealthCheckRequest, HealthCheckResponse};
 
 /// Health checks of this server.
 pub(super) struct Checks {

@@ -12,10 +12,9 @@
 //! every other door.
 
 use bytes::{BufMut, Bytes, BytesMut};
+use grpc::metapb;
 use proto::peer::Region;
 use proto::{keys as raw, txn::keys as txn};
-
-use super::api::metapb;
 
 /// Length of a prefix.
 const PREFIX_BYTES: usize = 4;

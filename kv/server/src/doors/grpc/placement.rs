@@ -6,6 +6,19 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use grpc::etcdserverpb::kv_server::Kv;
+use grpc::etcdserverpb::{KeyValue, RangeRequest, RangeResponse};
+use grpc::keyspacepb::keyspace_server::Keyspace;
+use grpc::keyspacepb::{KeyspaceMeta, LoadKeyspaceRequest, LoadKeyspaceResponse};
+use grpc::metapb::{self, StoreLabel};
+use grpc::pdpb::pd_server::Pd;
+use grpc::pdpb::{
+    self, Error, ErrorType, GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest,
+    GetGcSafePointResponse, GetMembersRequest, GetMembersResponse, GetRegionByIdRequest,
+    GetRegionRequest, GetRegionResponse, GetStoreRequest, GetStoreResponse, Member, ResponseHeader,
+    ScanRegionsRequest, ScanRegionsResponse, TsoRequest, TsoResponse, UpdateGcSafePointRequest,
+    UpdateGcSafePointResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
+};
 use node::RequestError;
 use parking_lot::Mutex;
 use proto::peer::{RegionId, StoreId};
@@ -18,19 +31,6 @@ use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request as Call, Response as Answer, Status, Streaming};
 
 use super::Activity;
-use super::api::etcdserverpb::kv_server::Kv;
-use super::api::etcdserverpb::{KeyValue, RangeRequest, RangeResponse};
-use super::api::keyspacepb::keyspace_server::Keyspace;
-use super::api::keyspacepb::{KeyspaceMeta, LoadKeyspaceRequest, LoadKeyspaceResponse};
-use super::api::metapb::{self, StoreLabel};
-use super::api::pdpb::pd_server::Pd;
-use super::api::pdpb::{
-    self, Error, ErrorType, GetAllStoresRequest, GetAllStoresResponse, GetGcSafePointRequest,
-    GetGcSafePointResponse, GetMembersRequest, GetMembersResponse, GetRegionByIdRequest,
-    GetRegionRequest, GetRegionResponse, GetStoreRequest, GetStoreResponse, Member, ResponseHeader,
-    ScanRegionsRequest, ScanRegionsResponse, TsoRequest, TsoResponse, UpdateGcSafePointRequest,
-    UpdateGcSafePointResponse, UpdateServiceGcSafePointRequest, UpdateServiceGcSafePointResponse,
-};
 use super::keys::{Keys, peer};
 use crate::doors::context::Context;
 

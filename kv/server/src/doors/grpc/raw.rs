@@ -3,10 +3,7 @@
 use bytes::Bytes;
 use crc::{CRC_64_XZ, Crc};
 use engine::{Cf, Direction};
-use node::format::RAW_CFS;
-use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
-
-use super::api::kvrpcpb::{
+use grpc::kvrpcpb::{
     KvPair, RawBatchDeleteRequest, RawBatchDeleteResponse, RawBatchGetRequest, RawBatchGetResponse,
     RawBatchPutRequest, RawBatchPutResponse, RawBatchScanRequest, RawBatchScanResponse,
     RawCasRequest, RawCasResponse, RawChecksumRequest, RawChecksumResponse, RawDeleteRangeRequest,
@@ -14,6 +11,9 @@ use super::api::kvrpcpb::{
     RawGetKeyTtlResponse, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
     RawScanRequest, RawScanResponse,
 };
+use node::format::RAW_CFS;
+use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
+
 use super::keys::Api;
 use super::refusal::Refusal;
 use super::store::{Call, Handle, Store};

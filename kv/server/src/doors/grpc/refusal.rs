@@ -1,12 +1,12 @@
 //! Errors in the words of TiKV: of regions, which its clients handle, and of keys.
 
 use bytes::Bytes;
+use grpc::{errorpb, kvrpcpb};
 use node::{Failure, RequestError};
 use proto::outcome::Effect;
 use proto::peer::{Region, RegionError};
 use proto::txn::{Assertion, ConflictReason, KeyError, LockInfo, LockKind};
 
-use super::api::{errorpb, kvrpcpb};
 use super::keys::{Keys, peer};
 
 /// Reason why a request has no response.

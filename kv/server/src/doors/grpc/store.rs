@@ -4,6 +4,14 @@ use std::future::Future;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use grpc::kvrpcpb;
+use grpc::tikvpb::batch_commands_request::request::Cmd as RequestCmd;
+use grpc::tikvpb::batch_commands_response::response::Cmd as ResponseCmd;
+use grpc::tikvpb::tikv_server::Tikv;
+use grpc::tikvpb::{
+    BatchCommandsEmptyResponse, BatchCommandsRequest, BatchCommandsResponse,
+    batch_commands_response,
+};
 use node::{Chunk, Command, Op, RequestError, Response};
 use proto::outcome::Outcome;
 use proto::peer::{Epoch, RegionError, RegionId};
@@ -11,14 +19,6 @@ use tokio::sync::{Semaphore, mpsc};
 use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::api::kvrpcpb;
-use super::api::tikvpb::batch_commands_request::request::Cmd as RequestCmd;
-use super::api::tikvpb::batch_commands_response::response::Cmd as ResponseCmd;
-use super::api::tikvpb::tikv_server::Tikv;
-use super::api::tikvpb::{
-    BatchCommandsEmptyResponse, BatchCommandsRequest, BatchCommandsResponse,
-    batch_commands_response,
-};
 use super::keys::{Api, Keys};
 use super::refusal::Refusal;
 use super::{Activity, InFlight};

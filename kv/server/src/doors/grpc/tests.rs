@@ -16,18 +16,6 @@ use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 use tonic::Code;
 
-use super::api::health::health_check_response::ServingStatus;
-use super::api::health::{HealthCheckRequest, HealthCheckResponse};
-use super::api::kvrpcpb::{
-    self, GetRequest, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
-};
-use super::api::pdpb::{
-    GetMembersRequest, GetMembersResponse, GetStoreRequest, GetStoreResponse, RequestHeader,
-    TsoRequest, TsoResponse,
-};
-use super::api::tikvpb::batch_commands_request::{Request, request::Cmd};
-use super::api::tikvpb::batch_commands_response::response::Cmd as Answer;
-use super::api::tikvpb::{BatchCommandsEmptyRequest, BatchCommandsRequest, BatchCommandsResponse};
 use super::keys::Keys;
 use super::refusal::Refusal;
 use super::store::Refusable;
@@ -35,6 +23,18 @@ use crate::config::{Config, Request as Arguments};
 use crate::link::Link;
 use crate::{Running, Server};
 use client::{Call, Client, frame};
+use grpc::health::health_check_response::ServingStatus;
+use grpc::health::{HealthCheckRequest, HealthCheckResponse};
+use grpc::kvrpcpb::{
+    self, GetRequest, RawGetRequest, RawGetResponse, RawPutRequest, RawPutResponse,
+};
+use grpc::pdpb::{
+    GetMembersRequest, GetMembersResponse, GetStoreRequest, GetStoreResponse, RequestHeader,
+    TsoRequest, TsoResponse,
+};
+use grpc::tikvpb::batch_commands_request::{Request, request::Cmd};
+use grpc::tikvpb::batch_commands_response::response::Cmd as Answer;
+use grpc::tikvpb::{BatchCommandsEmptyRequest, BatchCommandsRequest, BatchCommandsResponse};
 use random::Schema;
 
 const BATCHES: &str = "tikvpb.Tikv/BatchCommands";

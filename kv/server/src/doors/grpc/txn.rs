@@ -1,13 +1,7 @@
 //! Transactions: the commands of `kv/txn` in the words of TiKV.
 
 use bytes::Bytes;
-use node::{Chunk, Command, Op, Response as NodeResponse};
-use proto::txn::{
-    self, CheckTxnStatus, CommitMode, PessimisticLock, Prewrite, Read, ReadPoint, Response,
-    SecondaryStatus, StatusAction, Timestamp, TxnStatus, Write,
-};
-
-use super::api::kvrpcpb::{
+use grpc::kvrpcpb::{
     self, BatchGetRequest, BatchGetResponse, BatchRollbackRequest, BatchRollbackResponse,
     CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest,
     CheckTxnStatusResponse, CleanupRequest, CleanupResponse, CommitRequest, CommitResponse,
@@ -18,6 +12,12 @@ use super::api::kvrpcpb::{
     TxnHeartBeatRequest, TxnHeartBeatResponse, UnsafeDestroyRangeRequest,
     UnsafeDestroyRangeResponse,
 };
+use node::{Chunk, Command, Op, Response as NodeResponse};
+use proto::txn::{
+    self, CheckTxnStatus, CommitMode, PessimisticLock, Prewrite, Read, ReadPoint, Response,
+    SecondaryStatus, StatusAction, Timestamp, TxnStatus, Write,
+};
+
 use super::keys::Api;
 use super::refusal::{Refusal, first, key_errors, lock};
 use super::store::{Call, Handle, Store};

@@ -12,6 +12,7 @@ use rand::rngs::SmallRng;
 use rand::{RngExt, SeedableRng};
 use sim::txn::history::Outcome;
 use sim::txn::workload::{Host, LISTS, Log, Program};
+use testkit::Wait;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
@@ -73,7 +74,10 @@ async fn rounds(client: Client, process: Arc<Process>) -> Vec<Outcome> {
             panic!("{anomaly:?} in {history:?}");
         }
         outcomes.extend(history.iter().map(|txn| txn.outcome));
-        while empty_lists(&client).await.is_err() {}
+        let mut wait = Wait::new("the lists are emptied");
+        while empty_lists(&client).await.is_err() {
+            wait.pause();
+        }
     }
     outcomes
 }

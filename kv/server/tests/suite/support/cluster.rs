@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
+use testkit::{Wait, wait_until};
+
 use super::http;
 use super::program::{Program, command, scheduler_command};
 use super::proxy::Proxy;
@@ -220,6 +222,7 @@ impl Cluster {
 
     /// Waits until a majority responds, and returns the leader according to one of `witnesses`.
     pub(crate) fn leader(&self, witnesses: &[u64]) -> u64 {
+        let mut wait = Wait::new("a store names a leader");
         loop {
             for witness in witnesses {
                 let status: SocketAddr = self.stores[witness].field("status").parse().unwrap();
@@ -231,14 +234,14 @@ impl Cluster {
                     return id;
                 }
             }
-            std::thread::yield_now();
+            wait.pause();
         }
     }
 
     /// Waits until a store answers a read, and so is one of the cluster again.
     pub(crate) fn wait_ready(&self, id: u64) {
         let mut client = self.client(id);
-        while client.run("EXISTS nothing") != "0" {}
+        wait_until("the store serves a read", || client.run("EXISTS nothing") == "0");
     }
 }
 

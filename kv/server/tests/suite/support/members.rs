@@ -2,6 +2,7 @@
 
 use client::{AdminRequest, Client, Options};
 use serde_json::Value;
+use testkit::{Wait, wait_until};
 
 use super::cluster::Cluster;
 use super::http;
@@ -19,6 +20,7 @@ pub(crate) fn admin(cluster: &Cluster, request: &AdminRequest) -> Value {
     runtime.block_on(async {
         let options = Options { retries: 1000, ..Options::default() };
         let client = Client::connect(natives.join(","), options).await.unwrap();
+        let mut wait = Wait::new("a store answers");
         loop {
             match client.admin(request.clone()).await {
                 // Within its kind.
@@ -27,7 +29,7 @@ pub(crate) fn admin(cluster: &Cluster, request: &AdminRequest) -> Value {
                     return answer.as_object().unwrap().values().next().unwrap().clone();
                 }
                 // A store that has just started is not known to all yet.
-                Err(_) => tokio::task::yield_now().await,
+                Err(_) => wait.pause(),
             }
         }
     })
@@ -46,7 +48,7 @@ pub(crate) fn refusal(cluster: &Cluster, store: u64, request: &AdminRequest) -> 
 /// Has a store become a voter.
 pub(crate) fn add(cluster: &Cluster, store: u64) {
     let request = AdminRequest::AddPeer { region: 1, store, learner: false };
-    while admin(cluster, &request)["is"] != "voter" {}
+    wait_until("the peer votes", || admin(cluster, &request)["is"] == "voter");
 }
 
 /// The first region as a store sees it; null if it has none.

@@ -4,6 +4,8 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::thread;
 
+use testkit::wait_until;
+
 /// A running program. It is killed when it is dropped.
 pub(crate) struct Process {
     child: Child,
@@ -48,9 +50,7 @@ impl Process {
     pub(crate) fn signal(&self, signal: &str) {
         let id = self.id().to_string();
         assert!(Command::new("kill").args(["-s", signal, &id]).status().unwrap().success());
-        while signal == "STOP" && !self.is_stopped() {
-            thread::yield_now();
-        }
+        wait_until("all threads have stopped", || signal != "STOP" || self.is_stopped());
     }
 
     /// Whether all threads stand still, where the system says so.

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
 
 use proto::resp::Value;
+use testkit::Wait;
 
 use super::cluster::Cluster;
 use super::resp::Resp;
@@ -64,9 +65,10 @@ impl Writer {
     /// Waits until `more` further writes are acknowledged.
     pub(crate) fn wait(&self, more: u64) {
         let target = self.answered.load(Ordering::SeqCst) + more;
+        let mut wait = Wait::new("more writes are answered");
         while self.answered.load(Ordering::SeqCst) < target {
             assert!(!self.thread.is_finished(), "the writer has ended");
-            std::thread::yield_now();
+            wait.pause();
         }
     }
 }

@@ -56,6 +56,12 @@ fn main() -> ExitCode {
         eprintln!("{USAGE}");
         return ExitCode::FAILURE;
     };
+    if !mark::ARE_RECORDED {
+        eprintln!(
+            "note: this build has no marks, so the power never fails at one, and a seed runs differently \
+             than in `make sim`. Build with `--features marks`."
+        );
+    }
     match (&arguments.scenario, arguments.seed) {
         (Some(path), _) => campaign::replay_file(&arguments, path),
         (None, Some(seed)) => campaign::replay_seed(&arguments, seed),

@@ -8,24 +8,13 @@ use axum::extract::Request;
 use axum::routing::{MethodRouter, post};
 use axum::serve::ListenerExt;
 use bytes::Bytes;
+use grpc::{kvrpcpb, metapb, pdpb};
 use prost::Message;
 use tonic::codegen::tokio_stream::StreamExt;
 use tonic::server::Grpc;
 use tonic::{Response, Streaming};
 use tonic_prost::ProstCodec;
 use tower::service_fn;
-
-use api::{kvrpcpb, metapb, pdpb};
-
-#[path = "../../../../src/doors/grpc/api"]
-#[expect(unreachable_pub, reason = "the server's generated code")]
-#[rustfmt::skip]
-mod api {
-    pub mod errorpb;
-    pub mod kvrpcpb;
-    pub mod metapb;
-    pub mod pdpb;
-}
 
 /// The value of every key.
 const VALUE: Bytes = Bytes::from_static(&[b'x'; 256]);

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use bytes::Bytes;
+use grpc::pdpb::{
+    ErrorType, GetOperatorResponse, OperatorStatus, ScatterRegionRequest, ScatterRegionResponse,
+    SplitRegionsResponse,
+};
 use proto::peer::RegionId;
 use proto::scheduler::{Action, Operation, OperatorEnd, Reason, Request, Response};
 use tonic::{Code, Status};
 
 use super::{Placement, REPORT_INTERVAL, unexpected};
-use crate::doors::grpc::api::pdpb::{
-    ErrorType, GetOperatorResponse, OperatorStatus, ScatterRegionRequest, ScatterRegionResponse,
-    SplitRegionsResponse,
-};
 use crate::doors::grpc::keys::Keys;
 
 impl Placement {

@@ -1,8 +1,8 @@
 //! Users at the gRPC door.
 
+use grpc::pdpb::{UpdateGcSafePointRequest, UpdateGcSafePointResponse};
 use tonic::Code;
 
-use super::super::api::pdpb::{UpdateGcSafePointRequest, UpdateGcSafePointResponse};
 use super::client::Client;
 use super::{RawPutRequest, RawPutResponse, Running, Server, address, config};
 

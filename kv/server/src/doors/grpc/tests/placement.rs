@@ -1,11 +1,11 @@
 //! A scheduler and a store, as the clients for Go and Java use them.
 
 use bytes::Bytes;
+use grpc::{etcdserverpb, kvrpcpb, pdpb};
 use tempfile::TempDir;
 
 use super::client::Client;
 use super::{address, config};
-use crate::doors::grpc::api::{etcdserverpb, kvrpcpb, pdpb};
 use crate::{Running, Server};
 
 struct Cluster {

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
+use testkit::wait_until;
 
 use super::Disk;
 use crate::support::cluster::Cluster;
@@ -166,6 +167,8 @@ fn a_store_alone_starts_on_a_disk_without_any_room() {
             assert!(refusal.starts_with("(error) MISCONF"), "{refusal}");
         }
         std::fs::remove_file(ballast).unwrap();
-        while set(&mut Resp::connect(store.resp()), count..count + 1, value_bytes)[0] != "OK" {}
+        wait_until("a write succeeds", || {
+            set(&mut Resp::connect(store.resp()), count..count + 1, value_bytes)[0] == "OK"
+        });
     }
 }

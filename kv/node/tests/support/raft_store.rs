@@ -4,20 +4,20 @@ use std::path::Path;
 use std::sync::Arc;
 
 use engine::{Engine, Memory};
+use node::RawMachine;
 use proto::peer::StoreId;
 use raftstore::{Applier, Config, LogEntry};
-use tinykv_node::RawMachine;
 use wal::{Durability, MemFs, Wal};
 
 /// A raft store without regions, with its log and its engine.
-pub(crate) struct Opened {
-    pub(crate) store: raftstore::Store<RawMachine>,
-    pub(crate) wal: Wal<LogEntry>,
-    pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) applier: Applier<RawMachine>,
+pub struct Opened {
+    pub store: raftstore::Store<RawMachine>,
+    pub wal: Wal<LogEntry>,
+    pub engine: Arc<dyn Engine>,
+    pub applier: Applier<RawMachine>,
 }
 
-pub(crate) fn open(store: u64) -> Opened {
+pub fn open(store: u64) -> Opened {
     let (fs, options) = (Arc::new(MemFs::new()), wal::Options::default());
     let (mut wal, report) = Wal::<LogEntry>::open(fs, Path::new("wal"), options).unwrap();
     let engine: Arc<dyn Engine> = Arc::new(Memory::new());

@@ -12,6 +12,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use testkit::wait_until;
+
 use crate::support::cluster::Cluster;
 
 /// Size of each value.
@@ -93,9 +95,7 @@ fn a_full_disk_of_one_store_is_noticed_by_no_client_and_loses_nothing() {
     // It can be started again as it is.
     cluster.kill(1);
     cluster.start_store(1);
-    while !is_short(&cluster, 1) {
-        std::thread::yield_now();
-    }
+    wait_until("the disk is short", || is_short(&cluster, 1));
     // A store that is behind has reads carried out elsewhere.
     let last = rounds.start - 1;
     for round in [0, at_full, last] {
@@ -107,9 +107,7 @@ fn a_full_disk_of_one_store_is_noticed_by_no_client_and_loses_nothing() {
     let mut mount = Command::new("mount");
     mount.args(["-o", "remount,size=2g"]).arg(&disk.path);
     assert!(mount.status().unwrap().success());
-    while is_short(&cluster, 1) {
-        std::thread::yield_now();
-    }
+    wait_until("the disk has room", || !is_short(&cluster, 1));
     set(&cluster, 1, 0);
     cluster.kill(2);
     // Only the store that was full and another one are left.

@@ -50,9 +50,9 @@ fn the_page_of_a_store_shows_its_state_and_none_of_its_data() {
 fn the_page_of_a_scheduler_lists_its_stores() {
     let options = scheduler::Options::default();
     let server = Server::start_scheduler(config(&["--engine=memory"]), options).unwrap();
-    while crate::support::http::get(server.addresses().status.unwrap(), "/pd/api/v1/stores").0
-        != 200
-    {}
+    let status = server.addresses().status.unwrap();
+    let code = || crate::support::http::get(status, "/pd/api/v1/stores").0;
+    testkit::wait_until("the scheduler lists its stores", || code() == 200);
     let page = render(&server);
     assert!(page.contains("no store has registered"), "{page}");
 }

@@ -1,9 +1,8 @@
 //! The messages sent before a test failed: as text, and as a picture with a line for each member.
 
 use std::fmt::Write as _;
-use std::path::Path;
 
-use tinykv_raft::Message;
+use raft::Message;
 
 /// Messages that are shown: the last ones.
 const SHOWN_MAX: usize = 40;
@@ -15,14 +14,14 @@ const TOP: usize = 40;
 
 /// A message, and whether it was lost on its way.
 #[derive(Debug)]
-pub(crate) struct Said {
-    pub(crate) message: Message,
-    pub(crate) is_lost: bool,
+pub(super) struct Said {
+    pub(super) message: Message,
+    pub(super) is_lost: bool,
 }
 
 /// Prints what was said last, and writes the picture. Called while a test panics.
 #[expect(clippy::print_stdout, reason = "a failure shows how it came about")]
-pub(crate) fn report(said: &[Said]) {
+pub(super) fn report(said: &[Said]) {
     let shown = &said[said.len().saturating_sub(SHOWN_MAX)..];
     if shown.is_empty() {
         return;
@@ -34,7 +33,7 @@ pub(crate) fn report(said: &[Said]) {
         println!("  {from} -> {to}  t{term} {body}{lost}");
     }
     let test = std::thread::current().name().unwrap_or("test").replace("::", "-");
-    let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{test}.svg"));
+    let file = testkit::output_folder().join(format!("{test}.svg"));
     if std::fs::write(&file, picture(shown)).is_ok() {
         println!("as a picture: {}", file.display());
     }

@@ -121,7 +121,7 @@ fn redis_benchmark_runs() {
 
 /// A script beside this file.
 fn script(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/suite/interop").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/outside/interop").join(name)
 }
 
 #[test]

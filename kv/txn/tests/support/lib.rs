@@ -1,0 +1,6 @@
+//! Transaction commands on an engine in memory.
+
+#![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
+#![allow(missing_docs, reason = "only tests use it")]
+
+pub mod store;
