@@ -22,6 +22,7 @@
 //! Rules of compatibility: see [`message`].
 
 pub mod admin;
+pub mod admin_answer;
 pub mod backup;
 mod credentials;
 pub mod dynamo;

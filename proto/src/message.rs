@@ -230,7 +230,7 @@ pub(crate) fn encode_payload<T: Serialize>(
 const PAYLOAD_DEPTH_MAX: usize = 32;
 
 /// Decodes the whole payload of `frame` as a `T`.
-fn decode_payload<'a, T: Deserialize<'a>>(frame: &'a Frame) -> Result<T, FrameError> {
+pub(crate) fn decode_payload<'a, T: Deserialize<'a>>(frame: &'a Frame) -> Result<T, FrameError> {
     read_whole(&frame.payload).map_err(|reason| FrameError::Payload {
         kind: frame.kind,
         id: frame.id,

@@ -52,9 +52,23 @@ pub struct PeerHello {
     /// Whether the connection carries only snapshots.
     #[serde(rename = "s", default)]
     pub snapshots: bool,
-    /// Hash of the regions with which the store began; 0 if it is not compared.
-    #[serde(rename = "l", default)]
+    /// Hash of the regions with which the store began; 0 if it is not compared. Release 6ad7b6a leaves
+    /// it out: see [`PeerHello::is_of_first_release`].
+    #[serde(rename = "l", default = "no_layout")]
     pub layout: u64,
+}
+
+/// The `layout` of a greeting that lacks the field.
+fn no_layout() -> u64 {
+    u64::MAX
+}
+
+impl PeerHello {
+    /// Whether the sender is a store of release 6ad7b6a, whose messages no later release can read.
+    #[must_use]
+    pub fn is_of_first_release(&self) -> bool {
+        self.layout == no_layout() && self.agent == "tinykv-server 0.1.0"
+    }
 }
 
 /// One frame.

@@ -6,13 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use net::Backoff;
+use proto::admin_answer::{AdminAnswer, StoreStatus};
 use proto::region::Located;
 use proto::{InRegion, Message, Request, Response, admin, raw, scheduler};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use crate::connect::{Connect, Tcp};
-use crate::connection::{Connection, Failure};
+use crate::connection::{Answer, Connection, Failure};
 use crate::error::{Cause, Error, Result};
 use crate::options::Options;
 use crate::regions::Regions;
@@ -127,6 +128,19 @@ impl Client {
         }
     }
 
+    /// Lists the stores as the current server knows them, with the state of its connections to them.
+    ///
+    /// # Errors
+    /// See [`Error`]; [`Error::Rejected`] if the server is standalone.
+    pub async fn stores(&self) -> Result<Vec<StoreStatus>> {
+        let call = Call { writes: false, timeout: self.timeout(), server: None };
+        let answer = self.exchange(Request::Admin(admin::Request::Stores), call).await?;
+        match AdminAnswer::decode(&answer.frame) {
+            Ok(AdminAnswer::Stores(stores)) => Ok(stores),
+            _ => Err(self.protocol("the answer to another admin request".to_owned())),
+        }
+    }
+
     /// Sends a scheduler request. The client must be connected to a scheduler.
     ///
     /// # Errors
@@ -168,6 +182,11 @@ impl Client {
 
     /// Sends a request and waits for its response until the timeout, retrying where that is safe.
     pub(crate) async fn call(&self, request: Request, call: Call<'_>) -> Result<Response> {
+        Ok(self.exchange(request, call).await?.response)
+    }
+
+    /// The same as [`Client::call`], with the frame of the response.
+    async fn exchange(&self, request: Request, call: Call<'_>) -> Result<Answer> {
         let message = Message::Request(request);
         let mut stage = Stage::Connecting(None);
         let only = call.server.map(|address| self.inner.servers.at(address));
@@ -203,14 +222,14 @@ impl Client {
         message: &Message,
         call: Call<'_>,
         stage: &mut Stage,
-    ) -> Result<Response> {
+    ) -> Result<Answer> {
         let Inner { options, .. } = &*self.inner;
         let mut backoff = Backoff::new(options.backoff_min, options.backoff_max);
         let (mut last, mut retries) = (None, 0);
         loop {
             *stage = Stage::Connecting(last.take());
             let error = match self.attempt(server, message, call, stage).await {
-                Ok(response) => return Ok(response),
+                Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             if !error.may_repeat() || retries == options.retries {
@@ -230,7 +249,7 @@ impl Client {
         message: &Message,
         call: Call<'_>,
         stage: &mut Stage,
-    ) -> Result<Response> {
+    ) -> Result<Answer> {
         if let Message::Request(Request::Raw(request)) = message
             && let Some(key) = request.key()
             && let Some(result) = self.attempt_at_leader(key, request, call, stage).await
@@ -244,7 +263,7 @@ impl Client {
             *stage = Stage::Connecting(last.take());
             let server = servers.current();
             let error = match self.attempt(&server, message, call, stage).await {
-                Ok(response) => return Ok(response),
+                Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
             if let Error::Redirect { address: Some(address), .. } = &error
@@ -277,7 +296,7 @@ impl Client {
         request: &raw::Request,
         call: Call<'_>,
         stage: &mut Stage,
-    ) -> Option<Result<Response>> {
+    ) -> Option<Result<Answer>> {
         let Inner { servers, regions, .. } = &*self.inner;
         for _ in 0..REDIRECTS_MAX {
             let Some((region, leader)) = regions.of_key(key) else {
@@ -310,8 +329,8 @@ impl Client {
         let call = Call { writes: false, timeout: self.timeout(), server: None };
         // The caller's request has not been sent, whatever becomes of this one.
         let stage = &mut Stage::Waiting(None);
-        match self.attempt(&server, &Message::Request(locate), call, stage).await {
-            Ok(Response::Admin(admin::Response::Located(located))) => regions.located(located),
+        match self.attempt(&server, &Message::Request(locate), call, stage).await.ok()?.response {
+            Response::Admin(admin::Response::Located(located)) => regions.located(located),
             _ => return None,
         }
         Some(())
@@ -325,7 +344,7 @@ impl Client {
         message: &Message,
         Call { writes, server: only, .. }: Call<'_>,
         stage: &mut Stage,
-    ) -> Result<Response> {
+    ) -> Result<Answer> {
         let connection = self.inner.connection(server).await?;
         *stage = Stage::Waiting(None);
         let slot = connection.slot().await;

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
-use proto::frame::{FrameDecoder, FrameError, SizeLimits};
+use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::{Hello, Message, Response};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
@@ -49,7 +49,13 @@ pub(crate) enum Failure {
     },
 }
 
-type Outcome = std::result::Result<Response, Failure>;
+/// A response, with its frame for the few callers that read more fields than [`Response`] has.
+pub(crate) struct Answer {
+    pub(crate) response: Response,
+    pub(crate) frame: Frame,
+}
+
+type Outcome = std::result::Result<Answer, Failure>;
 
 /// State shared by the callers and the connection's task.
 struct Shared {
@@ -325,7 +331,9 @@ async fn read_answers(
                 Ok(None) => break,
                 Ok(Some(frame)) => {
                     let id = frame.id;
-                    if let Err(cause) = take(shared, id, Message::decode(&frame)) {
+                    if let Err(cause) =
+                        take(shared, id, Message::decode(&frame).map(|it| (it, frame)))
+                    {
                         return cause;
                     }
                 }
@@ -346,17 +354,25 @@ async fn read_answers(
 }
 
 /// Handles one message from the server.
-fn take(shared: &Shared, id: u64, message: Result<Message, FrameError>) -> Result<(), Cause> {
+fn take(
+    shared: &Shared,
+    id: u64,
+    message: Result<(Message, Frame), FrameError>,
+) -> Result<(), Cause> {
     match message {
-        Ok(Message::Response(response)) => shared.answer(id, Ok(response)),
-        Ok(Message::Error(error)) if id != 0 => shared.answer(id, Err(Failure::Refused(error))),
-        Ok(Message::Error(error)) => Err(Cause::Server(error)),
-        Ok(Message::Ping) => {
+        Ok((Message::Response(response), frame)) => {
+            shared.answer(id, Ok(Answer { response, frame }))
+        }
+        Ok((Message::Error(error), _)) if id != 0 => {
+            shared.answer(id, Err(Failure::Refused(error)))
+        }
+        Ok((Message::Error(error), _)) => Err(Cause::Server(error)),
+        Ok((Message::Ping, _)) => {
             shared.queue(&Message::Pong, id);
             Ok(())
         }
-        Ok(Message::Pong | Message::Hello(_)) => Ok(()),
-        Ok(Message::Request(_)) => Err(Cause::protocol("a server does not ask")),
+        Ok((Message::Pong | Message::Hello(_), _)) => Ok(()),
+        Ok((Message::Request(_), _)) => Err(Cause::protocol("a server does not ask")),
         // Framing is intact: only this response is lost.
         Err(error) if error.request_id().is_some_and(|id| id != 0) => {
             shared.answer(id, Err(Failure::Lost { sent: true, cause: Cause::protocol(error) }))

@@ -173,6 +173,7 @@ pub struct Raft<R> {
     /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
     led_ranges: Option<Arc<[LedRange]>>,
     counts: Counts,
+    asks: Asks,
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -184,6 +185,16 @@ pub struct Counts {
     pub forwarded_writes: u64,
     /// Read indexes requested from other stores.
     pub forwarded_reads: u64,
+}
+
+/// Counters of the messages to other stores that expect an answer: forwarded requests, and requests for read indexes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Asks {
+    /// All such messages.
+    pub total: u64,
+    /// Those that could not be sent, were lost with their connection, or passed their deadline.
+    pub failed: u64,
 }
 
 /// Status of a store of a cluster.
@@ -263,6 +274,7 @@ impl<R> Raft<R> {
             removals: Vec::new(),
             led_ranges: None,
             counts: Counts::default(),
+            asks: Asks::default(),
             halted: None,
             out: Ready::default(),
         };
@@ -274,6 +286,10 @@ impl<R> Raft<R> {
     #[must_use]
     pub fn store(&self) -> &Store<RawMachine> {
         &self.store
+    }
+
+    pub(crate) fn asks(&self) -> Asks {
+        self.asks
     }
 
     /// How short of room the disk is.

@@ -37,7 +37,7 @@ mod version;
 
 pub use clock::{Reading, SteadyClock};
 pub use cluster::{
-    ClusterOptions, ClusterStatus, Counts, HOW_TO_REPLACE, Raft, describe, disk_reserve,
+    Asks, ClusterOptions, ClusterStatus, Counts, HOW_TO_REPLACE, Raft, describe, disk_reserve,
 };
 pub use leaderless::{Leaderless, Siblings};
 pub use memory::{EvictionPolicy, MemoryLimit};

@@ -9,7 +9,7 @@ use proto::peer::StoreId;
 use proto::store::StoreMessage;
 use raftstore::Store;
 
-use crate::cluster::{ClusterOptions, ClusterStatus, Raft};
+use crate::cluster::{Asks, ClusterOptions, ClusterStatus, Raft};
 use crate::leaderless::{Leaderless, Siblings};
 use crate::memory::MemoryLimit;
 use crate::raw::command::Read;
@@ -178,6 +178,15 @@ impl<R> Node<R> {
             Node::Solo(_) => None,
             Node::Raft(raft) => Some(raft.status()),
             Node::Dynamo(leaderless) => Some(leaderless.status()),
+        }
+    }
+
+    /// Returns the counters of requests to the leaders of regions; zeros in a mode without regions.
+    #[must_use]
+    pub fn asks(&self) -> Asks {
+        match self {
+            Node::Raft(raft) => raft.asks(),
+            _ => Asks::default(),
         }
     }
 }

@@ -1,5 +1,5 @@
-//! Conditions for connections between stores, on top of [`net::transport`]: both began with the same
-//! regions, and neither has lost its disk.
+//! Conditions for connections between stores, on top of [`net::transport`]: both speak the same
+//! messages, both began with the same regions, and neither has lost its disk.
 
 mod disks;
 
@@ -41,6 +41,13 @@ impl Policy for Stores {
     }
 
     fn check(&self, hello: &PeerHello) -> Result<(), String> {
+        if hello.is_of_first_release() {
+            return Err(format!(
+                "store {} runs release 6ad7b6a, which cannot talk to later ones: stop all stores, and \
+                 start all with the new program on their folders. No data is lost",
+                hello.from
+            ));
+        }
         if hello.layout != self.layout && hello.layout != 0 && self.layout != 0 {
             return Err(
                 "the stores began with other regions or members than this one: compare --cluster and \

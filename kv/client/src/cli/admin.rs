@@ -162,7 +162,10 @@ impl Command {
             },
             Command::Stores { local } => match placement::scheduler(global).await? {
                 Some(scheduler) if !local => return placement::stores(&scheduler).await,
-                _ => (AdminRequest::Stores, &STORE),
+                _ => {
+                    let stores = global.connect().await?.stores().await?;
+                    return Ok((serde_json::to_value(stores)?, &STORE));
+                }
             },
             Command::Region { id } => (AdminRequest::Region { id: *id }, &REGION),
             Command::Locate { key } => {

@@ -231,7 +231,9 @@ impl<R> Raft<R> {
             else {
                 continue;
             };
-            match self.take_question(to, id) {
+            let subject = self.take_question(to, id);
+            self.asks.failed += u64::from(subject.is_some());
+            match subject {
                 None => {}
                 Some(Subject::Forward(jobs)) => {
                     mark!("a request could not be sent to the leader");
@@ -253,6 +255,7 @@ impl<R> Raft<R> {
         self.store.store_lost(store);
         let lost = self.questions.extract_if(.., |_, question| question.to == store);
         let lost: Vec<Question> = lost.map(|(_, question)| question).collect();
+        self.asks.failed += lost.len() as u64;
         for question in lost {
             match question.subject {
                 Subject::Forward(jobs) => self.forward_lost(store, jobs),
@@ -269,6 +272,7 @@ impl<R> Raft<R> {
         let now = self.ticks;
         let late = self.questions.extract_if(.., |_, question| question.deadline < now);
         let late: Vec<Question> = late.map(|(_, question)| question).collect();
+        self.asks.failed += late.len() as u64;
         for Question { to, subject, .. } in late {
             if let Subject::Forward(jobs) = subject {
                 for (region, _) in jobs {

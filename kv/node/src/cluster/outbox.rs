@@ -160,6 +160,7 @@ impl<R> Raft<R> {
 
     fn ask(&mut self, question: Question) -> u64 {
         let id = self.jobs.next_number();
+        self.asks.total += 1;
         self.questions.insert(id, question);
         id
     }

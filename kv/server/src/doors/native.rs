@@ -4,6 +4,7 @@
 //! While the maximum number of requests is in flight, or the client does not read its answers, no
 //! input is read. Waiting answers are bounded in bytes over all connections.
 
+mod admin;
 pub(super) mod answer;
 mod request;
 
@@ -12,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
-use proto::{Error, ErrorCode, Hello, Message};
+use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer};
 
 use crate::config::Config;
 use crate::doors::context::Context;
@@ -76,7 +77,7 @@ pub(crate) async fn serve(
         while output.len() < FLUSH_BYTES
             && let Ok(arrived) = finished.try_recv()
         {
-            finish(&mut flight, arrived, limits, &mut output);
+            finish(&mut flight, arrived, context, limits, &mut output);
         }
         if !output.is_empty() {
             stream.write(&mut output).await?;
@@ -101,7 +102,7 @@ pub(crate) async fn serve(
         tokio::select! {
             biased;
             Some(arrived) = finished.recv() => {
-                finish(&mut flight, arrived, limits, &mut output);
+                finish(&mut flight, arrived, context, limits, &mut output);
             }
             more = stream.read(&mut input), if may_read && flight.len() < inflight_max => {
                 may_read = more?;
@@ -114,11 +115,17 @@ pub(crate) async fn serve(
 fn finish(
     flight: &mut Flight<'_>,
     arrived: TaggedOutcome,
+    context: &Context,
     limits: SizeLimits,
     output: &mut BytesMut,
 ) {
     if let Some((id, answer)) = flight.finish(arrived) {
         flight.count(&answer);
+        if let Message::Response(Response::Admin(response)) = &answer
+            && let Some(reshaped) = admin::reshape(response, flight.expects_json, context)
+        {
+            return answer::write_with(id, limits, output, |out| reshaped.encode(id, limits, out));
+        }
         answer::write(&answer, id, limits, output);
     }
 }
@@ -164,7 +171,10 @@ fn receive(
     }
     match message {
         Message::Hello(hello) => Some(match flight.gate.authenticate(hello.credentials.as_ref()) {
-            Ok(()) => greet(&hello, &context.config, limits),
+            Ok(()) => {
+                flight.expects_json = admin_answer::expects_json(frame);
+                greet(&hello, &context.config, limits)
+            }
             Err(denial) => answer::of_denial(&denial),
         }),
         Message::Request(request) => flight.start(request, frame.id),

@@ -4,11 +4,12 @@
 //! by the work that the node returns; messages of other stores by a limit here, beyond which they are
 //! dropped, since raft repeats them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use net::transport::{Deliver, Incoming};
-use node::{ClusterStatus, ReadResult, Report, Request};
+use node::{Asks, ClusterStatus, ReadResult, Report, Request};
 use parking_lot::Mutex;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
@@ -43,6 +44,7 @@ pub(super) enum Event {
 #[derive(Clone, Debug)]
 pub(crate) struct Inspection {
     pub(crate) status: ClusterStatus,
+    pub(crate) asks: Asks,
     /// Bytes that wait for the log.
     pub(crate) log_bytes: u64,
 }
@@ -150,13 +152,18 @@ impl Driver for Inbox {
 /// Returns the handler of the connections' events, which queues them.
 pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
     let inbox = Arc::clone(inbox);
+    // Stores whose unreadable messages were reported since they last connected.
+    let reported = Mutex::new(BTreeSet::new());
     Arc::new(move |incoming| match incoming {
         Incoming::Messages { from, messages } => {
             let decode = |bytes: &bytes::Bytes| {
                 let decoded = StoreMessage::decode(bytes);
                 decoded
                     .inspect_err(|error| {
-                        log::warn!("a message is dropped"; "reason" => error.to_string());
+                        if reported.lock().insert(from) {
+                            log::warn!("unreadable messages of a store are dropped";
+                                "store" => from, "reason" => error.to_string());
+                        }
                     })
                     .ok()
             };
@@ -169,6 +176,7 @@ pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
             inbox.push_messages(StoreId(from), messages);
         }
         Incoming::Connected { node, native, address } => {
+            reported.lock().remove(&node);
             let store = StoreId(node);
             inbox.push(Event::Report(Report::Connected { store, native, peer: address }));
         }

@@ -9,6 +9,7 @@ mod events;
 mod fail_stop;
 mod failover;
 mod faults;
+mod first_release;
 mod full_disk;
 mod health;
 mod kill;

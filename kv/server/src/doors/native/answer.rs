@@ -15,7 +15,17 @@ use crate::acl::Denial;
 
 /// Appends a message as a frame. One that is too large is replaced by an error.
 pub(super) fn write(message: &Message, id: u64, limits: SizeLimits, out: &mut BytesMut) {
-    let Err(error) = message.encode_cut(id, limits, out) else { return };
+    write_with(id, limits, out, |out| message.encode_cut(id, limits, out));
+}
+
+/// Appends the answer to request `id` with `encode`, or an error if that fails.
+pub(super) fn write_with(
+    id: u64,
+    limits: SizeLimits,
+    out: &mut BytesMut,
+    encode: impl FnOnce(&mut BytesMut) -> Result<(), FrameError>,
+) {
+    let Err(error) = encode(out) else { return };
     let (code, text) = match error {
         FrameError::TooLarge { bytes, limit } => (
             ErrorCode::InvalidRequest,

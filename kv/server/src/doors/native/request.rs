@@ -35,6 +35,8 @@ pub(super) struct Flight<'a> {
     mailbox: &'a Arc<Mailbox>,
     arrivals: OutcomeSender,
     pub(super) gate: Gate,
+    /// Whether the client reads answers of the admin API only as JSON text.
+    pub(super) expects_json: bool,
     /// Requests by tag, since a client may reuse an id.
     requests: HashMap<Tag, InFlight>,
     next: Tag,
@@ -59,7 +61,15 @@ impl<'a> Flight<'a> {
         arrivals: OutcomeSender,
         gate: Gate,
     ) -> Flight<'a> {
-        Flight { context, mailbox, arrivals, gate, requests: HashMap::new(), next: 0 }
+        Flight {
+            context,
+            mailbox,
+            arrivals,
+            gate,
+            expects_json: false,
+            requests: HashMap::new(),
+            next: 0,
+        }
     }
 
     /// Returns the number of requests in flight.

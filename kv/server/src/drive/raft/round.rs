@@ -176,7 +176,8 @@ impl RaftThread {
             }
             Event::Inspect(answer) => {
                 if let Some(status) = node.status() {
-                    let _ = answer.send(Inspection { status, log_bytes: self.log_bytes });
+                    let (asks, log_bytes) = (node.asks(), self.log_bytes);
+                    let _ = answer.send(Inspection { status, asks, log_bytes });
                 }
             }
             Event::HandOver(answer) => drop(answer.send(node.hand_over())),

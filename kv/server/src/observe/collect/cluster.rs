@@ -62,6 +62,9 @@ fn raft(inspection: &Inspection, out: &mut DescriptorEncoder<'_>) -> fmt::Result
     counter(out, "forwarded_writes", "Requests sent to the leader for our clients", writes)?;
     let reads = status.counts.forwarded_reads;
     counter(out, "forwarded_reads", "Rounds of reads confirmed by the leader", reads)?;
+    let asks = inspection.asks;
+    counter(out, "peer_asks", "Requests to other stores", asks.total)?;
+    counter(out, "peer_asks_failed", "Requests to other stores without an answer", asks.failed)?;
     for (name, help, value) in [
         ("raft_elections_won", "Terms in which a peer here became leader", raft.elections_won),
         ("raft_commands", "Commands that were taken", raft.commands),
