@@ -6,12 +6,14 @@ ARGS ?=
 
 # What cargo needs to build with RocksDB: bindgen loads libclang to make the bindings, and the
 # library is compiled once, for all profiles (minutes).
-WITH_ROCKSDB = { test -n "$$LIBCLANG_PATH" || ldconfig -p | grep -Eq 'libclang(-[0-9.]+)?\.so' || \
-  { echo 'RocksDB needs libclang: apt-get install libclang-dev'; exit 1; }; } && \
-  dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$$dir"
+HAS_LIBCLANG = { test -n "$$LIBCLANG_PATH" || ldconfig -p | grep -Eq 'libclang(-[0-9.]+)?\.so' || \
+  { echo 'RocksDB needs libclang: apt-get install libclang-dev'; exit 1; }; }
+WITH_ROCKSDB = $(HAS_LIBCLANG) && dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB_STATIC=1 ROCKSDB_LIB_DIR="$$dir"
+# For tests, a library that is compiled already will do.
+WITH_ANY_ROCKSDB = $(HAS_LIBCLANG) && kv/engine/native/prebuilt.sh env
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test bench bench-cost bench-full bench-limit bench-micro bench-pools bench-raft bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
+.PHONY: help run cluster test quick bench bench-cost bench-full bench-limit bench-micro bench-pools bench-raft bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
@@ -30,11 +32,15 @@ cluster: ## build and start a cluster of 3 stores in ./cluster (NODES=5, ARGS='-
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	target/release/tinykv cluster start --nodes $(or $(NODES),3) $(ARGS)
 
-test: ## run all tests (ARGS='-p tinykv-engine' and the like)
-	$(CARGO) test $(ARGS)
+test: ## run all tests, side by side if cargo-nextest is installed (ARGS='-p tinykv-engine' and the like)
+	@.ci/install tests
+	CARGO='$(CARGO)' .ci/test $(ARGS)
+
+quick: ## test the crates that changed, without real processes (SINCE=main for all changes of a branch)
+	@CARGO='$(CARGO)' SINCE='$(SINCE)' .ci/quick $(ARGS)
 
 sim-corpus: ## choose the few seeds that `make test` runs, since they leave all marks (SEEDS=20000)
-	$(CARGO) run --release --package tinykv-sim -- --seeds $(SEEDS) --choose-corpus kv/sim/corpus.txt $(ARGS)
+	$(CARGO) run --release --package tinykv-sim --features marks -- --seeds $(SEEDS) --choose-corpus kv/sim/corpus.txt $(ARGS)
 
 sim-mutants: ## each known bug of raft and raftstore, and the first seed that finds it (ARGS='-p tinykv-raftstore')
 	$(CARGO) course mutants --seeds $(SEEDS) $(ARGS)
@@ -43,10 +49,10 @@ sim-raft-mutants: ## each known bug of raft, and the first seed of the raft simu
 	$(CARGO) course mutants --simulator raft --seeds $(SEEDS) $(ARGS)
 
 bench-raft: ## the raft core beside raft-rs, on the same work in one process
-	$(CARGO) run --release --manifest-path raft/bench/Cargo.toml --target-dir target/raft-bench $(if $(FEATURES),--features $(FEATURES)) -- $(ARGS)
+	$(CARGO) run --release --manifest-path raft/bench/Cargo.toml --target-dir target/rivals $(if $(FEATURES),--features $(FEATURES)) -- $(ARGS)
 
 bench-wal: ## the write-ahead log beside raft-engine on this disk (ARGS='--dir /data' and the like)
-	$(CARGO) run --release --manifest-path kv/wal/bench/Cargo.toml --target-dir target/wal-bench -- $(ARGS)
+	$(CARGO) run --release --manifest-path kv/wal/bench/Cargo.toml --target-dir target/rivals -- $(ARGS)
 
 bench: ## compare storage backends, in minutes (ARGS='--backends bitcask,rocksdb' and the like)
 	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-bench -- run $(ARGS)
@@ -72,14 +78,49 @@ SKIP ?=
 
 # Without rot:: since damaged data cannot be replaced in place: a compaction that meets it ends all writes.
 test-rocksdb: ## the suites of engines, of the server and of the bench on RocksDB (SKIP='cluster::' and the like)
-	$(WITH_ROCKSDB) TEST_ENGINE=rocksdb $(CARGO) test --features tinykv-engine/rocksdb,tinykv-server/rocksdb \
+	$(WITH_ANY_ROCKSDB) TEST_ENGINE=rocksdb $(CARGO) test --features tinykv-engine/rocksdb,tinykv-server/rocksdb \
 	  --package tinykv-engine --package tinykv-server --package tinykv-bench \
 	  --test conformance --test run --test stage_1c --test suite $(ARGS) -- $(addprefix --skip ,rot:: $(SKIP))
+
+test-rocksdb-conformance: ## the suite that every engine must pass, on RocksDB
+	$(WITH_ANY_ROCKSDB) .ci/test --package tinykv-engine --features rocksdb --test suite rocksdb $(ARGS)
 
 test-lsm: ## the suites of the server on lsm (SKIP='cluster::' and the like)
 	TEST_ENGINE=lsm $(CARGO) test --package tinykv-server --test stage_1c --test suite $(ARGS) -- $(addprefix --skip ,$(SKIP))
 
-check: fmt-check clippy docs-check tidy test ## all that a change must pass; writes nothing but the build folder
+check: fmt-check clippy docs-check tidy test ## format, lints, docs, rules of the tree and tests; .ci/run adds real clients
+
+.PHONY: check-all python-check released-api test-releases test-install test-package test-rocksdb-conformance benches-check
+# The newest release, against which compatibility is checked.
+RELEASE := d10279d
+
+check-all: export PATH := $(CURDIR)/target/python/bin:$(PATH)
+check-all: ## .ci/run, and the checks that take long (hours)
+	.ci/run
+	$(MAKE) --keep-going grpc-check benches-check test-lsm test-rocksdb sim sim-raft course-gate mutants designs \
+	  faults rolling-update test-package test-install
+
+PYTHON_SOURCE = $(shell git ls-files '*.py' | grep -v /test_ | grep -vxF "$$(sed -n 's/^ *"\(.*\)",$$/\1/p' .ci/ruff.toml)")
+
+python-check: ## lint new Python with ruff, and check its types with mypy
+	ruff check --no-cache --config .ci/ruff.toml
+	mypy --strict --cache-dir target/mypy $(PYTHON_SOURCE)
+
+released-api: ## compile the examples and public-API tests of the newest release against today's libraries
+	CARGO='$(CARGO)' .ci/released-api $(RELEASE)
+
+test-releases: ## open the data of each release, and look for its flags, keys, routes and metrics (needs redis-py, PyMySQL)
+	$(CARGO) build --bins --examples
+	$(PYTHON) -B -m unittest discover --verbose --start-directory kv/server/tests/releases $(ARGS)
+
+test-package: ## package every crate that ships, and build it from its package
+	$(CARGO) package --locked --workspace --exclude '*testkit' --exclude tinykv-bench --exclude tinykv-course $(ARGS)
+
+test-install: ## install the last commit with cargo and as a Debian package, and run both outside the checkout
+	CARGO='$(CARGO)' .ci/installed
+
+benches-check: ## compile the benches that link rivals
+	$(CARGO) check --locked --manifest-path kv/bench/rivals/Cargo.toml --target-dir target/rivals
 
 fix: ## format, and apply what the linter can mend
 	$(CARGO) clippy --fix --allow-dirty --allow-staged --all-targets
@@ -89,7 +130,7 @@ fmt-check:
 	$(CARGO) fmt --check
 
 clippy:
-	$(CARGO) clippy --all-targets -- -D warnings
+	$(CARGO) clippy --all-targets --test '*' -- -D warnings
 
 docs-check:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --no-deps --document-private-items
@@ -103,20 +144,22 @@ include docs/course/stages.mk
 # What needs programs that this repository does not bring along.
 .PHONY: test-interop test-browser test-tikv test-tikv-clients test-surrealdb test-full-disk grpc grpc-check
 INTEROP_NODE := target/interop/node_modules
-# One build for all of them. With the packages and programs of `make test`, only the server is compiled again.
-TEST_OUTSIDE = $(CARGO) test --features tinykv-server/interop,tinykv-server/mounts --bins --test suite
+# With the packages of `make test`, so that nothing else is compiled again.
+TEST_OUTSIDE = $(CARGO) build --bins --examples && $(1) $(CARGO) test --test outside
+HAS_TIKV_CLIENTS = python3 -c 'import tikv, tikv_client' || \
+  { echo "install TiKV's clients: python3 -m pip install tikv-client tikv-python"; exit 1; }
 
 test-interop: $(INTEROP_NODE)/redis ## compare with redis, and run its clients and TiKV's (SEED=7 or SEEDS=500 chooses what is sent)
 	@command -v redis-server redis-cli redis-benchmark > /dev/null || { echo 'install redis 7: apt install redis-server'; exit 1; }
 	@python3 -c 'import redis' || { echo 'install redis-py: python3 -m pip install redis'; exit 1; }
-	NODE_MODULES=$(abspath $(INTEROP_NODE)) $(TEST_OUTSIDE) interop:: $(ARGS) -- --skip browser \
-	  $$(python3 -c 'import tikv, tikv_client' 2> /dev/null || echo --skip tikv_client)
+	@$(HAS_TIKV_CLIENTS)
+	$(call TEST_OUTSIDE,NODE_MODULES=$(abspath $(INTEROP_NODE))) interop:: $(ARGS) -- --skip browser
 
 test-browser: ## open the pages of a store and a scheduler in headless Chromium
 	$(TEST_OUTSIDE) interop::browser $(ARGS)
 
 test-tikv: ## run TiKV's clients for Python against a cluster
-	@python3 -c 'import tikv, tikv_client' || { echo "install TiKV's clients: python3 -m pip install tikv-client tikv-python"; exit 1; }
+	@$(HAS_TIKV_CLIENTS)
 	$(TEST_OUTSIDE) interop::programs::tikv_client $(ARGS)
 
 test-tikv-clients: ## run the test suites of TiKV's clients for Rust against a cluster (KILL=store|scheduler, ARGS=txn_bank)
@@ -141,7 +184,7 @@ grpc-check: ## see whether that code is what the files in proto/tikv say
 	$(GRPC) --check
 
 test-full-disk: ## fill disks, alone and in a cluster, and make room again (mounts small ones; needs util-linux; DISK_MIB="700 3072" for others)
-	DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount $(TEST_OUTSIDE) full_disk_mounted:: $(ARGS)
+	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The SQL server.
 .PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-index
@@ -224,17 +267,16 @@ bench-backup: ## time of backups and of a restore, and what writers notice (MIB=
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/bench/backup.sh
 
-rolling-update: ## update a loaded cluster from the programs in the folder OLD, one process at a time
+rolling-update: ## update a loaded cluster from the newest release, or from the programs in the folder OLD
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
-	kv/server/bench/rolling.sh
+	old=$${OLD:-$$(.ci/build-release $(RELEASE))} && OLD=$$old kv/server/bench/rolling.sh
 
-deb: ## build a Debian package into target/debian (needs dpkg-dev)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+deb: sql-release ## build a Debian package into target/debian (needs dpkg-dev)
 	docs/ops/debian/build.sh
 
 bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256' REGIONS='1 10 100' and the like)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
-	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench
+	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/etcd.sh
 
 bench-txn: ## transactions by kind of commit, and under contention (CLIENTS='1 16 64' SIZES='1 5')
@@ -243,7 +285,7 @@ bench-txn: ## transactions by kind of commit, and under contention (CLIENTS='1 1
 
 bench-grpc: ## TiKV's client on a cluster of three, beside a stub and the native client (RUNS=5 CLIENTS=50)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
-	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/cluster-bench
+	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/grpc.sh
 
 bench-garage: ## compare a leaderless cluster with Garage (needs garage and wrk; RUNS=5 CLIENTS='1 16 64')

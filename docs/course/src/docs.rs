@@ -12,7 +12,7 @@
 //!   ready line, and serves until the end of the page or the next `<!-- course: stop -->`.
 //! - `<!-- course: kill -->`: the server is killed before the block, as a crash would.
 //! - `<!-- course: starter -->`: the folder becomes a learner's tree, in which nothing is written yet.
-//! - `<!-- course: needs redis-cli -->`: the block is left out where that program is missing.
+//! - `<!-- course: needs redis-cli -->`: the block fails by name where that program is missing.
 //! - `<!-- course: skip why -->`: the block is shown, and never run.
 //!
 //! The docs show the default ports. When they are run, servers listen on ports that are free, and
@@ -66,20 +66,18 @@ fn run_page(metadata: &Metadata, file: &Path, page: &Page) -> Result<(usize, Vec
     let mut ran = 0;
     for block in &page.blocks {
         let mut server = false;
-        let mut skip = None;
+        let mut skip = false;
         for directive in &block.directives {
             match directive {
                 Directive::Server => server = true,
                 Directive::Stop => session.stop()?,
                 Directive::Kill => session.kill()?,
                 Directive::Starter => stages::starter(metadata, session.folder())?,
-                Directive::Skip => skip = Some(String::new()),
+                Directive::Skip => skip = true,
                 Directive::Needs(program) if session::find(program).is_none() => {
-                    skip = Some(format!(
-                        "{}:{}: left out, `{program}` is missing",
-                        file.display(),
-                        block.line
-                    ));
+                    let what = format!("`{program}` is missing: `.ci/install ci` installs it");
+                    findings.push(Finding::new(file, block.line, what));
+                    skip = true;
                 }
                 Directive::Needs(_) => {}
                 Directive::Unknown(text) => {
@@ -91,10 +89,7 @@ fn run_page(metadata: &Metadata, file: &Path, page: &Page) -> Result<(usize, Vec
                 }
             }
         }
-        if let Some(why) = skip {
-            if !why.is_empty() {
-                crate::note(&why);
-            }
+        if skip {
             continue;
         }
         let outputs = session.run(block, server)?;

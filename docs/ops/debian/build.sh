@@ -26,6 +26,7 @@ for program in tinykv tinykv-server tinyscheduler-server; do
     "$BIN/$program" $completions zsh >"$share/zsh/vendor-completions/_$program"
     "$BIN/$program" $completions fish >"$share/fish/vendor_completions.d/$program.fish"
 done
+install -D --strip "$BIN/tinysql-server" "$root/usr/bin/tinysql-server"
 gzip -9n "$share"/man/man1/*
 
 for unit in "$here"/../*.service "$here"/../*.timer; do
@@ -55,8 +56,8 @@ Depends: ${libraries#shlibs:Depends=}, passwd
 Section: database
 Priority: optional
 Description: distributed transactional key-value store
- The store, the scheduler of a cluster and the command line. Clients of Redis
- and of TiKV connect to it as they are.
+ The store, the scheduler of a cluster, the SQL server and the command line.
+ It speaks the protocols of Redis, TiKV and MySQL.
 END
 mkdir -p "$OUT"
 dpkg-deb --root-owner-group --build "$root" "$OUT"

@@ -73,7 +73,8 @@ fn a_page_that_is_wrong() {
 fn blocks_that_are_not_run() {
     let text = "<!-- course: skip why -->\n```console\n$ false\nx\n```\n\
                 <!-- course: needs a-program-that-nobody-has -->\n```console\n$ false\nx\n```\n";
-    assert_eq!(run(text), (0, vec![]));
+    let missing = "a.md:7: `a-program-that-nobody-has` is missing: `.ci/install ci` installs it";
+    assert_eq!(run(text), (0, vec![missing.to_owned()]));
     let (_, findings) = run("<!-- course: skip -->\n```console\n$ true\n```\n");
     assert_eq!(findings, ["a.md:2: nobody knows `course: skip`"]);
 }
