@@ -17,8 +17,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
-use crate::value::Collation;
 
 pub(crate) use table::{Check, Column, Index, IndexState, Table};
 pub(crate) use user::{Level, Password, Privilege, User};

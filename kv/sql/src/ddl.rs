@@ -18,6 +18,7 @@ use std::sync::Arc;
 use crate::catalog::{
     self, Catalog, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table, View,
 };
+use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 use crate::executor::{Executor, Resources};
 use crate::planner::{Environment, Planner};
@@ -25,7 +26,6 @@ use crate::syntax::{
     self,
     ast::{Change, Definition, TableName},
 };
-use crate::value::Collation;
 use draft::{Draft, check_name};
 
 pub(crate) use batch::check_table;

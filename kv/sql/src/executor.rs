@@ -18,10 +18,10 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use crate::codec::key;
+use crate::datum::Value;
 use crate::error::{Error, Result, error};
 use crate::plan::{Expr, Plan, Slot, SortKey};
 use crate::store::{Interrupt, Store, Txn};
-use crate::value::Value;
 use memory::Reservation;
 
 pub(crate) use write::Changes;
@@ -158,7 +158,7 @@ impl<'a> Executor<'a> {
 
     /// Returns bytes that are equal for rows that `DISTINCT` considers equal.
     fn key_of(&self, slots: &[Slot]) -> Vec<u8> {
-        key::encode(slots.iter().map(|slot| &self.slots[*slot]))
+        key::of(slots.iter().map(|slot| &self.slots[*slot]))
     }
 
     /// Returns bytes that have the wanted order of rows.
@@ -166,7 +166,7 @@ impl<'a> Executor<'a> {
         let mut bytes = Vec::new();
         for SortKey { expr, is_descending } in keys {
             let start = bytes.len();
-            key::append(&mut bytes, &self.eval(expr)?);
+            key::append(&mut bytes, &key::comparable(&self.eval(expr)?));
             self.memory.check(bytes.len())?;
             if *is_descending {
                 key::invert(&mut bytes[start..]);

@@ -12,8 +12,8 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
+use crate::datum::{Collation, Length, Type, Value};
 use crate::error::{Kind, Result, bail};
-use crate::value::{Collation, Length, Type, Value};
 
 /// Upper bound of a variadic function's arity.
 const MANY: usize = usize::MAX;
@@ -82,6 +82,24 @@ impl Function {
 
     pub(crate) fn name(&self) -> &'static str {
         self.names.split(' ').next().unwrap_or_default()
+    }
+
+    /// Whether its result is a truth value, which JSON tells from a number.
+    pub(crate) fn is_condition(&self) -> bool {
+        matches!(
+            self.name(),
+            "not"
+                | "xor"
+                | "isnull"
+                | "istrue"
+                | "isfalse"
+                | "<=>"
+                | "like"
+                | "regexp_like"
+                | "json_valid"
+                | "json_contains"
+                | "json_contains_path"
+        )
     }
 
     pub(crate) fn is_volatile(&self) -> bool {

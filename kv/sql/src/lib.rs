@@ -17,12 +17,15 @@
 //!  syntax     from text to a tree
 //!  catalog    databases, tables, users
 //!  codec      from rows to keys and values
-//!  value      MySQL's types, comparisons and conversions
+//!  value      values and types as the library's users see them
+//!  datum      MySQL's types, comparisons and conversions
 //! ```
 //!
 //! Nothing below `store` does IO.
 
 mod error;
+
+mod datum;
 mod value;
 
 pub mod codec;

@@ -12,9 +12,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::catalog::Table;
+use crate::datum::Type;
 use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{Comparison, Frame, SetOperator};
-use crate::value::Type;
 
 pub(crate) use expr::{Expr, Field, Subquery, Test};
 pub(crate) use write::{Insert, Statement, Target};

@@ -20,9 +20,9 @@ use chrono::NaiveDateTime;
 use client::Timestamp;
 
 use crate::catalog::{Catalog, User};
+use crate::datum::{Type, Value};
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Field, Slot, TableRef};
-use crate::value::{Type, Value};
 use scope::{CteEntry, Scope};
 
 pub(crate) use scope::renamed;

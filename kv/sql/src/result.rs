@@ -1,5 +1,6 @@
 //! Results of statements: rows go to a [`Sink`] as they are found, and [`Done`] follows.
 
+use crate::datum;
 use crate::error::Result;
 use crate::plan::Field;
 use crate::value::{Type, Value};
@@ -74,14 +75,16 @@ impl Sink for Rows {
 
 impl Rows {
     /// Returns a result whose types are those of its first row.
-    pub(crate) fn new(names: &[&str], rows: Vec<Vec<Value>>) -> Rows {
-        let ty = |at: usize| rows.first().map_or(Type::TEXT, |row| Type::of(&row[at]));
+    pub(crate) fn new(names: &[&str], rows: Vec<Vec<datum::Value>>) -> Rows {
+        let ty = |at: usize| {
+            rows.first().map_or(Type::TEXT, |row| datum::Type::of(&row[at]).to_public())
+        };
         let columns = names.iter().enumerate().map(|(at, name)| ResultColumn {
             name: (*name).to_owned(),
             ty: ty(at),
             ..ResultColumn::default()
         });
-        Rows { columns: columns.collect(), rows }
+        Rows { columns: columns.collect(), rows: rows.iter().map(|it| public_row(it)).collect() }
     }
 
     pub(crate) fn send(self, sink: &mut dyn Sink) -> Result<()> {
@@ -93,7 +96,13 @@ impl Rows {
 impl ResultColumn {
     pub(crate) fn of(field: &Field) -> ResultColumn {
         let Field { name, ty, qualifier: table, is_not_null, origin, .. } = field.clone();
-        let mut column = ResultColumn { name, ty, table, is_not_null, ..ResultColumn::default() };
+        let mut column = ResultColumn {
+            name,
+            ty: ty.to_public(),
+            table,
+            is_not_null,
+            ..ResultColumn::default()
+        };
         if let Some((table, at)) = origin {
             column.origin = [&table.name.database, &table.name.table, &table.columns[at].name]
                 .map(String::clone);
@@ -102,4 +111,9 @@ impl ResultColumn {
         }
         column
     }
+}
+
+/// Returns a row as a [`Sink`] takes it.
+pub(crate) fn public_row(row: &[datum::Value]) -> Vec<Value> {
+    row.iter().map(datum::Value::to_public).collect()
 }

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
+use crate::datum::Value;
 use crate::ddl::Ddl;
 use crate::error::{Error, Result, bail, error};
 use crate::instance::{Activity, Instance, Process};
@@ -22,7 +23,6 @@ use crate::result::{Done, Sink};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Definition, Show, Statement};
-use crate::value::Value;
 use data::Request;
 use variables::Variables;
 
@@ -113,7 +113,7 @@ impl Session {
     pub fn execute(
         &mut self,
         parsed: &Parsed,
-        parameters: &[Value],
+        parameters: &[crate::value::Value],
         sink: &mut dyn Sink,
     ) -> Result<Done> {
         if parameters.len() != parsed.parameters {
@@ -130,6 +130,7 @@ impl Session {
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
         self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
         self.publish(Some(&parsed.summary));
+        let parameters = &parameters.iter().map(Value::from).collect::<Vec<_>>();
         let request =
             Request { parameters, has_tables: parsed.has_tables, locking: parsed.locking };
         let result = self

@@ -1,27 +1,19 @@
-//! Values with MySQL's rules for comparing and converting them: [`Value`], and their static types: [`Type`].
+//! Values and types as the library's users see them: [`Value`] and [`Type`].
+//!
+//! Programs match on these enums, so they cannot get more variants. The server computes with the richer types of
+//! [`datum`], and converts at the edge: parameters on the way in, rows on the way out.
 
-mod collation;
-pub(crate) mod json;
-pub(crate) mod number;
-pub(crate) mod time;
-mod types;
-
-mod convert;
-
-use std::borrow::Cow;
-use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
-use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
+use bigdecimal::BigDecimal;
 use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime};
+use serde::{Deserialize, Serialize};
 
-pub use collation::Collation;
-pub use types::{Length, Type};
-
-/// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
-pub(crate) const PACKET_BYTES_MAX: usize = 64 << 20;
+use crate::datum;
+pub use crate::datum::Length;
+pub(crate) use crate::datum::PACKET_BYTES_MAX;
 
 /// Value of a cell, a parameter or an expression. Cloning it is cheap.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,7 +27,7 @@ pub enum Value {
     Decimal(Arc<BigDecimal>),
     /// A finite floating-point number.
     Double(f64),
-    /// Characters.
+    /// Characters, or the text of a JSON document.
     Text(Arc<str>, Collation),
     /// Bytes without a character set.
     Bytes(Bytes),
@@ -47,223 +39,175 @@ pub enum Value {
     Time(i64, u8),
 }
 
-impl Value {
-    /// Returns text if the bytes are UTF-8, and bytes otherwise.
-    pub(crate) fn of_string(bytes: &[u8]) -> Value {
-        str::from_utf8(bytes)
-            .map_or_else(|_| Value::Bytes(Bytes::copy_from_slice(bytes)), Value::from)
-    }
-
-    pub(crate) fn is_null(&self) -> bool {
-        matches!(self, Value::Null)
-    }
-
-    /// Returns the value as a condition; `None` means unknown.
-    pub(crate) fn truth(&self) -> Option<bool> {
-        match self {
-            Value::Null => None,
-            Value::Int(int) => Some(*int != 0),
-            Value::Decimal(decimal) => Some(!decimal.is_zero()),
-            other => Some(other.to_double() != 0.0),
-        }
-    }
-
-    /// Returns the nearest integer, saturating.
-    pub(crate) fn to_int(&self) -> i128 {
-        match self {
-            Value::Int(int) => *int,
-            Value::Double(double) => double.round_ties_even() as i128,
-            other => {
-                let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
-                rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
-            }
-        }
-    }
-
-    /// Returns the nearest 64-bit integer, saturating.
-    pub(crate) fn to_i64(&self) -> i64 {
-        self.to_int().clamp(i64::MIN.into(), i64::MAX.into()) as i64
-    }
-
-    pub(crate) fn to_double(&self) -> f64 {
-        match self {
-            Value::Int(int) => *int as f64,
-            Value::Double(double) => *double,
-            other => number::parse_double(&other.digits()),
-        }
-    }
-
-    pub(crate) fn to_decimal(&self) -> Cow<'_, BigDecimal> {
-        match self {
-            Value::Int(int) => Cow::Owned((*int).into()),
-            Value::Decimal(decimal) => Cow::Borrowed(decimal),
-            other => Cow::Owned(number::parse_decimal(&other.digits())),
-        }
-    }
-
-    /// Returns the text from which a number is read: a date counts as `YYYYMMDD`.
-    fn digits(&self) -> Cow<'_, str> {
-        match self {
-            Value::Date(_) | Value::DateTime(..) => {
-                self.to_string().replace(['-', ' ', ':'], "").into()
-            }
-            Value::Time(..) => self.to_string().replace(':', "").into(),
-            other => other.to_text(),
-        }
-    }
-
-    pub(crate) fn to_text(&self) -> Cow<'_, str> {
-        match self {
-            Value::Text(text, _) => Cow::Borrowed(text),
-            Value::Bytes(bytes) => String::from_utf8_lossy(bytes),
-            other => Cow::Owned(other.to_string()),
-        }
-    }
-
-    pub(crate) fn to_bytes(&self) -> Cow<'_, [u8]> {
-        match self {
-            Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
-            Value::Bytes(bytes) => Cow::Borrowed(bytes),
-            other => Cow::Owned(other.to_string().into_bytes()),
-        }
-    }
-
-    /// Returns the value as a moment; `None` if it is not a valid one.
-    pub(crate) fn to_datetime(&self) -> Option<NaiveDateTime> {
-        match self {
-            Value::Date(date) => Some((*date).into()),
-            Value::DateTime(moment, _) => Some(*moment),
-            Value::Time(..) => None,
-            other => time::parse_datetime(&other.to_text()),
-        }
-    }
-
-    /// Returns the value as a duration or a time of day, in microseconds.
-    pub(crate) fn to_time(&self) -> Option<i64> {
-        match self {
-            Value::Time(micros, _) => Some(*micros),
-            other => {
-                time::parse_time(&other.to_text()).or_else(|| other.to_datetime().map(time::of_day))
-            }
-        }
-    }
-
-    pub(crate) fn collation(&self) -> Collation {
-        match self {
-            Value::Text(_, collation) => *collation,
-            Value::Bytes(_) => Collation::Binary,
-            _ => Collation::default(),
-        }
-    }
-
-    /// Compares as SQL does; `None` if a value is null, or no valid date where one is needed.
-    pub(crate) fn compare(&self, other: &Value) -> Option<Ordering> {
-        use Value::{Bytes, Date, DateTime, Double, Int, Null, Text, Time};
-        Some(match (self, other) {
-            (Null, _) | (_, Null) => return None,
-            (Int(a), Int(b)) => a.cmp(b),
-            (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
-            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
-            (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
-                self.to_datetime()?.cmp(&other.to_datetime()?)
-            }
-            (Time(..), _) | (_, Time(..)) => self.to_time()?.cmp(&other.to_time()?),
-            (Double(_), _) | (_, Double(_)) => self.to_double().partial_cmp(&other.to_double())?,
-            _ => self.to_decimal().cmp(&other.to_decimal()),
-        })
-    }
-
-    /// Returns roughly the number of bytes that it occupies in memory.
-    pub(crate) fn memory_bytes(&self) -> usize {
-        size_of::<Value>()
-            + match self {
-                Value::Text(text, _) => text.len(),
-                Value::Bytes(bytes) => bytes.len(),
-                Value::Decimal(_) => size_of::<BigDecimal>(),
-                _ => 0,
-            }
-    }
-
-    /// Returns the value as it is written in a statement.
-    pub(crate) fn to_literal(&self) -> String {
-        match self {
-            Value::Null | Value::Int(_) | Value::Decimal(_) | Value::Double(_) => self.to_string(),
-            Value::Bytes(bytes) => format!("x'{}'", hex::encode(bytes)),
-            other => quote(&other.to_text()),
-        }
-    }
+/// Type of a column or an expression.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Type {
+    /// The type of the literal `NULL`.
+    #[default]
+    Null,
+    /// `TINYINT(1)`, which drivers map to booleans.
+    Bool,
+    /// A signed integer of 8, 16, 24, 32 or 64 bits.
+    Int(u8),
+    /// An unsigned integer of 8, 16, 24, 32 or 64 bits.
+    Unsigned(u8),
+    /// An unsigned integer of 1 to 64 bits that is sent as bytes.
+    Bit(u8),
+    /// A year from 1901 to 2155.
+    Year,
+    /// An exact number, with its precision and scale.
+    Decimal(u8, u8),
+    /// Single precision.
+    Float,
+    /// Double precision.
+    Double,
+    /// Characters.
+    Text(Length, Collation),
+    /// Bytes.
+    Bytes(Length),
+    /// One of some words.
+    Enum(Arc<[String]>),
+    /// Any of some words.
+    Set(Arc<[String]>),
+    /// A JSON document.
+    Json,
+    /// A day.
+    Date,
+    /// A day and a time, with the number of fractional digits.
+    DateTime(u8),
+    /// The same as `DateTime`, since all sessions are in UTC.
+    Timestamp(u8),
+    /// A duration, with the number of fractional digits.
+    Time(u8),
 }
 
-/// Returns text as a string literal.
-pub(crate) fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+/// Rule by which text is compared. Where two meet, the greater one applies.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Collation {
+    /// Ignoring case and accents.
+    #[default]
+    Insensitive,
+    /// By code points.
+    Binary,
+}
+
+impl Type {
+    pub(crate) const TEXT: Type = Type::Text(Length::ANY, Collation::Insensitive);
 }
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        datum::Value::from(self).fmt(f)
+    }
+}
+
+impl fmt::Display for Type {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        datum::Type::from(self).fmt(f)
+    }
+}
+
+impl From<&Value> for datum::Value {
+    fn from(value: &Value) -> Self {
+        match value {
+            Value::Null => Self::Null,
+            Value::Int(int) => Self::Int(*int),
+            Value::Decimal(decimal) => Self::Decimal(decimal.clone()),
+            Value::Double(double) => Self::Double(*double),
+            Value::Text(text, collation) => Self::Text(text.clone(), (*collation).into()),
+            Value::Bytes(bytes) => Self::Bytes(bytes.clone()),
+            Value::Date(date) => Self::Date(*date),
+            Value::DateTime(moment, digits) => Self::DateTime(*moment, *digits),
+            Value::Time(micros, digits) => Self::Time(*micros, *digits),
+        }
+    }
+}
+
+impl datum::Value {
+    /// Returns the value as the library's users see it.
+    pub(crate) fn to_public(&self) -> Value {
         match self {
-            Value::Null => f.write_str("NULL"),
-            Value::Int(int) => write!(f, "{int}"),
-            Value::Decimal(decimal) => decimal.write_plain_string(f),
-            Value::Double(double) if *double == 0.0 || (1e-15..1e15).contains(&double.abs()) => {
-                write!(f, "{double}")
-            }
-            Value::Double(double) => write!(f, "{double:e}"),
-            Value::Text(..) | Value::Bytes(_) => f.write_str(&self.to_text()),
-            Value::Date(date) => write!(f, "{date}"),
-            Value::DateTime(moment, digits) => {
-                write!(f, "{} {}", moment.date(), Value::Time(time::of_day(*moment), *digits))
-            }
-            Value::Time(micros, digits) => time::write(f, *micros, *digits),
+            Self::Null => Value::Null,
+            Self::Int(int) => Value::Int(*int),
+            Self::Decimal(decimal) => Value::Decimal(decimal.clone()),
+            Self::Double(double) => Value::Double(*double),
+            Self::Text(text, collation) => Value::Text(text.clone(), collation.to_public()),
+            Self::Bytes(bytes) => Value::Bytes(bytes.clone()),
+            Self::Date(date) => Value::Date(*date),
+            Self::DateTime(moment, digits) => Value::DateTime(*moment, *digits),
+            Self::Time(micros, digits) => Value::Time(*micros, *digits),
+            Self::Json(document) => Value::Text(document.text().into(), Collation::Binary),
         }
     }
 }
 
-impl From<&str> for Value {
-    fn from(text: &str) -> Value {
-        Value::Text(text.into(), Collation::default())
-    }
-}
-
-impl From<String> for Value {
-    fn from(text: String) -> Value {
-        text.as_str().into()
-    }
-}
-
-impl From<Vec<u8>> for Value {
-    fn from(bytes: Vec<u8>) -> Value {
-        Value::Bytes(bytes.into())
-    }
-}
-
-impl From<BigDecimal> for Value {
-    fn from(decimal: BigDecimal) -> Value {
-        Value::Decimal(Arc::new(decimal))
-    }
-}
-
-impl From<f64> for Value {
-    /// Returns null for what is not finite.
-    fn from(double: f64) -> Value {
-        if double.is_finite() { Value::Double(double) } else { Value::Null }
-    }
-}
-
-impl<T: Into<Value>> From<Option<T>> for Value {
-    fn from(value: Option<T>) -> Value {
-        value.map_or(Value::Null, Into::into)
-    }
-}
-
-macro_rules! from_integers {
-    ($($int:ty),+) => {$(
-        impl From<$int> for Value {
-            fn from(int: $int) -> Value {
-                Value::Int(int as i128)
-            }
+impl From<&Type> for datum::Type {
+    fn from(ty: &Type) -> Self {
+        match ty.clone() {
+            Type::Null => Self::Null,
+            Type::Bool => Self::Bool,
+            Type::Int(bits) => Self::Int(bits),
+            Type::Unsigned(bits) => Self::Unsigned(bits),
+            Type::Bit(bits) => Self::Bit(bits),
+            Type::Year => Self::Year,
+            Type::Decimal(precision, scale) => Self::Decimal(precision, scale),
+            Type::Float => Self::Float,
+            Type::Double => Self::Double,
+            Type::Text(length, collation) => Self::Text(length, collation.into()),
+            Type::Bytes(length) => Self::Bytes(length),
+            Type::Enum(words) => Self::Enum(words),
+            Type::Set(words) => Self::Set(words),
+            Type::Json => Self::Json,
+            Type::Date => Self::Date,
+            Type::DateTime(digits) => Self::DateTime(digits),
+            Type::Timestamp(digits) => Self::Timestamp(digits),
+            Type::Time(digits) => Self::Time(digits),
         }
-    )+};
+    }
 }
 
-from_integers!(bool, u8, u16, i32, u32, i64, u64, usize);
+impl datum::Type {
+    /// Returns the type as the library's users see it.
+    pub(crate) fn to_public(&self) -> Type {
+        match self.clone() {
+            Self::Null => Type::Null,
+            Self::Bool => Type::Bool,
+            Self::Int(bits) => Type::Int(bits),
+            Self::Unsigned(bits) => Type::Unsigned(bits),
+            Self::Bit(bits) => Type::Bit(bits),
+            Self::Year => Type::Year,
+            Self::Decimal(precision, scale) => Type::Decimal(precision, scale),
+            Self::Float => Type::Float,
+            Self::Double => Type::Double,
+            Self::Text(length, collation) => Type::Text(length, collation.to_public()),
+            Self::Bytes(length) => Type::Bytes(length),
+            Self::Enum(words) => Type::Enum(words),
+            Self::Set(words) => Type::Set(words),
+            Self::Json => Type::Json,
+            Self::Date => Type::Date,
+            Self::DateTime(digits) => Type::DateTime(digits),
+            Self::Timestamp(digits) => Type::Timestamp(digits),
+            Self::Time(digits) => Type::Time(digits),
+        }
+    }
+}
+
+impl From<Collation> for datum::Collation {
+    fn from(collation: Collation) -> Self {
+        match collation {
+            Collation::Insensitive => Self::Insensitive,
+            Collation::Binary => Self::Binary,
+        }
+    }
+}
+
+impl datum::Collation {
+    fn to_public(self) -> Collation {
+        match self {
+            Self::Insensitive => Collation::Insensitive,
+            Self::Binary => Collation::Binary,
+        }
+    }
+}
+
+datum::from_primitives!();

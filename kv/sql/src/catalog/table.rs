@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Name;
 use crate::codec::{key, row};
+use crate::datum::{Collation, Type, Value};
 use crate::error::{Error, Result, error};
-use crate::value::{Collation, Type, Value};
 
 /// Definition of a table.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -116,14 +116,15 @@ impl Table {
 
     /// Returns the key of a row; `None` without a primary key.
     pub(crate) fn row_key(&self, row: &[Value]) -> Option<Bytes> {
-        let handle = key::encode(self.primary_key.iter().map(|at| &row[*at]));
+        let mut handle = Vec::new();
+        self.primary_key.iter().for_each(|at| key::append_cell(&mut handle, &row[*at]));
         (!handle.is_empty()).then(|| key::row_key(self.id, &handle).into())
     }
 
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
-        index.columns.iter().for_each(|at| key::append(&mut entry, &row[*at]));
+        index.columns.iter().for_each(|at| key::append_cell(&mut entry, &row[*at]));
         if !index.constrains(row) {
             entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
         }
@@ -131,7 +132,7 @@ impl Table {
     }
 
     pub(crate) fn encode_row(&self, values: &[Value]) -> Bytes {
-        row::encode(self.columns.iter().map(|it| it.id).zip(values)).into()
+        row::encode_data(self.columns.iter().map(|it| it.id).zip(values)).into()
     }
 
     pub(crate) fn decode_row(&self, stored: &[u8]) -> Result<Vec<Value>> {
@@ -140,7 +141,7 @@ impl Table {
         let decode = |(at, column): (usize, &Column)| {
             // Unless the table was altered, the cell is at the position of its column.
             match cells.get(at).into_iter().chain(&cells).find(|(id, _)| *id == column.id) {
-                Some((_, Some(cell))) => row::decode_cell(cell, &column.ty).ok_or_else(corrupt),
+                Some((_, Some(cell))) => row::decode_datum(cell, &column.ty).ok_or_else(corrupt),
                 Some((_, None)) => Ok(Value::Null),
                 None => Ok(column.initial_value()),
             }

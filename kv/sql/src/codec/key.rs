@@ -9,12 +9,16 @@
 //!  decimal              06  sign (00, 01, 02), magnitude (8 bytes), digits, 00; inverted if negative
 //! ```
 //!
+//! A JSON document is encoded as bytes: in stored keys its text, and elsewhere bytes that have the order of JSON.
+//!
 //! No encoded value is a prefix of another one, so values can be concatenated.
 
 use bigdecimal::BigDecimal;
 use bigdecimal::num_bigint::Sign;
 
-use crate::value::{Value, number, time};
+use crate::datum::json::Json;
+use crate::datum::{self, number, time};
+use crate::value::Value;
 
 const NULL: u8 = 0;
 const BYTES: u8 = 1;
@@ -76,11 +80,69 @@ pub fn append(key: &mut Vec<u8>, value: &Value) {
         },
         Value::Decimal(decimal) => put(DECIMAL, &ordered_decimal(decimal)),
         Value::Double(double) => put(DOUBLE, &ordered_double(*double)),
-        Value::Text(text, collation) => put(BYTES, &groups(collation.sort_key(text).as_bytes())),
+        Value::Text(text, collation) => {
+            put(BYTES, &groups(datum::Collation::from(*collation).sort_key(text).as_bytes()))
+        }
         Value::Bytes(bytes) => put(BYTES, &groups(bytes)),
         Value::Date(date) => put(INT, &ordered(time::to_micros((*date).into()))),
         Value::DateTime(moment, _) => put(INT, &ordered(time::to_micros(*moment))),
         Value::Time(micros, _) => put(INT, &ordered(*micros)),
+    }
+}
+
+/// Returns the value whose encoding has the order and the equality of a datum.
+pub(crate) fn comparable(datum: &datum::Value) -> Value {
+    match datum {
+        datum::Value::Json(document) => {
+            let mut bytes = Vec::new();
+            match document.tree() {
+                Ok(json) => append_json(&mut bytes, &json),
+                Err(_) => bytes.extend(document.text().as_bytes()),
+            }
+            bytes.into()
+        }
+        other => other.to_public(),
+    }
+}
+
+/// Encodes the key by which rows are sorted, grouped or hashed.
+pub(crate) fn of<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8> {
+    let mut key = Vec::new();
+    data.into_iter().for_each(|datum| append(&mut key, &comparable(datum)));
+    key
+}
+
+/// Appends a cell to the stored key of a row or an index entry.
+pub(crate) fn append_cell(key: &mut Vec<u8>, cell: &datum::Value) {
+    match cell {
+        datum::Value::Json(_) => append(key, &cell.to_public()),
+        other => append(key, &comparable(other)),
+    }
+}
+
+/// Appends bytes that have the order of [`Json::compare`].
+fn append_json(key: &mut Vec<u8>, json: &Json) {
+    key.push(json.rank());
+    match json {
+        Json::Null => {}
+        Json::Bool(truth) => key.push((*truth).into()),
+        Json::Scalar(number) if number.is_number() => {
+            key.extend(ordered_decimal(&number.to_decimal()))
+        }
+        Json::Scalar(other) => append(key, &comparable(other)),
+        Json::Array(items) => {
+            items.iter().for_each(|item| append_json(key, item));
+            // It is less than any rank, so a prefix comes first.
+            key.push(0);
+        }
+        Json::Object(members) => {
+            key.extend((members.len() as u64).to_be_bytes());
+            for (name, value) in members {
+                key.extend((name.name().len() as u64).to_be_bytes());
+                key.extend(name.name().as_bytes());
+                append_json(key, value);
+            }
+        }
     }
 }
 

@@ -6,10 +6,14 @@
 //!  cell   column id (varint)  length + 1, or 0 for null (varint)  bytes
 //!  bytes  integer, date, time: zigzag varint    double: 8 bytes, little-endian    others: as text
 //! ```
+//!
+//! The text of JSON may be followed by annotations: see [`Document`].
 
 use bytes::Bytes;
 
-use crate::value::{Type, Value, number, time};
+use crate::datum::json::Document;
+use crate::datum::{Type, Value, number, time};
+use crate::value;
 
 const VERSION: u8 = 1;
 
@@ -18,7 +22,13 @@ pub type Cell<'a> = (u32, Option<&'a [u8]>);
 
 /// Encodes cells with the ids of their columns.
 #[must_use]
-pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
+pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a value::Value)>) -> Vec<u8> {
+    let (columns, data): (Vec<u32>, Vec<Value>) =
+        cells.into_iter().map(|(column, it)| (column, Value::from(it))).unzip();
+    encode_data(columns.into_iter().zip(&data))
+}
+
+pub(crate) fn encode_data<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
     let (mut row, mut cell) = (vec![VERSION], Vec::new());
     for (column, value) in cells {
         let mut put_int =
@@ -30,6 +40,7 @@ pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> 
             Value::DateTime(moment, _) => put_int(time::to_micros(*moment).into()),
             Value::Time(micros, _) => put_int((*micros).into()),
             Value::Double(double) => cell.extend(double.to_le_bytes()),
+            Value::Json(document) => cell.extend(document.stored().as_bytes()),
             other => cell.extend_from_slice(&other.to_bytes()),
         }
         put_varint(&mut row, column.into());
@@ -56,7 +67,11 @@ pub fn split(row: &[u8]) -> Option<Vec<Cell<'_>>> {
 
 /// Decodes the bytes of a cell; `None` if they are not of that type.
 #[must_use]
-pub fn decode_cell(cell: &[u8], ty: &Type) -> Option<Value> {
+pub fn decode_cell(cell: &[u8], ty: &value::Type) -> Option<value::Value> {
+    decode_datum(cell, &ty.into()).map(|it| it.to_public())
+}
+
+pub(crate) fn decode_datum(cell: &[u8], ty: &Type) -> Option<Value> {
     let int =
         || take_varint(&mut { cell }).map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
     let micros = || i64::try_from(int()?).ok();
@@ -65,6 +80,7 @@ pub fn decode_cell(cell: &[u8], ty: &Type) -> Option<Value> {
         Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),
         Type::Text(_, collation) => Value::Text(str::from_utf8(cell).ok()?.into(), collation),
         Type::Bytes(_) => Value::Bytes(Bytes::copy_from_slice(cell)),
+        Type::Json => Value::Json(Document::from_stored(str::from_utf8(cell).ok()?)),
         Type::Date => Value::Date(time::from_micros(micros()?)?.date()),
         Type::DateTime(digits) => Value::DateTime(time::from_micros(micros()?)?, digits),
         Type::Time(digits) => Value::Time(micros()?, digits),

@@ -3,9 +3,9 @@
 use client::Timestamp;
 
 use crate::catalog::{Check, Column, Index, IndexState, Table};
+use crate::datum::{Collation, Length, Type};
 use crate::error::{Error, Result, bail, error};
 use crate::syntax::ast::{Change, Position};
-use crate::value::{Collation, Length, Type};
 
 /// MySQL's limits.
 const NAME_CHARS_MAX: usize = 64;
@@ -242,14 +242,14 @@ fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     if let Some(name) = repeated(names.iter().map(String::as_str))? {
         bail!(DuplicateColumn, "Duplicate column name '{name}'");
     }
-    names
-        .iter()
-        .map(|name| {
-            table
-                .column(name)
-                .map_err(|_| error!(UnknownKeyColumn, "Key column '{name}' doesn't exist in table"))
-        })
-        .collect()
+    let position = |name: &String| match table.column(name) {
+        Ok(at) if table.columns[at].ty == Type::Json => {
+            Err(Error::unsupported(&format!("keys on the JSON column '{name}'")))
+        }
+        Ok(at) => Ok(at),
+        Err(_) => bail!(UnknownKeyColumn, "Key column '{name}' doesn't exist in table"),
+    };
+    names.iter().map(position).collect()
 }
 
 fn index(table: &Table, name: &str) -> Result<usize> {

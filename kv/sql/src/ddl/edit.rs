@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crate::catalog::{self, Catalog, Level, Object, Password, Privilege, Table, User};
 use crate::codec::key;
+use crate::datum::Collation;
 use crate::error::{Result, bail};
 use crate::store::{Store, Txn, TxnOptions};
-use crate::value::Collation;
 
 /// Runs the transactions of a schema change.
 pub(crate) struct Editor<'a> {

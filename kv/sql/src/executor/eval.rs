@@ -4,15 +4,16 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use super::Executor;
+use crate::datum::Value;
 use crate::error::{Kind, Result, error};
 use crate::function::arithmetic;
 use crate::plan::Expr;
-use crate::value::Value;
 
 impl Executor<'_> {
     pub(crate) fn eval(&mut self, expr: &Expr) -> Result<Value> {
         match expr {
             Expr::Constant(value) => Ok(value.clone()),
+            Expr::Boolean(truth) => Ok((*truth).into()),
             Expr::Field(field) => Ok(self.slots[field.slot].clone()),
             Expr::And(parts) => {
                 connect(parts.iter().map(|it| self.truth(it)), false).map(Value::from)

@@ -4,10 +4,10 @@ use std::fmt::Display;
 
 use super::Executor;
 use crate::codec::key;
+use crate::datum::quote;
 use crate::error::Result;
 use crate::plan::{Bounds, Expr, Operator, Plan, Scan, Statement};
 use crate::syntax::ast::SetOperator;
-use crate::value::quote;
 
 /// Maximum number of ranges that are shown for a scan.
 const RANGES_SHOWN: usize = 8;

@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
+use crate::datum::Value;
 use crate::error::Result;
 use crate::function::aggregate::Accumulator;
 use crate::plan::{AggregateCall, Expr, Plan, Slot};
-use crate::value::Value;
 
 /// State of one aggregate in one group.
 #[derive(Default)]
@@ -32,7 +32,7 @@ impl<'a> Executor<'a> {
         let (mut groups, mut memory) = (BTreeMap::new(), self.memory.sibling());
         let states = || calls.iter().map(|_| State::default()).collect::<Vec<_>>();
         self.for_each(input, |executor| {
-            let (_, states) = match groups.entry(key::encode(&executor.eval_all(keys)?)) {
+            let (_, states) = match groups.entry(key::of(&executor.eval_all(keys)?)) {
                 Entry::Occupied(group) => group.into_mut(),
                 Entry::Vacant(group) => {
                     let row = executor.save(kept);
@@ -66,7 +66,7 @@ impl<'a> Executor<'a> {
     ) -> Result<()> {
         let mut arguments = self.eval_all(&call.arguments)?;
         if arguments.iter().any(Value::is_null)
-            || (call.is_distinct && !state.seen.insert(key::encode(&arguments)))
+            || (call.is_distinct && !state.seen.insert(key::of(&arguments)))
         {
             return Ok(());
         }

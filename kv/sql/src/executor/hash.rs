@@ -8,10 +8,10 @@ use super::eval::connect;
 use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
+use crate::datum::Value;
 use crate::error::{Kind, Result, bail};
 use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
 use crate::syntax::ast::Comparison;
-use crate::value::Value;
 
 /// The number of scanned rows that cost about as much as one index lookup.
 const ROWS_PER_LOOKUP: usize = 32;
@@ -152,5 +152,5 @@ impl<'a> Executor<'a> {
 }
 
 fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
-    (!values.iter().any(Value::is_null)).then(|| key::encode(values))
+    (!values.iter().any(Value::is_null)).then(|| key::of(values))
 }

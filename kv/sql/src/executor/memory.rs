@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::value::Value;
 
 /// Approximate overhead of a row or a key in a collection, in bytes.
 const ELEMENT_BYTES: usize = 48;

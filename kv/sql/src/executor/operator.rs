@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 
 use super::{Consumer, Executor};
 use crate::codec::key;
+use crate::datum::Value;
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Operator, Plan, Slot, SortKey};
 use crate::syntax::ast::SetOperator;
-use crate::value::Value;
 
 impl<'a> Executor<'a> {
     pub(super) fn run(&mut self, plan: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
@@ -159,7 +159,7 @@ impl<'a> Executor<'a> {
             (self.collect(anchor, slots)?, HashSet::new(), self.memory.sibling());
         for _ in 0..=self.resources.recursion_max {
             let mut round = std::mem::take(&mut rows);
-            round.retain(|row| !is_distinct || seen.insert(key::encode(row)));
+            round.retain(|row| !is_distinct || seen.insert(key::of(row)));
             let wants_more = self.each(round, |executor, row| {
                 executor.restore(slots, &row);
                 let derive = |executor: &mut Self| {

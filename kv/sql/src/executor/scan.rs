@@ -8,12 +8,12 @@ use bytes::Bytes;
 use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
+use crate::datum::{Type, Value};
 use crate::error::Result;
 use crate::plan::{Bounds, Scan};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
 use crate::syntax::ast::Comparison;
-use crate::value::{Type, Value};
 
 /// Maximum number of rows that are fetched by their keys at once.
 const FETCH_ROWS: usize = 256;
@@ -114,7 +114,7 @@ impl<'a> Executor<'a> {
                 .into_iter()
                 .reduce(|a, b| range::intersection(&a, &b))
                 .unwrap_or_default(),
-            Bounds::Null => vec![KeyRange::with_prefix(key::encode([&Value::Null]))],
+            Bounds::Null => vec![KeyRange::with_prefix(key::of([&Value::Null]))],
             Bounds::Prefix(prefix) => {
                 let low = ty.collation().sort_key(prefix).as_bytes().to_vec();
                 vec![KeyRange::between(
@@ -137,11 +137,9 @@ fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange
         (ty, _) => ty.cast(value.clone()),
     };
     // No value of the column lies between the two, so only the nearest one is in doubt: `id < 2.5` is `id < 3`.
-    let bound = if comparison.holds(nearest.compare(value)?) {
-        Included(&nearest)
-    } else {
-        Excluded(&nearest)
-    };
+    let key = key::comparable(&nearest);
+    let bound =
+        if comparison.holds(nearest.compare(value)?) { Included(&key) } else { Excluded(&key) };
     let side = |ordering| if comparison.holds(ordering) { Unbounded } else { bound };
     Some(KeyRange::between(side(Ordering::Less), side(Ordering::Greater)))
         .filter(|it| it.start < it.end)

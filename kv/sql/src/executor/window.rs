@@ -4,12 +4,12 @@ use std::ops::Range;
 
 use super::{Consumer, Executor};
 use crate::codec::key;
+use crate::datum::{Type, Value};
 use crate::error::Result;
 use crate::function::aggregate::Accumulator;
 use crate::function::arithmetic;
 use crate::plan::{Plan, Slot, WindowCall, WindowFunction};
 use crate::syntax::ast::Arithmetic;
-use crate::value::{Type, Value};
 
 struct Row {
     partition: Vec<u8>,
@@ -39,7 +39,7 @@ impl<'a> Executor<'a> {
         let (mut rows, mut memory) = (Vec::new(), self.memory.sibling());
         self.for_each(input, |executor| {
             let row = Row {
-                partition: key::encode(&executor.eval_all(&call.partition)?),
+                partition: key::of(&executor.eval_all(&call.partition)?),
                 order: executor.sort_key(&call.order)?,
                 arguments: executor.eval_all(&call.arguments)?,
                 kept: executor.save(kept),
@@ -92,7 +92,7 @@ impl<'a> Executor<'a> {
             }
             other => arithmetic::apply(Arithmetic::Add, &other, &offset.into(), &Type::of(&other))?,
         };
-        let mut key = key::encode([&value]);
+        let mut key = key::of([&value]);
         if order.is_descending {
             key::invert(&mut key);
         }

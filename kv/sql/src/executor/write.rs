@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::Executor;
 use crate::catalog::{Column, Table};
+use crate::datum::Value;
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Plan, TableRef, Target};
 use crate::store::rows::{Duplicate, Row, checked};
-use crate::value::Value;
 
 /// The number of rows whose unique keys are fetched together.
 const BATCH_ROWS: usize = 256;
@@ -257,10 +257,12 @@ impl Executor<'_> {
                 Kind::Truncated => "Data truncated",
                 _ => &format!("Incorrect {ty} value: '{:.64}'", value.to_text()),
             };
-            self.warn(Error {
-                kind,
-                message: format!("{problem} for column '{name}' at row {number}"),
-            })?;
+            let error =
+                Error { kind, message: format!("{problem} for column '{name}' at row {number}") };
+            if kind == Kind::InvalidJson {
+                return Err(error);
+            }
+            self.warn(error)?;
         }
         if converted.is_null() && *is_not_null {
             return self

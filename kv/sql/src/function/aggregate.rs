@@ -3,10 +3,10 @@
 use std::cmp::Ordering;
 
 use super::math::bits;
-use super::{arithmetic, text};
+use super::{arithmetic, json, text};
+use crate::datum::{Type, Value};
 use crate::error::Result;
 use crate::syntax::ast::Arithmetic;
-use crate::value::{Type, Value};
 
 /// An aggregate function.
 #[derive(Clone, Debug, PartialEq)]
@@ -25,9 +25,9 @@ pub(crate) enum Aggregate {
     },
     /// `GROUP_CONCAT`, with its separator.
     Concat(String),
-    /// Collects documents.
+    /// Collects arrays of one element each, so that nulls count.
     JsonArray,
-    /// Joins objects of one member each.
+    /// Collects objects of one member each.
     JsonObject,
 }
 
@@ -99,10 +99,8 @@ impl Accumulator {
         self.count += 1;
         match function {
             Aggregate::Count => {}
-            Aggregate::Concat(_) | Aggregate::JsonArray => self.parts.push((sort_key, value)),
-            Aggregate::JsonObject => {
-                let object = value.to_text();
-                self.parts.push((sort_key, object[1..object.len() - 1].into()));
+            Aggregate::Concat(_) | Aggregate::JsonArray | Aggregate::JsonObject => {
+                self.parts.push((sort_key, value))
             }
             Aggregate::Variance { .. } => {
                 let ((mean, squares), value) = (self.moments, value.to_double());
@@ -143,8 +141,9 @@ impl Accumulator {
                 if *is_root { variance.sqrt() } else { variance }.into()
             }
             Aggregate::Concat(separator) => self.join(separator)?,
-            Aggregate::JsonArray => format!("[{}]", self.join(",")?).into(),
-            Aggregate::JsonObject => format!("{{{}}}", self.join(",")?).into(),
+            Aggregate::JsonArray | Aggregate::JsonObject => {
+                json::merge(self.parts.iter().map(|it| &it.1))?
+            }
         }))
     }
 

@@ -2,12 +2,12 @@
 
 use bigdecimal::{BigDecimal, ToPrimitive};
 
+use crate::datum::number::{PRECISION_MAX, magnitude};
+use crate::datum::{Type, Value};
 use crate::error::{Result, bail, error};
 use crate::syntax::ast::Arithmetic::{
     self, Add, Divide, IntegerDivide, Multiply, Remainder, Subtract,
 };
-use crate::value::number::{PRECISION_MAX, magnitude};
-use crate::value::{Type, Value};
 
 /// Digits that a division adds after the point: `div_precision_increment`.
 const DIVISION_DIGITS: u8 = 4;
@@ -35,7 +35,7 @@ pub(crate) fn apply(operator: Arithmetic, left: &Value, right: &Value, ty: &Type
     if left.is_null() || right.is_null() {
         return Ok(Value::Null);
     }
-    if matches!(operator, Divide | IntegerDivide | Remainder) && right.truth() == Some(false) {
+    if matches!(operator, Divide | IntegerDivide | Remainder) && right.to_double() == 0.0 {
         bail!(DivisionByZero, "Division by 0");
     }
     let exact = || decimal(operator, &left.to_decimal(), &right.to_decimal());

@@ -9,9 +9,9 @@ use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, Weekday};
 use super::Class::Strict;
 use super::text::check_size;
 use super::{Argument, Function, INT, Returns, TEXT, ok};
+use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
+use crate::datum::{Type, Value};
 use crate::error::{Error, Result};
-use crate::value::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
-use crate::value::{Type, Value};
 
 const DATE: Returns = |_| Type::Date;
 const TIME: Returns = |a| Type::Time(a.iter().map(digits).max().unwrap_or(0));

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::Class::{Strict, Total};
 use super::{Function, INT, MANY, Returns, ok};
-use crate::value::{Type, Value};
+use crate::datum::{Type, Value};
 
 const COMMON: Returns = |arguments| arguments.iter().fold(Type::Null, |ty, it| ty.unify(&it.0));
 

@@ -5,8 +5,8 @@ use bigdecimal::num_bigint::BigInt;
 
 use super::Class::{Strict, Volatile};
 use super::{DOUBLE, Function, INT, Returns, TEXT, UNSIGNED, ok};
+use crate::datum::{Type, Value};
 use crate::error::Result;
-use crate::value::{Type, Value};
 
 const SIGNED: Returns = |a| match a[0].0.numeric() {
     Type::UNSIGNED if a[0].1.is_some() => Type::decimal(0),

@@ -13,8 +13,8 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::math::bits;
 use super::{Function, INT, MANY, Returns, STRING, TEXT, ok};
+use crate::datum::{Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail, error};
-use crate::value::{Collation, PACKET_BYTES_MAX, Type, Value};
 
 const BYTES: Returns = |_| Type::BYTES;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use super::wire::{Reader, capability, field, malformed};
+use crate::datum::{Type, Value, number};
 use crate::error::{Result, bail};
-use crate::value::{Type, Value, number};
 
 /// The flag of an unsigned parameter.
 const UNSIGNED: u8 = 0x80;
@@ -99,18 +99,18 @@ pub(super) fn parameters(
     count: usize,
     types: &mut Vec<[u8; 2]>,
     long_data: &BTreeMap<usize, Vec<u8>>,
-) -> Result<Vec<Value>> {
+) -> Result<Vec<crate::value::Value>> {
     let mut reader = Reader(payload);
     let nulls = reader.bytes(count.div_ceil(8))?;
     if count > 0 && reader.int(1)? == 1 {
         *types = reader.bytes(2 * count)?.as_chunks().0.to_vec();
     }
-    let value = |at: usize| match long_data.get(&at) {
+    let mut value = |at: usize| match long_data.get(&at) {
         Some(bytes) => Ok(Value::of_string(bytes)),
         None if nulls[at / 8] >> (at % 8) & 1 == 1 => Ok(Value::Null),
         None => parameter(&mut reader, *types.get(at).ok_or_else(malformed)?),
     };
-    (0..count).map(value).collect()
+    (0..count).map(|at| Ok(value(at)?.to_public())).collect()
 }
 
 fn parameter(reader: &mut Reader<'_>, [ty, flags]: [u8; 2]) -> Result<Value> {

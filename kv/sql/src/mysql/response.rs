@@ -4,11 +4,12 @@ use bytes::BufMut;
 use chrono::Datelike;
 
 use super::wire::{NATIVE_PASSWORD, field, put_length, put_string};
+use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND};
+use crate::datum::{Length, Type, Value};
 use crate::error::Error;
 use crate::result::{Done, ResultColumn};
 use crate::session::VERSION;
-use crate::value::time::{self, DAY, HOUR, MINUTE, SECOND};
-use crate::value::{Length, Type, Value};
+use crate::value;
 
 /// Collation ids. All clients recognize `utf8mb4_general_ci` as UTF-8.
 const UTF8: u8 = 45;
@@ -83,11 +84,13 @@ pub(super) fn prepared(statement: u32, columns: u16, parameters: u16) -> Vec<u8>
 }
 
 pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
-    let (ty, [database, table, name], mut out) = (&column.ty, &column.origin, Vec::new());
+    let (ty, [database, table, name], mut out) =
+        (&Type::from(&column.ty), &column.origin, Vec::new());
     for text in ["def", database, &column.table, table, &column.name, name] {
         put_string(&mut out, text.as_bytes());
     }
-    let ((code, width), is_text) = (wire_type(ty), matches!(ty.widened(), Type::Text(..)));
+    let ((code, width), is_text) =
+        (wire_type(ty), matches!(ty.widened(), Type::Text(..) | Type::Json));
     let flags = [
         (0x1, column.is_not_null),
         (0x2, column.is_primary_key),
@@ -108,17 +111,21 @@ pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
     out
 }
 
-pub(super) fn text_row(columns: &[ResultColumn], row: &[Value]) -> Vec<u8> {
+pub(super) fn text_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<u8> {
     let mut out = Vec::new();
-    columns.iter().zip(row).for_each(|(column, value)| put_text(&mut out, &column.ty, value));
+    columns
+        .iter()
+        .zip(row)
+        .for_each(|(column, value)| put_text(&mut out, &(&column.ty).into(), &value.into()));
     out
 }
 
-pub(super) fn binary_row(columns: &[ResultColumn], row: &[Value]) -> Vec<u8> {
+pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<u8> {
     // A zero, and a bitmap of nulls whose first two bits are unused.
     let mut out = vec![0; 1 + (row.len() + 2).div_ceil(8)];
     for ((column, value), bit) in columns.iter().zip(row).zip(2..) {
-        let (code, _) = wire_type(&column.ty);
+        let (ty, value) = (&Type::from(&column.ty), &Value::from(value));
+        let (code, _) = wire_type(ty);
         match (code, field::integer_bytes(code)) {
             _ if value.is_null() => out[1 + bit / 8] |= 1 << (bit % 8),
             (_, Some(bytes)) => out.put_uint_le(value.to_int() as u64, bytes),
@@ -151,7 +158,7 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[Value]) -> Vec<u8> {
                     .concat(),
                 );
             }
-            _ => put_text(&mut out, &column.ty, value),
+            _ => put_text(&mut out, ty, value),
         }
     }
     out

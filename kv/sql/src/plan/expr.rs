@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use super::{Query, Slot};
 use crate::catalog::Table;
+use crate::datum::{Type, Value};
 use crate::function::Function;
 use crate::syntax::ast::{Arithmetic, Comparison};
-use crate::value::{Type, Value};
 
 /// A column of a table or of an intermediate result.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub(crate) struct Field {
 #[derive(Clone, Debug)]
 pub(crate) enum Expr {
     Constant(Value),
+    /// `TRUE` or `FALSE`: the number 1 or 0, except in JSON.
+    Boolean(bool),
     Field(Rc<Field>),
     And(Vec<Expr>),
     Or(Vec<Expr>),
@@ -81,7 +83,24 @@ impl Expr {
     }
 
     pub(crate) fn as_constant(&self) -> Option<&Value> {
-        if let Expr::Constant(value) = self { Some(value) } else { None }
+        static TRUTHS: [Value; 2] = [Value::Int(0), Value::Int(1)];
+        match self {
+            Expr::Constant(value) => Some(value),
+            Expr::Boolean(truth) => Some(&TRUTHS[usize::from(*truth)]),
+            _ => None,
+        }
+    }
+
+    /// Whether its result is a truth value, which JSON tells from a number.
+    pub(crate) fn is_condition(&self) -> bool {
+        match self {
+            Expr::Boolean(_) | Expr::And(_) | Expr::Or(_) | Expr::Compare(..) | Expr::In(..) => {
+                true
+            }
+            Expr::Call(function, ..) => function.is_condition(),
+            Expr::Subquery(subquery, _) => subquery.test != Test::Scalar,
+            _ => false,
+        }
     }
 
     pub(crate) fn as_slot(&self) -> Option<Slot> {
@@ -90,7 +109,7 @@ impl Expr {
 
     fn children(&self) -> &[Expr] {
         match self {
-            Expr::Constant(_) | Expr::Field(_) => &[],
+            Expr::Constant(_) | Expr::Boolean(_) | Expr::Field(_) => &[],
             Expr::And(list)
             | Expr::Or(list)
             | Expr::Case(list, _)
@@ -142,6 +161,7 @@ impl fmt::Display for Expr {
         };
         match self {
             Expr::Constant(value) => f.write_str(&value.to_literal()),
+            Expr::Boolean(truth) => write!(f, "{truth}"),
             Expr::Field(field) if field.qualifier.is_empty() => f.write_str(&field.name),
             Expr::Field(field) => write!(f, "{}.{}", field.qualifier, field.name),
             Expr::And(_) => write!(f, "({})", joined(" and ")),

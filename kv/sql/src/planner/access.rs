@@ -4,9 +4,9 @@ use std::cmp::Reverse;
 
 use super::Environment;
 use crate::catalog::IndexState;
+use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TableRef};
 use crate::syntax::ast::Comparison;
-use crate::value::Type;
 
 /// Maximum number of ranges that lists for several columns may multiply to.
 const RANGES_MAX: usize = 4096;
@@ -93,7 +93,7 @@ fn direction(scan: &Scan, order: &[SortKey]) -> Option<bool> {
         slots.split_at(scan.bounds.iter().take_while(|it| it.points() == Some(1)).count());
     let (mut free, mut is_reverse) = (free.iter().filter(|it| !fixed.contains(it)), None);
     for key in order {
-        let slot = key.expr.as_slot()?;
+        let slot = key.expr.as_slot().filter(|_| key.expr.ty() != Type::Json)?;
         if !fixed.contains(&slot)
             && (free.next() != Some(&slot)
                 || *is_reverse.get_or_insert(key.is_descending) != key.is_descending)
@@ -164,6 +164,8 @@ impl KeyColumn<'_> {
     /// Whether the column is compared with values of a type in the order of its keys. Text is not, with numbers.
     fn keeps_order(&self, other: &Type) -> bool {
         match (self.ty.widened(), other.widened()) {
+            // Indexes on JSON can no longer be created. Existing ones are in the order of the text.
+            (Type::Json, _) | (_, Type::Json) => false,
             (_, Type::Null) => true,
             (Type::Text(..) | Type::Bytes(_), _) => {
                 other.is_string() && other.collation() <= self.ty.collation()

@@ -3,15 +3,15 @@
 use std::mem::replace;
 
 use super::Planner;
-use super::expression::{self, argument_count, as_number};
+use super::expression::{self, argument_count, as_json, as_number};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
+use crate::datum::{Type, Value, time};
 use crate::error::{Error, Result, bail, error};
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
 use crate::syntax::ast::{self, Arithmetic, Frame};
-use crate::value::{Type, Value, time};
 
 impl Planner<'_> {
     pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
@@ -65,12 +65,23 @@ impl Planner<'_> {
     }
 
     fn arguments(&mut self, call: &ast::Call) -> Result<Vec<Expr>> {
-        let convert = |(position, expr): (usize, Expr)| match expr.ty() {
-            _ if !is_json_value(&call.name, position) => Ok(expr),
-            Type::Json => expression::call("ifnull", vec![expr, Expr::Constant("null".into())]),
-            _ => expression::call("to_json", vec![expr]),
+        let convert = |(position, expr)| {
+            if is_json_value(&call.name, position) { as_json(expr) } else { Ok(expr) }
         };
-        self.exprs(&call.arguments)?.into_iter().enumerate().map(convert).collect()
+        let arguments = self.exprs(&call.arguments)?;
+        let has_json = arguments.iter().any(|it| it.ty() == Type::Json);
+        let arguments = arguments.into_iter();
+        match call.name.as_str() {
+            "<=>" if has_json => arguments.map(as_json).collect(),
+            "least" | "greatest" if has_json => {
+                Ok(arguments.map(|it| it.cast(&Type::TEXT.unify(&Type::Json))).collect())
+            }
+            "json_arrayagg" if call.arguments.len() == 1 => Ok(vec![expression::call(
+                "json_array",
+                arguments.map(as_json).collect::<Result<_>>()?,
+            )?]),
+            _ => arguments.enumerate().map(convert).collect(),
+        }
     }
 
     /// Returns the value of a function that is constant during a statement.

@@ -4,11 +4,11 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
+use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::function::{Function, arithmetic};
 use crate::plan::{Expr, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
-use crate::value::{Type, Value};
 
 /// Maximum number of columns of rows that are compared by order.
 const ORDERED_COLUMNS_MAX: usize = 64;
@@ -41,6 +41,7 @@ impl Planner<'_> {
     fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match expr {
             ast::Expr::Literal(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
             ast::Expr::Parameter(at) => {
                 Ok(Expr::Constant(self.environment.parameters.get(*at).cloned().into()))
             }
@@ -64,11 +65,7 @@ impl Planner<'_> {
                 let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
                 Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
             }
-            ast::Expr::Between(parts) => {
-                let operand = self.repeated(&parts[0])?;
-                let low = self.compare_row(Comparison::Ge, &operand, &parts[1])?;
-                Ok(Expr::And(vec![low, self.compare_row(Comparison::Le, &operand, &parts[2])?]))
-            }
+            ast::Expr::Between(parts) => self.between(parts),
             ast::Expr::In(operand, list) => self.membership(operand, list),
             ast::Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise)
@@ -78,6 +75,9 @@ impl Planner<'_> {
             }
             ast::Expr::Cast(operand, Type::UNSIGNED) => {
                 call("unsigned", vec![as_number(self.operand(operand)?)])
+            }
+            ast::Expr::Cast(operand, Type::Json) => {
+                call("cast_as_json", vec![as_json(self.expr(operand)?)?])
             }
             ast::Expr::Cast(operand, ty) if ty.is_number() => {
                 Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
@@ -123,6 +123,15 @@ impl Planner<'_> {
         right: &ast::Expr,
     ) -> Result<Expr> {
         let right = self.row(right)?;
+        self.compare_rows(comparison, left, &right)
+    }
+
+    fn compare_rows(
+        &mut self,
+        comparison: Comparison,
+        left: &[Expr],
+        right: &[Expr],
+    ) -> Result<Expr> {
         if left.len() != right.len() || left.len() > ORDERED_COLUMNS_MAX {
             return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
         }
@@ -143,6 +152,15 @@ impl Planner<'_> {
             };
         }
         Ok(rest)
+    }
+
+    fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
+        let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
+        if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
+            without_json(&mut [operand, low, high]);
+        }
+        let low = self.compare_rows(Comparison::Ge, &parts[0], &parts[1])?;
+        Ok(Expr::And(vec![low, self.compare_rows(Comparison::Le, &parts[0], &parts[2])?]))
     }
 
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
@@ -176,7 +194,11 @@ impl Planner<'_> {
         let (mut parts, mut ty) = (Vec::new(), otherwise.ty());
         for (condition, result) in branches {
             let condition = match &operand {
-                Some(operand) => self.compare_row(Comparison::Eq, operand, condition)?,
+                Some(operand) => {
+                    let (mut operand, mut value) = (operand.clone(), self.row(condition)?);
+                    without_json(&mut [&mut operand[0], &mut value[0]]);
+                    self.compare_rows(Comparison::Eq, &operand, &value)?
+                }
                 None => self.expr(condition)?,
             };
             let result = self.expr(result)?;
@@ -209,21 +231,39 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     // Strings are left to the executor, since they may be large.
     if !function.is_volatile()
         && !ty.is_string()
+        && ty != Type::Json
         && let Some(constants) = known.iter().map(|it| it.1.cloned()).collect::<Option<Vec<_>>>()
         && let Ok(value) = function.apply(&constants, &ty)
     {
-        return Ok(Expr::Constant(value).cast(&ty));
+        return Ok(match value.truth().filter(|_| function.is_condition()) {
+            Some(truth) => Expr::Boolean(truth),
+            None => Expr::Constant(value).cast(&ty),
+        });
     }
     Ok(Expr::Call(function, arguments, ty))
 }
 
 fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
-    let adapt = |expr: Expr, other: Type| match expr.ty() {
-        Type::Json if other != Type::Json => call("json_unquote", vec![expr]),
+    let adapt = |expr: Expr, other: Type| match other {
+        Type::Json => as_json(expr),
         _ => Ok(if other.is_number() { as_number(expr) } else { expr }),
     };
     let types = (left.ty(), right.ty());
     Ok(Expr::Compare(comparison, Box::new([adapt(left, types.1)?, adapt(right, types.0)?])))
+}
+
+/// Converts an operand that meets JSON: a condition becomes `true` or `false`.
+pub(super) fn as_json(expr: Expr) -> Result<Expr> {
+    if expr.is_condition() { call("json_boolean", vec![expr]) } else { Ok(expr) }
+}
+
+/// Converts the operands of `BETWEEN` and `CASE`, which MySQL compares as numbers or as text even if they are JSON.
+fn without_json(operands: &mut [&mut Expr]) {
+    let has_number = operands.iter().any(|it| it.ty().is_number());
+    let ty = if has_number { Type::Double } else { Type::TEXT.unify(&Type::Json) };
+    for operand in operands.iter_mut().filter(|it| it.ty() == Type::Json) {
+        **operand = operand.clone().cast(&ty);
+    }
 }
 
 /// Converts an operand for a numeric context: a hexadecimal literal is its number, and an enum its position.

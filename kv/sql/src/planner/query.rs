@@ -5,10 +5,10 @@ use std::rc::Rc;
 use super::Planner;
 use super::call::sort_key;
 use super::scope::{CteEntry, Scope, renamed};
+use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail};
 use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, SortKey, slots_of};
 use crate::syntax::ast::{self, Body, SetOperator};
-use crate::value::{Type, Value};
 
 /// `OFFSET` and `LIMIT`.
 #[derive(Clone, Copy, Default)]

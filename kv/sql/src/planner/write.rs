@@ -8,10 +8,10 @@ use super::expression::as_number;
 use super::scope::{Scope, find};
 use super::source::table_fields;
 use crate::catalog::{Column, Name, Privilege};
+use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
 use crate::syntax::{self, ast};
-use crate::value::{Type, Value};
 
 impl Planner<'_> {
     pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {

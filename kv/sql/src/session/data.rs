@@ -5,16 +5,16 @@ use client::Timestamp;
 use super::Session;
 use super::transaction::Access;
 use crate::catalog::{Catalog, Privilege};
+use crate::datum::Value;
 use crate::ddl::check_table;
 use crate::error::{Error, Kind, Result};
 use crate::executor::{Changes, Executor, Resources};
 use crate::plan::{Query, Statement, slots_of};
 use crate::planner::{Environment, Planner};
-use crate::result::{Done, ResultColumn, Rows, Sink};
+use crate::result::{Done, ResultColumn, Rows, Sink, public_row};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
-use crate::value::Value;
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
 
@@ -102,7 +102,7 @@ impl Session {
 
     pub(super) fn evaluate(&mut self, expr: &ast::Expr, request: Request<'_>) -> Result<Value> {
         let result = self.query(ast::Body::Values(vec![vec![expr.clone()]]).into(), request)?;
-        Ok(result.rows.into_iter().flatten().next().into())
+        Ok(result.rows.into_iter().flatten().next().as_ref().map(Value::from).into())
     }
 
     pub(super) fn explain(&mut self, data: &Data, request: Request<'_>) -> Result<Rows> {
@@ -199,12 +199,18 @@ impl Session {
             Statement::Query(query) if request.locking.is_some() => {
                 outcome.rows = Some(Rows {
                     columns: columns(query),
-                    rows: executor.collect(&query.plan, &slots_of(&query.fields))?,
+                    rows: executor
+                        .collect(&query.plan, &slots_of(&query.fields))?
+                        .iter()
+                        .map(|it| public_row(it))
+                        .collect(),
                 });
             }
             Statement::Query(query) => {
                 sink.columns(columns(query))?;
-                executor.stream(&query.plan, &slots_of(&query.fields), |row| sink.row(row))?;
+                executor.stream(&query.plan, &slots_of(&query.fields), |row| {
+                    sink.row(&public_row(row))
+                })?;
             }
             Statement::Insert(insert) => outcome.changes = executor.insert(insert)?,
             Statement::Update { rows, targets } => {

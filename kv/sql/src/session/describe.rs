@@ -1,8 +1,8 @@
 //! Objects of the catalog as statements, in the exact layout of MySQL, which tools parse.
 
 use crate::catalog::{Column, Level, Privilege, Table, User, View, quote_name};
+use crate::datum::{Type, Value, quote};
 use crate::syntax::{self, ast};
-use crate::value::{Type, Value, quote};
 
 pub(super) fn create_table(table: &Table) -> String {
     let mut lines: Vec<String> = table.columns.iter().map(|it| column(table, it)).collect();
@@ -70,6 +70,9 @@ pub(super) fn constant_default(column: &Column) -> Option<Value> {
     match syntax::expression(text.trim_start_matches('-')) {
         Ok(ast::Expr::Literal(value)) if text.starts_with('-') => {
             Some(column.ty.cast(format!("-{value}").into()))
+        }
+        Ok(ast::Expr::Boolean(truth)) if !text.starts_with('-') => {
+            Some(column.ty.cast(truth.into()))
         }
         Ok(ast::Expr::Literal(value)) => Some(column.ty.cast(value)),
         _ => None,

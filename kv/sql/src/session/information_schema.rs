@@ -4,9 +4,9 @@ use super::Session;
 use super::describe::constant_default;
 use super::variables::Variables;
 use crate::catalog::{Column, INFORMATION_SCHEMA, Level, Name, Privilege, Table, View};
+use crate::datum::{Collation, Type, Value};
 use crate::error::Result;
 use crate::planner::SystemTable;
-use crate::value::{Collation, Type, Value};
 
 macro_rules! row {
     ($($cell:expr),*) => { vec![$(Value::from($cell)),*] };

@@ -2,11 +2,11 @@
 
 use super::Session;
 use super::data::Request;
+use crate::datum::PACKET_BYTES_MAX;
 use crate::error::{Error, Result, bail, error};
 use crate::result::{Done, Sink};
 use crate::syntax::Script;
 use crate::syntax::ast::{Expr, Statement};
-use crate::value::PACKET_BYTES_MAX;
 
 /// Maximum number of named statements of a session.
 const NAMED_MAX: usize = 1024;
@@ -44,7 +44,8 @@ impl Session {
     ) -> Result<Done> {
         let text = self.named.get(name).ok_or_else(|| unknown(name))?;
         let parsed = Script::new(text)?.only_statement()?;
-        let values = values.iter().map(|value| self.evaluate(value, request));
+        let values =
+            values.iter().map(|value| self.evaluate(value, request).map(|it| it.to_public()));
         let values = values.collect::<Result<Vec<_>>>()?;
         self.execute(&parsed, &values, sink)
     }

@@ -3,13 +3,13 @@
 use super::data::Request;
 use super::{Session, describe};
 use crate::catalog::{Catalog, Level, Name, Privilege, quote_name};
+use crate::datum::{Collation, Value, quote};
 use crate::error::{Result, error};
 use crate::result::Rows;
 use crate::syntax::{
     self,
     ast::{Show, Subject, TableName},
 };
-use crate::value::{Collation, Value, quote};
 
 impl Session {
     pub(super) fn show(&mut self, show: &Show) -> Result<Rows> {

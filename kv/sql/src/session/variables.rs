@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use crate::datum::{PACKET_BYTES_MAX, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::store::Isolation;
-use crate::value::{PACKET_BYTES_MAX, Value};
 
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));

@@ -9,8 +9,8 @@ use parking_lot::Mutex;
 
 use super::txn::{Isolation, Txn, TxnOptions};
 use crate::catalog::{counter_key, decode_counter};
+use crate::datum::Type;
 use crate::error::{Error, Kind, Result, error};
-use crate::value::Type;
 
 /// Maximum number of values that are reserved at once.
 const BATCH_MAX: i128 = 4000;

@@ -6,8 +6,8 @@ use super::buffer::Entry;
 use super::txn::Txn;
 use crate::catalog::{Index, IndexState, Table};
 use crate::codec::key;
+use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail, error};
-use crate::value::{Type, Value};
 
 /// Maximum sizes of an encoded row and of a key, in bytes.
 const ROW_BYTES_MAX: usize = 6 << 20;
@@ -81,7 +81,7 @@ impl Txn {
     pub(crate) fn new_row(&self, table: &Table, values: Vec<Value>) -> Result<Row> {
         let generate = || -> Result<Bytes> {
             let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 0, 1)?);
-            Ok(key::row_key(table.id, &key::encode([&handle])).into())
+            Ok(key::row_key(table.id, &key::of([&handle])).into())
         };
         Ok(Row { key: table.row_key(&values).map_or_else(generate, Ok)?, values })
     }

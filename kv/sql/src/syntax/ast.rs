@@ -3,8 +3,8 @@
 mod query;
 
 use crate::catalog::{Check, Column, Name, Password, Privilege};
+use crate::datum::Collation;
 use crate::error::{Result, bail};
-use crate::value::Collation;
 
 pub(crate) use query::{
     Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit,

@@ -2,8 +2,8 @@
 
 use super::ast::{Arithmetic, Call, Expr, Frame, Window};
 use super::parser::Parser;
+use crate::datum::Type;
 use crate::error::{Error, Result};
-use crate::value::Type;
 
 /// Units of time. Each is also the name of the function that extracts it.
 const UNITS: [&str; 9] =

@@ -1,9 +1,9 @@
 //! Grammar of types.
 
 use super::parser::Parser;
+use crate::datum::number::{PRECISION_MAX, SCALE_MAX};
+use crate::datum::{Collation, Length, Type};
 use crate::error::{Error, Result, bail};
-use crate::value::number::{PRECISION_MAX, SCALE_MAX};
-use crate::value::{Collation, Length, Type};
 
 impl Parser<'_> {
     /// Parses the type of a column.

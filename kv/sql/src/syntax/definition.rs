@@ -3,8 +3,8 @@
 use super::ast::{Change, Definition, Position};
 use super::parser::Parser;
 use crate::catalog::{Check, Column};
+use crate::datum::Collation;
 use crate::error::{Error, Result};
-use crate::value::Collation;
 
 /// Options that have no meaning here. Each is followed by a word.
 const IGNORED_OPTIONS: &[&str] =

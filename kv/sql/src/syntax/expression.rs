@@ -3,8 +3,8 @@
 use super::ast::{Arithmetic, Comparison, Expr};
 use super::lexer::Token;
 use super::parser::Parser;
+use crate::datum::{Collation, Length, Type, Value};
 use crate::error::Result;
-use crate::value::{Collation, Length, Type, Value};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
 const BITWISE_OR: u8 = 1;
@@ -222,7 +222,7 @@ impl Parser<'_> {
         let is_at_literal = matches!(self.peek(0), Token::Literal(_));
         Ok(match word {
             "null" => Expr::Literal(Value::Null),
-            "true" | "false" => Expr::literal(word == "true"),
+            "true" | "false" => Expr::Boolean(word == "true"),
             "default" => Expr::Default,
             "case" => self.case()?,
             "exists" => Expr::Exists(Box::new(self.parenthesized(Self::query)?)),

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
+use crate::datum::{Value, number};
 use crate::error::{Error, Result, bail, error};
-use crate::value::{Value, number};
 
 /// Comments of the form `/*!80011 ... */` are executed up to this version.
 const VERSION: u32 = 80011;

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use super::ast::{Locking, TableName};
 use super::lexer::{Token, syntax_error, tokenize};
+use crate::datum::Value;
 use crate::error::{Error, Result, bail};
-use crate::value::Value;
 
 /// Budget for the depth of a tree. A link of a chain such as `a + b + c` costs 1, a nested rule [`NESTING`].
 const DEPTH_MAX: usize = 1000;

@@ -8,8 +8,8 @@ use super::ast::{
 };
 use super::lexer::Token;
 use super::parser::Parser;
+use crate::datum::Value;
 use crate::error::Result;
-use crate::value::Value;
 
 /// Maximum length of a generated column name, in characters.
 const NAME_CHARS_MAX: usize = 255;

@@ -5,8 +5,10 @@
 #[path = "../support/cluster.rs"]
 mod cluster;
 
+mod answers;
 mod limits;
 mod plans;
 mod protocol;
 mod schema_change;
 mod scripts;
+mod stored;

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::TableName;
-use crate::value::{Type, Value};
+use crate::datum::{Type, Value};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Query {
@@ -107,6 +107,7 @@ pub(crate) enum Locking {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Expr {
     Literal(Value),
+    Boolean(bool),
     Parameter(usize),
     /// A column, possibly after its table and its database.
     Column(Vec<String>),

@@ -11,7 +11,7 @@ use super::{Collation, Value, quote};
 
 /// Type of a column or an expression.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Type {
+pub(crate) enum Type {
     /// The type of the literal `NULL`.
     #[default]
     Null,
@@ -104,6 +104,7 @@ impl Type {
             Value::Double(_) => Type::Double,
             Value::Text(_, collation) => Type::Text(Length::ANY, *collation),
             Value::Bytes(_) => Type::BYTES,
+            Value::Json(_) => Type::Json,
             Value::Date(_) => Type::Date,
             Value::DateTime(_, digits) => Type::DateTime(*digits),
             Value::Time(_, digits) => Type::Time(*digits),
@@ -117,7 +118,7 @@ impl Type {
             Type::Unsigned(_) | Type::Bit(_) => Type::UNSIGNED,
             Type::Decimal(_, scale) => Type::decimal(*scale),
             Type::Float => Type::Double,
-            Type::Text(..) | Type::Enum(_) | Type::Set(_) | Type::Json => {
+            Type::Text(..) | Type::Enum(_) | Type::Set(_) => {
                 Type::Text(Length::ANY, self.collation())
             }
             Type::Bytes(_) => Type::BYTES,
@@ -129,7 +130,7 @@ impl Type {
     /// Returns the type as an operand of arithmetic: an integer, a decimal or a double.
     pub(crate) fn numeric(&self) -> Type {
         match self.widened() {
-            Type::Text(..) | Type::Bytes(_) => Type::Double,
+            Type::Text(..) | Type::Bytes(_) | Type::Json => Type::Double,
             Type::Null | Type::Date | Type::DateTime(0) | Type::Time(0) => Type::INT,
             Type::DateTime(digits) | Type::Time(digits) => Type::decimal(digits),
             number => number,

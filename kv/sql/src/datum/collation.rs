@@ -8,7 +8,7 @@ use unicode_normalization::UnicodeNormalization;
 
 /// Rule by which text is compared. Where two meet, the greater one applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Collation {
+pub(crate) enum Collation {
     /// By code points, ignoring case and accents. It approximates `utf8mb4_0900_ai_ci`.
     #[default]
     Insensitive,

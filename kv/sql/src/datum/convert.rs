@@ -2,7 +2,8 @@
 
 use bigdecimal::{BigDecimal, RoundingMode, Signed};
 
-use super::{Collation, Length, Type, Value, json, number, time};
+use super::json::Json;
+use super::{Collation, Length, Type, Value, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
@@ -27,9 +28,13 @@ impl Type {
                 Kind::Truncated,
             ),
             Type::Set(words) => or_fail(to_set(words, &value), Kind::Truncated),
-            Type::Json => {
-                let text = json::parse(&value.to_text()).ok().map(|it| json::print(&it));
-                or_fail(text.map(|it| Value::Text(it.into(), Collation::Binary)), Kind::InvalidJson)
+            Type::Json => or_fail(to_json(value), Kind::InvalidJson),
+            _ if let Value::Json(document) = &value => {
+                let (converted, loss) = self.convert(document.to_scalar());
+                (
+                    converted,
+                    loss.map(|it| if it == Kind::Truncated { Kind::InvalidValue } else { it }),
+                )
             }
             Type::Date => {
                 or_fail(value.to_datetime().map(|it| Value::Date(it.date())), Kind::InvalidTime)
@@ -99,6 +104,14 @@ impl Type {
             _ => None,
         };
         (nearest, loss)
+    }
+}
+
+/// Reads a string as a document. Other types need `CAST`.
+fn to_json(value: Value) -> Option<Value> {
+    match value {
+        Value::Json(_) => Some(value),
+        other => Json::read(&other).and_then(|it| it.to_value()).ok(),
     }
 }
 

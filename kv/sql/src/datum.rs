@@ -1,0 +1,243 @@
+//! Values with MySQL's rules for comparing and converting them: [`Value`], and their static types: [`Type`].
+
+mod collation;
+pub(crate) mod json;
+pub(crate) mod number;
+mod primitive;
+pub(crate) mod time;
+mod types;
+
+mod convert;
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
+use bytes::Bytes;
+use chrono::{NaiveDate, NaiveDateTime};
+
+pub(crate) use collation::Collation;
+use json::{Document, Json};
+pub(crate) use primitive::from_primitives;
+pub use types::Length;
+pub(crate) use types::Type;
+
+/// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
+pub(crate) const PACKET_BYTES_MAX: usize = 64 << 20;
+
+/// Value of a cell, a parameter or an expression. Cloning it is cheap.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) enum Value {
+    /// No value.
+    #[default]
+    Null,
+    /// An integer from `i64::MIN` to `u64::MAX`.
+    Int(i128),
+    /// An exact number.
+    Decimal(Arc<BigDecimal>),
+    /// A finite floating-point number.
+    Double(f64),
+    /// Characters.
+    Text(Arc<str>, Collation),
+    /// Bytes without a character set.
+    Bytes(Bytes),
+    /// A day.
+    Date(NaiveDate),
+    /// A moment in UTC, and the number of fractional digits that are shown.
+    DateTime(NaiveDateTime, u8),
+    /// A duration in microseconds, and the number of fractional digits that are shown.
+    Time(i64, u8),
+    /// A JSON document.
+    Json(Document),
+}
+
+impl Value {
+    /// Returns text if the bytes are UTF-8, and bytes otherwise.
+    pub(crate) fn of_string(bytes: &[u8]) -> Value {
+        str::from_utf8(bytes)
+            .map_or_else(|_| Value::Bytes(Bytes::copy_from_slice(bytes)), Value::from)
+    }
+
+    pub(crate) fn is_null(&self) -> bool {
+        matches!(self, Value::Null)
+    }
+
+    pub(crate) fn is_number(&self) -> bool {
+        matches!(self, Value::Int(_) | Value::Decimal(_) | Value::Double(_))
+    }
+
+    /// Returns the value as a condition; `None` means unknown.
+    pub(crate) fn truth(&self) -> Option<bool> {
+        match self {
+            Value::Null => None,
+            Value::Int(int) => Some(*int != 0),
+            Value::Decimal(decimal) => Some(!decimal.is_zero()),
+            // MySQL compares it with the JSON number 0, so even `false` is true.
+            Value::Json(_) => self.compare(&Value::Int(0)).map(Ordering::is_ne),
+            other => Some(other.to_double() != 0.0),
+        }
+    }
+
+    /// Returns the nearest integer, saturating.
+    pub(crate) fn to_int(&self) -> i128 {
+        match self {
+            Value::Int(int) => *int,
+            Value::Double(double) => double.round_ties_even() as i128,
+            other => {
+                let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
+                rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
+            }
+        }
+    }
+
+    /// Returns the nearest 64-bit integer, saturating.
+    pub(crate) fn to_i64(&self) -> i64 {
+        self.to_int().clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+
+    pub(crate) fn to_double(&self) -> f64 {
+        match self {
+            Value::Int(int) => *int as f64,
+            Value::Double(double) => *double,
+            other => number::parse_double(&other.digits()),
+        }
+    }
+
+    pub(crate) fn to_decimal(&self) -> Cow<'_, BigDecimal> {
+        match self {
+            Value::Int(int) => Cow::Owned((*int).into()),
+            Value::Decimal(decimal) => Cow::Borrowed(decimal),
+            other => Cow::Owned(number::parse_decimal(&other.digits())),
+        }
+    }
+
+    /// Returns the text from which a number is read: a date counts as `YYYYMMDD`.
+    fn digits(&self) -> Cow<'_, str> {
+        match self {
+            Value::Date(_) | Value::DateTime(..) => {
+                self.to_string().replace(['-', ' ', ':'], "").into()
+            }
+            Value::Time(..) => self.to_string().replace(':', "").into(),
+            Value::Json(document) => document.to_scalar().digits().into_owned().into(),
+            other => other.to_text(),
+        }
+    }
+
+    pub(crate) fn to_text(&self) -> Cow<'_, str> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text),
+            Value::Bytes(bytes) => String::from_utf8_lossy(bytes),
+            Value::Json(document) => Cow::Borrowed(document.text()),
+            other => Cow::Owned(other.to_string()),
+        }
+    }
+
+    pub(crate) fn to_bytes(&self) -> Cow<'_, [u8]> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
+            Value::Bytes(bytes) => Cow::Borrowed(bytes),
+            Value::Json(document) => Cow::Borrowed(document.text().as_bytes()),
+            other => Cow::Owned(other.to_string().into_bytes()),
+        }
+    }
+
+    /// Returns the value as a moment; `None` if it is not a valid one.
+    pub(crate) fn to_datetime(&self) -> Option<NaiveDateTime> {
+        match self {
+            Value::Date(date) => Some((*date).into()),
+            Value::DateTime(moment, _) => Some(*moment),
+            Value::Time(..) => None,
+            Value::Json(document) => document.to_scalar().to_datetime(),
+            other => time::parse_datetime(&other.to_text()),
+        }
+    }
+
+    /// Returns the value as a duration or a time of day, in microseconds.
+    pub(crate) fn to_time(&self) -> Option<i64> {
+        match self {
+            Value::Time(micros, _) => Some(*micros),
+            Value::Json(document) => document.to_scalar().to_time(),
+            other => {
+                time::parse_time(&other.to_text()).or_else(|| other.to_datetime().map(time::of_day))
+            }
+        }
+    }
+
+    pub(crate) fn collation(&self) -> Collation {
+        match self {
+            Value::Text(_, collation) => *collation,
+            Value::Bytes(_) | Value::Json(_) => Collation::Binary,
+            _ => Collation::default(),
+        }
+    }
+
+    /// Compares as SQL does; `None` if a value is null, or no valid date where one is needed.
+    pub(crate) fn compare(&self, other: &Value) -> Option<Ordering> {
+        use Value::{Bytes, Date, DateTime, Double, Int, Null, Text, Time};
+        Some(match (self, other) {
+            (Null, _) | (_, Null) => return None,
+            (Int(a), Int(b)) => a.cmp(b),
+            (Value::Json(_), _) | (_, Value::Json(_)) => {
+                Json::of(self).ok()?.compare(&Json::of(other).ok()?)
+            }
+            (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
+            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
+            (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
+                self.to_datetime()?.cmp(&other.to_datetime()?)
+            }
+            (Time(..), _) | (_, Time(..)) => self.to_time()?.cmp(&other.to_time()?),
+            (Double(_), _) | (_, Double(_)) => self.to_double().partial_cmp(&other.to_double())?,
+            _ => self.to_decimal().cmp(&other.to_decimal()),
+        })
+    }
+
+    /// Returns roughly the number of bytes that it occupies in memory.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        size_of::<Value>()
+            + match self {
+                Value::Text(text, _) => text.len(),
+                Value::Bytes(bytes) => bytes.len(),
+                Value::Json(document) => document.stored().len(),
+                Value::Decimal(_) => size_of::<BigDecimal>(),
+                _ => 0,
+            }
+    }
+
+    /// Returns the value as it is written in a statement.
+    pub(crate) fn to_literal(&self) -> String {
+        match self {
+            Value::Null | Value::Int(_) | Value::Decimal(_) | Value::Double(_) => self.to_string(),
+            Value::Bytes(bytes) => format!("x'{}'", hex::encode(bytes)),
+            other => quote(&other.to_text()),
+        }
+    }
+}
+
+/// Returns text as a string literal.
+pub(crate) fn quote(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Null => f.write_str("NULL"),
+            Value::Int(int) => write!(f, "{int}"),
+            Value::Decimal(decimal) => decimal.write_plain_string(f),
+            Value::Double(double) if *double == 0.0 || (1e-15..1e15).contains(&double.abs()) => {
+                write!(f, "{double}")
+            }
+            Value::Double(double) => write!(f, "{double:e}"),
+            Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
+            Value::Date(date) => write!(f, "{date}"),
+            Value::DateTime(moment, digits) => {
+                write!(f, "{} {}", moment.date(), Value::Time(time::of_day(*moment), *digits))
+            }
+            Value::Time(micros, digits) => time::write(f, *micros, *digits),
+        }
+    }
+}
+
+from_primitives!();

@@ -1,0 +1,92 @@
+//! Data that version 0.1.0 has written stays readable and correct. `testdata/stored` has its keys and values.
+
+use std::sync::Arc;
+use std::task::{Context, Waker};
+use std::time::Duration;
+
+use client::{Cluster, Pending, Transactions};
+use engine::{Durability, Engine, Memory};
+use parking_lot::Mutex;
+use proto::txn::Timestamp;
+use proto::{Request, Response, scheduler};
+use sql::{Instance, Options};
+
+use crate::cluster::{RUNTIME, connect, on_thread, run};
+use crate::scripts::path;
+
+/// A cluster for one session, which can be filled before a server starts.
+struct Preloaded {
+    engine: Memory,
+    now: Mutex<Timestamp>,
+}
+
+impl Cluster for Preloaded {
+    fn send(&self, request: Request) -> Pending<'_, client::Result<Response>> {
+        let (mut now, view) = (self.now.lock(), self.engine.view().unwrap());
+        *now = now.next();
+        let response = match request {
+            Request::TxnRead(read) => Response::Txn(txn::read(&*view, &read).unwrap()),
+            Request::TxnWrite(write) => {
+                let command = txn::Command { write, max_read_ts: Some(*now) };
+                let executed = txn::execute(&*view, &command).unwrap();
+                self.engine.write(executed.batch, Durability::Never).unwrap();
+                Response::Txn(executed.response)
+            }
+            _ => Response::Scheduler(scheduler::Response::Timestamps { first: *now, count: 1 }),
+        };
+        Box::pin(async { Ok(response) })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        // The pause between heartbeats.
+        if longest >= Duration::from_secs(1) {
+            return Box::pin(std::future::pending());
+        }
+        let mut now = self.now.lock();
+        *now = now.after_ms(longest.as_millis() as u64);
+        Box::pin(async {})
+    }
+
+    fn spawn(&self, mut task: Pending<'static, ()>) {
+        let _ = task.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    }
+}
+
+/// Runs statements on the old data, and compares the result of each.
+fn check(steps: &[(&str, &str)]) {
+    let now = Mutex::new(Timestamp::of_ms(1000));
+    let cluster = Arc::new(Preloaded { engine: Memory::new(), now });
+    RUNTIME.block_on(async {
+        let mut txn = Transactions::new(cluster.clone())
+            .begin_with(client::TxnOptions::default())
+            .await
+            .unwrap();
+        for line in std::fs::read_to_string(path("stored/0.1.0")).unwrap().lines() {
+            let (key, value) = line.split_once(' ').unwrap();
+            txn.put(hex::decode(key).unwrap(), hex::decode(value).unwrap());
+        }
+        txn.commit().await.unwrap();
+    });
+    on_thread(|| {
+        let server = Instance::open(cluster, RUNTIME.handle().clone(), Options::default(), "");
+        let mut session = connect(&server.unwrap());
+        for (statement, expected) in steps {
+            assert_eq!(run(&mut session, statement), *expected, "{statement}");
+        }
+    });
+}
+
+#[test]
+fn json_keys_are_maintained_but_give_no_order() {
+    check(&[
+        ("SELECT j, k > 2, extra FROM docs ORDER BY j", "9 | 1 | [1]\n25 | 1 | [1]\n100 | 1 | [1]"),
+        ("SELECT j FROM docs WHERE j > 10 AND k < 8", "25"),
+        (
+            "INSERT INTO docs (j) VALUES ('25')",
+            "error 1062: Duplicate entry '25' for key 'docs.PRIMARY'",
+        ),
+        ("UPDATE docs SET k = JSON_ARRAY(1.50) WHERE k = 1e20", "1 affected"),
+        ("SELECT k FROM docs WHERE j = 100", "[1.50]"),
+        ("CHECK TABLE docs", "test.docs | check | status | OK"),
+    ]);
+}
