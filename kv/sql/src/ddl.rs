@@ -162,7 +162,13 @@ impl Ddl<'_> {
             self.warnings.push(Error::unsupported("FOREIGN KEY; it was skipped"));
         }
         let (last_id, mut planner) = (base.last_id, Planner::new(self.environment));
-        let mut draft = Draft::new(base, changes)?;
+        let old = planner.table_ref(&Arc::new(base), "");
+        let checks = planner.target(old.clone(), false)?.checks;
+        let checked: Vec<Vec<usize>> = checks
+            .iter()
+            .map(|it| it.slots().iter().map(|slot| slot - old.first).collect())
+            .collect();
+        let mut draft = Draft::new(&old.table, &checked, changes)?;
         for column in &mut draft.table.columns {
             let initial = match &column.default {
                 Some(text) => {

@@ -132,16 +132,10 @@ impl Ddl<'_> {
 
     /// Inserts the rows of one table into another one, which converts and checks them.
     fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
-        let (mut planner, mut sources) = (Planner::new(self.environment), Vec::new());
-        for column in &new.columns {
-            let default = column
-                .default
-                .as_ref()
-                .map_or(Ok(Expr::Constant(column.initial_value())), |it| {
-                    planner.stored(it, Vec::new())
-                })?;
-            sources.push((old.columns.iter().position(|it| it.id == column.id), default));
-        }
+        let mut planner = Planner::new(self.environment);
+        let old_source = planner.table_ref(old, "");
+        let cells: Vec<Expr> =
+            new.columns.iter().map(|it| planner.copied(&old_source, it)).collect::<Result<_>>()?;
         let source = planner.table_ref(new, "");
         let insert = Insert {
             target: planner.target(source.clone(), false)?,
@@ -156,11 +150,7 @@ impl Ddl<'_> {
             let (mut executor, mut rows) =
                 (Executor::new(resources, Some(txn), planner.slots), Vec::new());
             for pair in pairs {
-                let row = Row::decode(old, pair)?.values;
-                let cells = sources.iter().map(|(at, default)| {
-                    at.map_or_else(|| executor.eval(default), |at| Ok(row[at].clone()))
-                });
-                rows.push(cells.collect::<Result<_>>()?);
+                rows.push(executor.eval_on(&old_source, Row::decode(old, pair)?, &cells)?);
             }
             executor.insert_rows(&insert, rows).map(drop)
         })

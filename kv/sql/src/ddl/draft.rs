@@ -1,4 +1,9 @@
 //! Applies the clauses of `CREATE TABLE` and `ALTER TABLE` to a definition, without touching the store: [`Draft`].
+//!
+//! As in MySQL, the clauses apply at once. One that changes or drops something names it as the old table does, and
+//! each old column or key can be named once. Positions, new keys and new checks name the new columns.
+
+use std::collections::{BTreeMap, HashSet};
 
 use client::Timestamp;
 
@@ -22,99 +27,78 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn new(table: Table, changes: &[Change]) -> Result<Draft> {
-        let mut draft = Draft { table, next_id: None, needs_rebuild: false };
-        // A key may be written before its columns.
-        let (keys, others): (Vec<_>, Vec<_>) = changes
-            .iter()
-            .partition(|it| matches!(it, Change::PrimaryKey(_) | Change::Index { .. }));
-        for change in others.into_iter().chain(keys) {
-            draft.needs_rebuild |= draft.apply(change)?;
-            if draft.table.columns.len() > COLUMNS_MAX || draft.table.indexes.len() > INDEXES_MAX {
-                bail!(
-                    TooComplex,
-                    "A table can have at most {COLUMNS_MAX} columns and {INDEXES_MAX} indexes"
-                );
+    /// `checked` has the positions of the columns that each check of `old` reads.
+    pub(super) fn new(old: &Table, checked: &[Vec<usize>], changes: &[Change]) -> Result<Draft> {
+        let mut draft = Draft { table: old.clone(), next_id: None, needs_rebuild: false };
+        for change in changes {
+            match change {
+                Change::AutoIncrement(next) => {
+                    (draft.next_id, draft.needs_rebuild) = (Some(*next), true)
+                }
+                Change::Collation(collation) => draft.table.collation = *collation,
+                Change::Comment(comment) => draft.table.comment.clone_from(comment),
+                _ => {}
             }
         }
+        draft.change_columns(old, changes)?;
+        draft.drop_constraints(changes)?;
+        draft.rename_indexes(changes)?;
+        draft.carry_keys(old);
+        draft.carry_checks(old, checked)?;
+        changes.iter().try_for_each(|it| draft.add_constraint(it))?;
         draft.validate().map(|()| draft)
     }
 
-    /// Returns whether the change concerns existing rows.
-    fn apply(&mut self, change: &Change) -> Result<bool> {
-        let table = &mut self.table;
-        match change {
-            Change::Column { replaces, column, collation, position } => {
-                return self.put_column(
-                    replaces.as_deref(),
-                    column.clone(),
-                    *collation,
-                    position.as_ref(),
-                );
+    /// Builds the new list of columns. The keys still have positions in the old one.
+    fn change_columns(&mut self, old: &Table, changes: &[Change]) -> Result<()> {
+        let mut named = HashSet::new();
+        let mut claim = |name: &str| match old.column(name)? {
+            at if named.insert(at) => Ok(&old.columns[at]),
+            _ => bail!(UnknownColumn, "Unknown column '{name}' in '{}'", old.name.table),
+        };
+        for change in changes {
+            if let Change::DropColumn(name) = change {
+                let id = claim(name).map_err(|_| cannot_drop(name))?.id;
+                self.table.columns.retain(|it| it.id != id);
             }
-            Change::DropColumn(name) => {
-                let at = table.column(name).map_err(|_| cannot_drop(name))?;
-                let is_in_key = table.keys().any(|(_, columns, _)| columns.contains(&at));
-                return self.rearrange(|columns| drop(columns.remove(at))).map(|()| is_in_key);
-            }
-            Change::RenameColumn(old, new) => {
-                table.column(old).map(|at| table.columns[at].name.clone_from(new))?
-            }
-            Change::Default(name, default) => {
-                table.column(name).map(|at| table.columns[at].default.clone_from(default))?
-            }
-            Change::PrimaryKey(_) if !table.primary_key.is_empty() => {
-                bail!(MultiplePrimaryKeys, "Multiple primary key defined")
-            }
-            Change::PrimaryKey(names) => table.primary_key = key_columns(table, names)?,
-            Change::DropPrimaryKey if table.primary_key.is_empty() => {
-                return Err(cannot_drop("PRIMARY"));
-            }
-            Change::DropPrimaryKey => table.primary_key.clear(),
-            Change::Index { name, columns, is_unique } => {
-                add_index(table, name.clone(), columns, *is_unique)?
-            }
-            Change::DropConstraint(name) if table.checks.iter().any(|it| it.name == *name) => {
-                table.checks.retain(|it| it.name != *name);
-                return Ok(false);
-            }
-            Change::DropIndex(name) | Change::DropConstraint(name) => {
-                drop(table.indexes.remove(index(table, name)?))
-            }
-            Change::RenameIndex(old, new) => {
-                index(table, old).map(|at| table.indexes[at].name.clone_from(new))?
-            }
-            Change::Check(check) => add_check(table, check),
-            Change::AutoIncrement(next) => self.next_id = Some(*next),
-            Change::Collation(collation) => table.collation = *collation,
-            Change::Comment(comment) => table.comment.clone_from(comment),
-            Change::ForeignKey | Change::Rename(_) => {}
         }
-        Ok(matches!(
-            change,
-            Change::PrimaryKey(_)
-                | Change::DropPrimaryKey
-                | Change::Index { .. }
-                | Change::DropIndex(_)
-                | Change::DropConstraint(_)
-                | Change::Check(_)
-                | Change::AutoIncrement(_)
-        ))
+        let mut placed = Vec::new();
+        for change in changes {
+            let column = match change {
+                Change::RenameColumn(from, to) => {
+                    Column { name: to.clone(), ..claim(from)?.clone() }
+                }
+                Change::Default(name, default) => {
+                    Column { default: default.clone(), ..claim(name)?.clone() }
+                }
+                Change::Column { replaces, column, collation, position } => {
+                    let replaced = replaces.as_deref().map(&mut claim).transpose()?;
+                    let column = self.define_column(replaced, column.clone(), *collation);
+                    if replaced.is_none() || position.is_some() {
+                        placed.push((column.clone(), position.as_ref()));
+                    }
+                    column
+                }
+                _ => continue,
+            };
+            if let Some(own) = self.table.columns.iter_mut().find(|it| it.id == column.id) {
+                *own = column;
+            }
+        }
+        placed.into_iter().try_for_each(|(column, position)| self.place(column, position))
     }
 
-    fn put_column(
+    /// Completes the definition of a new column, or of one that replaces `old`.
+    fn define_column(
         &mut self,
-        replaces: Option<&str>,
+        old: Option<&Column>,
         mut column: Column,
         collation: Option<Collation>,
-        position: Option<&Position>,
-    ) -> Result<bool> {
-        let table = &mut self.table;
+    ) -> Column {
         if let Type::Text(_, own) = &mut column.ty {
-            *own = collation.unwrap_or(table.collation);
+            *own = collation.unwrap_or(self.table.collation);
         }
-        let old = replaces.map(|name| table.column(name)).transpose()?;
-        let concerns_rows = match old.map(|at| &table.columns[at]) {
+        self.needs_rebuild |= match old {
             Some(old) => {
                 (column.id, column.initial) = (old.id, old.initial.clone());
                 !is_widening(&old.ty, &column.ty)
@@ -122,38 +106,122 @@ impl Draft {
                     || (column.is_auto_increment && !old.is_auto_increment)
             }
             None => {
-                table.last_id += 1;
-                column.id = table.last_id;
+                self.table.last_id += 1;
+                column.id = self.table.last_id;
                 column.is_auto_increment
             }
         };
-        let at = match position {
-            None => old.unwrap_or(table.columns.len()),
-            Some(Position::First) => 0,
-            Some(Position::After(name)) => {
-                table.column(name).map(|at| at + usize::from(old.is_none_or(|old| old > at)))?
-            }
-        };
-        self.rearrange(|columns| {
-            columns.retain(|it| it.id != column.id);
-            columns.insert(at, column);
-        })?;
-        Ok(concerns_rows)
+        column
     }
 
-    /// Changes the list of columns, and lets the keys follow.
-    fn rearrange(&mut self, change: impl FnOnce(&mut Vec<Column>)) -> Result<()> {
+    fn place(&mut self, column: Column, position: Option<&Position>) -> Result<()> {
+        let table = &mut self.table;
+        table.columns.retain(|it| it.id != column.id);
+        let at = match position {
+            None => table.columns.len(),
+            Some(Position::First) => 0,
+            Some(Position::After(name)) => table.column(name)? + 1,
+        };
+        table.columns.insert(at, column);
+        check_counts(table)
+    }
+
+    fn drop_constraints(&mut self, changes: &[Change]) -> Result<()> {
+        let table = &mut self.table;
+        for change in changes {
+            let is_check =
+                |name: &str| table.checks.iter().any(|it| it.name.eq_ignore_ascii_case(name));
+            match change {
+                Change::DropCheck(name) | Change::DropConstraint(name) if is_check(name) => {
+                    table.checks.retain(|it| !it.name.eq_ignore_ascii_case(name));
+                    continue;
+                }
+                Change::DropCheck(name) => return Err(cannot_drop(name)),
+                Change::DropIndex(name) | Change::DropConstraint(name) => {
+                    let is_constraint = matches!(change, Change::DropConstraint(_));
+                    if !table.indexes.remove(index(table, name)?).is_unique && is_constraint {
+                        return Err(cannot_drop(name));
+                    }
+                }
+                Change::DropPrimaryKey if table.primary_key.is_empty() => {
+                    return Err(cannot_drop("PRIMARY"));
+                }
+                Change::DropPrimaryKey => table.primary_key.clear(),
+                _ => continue,
+            }
+            self.needs_rebuild = true;
+        }
+        Ok(())
+    }
+
+    fn rename_indexes(&mut self, changes: &[Change]) -> Result<()> {
+        let mut names = BTreeMap::new();
+        for change in changes {
+            if let Change::RenameIndex(from, to) = change
+                && names.insert(index(&self.table, from)?, to).is_some()
+            {
+                return Err(cannot_drop(from));
+            }
+        }
+        names.into_iter().for_each(|(at, name)| self.table.indexes[at].name.clone_from(name));
+        Ok(())
+    }
+
+    /// Lets the old keys follow their columns. As in MySQL, a column that is dropped and added again stays in its keys.
+    fn carry_keys(&mut self, old: &Table) {
         let Table { columns, primary_key, indexes, .. } = &mut self.table;
-        let ids: Vec<u32> = columns.iter().map(|it| it.id).collect();
-        change(columns);
         for key in indexes.iter_mut().map(|it| &mut it.columns).chain([primary_key]) {
-            *key = key
-                .iter()
-                .filter_map(|at| columns.iter().position(|it| it.id == ids[*at]))
-                .collect();
+            let successors = key.iter().filter_map(|at| {
+                let Column { id, name, .. } = &old.columns[*at];
+                columns.iter().position(|it| it.id == *id).or_else(|| {
+                    self.needs_rebuild = true;
+                    columns
+                        .iter()
+                        .position(|it| it.id > old.last_id && it.name.eq_ignore_ascii_case(name))
+                })
+            });
+            *key = successors.collect();
         }
         indexes.retain(|it| !it.columns.is_empty());
-        if columns.is_empty() { Err(no_columns()) } else { Ok(()) }
+    }
+
+    /// Drops a check together with its only column. Otherwise its columns must keep their names, which its text has.
+    fn carry_checks(&mut self, old: &Table, checked: &[Vec<usize>]) -> Result<()> {
+        let Table { columns, checks, .. } = &mut self.table;
+        for (check, positions) in old.checks.iter().zip(checked) {
+            for Column { id, name, .. } in positions.iter().map(|at| &old.columns[*at]) {
+                match columns.iter().find(|it| it.id == *id) {
+                    _ if !checks.contains(check) => {}
+                    Some(column) if column.name.eq_ignore_ascii_case(name) => {}
+                    None if positions.iter().all(|at| *at == positions[0]) => {
+                        checks.retain(|it| it != check)
+                    }
+                    _ => bail!(
+                        UnknownColumn,
+                        "Check constraint '{}' uses column '{name}', hence column cannot be dropped or renamed",
+                        check.name
+                    ),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add_constraint(&mut self, change: &Change) -> Result<()> {
+        let table = &mut self.table;
+        match change {
+            Change::PrimaryKey(_) if !table.primary_key.is_empty() => {
+                bail!(MultiplePrimaryKeys, "Multiple primary key defined")
+            }
+            Change::PrimaryKey(names) => table.primary_key = key_columns(table, names)?,
+            Change::Index { name, columns, is_unique } => {
+                add_index(table, name.clone(), columns, *is_unique)?
+            }
+            Change::Check(check) => add_check(table, check),
+            _ => return Ok(()),
+        }
+        self.needs_rebuild = true;
+        check_counts(table)
     }
 
     fn validate(&mut self) -> Result<()> {
@@ -193,9 +261,19 @@ pub(super) fn check_name(name: &str) -> Result<()> {
     Ok(())
 }
 
+fn check_counts(table: &Table) -> Result<()> {
+    if table.columns.len() > COLUMNS_MAX || table.indexes.len() > INDEXES_MAX {
+        bail!(
+            TooComplex,
+            "A table can have at most {COLUMNS_MAX} columns and {INDEXES_MAX} indexes"
+        );
+    }
+    Ok(())
+}
+
 /// Validates names, and returns the first duplicate.
 fn repeated<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Result<Option<&'a str>> {
-    let mut seen = std::collections::HashSet::new();
+    let mut seen = HashSet::new();
     names.clone().try_for_each(check_name)?;
     Ok(names.into_iter().find(|name| !seen.insert(name.to_ascii_lowercase())))
 }

@@ -76,6 +76,17 @@ impl Executor<'_> {
         Ok(changes)
     }
 
+    /// Evaluates expressions that read a row of a table.
+    pub(crate) fn eval_on(
+        &mut self,
+        source: &TableRef,
+        mut row: Row,
+        exprs: &[Expr],
+    ) -> Result<Vec<Value>> {
+        self.slots[source.columns()].swap_with_slice(&mut row.values);
+        exprs.iter().map(|it| self.eval(it)).collect()
+    }
+
     pub(crate) fn update(&mut self, rows: &Plan, targets: &[Target]) -> Result<Changes> {
         targets.iter().try_for_each(|it| self.will_write(&it.source.table, it.ignore))?;
         let (mut updates, mut seen, mut changes) = (Vec::new(), HashSet::new(), Changes::default());

@@ -128,6 +128,15 @@ impl Planner<'_> {
         }
     }
 
+    /// Plans the value that a column of an altered table gets from a row of the old table.
+    pub(crate) fn copied(&mut self, old: &TableRef, column: &Column) -> Result<Expr> {
+        match (old.table.columns.iter().position(|it| it.id == column.id), &column.default) {
+            (Some(at), _) => Ok(assignable(table_fields(old).swap_remove(at), column)),
+            (None, Some(text)) => self.stored(text, Vec::new()),
+            (None, None) => Ok(Expr::Constant(column.initial_value())),
+        }
+    }
+
     fn column_value(&mut self, value: &ast::Expr, column: &Column, ignore: bool) -> Result<Expr> {
         match (value, &column.default) {
             (ast::Expr::Default, Some(text)) => self.stored(text, Vec::new()),
@@ -192,24 +201,27 @@ impl Planner<'_> {
         };
         let (slots, mut computed): (Vec<Slot>, _) =
             (given.iter().map(|at| new.first + at).collect(), Vec::new());
-        let plan =
-            if let ast::Query { body: ast::Body::Values(values), limit: None, .. } = &insert.rows {
-                let mut rows = Vec::new();
-                for row in values {
-                    check_width(row.len(), rows.len() + 1)?;
-                    let cells = row
-                        .iter()
-                        .zip(&given)
-                        .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
-                    rows.push(cells.collect::<Result<_>>()?);
-                }
-                Plan::Values { rows, slots }
-            } else {
-                let query = self.query(&insert.rows)?;
-                check_width(query.fields.len(), 1)?;
-                computed.extend(slots.into_iter().zip(query.fields.into_iter().map(Expr::Field)));
-                query.plan
-            };
+        let plan = if let ast::Query { body: ast::Body::Values(values), limit: None, .. } =
+            &insert.rows
+        {
+            let mut rows = Vec::new();
+            for row in values {
+                check_width(row.len(), rows.len() + 1)?;
+                let cells = row
+                    .iter()
+                    .zip(&given)
+                    .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
+                rows.push(cells.collect::<Result<_>>()?);
+            }
+            Plan::Values { rows, slots }
+        } else {
+            let query = self.query(&insert.rows)?;
+            check_width(query.fields.len(), 1)?;
+            let cells =
+                query.fields.into_iter().zip(&given).map(|(it, at)| assignable(it, &columns[*at]));
+            computed.extend(slots.into_iter().zip(cells));
+            query.plan
+        };
         for at in (0..columns.len()).filter(|at| !given.contains(at)) {
             computed.push((
                 new.first + at,
@@ -218,6 +230,11 @@ impl Planner<'_> {
         }
         Ok(plan.then(Operator::Project(computed)))
     }
+}
+
+/// Returns a field as the value for a column.
+fn assignable(field: Rc<Field>, column: &Column) -> Expr {
+    if column.ty.is_number() { as_number(Expr::Field(field)) } else { Expr::Field(field) }
 }
 
 fn not_updatable() -> Error {

@@ -150,6 +150,8 @@ pub(crate) enum Change {
     RenameIndex(String, String),
     /// An empty name is generated.
     Check(Check),
+    DropCheck(String),
+    /// A check or a unique key.
     DropConstraint(String),
     ForeignKey,
     Rename(TableName),

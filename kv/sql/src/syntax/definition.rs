@@ -124,7 +124,9 @@ impl Parser<'_> {
             Change::DropPrimaryKey
         } else if self.eat_any(&["DROP INDEX", "DROP KEY"]) {
             Change::DropIndex(self.name()?)
-        } else if self.eat_any(&["DROP CHECK", "DROP CONSTRAINT", "DROP FOREIGN KEY"]) {
+        } else if self.eat("DROP CHECK") {
+            Change::DropCheck(self.name()?)
+        } else if self.eat_any(&["DROP CONSTRAINT", "DROP FOREIGN KEY"]) {
             Change::DropConstraint(self.name()?)
         } else if self.eat_any(&["DROP COLUMN", "DROP"]) {
             Change::DropColumn(self.name()?)

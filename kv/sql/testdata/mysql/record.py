@@ -4,8 +4,8 @@ import sys
 
 import pymysql
 
-# Warnings about deprecated or doubtful syntax. They report no loss of data.
-ADVICE = {1235, 1287, 1681, 1831, 3135, 3719, 3720, 3778, 3986, 4095, 4096}
+# Warnings about InnoDB's statistics, or about deprecated or doubtful syntax. They report no loss of data.
+ADVICE = {1025, 1235, 1287, 1681, 1831, 3135, 3719, 3720, 3778, 3986, 4095, 4096}
 
 
 def answer(cursor, statement):

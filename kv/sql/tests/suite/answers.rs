@@ -66,4 +66,4 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(json);
+scripts!(json, alter);
