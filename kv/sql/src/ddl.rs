@@ -22,10 +22,7 @@ use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 use crate::executor::{Executor, Resources};
 use crate::planner::{Environment, Planner};
-use crate::syntax::{
-    self,
-    ast::{Change, Definition, TableName},
-};
+use crate::syntax::ast::{Change, Definition, TableName};
 use draft::{Draft, check_name};
 
 pub(crate) use batch::check_table;
@@ -43,6 +40,7 @@ pub(crate) struct Ddl<'a> {
 
 impl Ddl<'_> {
     pub(crate) fn define(&mut self, definition: &Definition) -> Result<()> {
+        self.pin_old_views()?;
         match definition {
             Definition::CreateDatabase { name, collation, is_optional } => {
                 self.create_database(name, *collation, *is_optional)
@@ -63,6 +61,22 @@ impl Ddl<'_> {
                 self.drop(names, *is_view, *is_optional)
             }
         }
+    }
+
+    /// Fixes the meaning of the views of version 0.1.0, before a change of their tables can alter it.
+    fn pin_old_views(&self) -> Result<()> {
+        let pinned = |catalog: &Catalog| -> Vec<View> {
+            let old = catalog.views.values().filter(|it| it.sources.is_none());
+            // One that cannot be planned returns no rows at all, so it can wait.
+            old.filter_map(|it| Planner::pin(Environment { catalog, ..self.environment }, it).ok())
+                .collect()
+        };
+        if pinned(self.environment.catalog).is_empty() {
+            return Ok(());
+        }
+        self.editor.change(|catalog, edit| {
+            pinned(catalog).into_iter().try_for_each(|it| edit.add(&Object::View(it)))
+        })
     }
 
     /// Resolves a name on which the user needs a privilege.
@@ -238,23 +252,23 @@ impl Ddl<'_> {
         or_replace: bool,
     ) -> Result<()> {
         let name = self.authorize(Privilege::Create, name)?;
-        let fields = Planner::new(self.environment).query(&syntax::query(query)?)?.fields;
+        let fields = Planner::view_fields(self.environment, query)?;
         let fields = crate::planner::renamed(&fields, &name.table, columns)?;
         let columns = fields
             .iter()
             .map(|it| Column { name: it.name.clone(), ty: it.ty.clone(), ..Column::default() })
             .collect();
         let default_database = self.environment.database.map(str::to_owned);
-        let (view, user) = (
-            Object::View(View {
-                name: name.clone(),
-                columns,
-                query: query.to_owned(),
-                definer: self.environment.user.name.clone(),
-                default_database,
-            }),
-            self.environment.user,
-        );
+        let user = self.environment.user;
+        let view = View {
+            name: name.clone(),
+            columns,
+            query: query.to_owned(),
+            definer: user.name.clone(),
+            default_database,
+            sources: None,
+        };
+        let view = Object::View(Planner::pin(self.environment, &view)?);
         self.change(false, |catalog, edit| {
             if or_replace && catalog.views.contains_key(&name) {
                 user.require_on(Privilege::Drop, &name)?;

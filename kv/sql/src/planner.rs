@@ -12,6 +12,7 @@ mod expression;
 mod query;
 mod select;
 mod source;
+mod view;
 mod write;
 
 use std::rc::Rc;
@@ -19,7 +20,7 @@ use std::rc::Rc;
 use chrono::NaiveDateTime;
 use client::Timestamp;
 
-use crate::catalog::{Catalog, User};
+use crate::catalog::{Catalog, User, View};
 use crate::datum::{Type, Value};
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Field, Slot, TableRef};
@@ -66,6 +67,10 @@ pub(crate) struct Planner<'a> {
     references: Vec<Slot>,
     /// The row that `VALUES(column)` reads.
     inserted: Option<TableRef>,
+    /// The innermost view whose query is being planned.
+    view: Option<&'a View>,
+    /// Collects the meaning of names while a view is created.
+    expansion: Option<view::Expansion>,
     depth: usize,
     nodes: usize,
     queries: usize,
@@ -81,6 +86,8 @@ impl<'a> Planner<'a> {
             ctes,
             references,
             inserted: None,
+            view: None,
+            expansion: None,
             depth: 0,
             nodes: 0,
             queries: 0,

@@ -85,7 +85,7 @@ impl Planner<'_> {
             ast::Expr::Cast(operand, ty) => Ok(self.expr(operand)?.cast(ty)),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
-            ast::Expr::Exists(query) => self.subquery(query, Test::Exists, Vec::new()),
+            ast::Expr::Exists(query) => self.exists(query),
             ast::Expr::Any(comparison, operand, query) => {
                 let row = self.row(operand)?;
                 self.subquery(query, Test::Any(*comparison), row)
@@ -207,6 +207,17 @@ impl Planner<'_> {
         }
         parts.push(otherwise);
         Ok(Expr::Case(parts, ty))
+    }
+
+    fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
+        let planned = self.subquery(query, Test::Exists, Vec::new())?;
+        if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
+            && let [ast::Item::All(_, span)] = &select.items[..]
+            && !select.is_distinct
+        {
+            expansion.keep_star(span);
+        }
+        Ok(planned)
     }
 
     fn subquery(&mut self, query: &ast::Query, test: Test, row: Vec<Expr>) -> Result<Expr> {

@@ -169,11 +169,15 @@ impl Planner<'_> {
             let (scope, before) = (self.enter(Clause::Output), planned.len());
             match item {
                 ast::Item::Named(expr, name) => planned.push((name.clone(), self.expr(expr)?)),
-                ast::Item::All(table) => {
+                ast::Item::All(table, span) => {
                     let fields = scope.fields.iter().filter(|it| {
                         table.as_ref().map_or(!it.is_hidden, |table| *table == it.qualifier)
                     });
-                    planned.extend(fields.map(|it| (it.name.clone(), Expr::Field(it.clone()))));
+                    let fields: Vec<Rc<Field>> = fields.cloned().collect();
+                    if let Some(expansion) = &mut self.expansion {
+                        expansion.star(span, &fields);
+                    }
+                    planned.extend(fields.into_iter().map(|it| (it.name.clone(), Expr::Field(it))));
                     match table {
                         _ if planned.len() > before => {}
                         Some(table) => bail!(BadTable, "Unknown table '{table}'"),

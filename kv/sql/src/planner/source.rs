@@ -1,6 +1,5 @@
 //! `FROM` and `WHERE`: tables, views, derived tables and joins.
 
-use std::mem::take;
 use std::rc::Rc;
 use std::slice;
 use std::sync::Arc;
@@ -8,15 +7,15 @@ use std::sync::Arc;
 use super::join::{Join, RELATIONS_MAX, Relation};
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
-use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table, View};
+use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
 use crate::error::{Result, bail, error};
 use crate::plan::{Expr, Field, Query, TableRef, slots_of};
-use crate::syntax::{self, ast};
+use crate::syntax::ast;
 
 /// A join, and the columns that it makes visible.
-type Rows = (Join, Vec<Rc<Field>>);
+pub(super) type Rows = (Join, Vec<Rc<Field>>);
 
-impl<'a> Planner<'a> {
+impl Planner<'_> {
     pub(super) fn filtered(
         &mut self,
         from: Option<&ast::Source>,
@@ -69,16 +68,19 @@ impl<'a> Planner<'a> {
             return self.opaque(alias, &[], |planner| planner.values(&columns, rows));
         }
         user.require_on(Privilege::Select, &name)?;
-        if let Some(view) = catalog.views.get(&name) {
-            return self.view(view, alias);
-        }
-        let table = catalog.table(&name)?;
-        if read_ts < table.readable_since {
-            bail!(TableRebuilt, "Table definition has changed, please retry transaction");
-        }
-        let source = self.table_ref(table, alias);
-        let fields = table_fields(&source);
-        Ok((Relation::Table(source).into(), fields))
+        let (join, mut fields) = if let Some(view) = catalog.views.get(&name) {
+            self.view(view, alias)?
+        } else {
+            let table = catalog.table(&name)?;
+            if read_ts < table.readable_since {
+                bail!(TableRebuilt, "Table definition has changed, please retry transaction");
+            }
+            let source = self.table_ref(table, alias);
+            let fields = table_fields(&source);
+            (Relation::Table(source).into(), fields)
+        };
+        self.note_source(&name, &mut fields);
+        Ok((join, fields))
     }
 
     /// Allocates the slots of a table.
@@ -93,24 +95,16 @@ impl<'a> Planner<'a> {
         source
     }
 
-    fn view(&mut self, view: &'a View, alias: &str) -> Result<Rows> {
-        let saved = (self.environment, take(&mut self.scopes), take(&mut self.ctes));
-        self.environment = Environment {
-            user: self.environment.catalog.user(&view.definer)?,
-            database: view.default_database.as_deref(),
-            ..self.environment
-        };
-        let columns: Vec<String> = view.columns.iter().map(|it| it.name.clone()).collect();
-        let rows = self.derived(&syntax::query(&view.query)?, alias, &columns);
-        (self.environment, self.scopes, self.ctes) = saved;
-        rows
-    }
-
     /// Plans a derived table. One that only picks rows and columns is merged into the join around it, whose
     /// conditions then reach its indexes.
-    fn derived(&mut self, query: &ast::Query, alias: &str, columns: &[String]) -> Result<Rows> {
+    pub(super) fn derived(
+        &mut self,
+        query: &ast::Query,
+        alias: &str,
+        columns: &[String],
+    ) -> Result<Rows> {
         let is_column = |item: &ast::Item| {
-            matches!(item, ast::Item::All(_) | ast::Item::Named(ast::Expr::Column(_), _))
+            matches!(item, ast::Item::All(..) | ast::Item::Named(ast::Expr::Column(_), _))
         };
         if let ast::Query {
             with,
@@ -184,11 +178,14 @@ impl<'a> Planner<'a> {
                 (self.conditions(condition, &fields)?, fields)
             }
             ast::JoinCondition::Using(names) => using(names, outer, inner)?,
-            ast::JoinCondition::Natural => {
+            ast::JoinCondition::Natural(keyword, end) => {
                 let names = outer.iter().filter(|it| !it.is_hidden).map(|it| it.name.clone());
                 let names: Vec<String> = names
                     .filter(|it| !matches!(find(&inner, slice::from_ref(it)), Ok(None)))
                     .collect();
+                if let Some(expansion) = &mut self.expansion {
+                    expansion.natural_join(keyword, *end, &names);
+                }
                 using(&names, outer, inner)?
             }
         };

@@ -77,12 +77,13 @@ impl<'a> Parser<'a> {
 
     /// Returns the text of the tokens that were consumed since the index `start`.
     pub(super) fn text_since(&self, start: usize) -> std::borrow::Cow<'a, str> {
+        String::from_utf8_lossy(&self.text[self.span_since(start)])
+    }
+
+    /// Returns the position in the text of the tokens that were consumed since the index `start`.
+    pub(super) fn span_since(&self, start: usize) -> Range<usize> {
         let tokens = &self.tokens[start..self.at];
-        let span = tokens
-            .first()
-            .zip(tokens.last())
-            .map_or(0..0, |(first, last)| first.1.start..last.1.end);
-        String::from_utf8_lossy(&self.text[span])
+        tokens.first().zip(tokens.last()).map_or(0..0, |(first, last)| first.1.start..last.1.end)
     }
 
     /// Applies a rule, and returns the text that it has consumed, to be parsed again later.

@@ -122,12 +122,15 @@ impl Parser<'_> {
     }
 
     fn item(&mut self) -> Result<Item> {
+        let start = self.at;
         if self.eat("*") {
-            return Ok(Item::All(None));
+            return Ok(Item::All(None, self.span_since(start)));
         }
-        let (start, expr) = (self.at, self.expr()?);
+        let expr = self.expr()?;
         let name = match &expr {
-            Expr::Column(path) if self.eat(". *") => return Ok(Item::All(path.last().cloned())),
+            Expr::Column(path) if self.eat(". *") => {
+                return Ok(Item::All(path.last().cloned(), self.span_since(start)));
+            }
             _ if self.eat("AS") || self.is_at_name() || self.is_at_string() => self.word()?,
             Expr::Column(path) => path[path.len() - 1].clone(),
             Expr::Literal(Value::Text(text, _)) => text.chars().take(NAME_CHARS_MAX).collect(),
@@ -151,7 +154,8 @@ impl Parser<'_> {
     fn joins(&mut self) -> Result<Source> {
         let mut left = self.source()?;
         loop {
-            let is_natural = self.eat("NATURAL");
+            let (start, is_natural) = (self.at, self.eat("NATURAL"));
+            let keyword = self.span_since(start);
             let kind = if self.eat_any(&["JOIN", "INNER JOIN", "CROSS JOIN", "STRAIGHT_JOIN"]) {
                 Join::Inner
             } else if self.eat_any(&["LEFT JOIN", "LEFT OUTER JOIN"]) {
@@ -164,7 +168,7 @@ impl Parser<'_> {
             self.deepen()?;
             let right = self.source()?;
             let condition = if is_natural {
-                JoinCondition::Natural
+                JoinCondition::Natural(keyword, self.span_since(start).end)
             } else if self.eat("USING") {
                 JoinCondition::Using(self.tuple(Self::name)?)
             } else if kind != Join::Inner || self.is_at("ON") && !self.is_at("ON DUPLICATE KEY") {

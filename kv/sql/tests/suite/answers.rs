@@ -66,4 +66,4 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(json, alter);
+scripts!(json, alter, views);

@@ -90,3 +90,13 @@ fn json_keys_are_maintained_but_give_no_order() {
         ("CHECK TABLE docs", "test.docs | check | status | OK"),
     ]);
 }
+
+#[test]
+fn views_keep_their_columns_when_a_table_changes() {
+    check(&[
+        ("SELECT mail, secret FROM everything", "m | s"),
+        ("ALTER TABLE users MODIFY secret VARCHAR(9) AFTER id, ADD n INT FIRST", ""),
+        ("SELECT mail, secret FROM everything", "m | s"),
+        ("SELECT mail, secret FROM swapped", "s | m"),
+    ]);
+}

@@ -1,6 +1,7 @@
 //! The trees of queries and expressions.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::TableName;
@@ -58,8 +59,8 @@ pub(crate) struct Select {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Item {
-    /// All columns, of one table or of all.
-    All(Option<String>),
+    /// All columns, of one table or of all; and the position of the item in the text.
+    All(Option<String>, Range<usize>),
     Named(Expr, String),
 }
 
@@ -83,7 +84,8 @@ pub(crate) enum JoinCondition {
     On(Expr),
     /// Without columns, a cross join.
     Using(Vec<String>),
-    Natural,
+    /// The positions in the text of the keyword, and of the end of the join.
+    Natural(Range<usize>, usize),
 }
 
 #[derive(Clone, Debug, PartialEq)]
