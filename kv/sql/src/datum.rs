@@ -7,6 +7,7 @@ mod primitive;
 pub(crate) mod time;
 mod types;
 
+mod context;
 mod convert;
 
 use std::borrow::Cow;
@@ -19,6 +20,7 @@ use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime};
 
 pub(crate) use collation::Collation;
+pub(crate) use context::{Context, truncated};
 use json::{Document, Json};
 pub(crate) use primitive::from_primitives;
 pub use types::Length;
@@ -62,6 +64,10 @@ impl Value {
 
     pub(crate) fn is_null(&self) -> bool {
         matches!(self, Value::Null)
+    }
+
+    pub(crate) fn is_string(&self) -> bool {
+        matches!(self, Value::Text(..) | Value::Bytes(_))
     }
 
     pub(crate) fn is_number(&self) -> bool {

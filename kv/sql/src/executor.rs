@@ -20,6 +20,7 @@ use std::rc::Rc;
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Error, Result, error};
+use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Slot, SortKey};
 use crate::store::{Interrupt, Store, Txn};
 use memory::Reservation;
@@ -41,8 +42,9 @@ pub(crate) struct Resources<'a> {
     pub(crate) memory_max: usize,
     /// Limit of the iterations of a recursive query.
     pub(crate) recursion_max: usize,
-    /// Whether 0 is stored in an `AUTO_INCREMENT` column as it is.
-    pub(crate) keeps_zero_ids: bool,
+    /// Limit of the result of `GROUP_CONCAT` in bytes.
+    pub(crate) concat_bytes_max: usize,
+    pub(crate) mode: SqlMode,
 }
 
 /// State of one run of a statement.
@@ -59,8 +61,10 @@ pub(crate) struct Executor<'a> {
     lookups: HashMap<*const Plan, usize>,
     /// The number of rows so far; now and then the interrupt is checked.
     steps: usize,
-    /// Whether a warning is an error, as it is in writes.
+    /// Whether a warning is an error: in a write without `IGNORE`, if the mode is strict.
     is_strict: bool,
+    /// Whether the statement has `IGNORE`, which also turns violated constraints into warnings.
+    ignores: bool,
     pub(crate) warnings: Vec<Error>,
 }
 
@@ -79,6 +83,7 @@ impl<'a> Executor<'a> {
             lookups: HashMap::new(),
             steps: 0,
             is_strict: false,
+            ignores: false,
             warnings: Vec::new(),
         }
     }
@@ -139,6 +144,12 @@ impl<'a> Executor<'a> {
         self.txn.as_deref_mut().ok_or_else(|| error!(NoTables, "This statement cannot read tables"))
     }
 
+    /// Reports a violated constraint.
+    fn reject(&mut self, violation: Error) -> Result<()> {
+        if self.ignores { self.warn(violation) } else { Err(violation) }
+    }
+
+    /// Reports a loss of data.
     fn warn(&mut self, warning: Error) -> Result<()> {
         if self.is_strict {
             return Err(warning);

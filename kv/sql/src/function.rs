@@ -6,14 +6,15 @@ mod date;
 pub(crate) mod json;
 mod logic;
 mod math;
+mod signature;
 mod text;
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
-use crate::datum::{Collation, Length, Type, Value};
-use crate::error::{Kind, Result, bail};
+use crate::datum::{Collation, Context, Length, Type, Value};
+use crate::error::{Error, Kind, Result, bail, error};
 
 /// Upper bound of a variadic function's arity.
 const MANY: usize = usize::MAX;
@@ -34,6 +35,12 @@ const STRING: Returns = |arguments| arguments.iter().fold(Type::TEXT, |ty, it| t
 /// Text whose case matters.
 const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Binary);
 
+/// Tells from the arguments and the result whether a call has lost data.
+type IsLossy = fn(&[Value], &Value) -> bool;
+
+/// A null result means that an argument was invalid.
+const IS_NULL: IsLossy = |_, result| result.is_null();
+
 /// A scalar function.
 #[derive(Debug)]
 pub(crate) struct Function {
@@ -43,6 +50,7 @@ pub(crate) struct Function {
     pub(crate) returns: Returns,
     call: fn(&[Value]) -> Result<Value>,
     class: Class,
+    is_lossy: IsLossy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,11 +73,15 @@ impl Class {
         returns: Returns,
         call: fn(&[Value]) -> Result<Value>,
     ) -> Function {
-        Function { names, arity, returns, call, class: self }
+        Function { names, arity, returns, call, class: self, is_lossy: |_, _| false }
     }
 }
 
 impl Function {
+    const fn warning_if(self, is_lossy: IsLossy) -> Function {
+        Function { is_lossy, ..self }
+    }
+
     /// Finds a function by its name in lower case.
     pub(crate) fn named(name: &str) -> Option<&'static Function> {
         static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
@@ -102,14 +114,20 @@ impl Function {
         )
     }
 
+    /// Returns the context in which it reads an argument.
+    pub(crate) fn context(&self, position: usize) -> Context {
+        signature::context(self.name(), position)
+    }
+
     pub(crate) fn is_volatile(&self) -> bool {
         self.class == Class::Volatile
     }
 
-    /// Calls the function, and converts the result to the type that [`Function::returns`] has given.
-    pub(crate) fn apply(&self, arguments: &[Value], ty: &Type) -> Result<Value> {
+    /// Calls the function, and converts the result to the type that [`Function::returns`] has given. The
+    /// error beside the result describes a loss of data.
+    pub(crate) fn apply(&self, arguments: &[Value], ty: &Type) -> Result<(Value, Option<Error>)> {
         if self.class != Class::Total && arguments.iter().any(Value::is_null) {
-            return Ok(Value::Null);
+            return Ok((Value::Null, None));
         }
         let is_bytewise = self.class == Class::Characters
             && arguments.iter().any(|it| matches!(it, Value::Bytes(_)));
@@ -119,7 +137,18 @@ impl Function {
             (_, Some(Kind::OutOfRange)) => {
                 bail!(Overflow, "{ty} value is out of range in '{}'", self.name())
             }
-            (value, _) => Ok(value),
+            (value, loss) if loss.is_some() || (self.is_lossy)(arguments, &value) => {
+                let input = arguments.first().map(Value::to_text).unwrap_or_default();
+                Ok((
+                    value,
+                    Some(error!(
+                        InvalidTime,
+                        "Incorrect value: '{input:.128}' for function {}",
+                        self.name()
+                    )),
+                ))
+            }
+            (value, _) => Ok((value, None)),
         }
     }
 

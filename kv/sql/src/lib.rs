@@ -17,6 +17,7 @@
 //!  syntax     from text to a tree
 //!  catalog    databases, tables, users
 //!  codec      from rows to keys and values
+//!  mode       the variable sql_mode
 //!  value      values and types as the library's users see them
 //!  datum      MySQL's types, comparisons and conversions
 //! ```
@@ -26,6 +27,7 @@
 mod error;
 
 mod datum;
+mod mode;
 mod value;
 
 pub mod codec;

@@ -5,6 +5,7 @@
 
 mod access;
 mod join;
+mod operand;
 mod scope;
 
 mod call;

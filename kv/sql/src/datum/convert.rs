@@ -1,5 +1,7 @@
 //! Conversion of values to a type. `CAST` takes the nearest value; a column rejects a lossy conversion.
 
+use std::collections::BTreeSet;
+
 use bigdecimal::{BigDecimal, RoundingMode, Signed};
 
 use super::json::Json;
@@ -47,10 +49,16 @@ impl Type {
                     Kind::InvalidTime,
                 )
             }
-            Type::Time(digits) => or_fail(
-                value.to_time().map(|it| Value::Time(time::round(it, *digits), *digits)),
-                Kind::InvalidTime,
-            ),
+            Type::Time(digits) => match value.to_time().map(|it| time::round(it, *digits)) {
+                Some(micros) => {
+                    let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
+                    (
+                        Value::Time(nearest, *digits),
+                        (nearest != micros).then_some(Kind::InvalidTime),
+                    )
+                }
+                None => (Value::Null, Some(Kind::InvalidTime)),
+            },
             _ => self.to_number(&value),
         }
     }
@@ -67,7 +75,7 @@ impl Type {
     }
 
     fn to_number(&self, value: &Value) -> Converted {
-        let is_string = matches!(value, Value::Text(..) | Value::Bytes(_));
+        let is_string = value.is_string();
         if is_string && matches!(self, Type::Bit(_)) {
             let int = value
                 .to_bytes()
@@ -158,10 +166,14 @@ fn to_bytes(value: &Value, length: Length) -> Converted {
 
 /// Finds a word by its text or by its 1-based number.
 fn position(words: &[String], value: &Value) -> Option<usize> {
-    if let Value::Int(number) = value {
-        return usize::try_from(number - 1).ok().filter(|at| *at < words.len());
+    let numbered = |number: i128| usize::try_from(number - 1).ok().filter(|at| *at < words.len());
+    if value.is_number() {
+        return numbered(value.to_double() as i128);
     }
-    let text = value.to_text();
+    find(words, &value.to_text()).or_else(|| numbered(value.to_text().parse::<u16>().ok()?.into()))
+}
+
+fn find(words: &[String], text: &str) -> Option<usize> {
     let find = |collation: Collation| {
         words.iter().position(|it| collation.compare(it, text.trim_end()).is_eq())
     };
@@ -170,7 +182,14 @@ fn position(words: &[String], value: &Value) -> Option<usize> {
 
 fn to_set(words: &[String], value: &Value) -> Option<Value> {
     let text = value.to_text();
-    let chosen = text.split_terminator(',').map(|word| position(words, &word.into()));
-    let chosen: std::collections::BTreeSet<usize> = chosen.collect::<Option<_>>()?;
+    let named = text
+        .split_terminator(',')
+        .map(|word| find(words, word))
+        .collect::<Option<BTreeSet<usize>>>();
+    let chosen = named.filter(|_| !value.is_number()).or_else(|| {
+        let mask =
+            text.parse::<u64>().ok().filter(|it| it.unbounded_shr(words.len() as u32) == 0)?;
+        Some((0..words.len().min(64)).filter(|at| mask >> at & 1 == 1).collect())
+    })?;
     Some(chosen.iter().map(|at| words[*at].as_str()).collect::<Vec<_>>().join(",").into())
 }

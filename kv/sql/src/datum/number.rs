@@ -38,6 +38,25 @@ pub(crate) fn parse_double(text: &str) -> f64 {
     prefix(text).parse().unwrap_or(0.0_f64).clamp(f64::MIN, f64::MAX)
 }
 
+/// Whether all of a text is a finite double. As in MySQL, an empty text is.
+pub(super) fn is_double(text: &str) -> bool {
+    let number = prefix(text);
+    number == text.trim() && number.parse().ok().is_none_or(f64::is_finite)
+}
+
+/// Returns the integer of 64 bits with which a text begins, and whether that is all of the text.
+pub(super) fn parse_integer(text: &str) -> (i128, bool) {
+    let text = text.trim();
+    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let digits = unsigned.bytes().take_while(u8::is_ascii_digit);
+    let size = digits
+        .clone()
+        .fold(0_i128, |sum, digit| sum.saturating_mul(10).saturating_add((digit - b'0').into()));
+    let int = if text.starts_with('-') { -size } else { size };
+    let clamped = int.clamp(i64::MIN.into(), u64::MAX.into());
+    (clamped, clamped == int && !unsigned.is_empty() && digits.count() == unsigned.len())
+}
+
 pub(crate) fn parse_decimal(text: &str) -> BigDecimal {
     let text = prefix(text);
     // Going through a double bounds the digits, and with them the cost of arithmetic.

@@ -144,7 +144,9 @@ impl Ddl<'_> {
             replace: false,
         };
         let mut resources = self.resources;
-        resources.keeps_zero_ids |= old.auto_increment().is_some();
+        // No mode lets a change of the schema truncate stored values.
+        resources.mode.is_strict = true;
+        resources.mode.keeps_zero_ids |= old.auto_increment().is_some();
         in_batches(&self.editor, key::row_key(old.id, &[]), |txn, pairs| {
             txn.depend_on(old)?;
             let (mut executor, mut rows) =

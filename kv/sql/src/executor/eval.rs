@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use super::Executor;
-use crate::datum::Value;
-use crate::error::{Kind, Result, error};
+use crate::datum::{Value, truncated};
+use crate::error::{Error, Kind, Result, error};
 use crate::function::arithmetic;
 use crate::plan::Expr;
 
@@ -28,9 +28,10 @@ impl Executor<'_> {
             Expr::Arithmetic(operator, pair, ty) => {
                 match arithmetic::apply(*operator, &self.eval(&pair[0])?, &self.eval(&pair[1])?, ty)
                 {
-                    Err(error) if error.kind == Kind::DivisionByZero => {
-                        self.warn(error).map(|()| Value::Null)
-                    }
+                    Err(error) if error.kind == Kind::DivisionByZero => self.report((
+                        Value::Null,
+                        self.resources.mode.reports_division_by_zero.then_some(error),
+                    )),
                     result => result,
                 }
             }
@@ -55,16 +56,16 @@ impl Executor<'_> {
             Expr::Cast(operand, ty) => {
                 let value = self.eval(operand)?;
                 let (converted, loss) = ty.convert(value.clone());
-                if loss.is_some() {
-                    self.warn(error!(
-                        InvalidTime,
-                        "Truncated incorrect {ty} value: '{:.64}'",
-                        value.to_text()
-                    ))?;
-                }
-                Ok(converted)
+                self.report((converted, loss.map(|_| truncated(ty, &value))))
             }
-            Expr::Call(function, arguments, ty) => function.apply(&self.eval_all(arguments)?, ty),
+            Expr::Read(operand, context, _) => {
+                let value = self.eval(operand)?;
+                self.report(context.read(value))
+            }
+            Expr::Call(function, arguments, ty) => {
+                let result = function.apply(&self.eval_all(arguments)?, ty)?;
+                self.report(result)
+            }
             Expr::Subquery(subquery, row) => self.subquery(subquery, row),
             Expr::Sleep(seconds) => {
                 let time = Duration::try_from_secs_f64(self.eval(seconds)?.to_double());
@@ -73,6 +74,11 @@ impl Executor<'_> {
                 self.resources.store.sleep(time, self.resources.interrupt).map(|()| 0.into())
             }
         }
+    }
+
+    /// Returns a value after reporting the loss of data that came with it.
+    fn report(&mut self, (value, loss): (Value, Option<Error>)) -> Result<Value> {
+        loss.map_or(Ok(()), |it| self.warn(it)).map(|()| value)
     }
 
     pub(super) fn truth(&mut self, condition: &Expr) -> Result<Option<bool>> {

@@ -7,8 +7,8 @@ use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::datum::Value;
-use crate::error::Result;
-use crate::function::aggregate::Accumulator;
+use crate::error::{Result, error};
+use crate::function::aggregate::{Accumulator, Aggregate};
 use crate::plan::{AggregateCall, Expr, Plan, Slot};
 
 /// State of one aggregate in one group.
@@ -52,10 +52,27 @@ impl<'a> Executor<'a> {
         self.each(groups.into_values(), |executor, (row, states)| {
             executor.restore(kept, &row);
             for (AggregateCall { function, result, .. }, mut state) in calls.iter().zip(states) {
-                executor.slots[result.slot] = state.accumulator.result(function, &result.ty)?;
+                let mut value = state.accumulator.result(function, &result.ty)?;
+                if let Aggregate::Concat(_) = function {
+                    value = executor.cut_concatenation(value)?;
+                }
+                executor.slots[result.slot] = value;
             }
             consume(executor)
         })
+    }
+
+    /// Applies `group_concat_max_len`.
+    fn cut_concatenation(&mut self, value: Value) -> Result<Value> {
+        let limit = self.resources.concat_bytes_max;
+        let cut = match &value {
+            Value::Text(text, collation) if text.len() > limit => {
+                Value::Text(text[..text.floor_char_boundary(limit)].into(), *collation)
+            }
+            Value::Bytes(bytes) if bytes.len() > limit => Value::Bytes(bytes.slice(..limit)),
+            _ => return Ok(value),
+        };
+        self.warn(error!(Truncated, "A row was cut by GROUP_CONCAT()")).map(|()| cut)
     }
 
     fn accumulate(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Executor;
 use crate::catalog::{Column, Table};
-use crate::datum::Value;
+use crate::datum::{Type, Value};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Plan, TableRef, Target};
 use crate::store::rows::{Duplicate, Row, checked};
@@ -43,7 +43,7 @@ impl Executor<'_> {
         mut rows: Vec<Vec<Value>>,
     ) -> Result<Changes> {
         let (table, mut changes) = (&insert.new.table, Changes::default());
-        self.is_strict = !insert.target.ignore;
+        self.start_writing(insert.target.ignore);
         for (row, number) in rows.iter_mut().zip(1..) {
             for (value, column) in row
                 .iter_mut()
@@ -116,8 +116,13 @@ impl Executor<'_> {
         Ok(Changes { unchanged: changes.rows - changes.affected, ..changes })
     }
 
-    pub(crate) fn delete(&mut self, rows: &Plan, targets: &[TableRef]) -> Result<Changes> {
-        targets.iter().try_for_each(|it| self.will_write(&it.table, true))?;
+    pub(crate) fn delete(
+        &mut self,
+        rows: &Plan,
+        targets: &[TableRef],
+        ignore: bool,
+    ) -> Result<Changes> {
+        targets.iter().try_for_each(|it| self.will_write(&it.table, ignore))?;
         let (mut found, mut seen) = (Vec::new(), HashSet::new());
         self.for_each(rows, |executor| {
             for target in targets {
@@ -133,8 +138,12 @@ impl Executor<'_> {
         Ok(Changes { affected: found.len() as u64, ..Changes::default() })
     }
 
-    fn will_write(&mut self, table: &Arc<Table>, is_lenient: bool) -> Result<()> {
-        self.is_strict = !is_lenient;
+    fn start_writing(&mut self, ignore: bool) {
+        (self.is_strict, self.ignores) = (self.resources.mode.is_strict && !ignore, ignore);
+    }
+
+    fn will_write(&mut self, table: &Arc<Table>, ignore: bool) -> Result<()> {
+        self.start_writing(ignore);
         self.txn()?.will_read(table)?;
         if table.is_frozen {
             bail!(TableFrozen, "Table '{}' is read only while it is altered", table.name);
@@ -154,7 +163,7 @@ impl Executor<'_> {
     /// Fills in the `AUTO_INCREMENT` column where it is null or 0. Returns for each row whether it did.
     fn generate_ids(&mut self, table: &Table, rows: &mut [Vec<Value>]) -> Result<Vec<bool>> {
         let Some(at) = table.auto_increment() else { return Ok(vec![false; rows.len()]) };
-        let keeps_zero = self.resources.keeps_zero_ids;
+        let keeps_zero = self.resources.mode.keeps_zero_ids;
         let is_missing =
             |row: &Vec<Value>| row[at].is_null() || (row[at] == Value::Int(0) && !keeps_zero);
         let (generated, column) = (rows.iter().map(is_missing).collect(), &table.columns[at]);
@@ -176,7 +185,7 @@ impl Executor<'_> {
             changes.duplicates += 1;
             self.txn()?.lock(key.clone())?;
             if !insert.replace && target.assignments.is_empty() {
-                return self.warn(error).map(|()| false);
+                return self.reject(error).map(|()| false);
             }
             let stored = self.txn()?.get(&key)?;
             let stored = stored.ok_or_else(|| {
@@ -226,7 +235,7 @@ impl Executor<'_> {
             return Ok(false);
         }
         if let Some(duplicate) = self.txn()?.find_duplicate(table, Some(old), new)? {
-            return self.warn(duplicate.error).map(|()| false);
+            return self.reject(duplicate.error).map(|()| false);
         }
         if let Some(at) = table.auto_increment().filter(|at| old.values[*at] != new.values[*at]) {
             self.txn()?.allocate(
@@ -246,7 +255,7 @@ impl Executor<'_> {
             target.checks.iter().zip(&target.source.table.checks),
             |executor, (condition, check)| match executor.truth(condition)? {
                 Some(false) => executor
-                    .warn(error!(CheckViolated, "Check constraint '{}' is violated.", check.name))
+                    .reject(error!(CheckViolated, "Check constraint '{}' is violated.", check.name))
                     .map(|()| false),
                 _ => Ok(true),
             },
@@ -270,15 +279,18 @@ impl Executor<'_> {
             };
             let error =
                 Error { kind, message: format!("{problem} for column '{name}' at row {number}") };
-            if kind == Kind::InvalidJson {
+            // Where no value is near, MySQL stores a zero date or an empty enum. Neither exists here.
+            if converted.is_null() {
                 return Err(error);
             }
             self.warn(error)?;
         }
         if converted.is_null() && *is_not_null {
-            return self
-                .warn(error!(NotNull, "Column '{name}' cannot be null"))
-                .map(|()| ty.zero());
+            let error = error!(NotNull, "Column '{name}' cannot be null");
+            return match ty {
+                Type::Date | Type::DateTime(_) | Type::Timestamp(_) | Type::Enum(_) => Err(error),
+                _ => self.reject(error).map(|()| ty.zero()),
+            };
         }
         Ok(converted)
     }

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::math::bits;
 use super::{arithmetic, json, text};
-use crate::datum::{Type, Value};
+use crate::datum::{Context, Type, Value};
 use crate::error::Result;
 use crate::syntax::ast::Arithmetic;
 
@@ -68,6 +68,15 @@ impl Aggregate {
             "json_objectagg" => Aggregate::JsonObject,
             _ => return None,
         })
+    }
+
+    /// Returns the context in which it reads its argument.
+    pub(crate) fn context(&self) -> Context {
+        match self {
+            Aggregate::Sum | Aggregate::Average | Aggregate::Variance { .. } => Context::Real,
+            Aggregate::BitAnd | Aggregate::BitOr | Aggregate::BitXor => Context::Integer,
+            _ => Context::Any,
+        }
     }
 
     pub(crate) fn result_type(&self, argument: &Type) -> Type {

@@ -1,4 +1,4 @@
-//! Functions of dates and times. An invalid date results in null.
+//! Functions of dates and times. An invalid date results in null, and in a warning.
 
 use std::fmt::Write;
 
@@ -8,7 +8,7 @@ use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, Weekday};
 
 use super::Class::Strict;
 use super::text::check_size;
-use super::{Argument, Function, INT, Returns, TEXT, ok};
+use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Result};
@@ -103,8 +103,12 @@ pub(super) static ALL: &[Function] = &[
         let sign = if hours < 0 { -1 } else { 1 };
         ok(is_valid.then(|| duration(hours * HOUR + sign * (minutes * MINUTE + micros))))
     }),
-    Strict.of("addtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], it)))),
-    Strict.of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it)))),
+    Strict
+        .of("addtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], it))))
+        .warning_if(IS_NULL),
+    Strict
+        .of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it))))
+        .warning_if(IS_NULL),
     Strict.of("time_format", 2..=2, TEXT, |a| match a[0].to_time() {
         Some(micros @ 0..DAY) if !has_any(&a[1].to_text(), OF_DATES) => {
             format(&from_micros(micros).map(|it| Value::DateTime(it, 6)).into(), &a[1].to_text())
@@ -115,7 +119,9 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("dayname", 1..=1, TEXT, |a| format(&a[0], "%W")),
     Strict.of("monthname", 1..=1, TEXT, |a| format(&a[0], "%M")),
     Strict.of("date_format", 2..=2, TEXT, |a| format(&a[0], &a[1].to_text())),
-    Strict.of("str_to_date", 2..=2, PARSED, |a| parse(&a[0].to_text(), &a[1].to_text())),
+    Strict
+        .of("str_to_date", 2..=2, PARSED, |a| Ok(parse(&a[0].to_text(), &a[1].to_text())?.0))
+        .warning_if(|a, _| !matches!(parse(&a[0].to_text(), &a[1].to_text()), Ok((_, true)))),
     Strict.of("hour", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / HOUR))),
     Strict.of("minute", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / MINUTE % 60))),
     Strict.of("second", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / SECOND % 60))),
@@ -128,8 +134,10 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
         ok(from_micros(seconds(&a[0])).map(|it| Value::DateTime(it, 6)))
     }),
-    Strict.of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1))),
-    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, -1))),
+    Strict
+        .of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1)))
+        .warning_if(IS_NULL),
+    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, -1))).warning_if(IS_NULL),
     Strict.of("datediff", 2..=2, INT, |a| {
         ok(both(a).map(|(end, start)| (end.date() - start.date()).num_days()))
     }),
@@ -209,7 +217,8 @@ fn seconds(value: &Value) -> i64 {
 }
 
 fn duration(micros: i64) -> Value {
-    Value::Time(micros.clamp(-time::TIME_MAX, time::TIME_MAX), 6)
+    // The conversion of the result clamps it to the range of the type, and reports that.
+    Value::Time(micros.clamp(-2 * time::TIME_MAX, 2 * time::TIME_MAX), 6)
 }
 
 /// Returns the moment of a value, unless it is written as a time alone.
@@ -364,8 +373,8 @@ fn format(value: &Value, pattern: &str) -> Result<Value> {
     ok(text)
 }
 
-/// Parses a moment or a time of day. Text after the pattern is ignored, and missing parts of the time are zero.
-fn parse(mut text: &str, pattern: &str) -> Result<Value> {
+/// Parses a moment or a time of day. Missing parts of the time are zero. Also returns whether all of the text was valid.
+fn parse(mut text: &str, pattern: &str) -> Result<(Value, bool)> {
     let (mut parsed, mut micros) = (Parsed::new(), 0);
     for piece in pieces(pattern) {
         text = text.trim_start();
@@ -381,7 +390,7 @@ fn parse(mut text: &str, pattern: &str) -> Result<Value> {
         match parse_and_remainder(&mut parsed, text, StrftimeItems::new(&piece.to_strftime()?)) {
             Ok(rest) if piece == Piece::Specifier('D') => text = rest.get(2..).unwrap_or_default(),
             Ok(rest) => text = rest,
-            Err(_) => return ok(Value::Null),
+            Err(_) => return Ok((Value::Null, false)),
         }
     }
     let [half, hour, minute, second] =
@@ -389,9 +398,11 @@ fn parse(mut text: &str, pattern: &str) -> Result<Value> {
             .map(|it| i64::from(it.unwrap_or(0)));
     let time = (12 * half + hour) * HOUR + minute * MINUTE + second * SECOND + micros;
     let moment = || from_micros(to_micros(parsed.to_naive_date().ok()?.into()) + time);
-    match has_any(pattern, OF_DATES) {
-        _ if second > 59 => ok(Value::Null),
-        true => ok(moment().map(|it| Value::DateTime(it, 6))),
-        false => ok(duration(time)),
-    }
+    let value = match has_any(pattern, OF_DATES) {
+        _ if second > 59 => None,
+        true => moment().map(|it| Value::DateTime(it, 6)),
+        false => Some(duration(time)),
+    };
+    let is_valid = value.is_some() && text.trim().is_empty();
+    Ok((value.into(), is_valid))
 }

@@ -4,9 +4,9 @@ use bigdecimal::RoundingMode;
 use bigdecimal::num_bigint::BigInt;
 
 use super::Class::{Strict, Volatile};
-use super::{DOUBLE, Function, INT, Returns, TEXT, UNSIGNED, ok};
+use super::{DOUBLE, Function, INT, IS_NULL, Returns, TEXT, UNSIGNED, ok};
 use crate::datum::{Type, Value};
-use crate::error::Result;
+use crate::error::{Result, bail};
 
 const SIGNED: Returns = |a| match a[0].0.numeric() {
     Type::UNSIGNED if a[0].1.is_some() => Type::decimal(0),
@@ -39,19 +39,24 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("ceil ceiling", 1..=1, ROUNDED, |a| round(a, RoundingMode::Ceiling)),
     Strict.of("format", 2..=2, TEXT, |a| ok(with_commas(&a[0], a[1].to_i64().clamp(0, 30)))),
     Strict.of("conv", 3..=3, TEXT, |a| ok(convert(&a[0].to_text(), a[1].to_i64(), a[2].to_i64()))),
-    Strict.of("pow power", 2..=2, DOUBLE, |a| ok(a[0].to_double().powf(a[1].to_double()))),
+    Strict
+        .of("pow power", 2..=2, DOUBLE, |a| finite("pow", a[0].to_double().powf(a[1].to_double()))),
     Strict.of("sqrt", 1..=1, DOUBLE, |a| ok(a[0].to_double().sqrt())),
-    Strict.of("exp", 1..=1, DOUBLE, |a| ok(a[0].to_double().exp())),
-    Strict.of("log ln", 1..=2, DOUBLE, |a| match a {
-        [base, number] => ok(number.to_double().log(base.to_double())),
-        _ => ok(a[0].to_double().ln()),
-    }),
-    Strict.of("log2", 1..=1, DOUBLE, |a| ok(a[0].to_double().log2())),
-    Strict.of("log10", 1..=1, DOUBLE, |a| ok(a[0].to_double().log10())),
+    Strict.of("exp", 1..=1, DOUBLE, |a| finite("exp", a[0].to_double().exp())),
+    Strict
+        .of("log ln", 1..=2, DOUBLE, |a| match a {
+            [base, number] => {
+                ok((base.to_double() > 0.0).then(|| number.to_double().log(base.to_double())))
+            }
+            _ => ok(a[0].to_double().ln()),
+        })
+        .warning_if(IS_NULL),
+    Strict.of("log2", 1..=1, DOUBLE, |a| ok(a[0].to_double().log2())).warning_if(IS_NULL),
+    Strict.of("log10", 1..=1, DOUBLE, |a| ok(a[0].to_double().log10())).warning_if(IS_NULL),
     Strict.of("sin", 1..=1, DOUBLE, |a| ok(a[0].to_double().sin())),
     Strict.of("cos", 1..=1, DOUBLE, |a| ok(a[0].to_double().cos())),
     Strict.of("tan", 1..=1, DOUBLE, |a| ok(a[0].to_double().tan())),
-    Strict.of("cot", 1..=1, DOUBLE, |a| ok(a[0].to_double().tan().recip())),
+    Strict.of("cot", 1..=1, DOUBLE, |a| finite("cot", a[0].to_double().tan().recip())),
     Strict.of("asin", 1..=1, DOUBLE, |a| ok(a[0].to_double().asin())),
     Strict.of("acos", 1..=1, DOUBLE, |a| ok(a[0].to_double().acos())),
     Strict.of("atan atan2", 1..=2, DOUBLE, |a| {
@@ -72,6 +77,13 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("signed", 1..=1, INT, |a| ok(bits(&a[0]).cast_signed())),
     Strict.of("unsigned", 1..=1, UNSIGNED, |a| ok(bits(&a[0]))),
 ];
+
+fn finite(function: &str, result: f64) -> Result<Value> {
+    if !result.is_finite() {
+        bail!(Overflow, "DOUBLE value is out of range in '{function}'");
+    }
+    ok(result)
+}
 
 fn negate(value: &Value) -> Value {
     match value {

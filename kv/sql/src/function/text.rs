@@ -12,7 +12,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::math::bits;
-use super::{Function, INT, MANY, Returns, STRING, TEXT, ok};
+use super::{Function, INT, IS_NULL, MANY, Returns, STRING, TEXT, UNSIGNED, ok};
 use crate::datum::{Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail, error};
 
@@ -61,6 +61,13 @@ pub(super) static ALL: &[Function] = &[
     Characters.of("find_in_set", 2..=2, INT, |a| {
         let [word, set] = sort_keys(&a[0], &a[1]);
         ok(set.split_terminator(',').position(|it| it == word).map_or(0, |at| at + 1))
+    }),
+    // The number of a SET value, given all members of its type.
+    Strict.of("set_bits", 2..=2, UNSIGNED, |a| {
+        let (chosen, all) = (a[0].to_text(), a[1].to_text());
+        let bits =
+            all.split(',').zip(0..64).filter(|(word, _)| chosen.split(',').any(|it| it == *word));
+        ok(bits.fold(0_u64, |mask, (_, bit)| mask | 1 << bit))
     }),
     Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
     Characters.of("like", 2..=3, INT, |a| {
@@ -119,12 +126,14 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("from_base64", 1..=1, BYTES, |a| {
         ok(BASE64_STANDARD.decode(a[0].to_text().split_ascii_whitespace().collect::<String>()).ok())
     }),
-    Strict.of("inet_aton", 1..=1, INT, |a| {
-        ok(a[0].to_text().parse::<Ipv4Addr>().ok().map(u32::from))
-    }),
-    Strict.of("inet_ntoa", 1..=1, TEXT, |a| {
-        ok(u32::try_from(a[0].to_int()).ok().map(|it| Ipv4Addr::from(it).to_string()))
-    }),
+    Strict
+        .of("inet_aton", 1..=1, INT, |a| ok(a[0].to_text().parse::<Ipv4Addr>().ok().map(u32::from)))
+        .warning_if(IS_NULL),
+    Strict
+        .of("inet_ntoa", 1..=1, TEXT, |a| {
+            ok(u32::try_from(a[0].to_int()).ok().map(|it| Ipv4Addr::from(it).to_string()))
+        })
+        .warning_if(IS_NULL),
     Strict.of("ascii", 1..=1, INT, |a| ok(a[0].to_bytes().first().copied().unwrap_or(0))),
     Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", bits(&a[0])))),
     Strict.of("hex", 1..=1, TEXT, |a| {
@@ -134,16 +143,23 @@ pub(super) static ALL: &[Function] = &[
         check_size(2 * a[0].to_bytes().len())?;
         ok(hex::encode_upper(a[0].to_bytes()))
     }),
-    Strict.of("unhex", 1..=1, BYTES, |a| ok(hex::decode(a[0].to_bytes()).ok())),
+    Strict
+        .of("unhex", 1..=1, BYTES, |a| {
+            let digits = a[0].to_bytes();
+            ok(hex::decode([&b"0"[..digits.len() % 2], &digits].concat()).ok())
+        })
+        .warning_if(IS_NULL),
     Strict.of("md5", 1..=1, TEXT, hash::<Md5>),
     Strict.of("sha1 sha", 1..=1, TEXT, hash::<Sha1>),
-    Strict.of("sha2", 2..=2, TEXT, |a| match a[1].to_int() {
-        0 | 256 => hash::<Sha256>(a),
-        224 => hash::<Sha224>(a),
-        384 => hash::<Sha384>(a),
-        512 => hash::<Sha512>(a),
-        _ => ok(Value::Null),
-    }),
+    Strict
+        .of("sha2", 2..=2, TEXT, |a| match a[1].to_int() {
+            0 | 256 => hash::<Sha256>(a),
+            224 => hash::<Sha224>(a),
+            384 => hash::<Sha384>(a),
+            512 => hash::<Sha512>(a),
+            _ => ok(Value::Null),
+        })
+        .warning_if(IS_NULL),
     Volatile.of("uuid", 0..=0, TEXT, |_| {
         let hex = format!("{:032x}", rand::random::<u128>());
         ok(format!(

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{Query, Slot};
 use crate::catalog::Table;
-use crate::datum::{Type, Value};
+use crate::datum::{Context, Type, Value};
 use crate::function::Function;
 use crate::syntax::ast::{Arithmetic, Comparison};
 
@@ -40,6 +40,8 @@ pub(crate) enum Expr {
     /// Conditions and results in turn, and the result if no condition holds.
     Case(Vec<Expr>, Type),
     Cast(Box<Expr>, Type),
+    /// An implicit conversion of an operand.
+    Read(Box<Expr>, Context, Type),
     Call(&'static Function, Vec<Expr>, Type),
     /// A subquery, and the row with which [`Test::Any`] compares.
     Subquery(Rc<Subquery>, Vec<Expr>),
@@ -70,6 +72,7 @@ impl Expr {
             Expr::Arithmetic(.., ty)
             | Expr::Case(_, ty)
             | Expr::Cast(_, ty)
+            | Expr::Read(.., ty)
             | Expr::Call(.., ty) => ty.clone(),
             Expr::Subquery(subquery, _) if subquery.test == Test::Scalar => {
                 subquery.query.fields[0].ty.clone()
@@ -116,9 +119,10 @@ impl Expr {
             | Expr::Call(_, list, _)
             | Expr::Subquery(_, list) => list,
             Expr::Compare(_, pair) | Expr::Arithmetic(_, pair, _) => &pair[..],
-            Expr::In(operand, _) | Expr::Cast(operand, _) | Expr::Sleep(operand) => {
-                std::slice::from_ref(operand)
-            }
+            Expr::In(operand, _)
+            | Expr::Cast(operand, _)
+            | Expr::Read(operand, ..)
+            | Expr::Sleep(operand) => std::slice::from_ref(operand),
         }
     }
 
@@ -174,7 +178,9 @@ impl fmt::Display for Expr {
             }
             Expr::In(operand, values) => write!(f, "{operand} in ({} values)", values.len()),
             Expr::Case(..) => write!(f, "case({})", joined(", ")),
-            Expr::Cast(operand, ty) => write!(f, "cast({operand} as {ty})"),
+            Expr::Cast(operand, ty) | Expr::Read(operand, _, ty) => {
+                write!(f, "cast({operand} as {ty})")
+            }
             Expr::Call(function, ..) => write!(f, "{}({})", function.name(), joined(", ")),
             Expr::Subquery(..) => write!(f, "subquery({})", joined(", ")),
             Expr::Sleep(seconds) => write!(f, "sleep({seconds})"),

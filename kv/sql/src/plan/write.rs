@@ -8,7 +8,7 @@ pub(crate) enum Statement {
     Query(Query),
     Insert(Box<Insert>),
     Update { rows: Plan, targets: Vec<Target> },
-    Delete { rows: Plan, targets: Vec<TableRef> },
+    Delete { rows: Plan, targets: Vec<TableRef>, ignore: bool },
 }
 
 #[derive(Debug)]

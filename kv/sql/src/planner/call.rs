@@ -3,15 +3,15 @@
 use std::mem::replace;
 
 use super::Planner;
-use super::expression::{self, argument_count, as_json, as_number};
+use super::operand::{self, argument_count, as_json, as_number, comparable, compare, read};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
-use crate::datum::{Type, Value, time};
+use crate::datum::{Context, Type, Value, time};
 use crate::error::{Error, Result, bail, error};
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
-use crate::syntax::ast::{self, Arithmetic, Frame};
+use crate::syntax::ast::{self, Arithmetic, Comparison, Frame};
 
 impl Planner<'_> {
     pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
@@ -37,18 +37,16 @@ impl Planner<'_> {
         }
         let mut arguments = match name {
             "-" | "~" | "&" | "|" | "^" | "<<" | ">>" | "round" | "truncate" | "floor" | "ceil"
-            | "ceiling" => call
-                .arguments
-                .iter()
-                .map(|it| self.operand(it).map(as_number))
-                .collect::<Result<_>>()?,
+            | "ceiling" => {
+                call.arguments.iter().map(|it| self.operand(it)).collect::<Result<_>>()?
+            }
             _ => self.arguments(call)?,
         };
         if let Some(value) = self.session_function(name, &arguments) {
             return Ok(Expr::Constant(value));
         }
         match (name, &arguments[..]) {
-            ("sleep", [_]) => Ok(Expr::Sleep(Box::new(arguments.remove(0)))),
+            ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
             ("-", [operand])
                 if matches!(operand.ty(), Type::Decimal(..)) && operand.as_constant().is_none() =>
@@ -60,7 +58,33 @@ impl Planner<'_> {
                     ty,
                 ))
             }
-            _ => expression::call(name, arguments),
+            ("<=>", [left, right]) => {
+                operand::call(name, comparable(left.clone(), right.clone())?.into())
+            }
+            ("nullif", [value, other]) if !value.is_volatile() => {
+                let is_equal = compare(Comparison::Eq, self.copy(value)?, other.clone())?;
+                Ok(Expr::Case(
+                    vec![is_equal, Expr::Constant(Value::Null), value.clone()],
+                    value.ty(),
+                ))
+            }
+            ("field", _) if arguments.iter().any(|it| it.ty().is_number()) => operand::call(
+                name,
+                arguments.into_iter().map(|it| read(it, Context::Real)).collect(),
+            ),
+            (
+                "date_add" | "adddate" | "timestampadd" | "date_sub" | "subdate",
+                [_, amount, unit],
+            ) => {
+                let context = match unit.as_constant().map(Value::to_text).as_deref() {
+                    Some("second") => Context::Real,
+                    Some(unit) if !unit.contains('_') => Context::Integer,
+                    _ => Context::Any,
+                };
+                arguments[1] = read(amount.clone(), context);
+                operand::call(name, arguments)
+            }
+            _ => operand::call(name, arguments),
         }
     }
 
@@ -72,11 +96,10 @@ impl Planner<'_> {
         let has_json = arguments.iter().any(|it| it.ty() == Type::Json);
         let arguments = arguments.into_iter();
         match call.name.as_str() {
-            "<=>" if has_json => arguments.map(as_json).collect(),
             "least" | "greatest" if has_json => {
                 Ok(arguments.map(|it| it.cast(&Type::TEXT.unify(&Type::Json))).collect())
             }
-            "json_arrayagg" if call.arguments.len() == 1 => Ok(vec![expression::call(
+            "json_arrayagg" if call.arguments.len() == 1 => Ok(vec![operand::call(
                 "json_array",
                 arguments.map(as_json).collect::<Result<_>>()?,
             )?]),
@@ -119,24 +142,24 @@ impl Planner<'_> {
         );
         let arguments = match (&function, &call.arguments[..]) {
             (Aggregate::Sum | Aggregate::Average, [argument]) => {
-                vec![as_number(self.operand(argument)?)]
+                vec![self.number(argument)?]
             }
             (Aggregate::Concat(_), [_, _, ..]) => {
-                vec![expression::call("concat", self.exprs(&call.arguments)?)?]
+                vec![operand::call("concat", self.exprs(&call.arguments)?)?]
             }
             (Aggregate::JsonArray, [_]) => self.arguments(call)?,
             (Aggregate::JsonObject, [_, _]) => {
-                vec![expression::call("json_object", self.arguments(call)?)?]
+                vec![operand::call("json_object", self.arguments(call)?)?]
             }
             (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
-            (_, [argument]) => vec![self.expr(argument)?],
+            (_, [argument]) => vec![read(self.expr(argument)?, function.context())],
             _ => return Err(argument_count(&call.name)),
         };
-        let (order, read) = (self.sort_keys(&call.order)?, arguments[0].slots());
+        let (order, slots) = (self.sort_keys(&call.order)?, arguments[0].slots());
         let result = self.field(&call.name, function.result_type(&arguments[0].ty()));
         let scope = self.host(&call.name, &[Clause::Row])?;
-        if !read.is_empty() && !scope.fields.iter().any(|it| read.contains(&it.slot)) {
+        if !slots.is_empty() && !scope.fields.iter().any(|it| slots.contains(&it.slot)) {
             return Err(Error::unsupported("aggregates of an outer query within a subquery"));
         }
         scope.clause = clause;
@@ -157,7 +180,9 @@ impl Planner<'_> {
         aggregate: Option<Aggregate>,
     ) -> Result<Expr> {
         let window = complete(window, &self.host(&call.name, &[Clause::Output])?.named_windows)?;
-        let arguments = self.arguments(call)?;
+        let context = aggregate.as_ref().map_or(Context::Any, Aggregate::context);
+        let arguments: Vec<Expr> =
+            self.arguments(call)?.into_iter().map(|it| read(it, context)).collect();
         let argument = |at: usize| arguments.get(at).map_or(Type::Null, Expr::ty);
         let (ty, function) = match (call.name.as_str(), arguments.len(), aggregate) {
             (_, 1, Some(function)) if function != Aggregate::JsonObject => {
@@ -200,9 +225,10 @@ impl Planner<'_> {
     }
 }
 
-/// Returns the key that sorts by an expression. An enum is sorted in the order of its definition.
+/// Returns the key that sorts by an expression. An enum or a set is sorted in the order of its definition.
 pub(super) fn sort_key(expr: Expr, is_descending: bool) -> SortKey {
-    let expr = if matches!(expr.ty(), Type::Enum(_)) { as_number(expr) } else { expr };
+    let expr =
+        if matches!(expr.ty(), Type::Enum(_) | Type::Set(_)) { as_number(expr) } else { expr };
     SortKey { expr, is_descending }
 }
 

@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
-use crate::datum::{Type, Value};
+use super::operand::{as_json, as_number, call, comparable, compare, read, without_json};
+use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
-use crate::function::{Function, arithmetic};
-use crate::plan::{Expr, Subquery, Test};
+use crate::function::arithmetic;
+use crate::plan::{Expr, Operator, Query, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
 
 /// Maximum number of columns of rows that are compared by order.
@@ -33,6 +34,19 @@ impl Planner<'_> {
         exprs.iter().map(|it| self.expr(it)).collect()
     }
 
+    pub(super) fn condition(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        Ok(read(self.expr(expr)?, Context::Truth))
+    }
+
+    pub(super) fn conditions(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|it| self.condition(it)).collect()
+    }
+
+    /// Plans an operand that is read as a number.
+    pub(super) fn number(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        Ok(read(self.operand(expr)?, Context::Real))
+    }
+
     /// Plans an operand of arithmetic, which keeps the extra digits of a quotient.
     pub(super) fn operand(&mut self, expr: &ast::Expr) -> Result<Expr> {
         self.descend(|planner| planner.node(expr))
@@ -54,14 +68,14 @@ impl Planner<'_> {
                 bail!(Parse, "DEFAULT is allowed only as the whole value of a column")
             }
             ast::Expr::Row(_) => Err(operand_columns(1)),
-            ast::Expr::And(parts) => self.exprs(parts).map(Expr::And),
-            ast::Expr::Or(parts) => self.exprs(parts).map(Expr::Or),
+            ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
+            ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
             ast::Expr::Compare(comparison, pair) => {
                 let left = self.row(&pair[0])?;
                 self.compare_row(*comparison, &left, &pair[1])
             }
             ast::Expr::Arithmetic(operator, pair) => {
-                let pair = [as_number(self.operand(&pair[0])?), as_number(self.operand(&pair[1])?)];
+                let pair = [self.number(&pair[0])?, self.number(&pair[1])?];
                 let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
                 Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
             }
@@ -70,11 +84,9 @@ impl Planner<'_> {
             ast::Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise)
             }
-            ast::Expr::Cast(operand, Type::INT) => {
-                call("signed", vec![as_number(self.operand(operand)?)])
-            }
+            ast::Expr::Cast(operand, Type::INT) => call("signed", vec![self.operand(operand)?]),
             ast::Expr::Cast(operand, Type::UNSIGNED) => {
-                call("unsigned", vec![as_number(self.operand(operand)?)])
+                call("unsigned", vec![self.operand(operand)?])
             }
             ast::Expr::Cast(operand, Type::Json) => {
                 call("cast_as_json", vec![as_json(self.expr(operand)?)?])
@@ -171,7 +183,9 @@ impl Planner<'_> {
             .collect::<Result<_>>()?;
         let ty = operand[0].ty();
         let constant = |test: &Expr| match test {
-            Expr::Compare(_, pair) if ty != Type::Json && pair[1].ty().has_keys_of(&ty) => {
+            Expr::Compare(_, pair)
+                if ty != Type::Json && pair[0].ty() == ty && pair[1].ty().has_keys_of(&ty) =>
+            {
                 pair[1].as_constant().cloned()
             }
             _ => None,
@@ -199,7 +213,7 @@ impl Planner<'_> {
                     without_json(&mut [&mut operand[0], &mut value[0]]);
                     self.compare_rows(Comparison::Eq, &operand, &value)?
                 }
-                None => self.expr(condition)?,
+                None => self.condition(condition)?,
             };
             let result = self.expr(result)?;
             ty = ty.unify(&result.ty());
@@ -226,73 +240,26 @@ impl Planner<'_> {
         if test != Test::Exists && (query.fields.len() != columns || row.len() > columns) {
             return Err(operand_columns(columns));
         }
+        let (query, row) = if row.is_empty() { (query, row) } else { self.compared(query, row)? };
         Ok(Expr::Subquery(Rc::new(Subquery { query, test, outer }), row))
     }
-}
 
-/// Plans a call of a scalar function, or its result if that is known already.
-pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
-    let function = Function::named(name)
-        .ok_or_else(|| error!(DoesNotExist, "FUNCTION {name} does not exist"))?;
-    if !function.arity.contains(&arguments.len()) {
-        return Err(argument_count(name));
-    }
-    let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
-    let ty = (function.returns)(&known);
-    // Strings are left to the executor, since they may be large.
-    if !function.is_volatile()
-        && !ty.is_string()
-        && ty != Type::Json
-        && let Some(constants) = known.iter().map(|it| it.1.cloned()).collect::<Option<Vec<_>>>()
-        && let Ok(value) = function.apply(&constants, &ty)
-    {
-        return Ok(match value.truth().filter(|_| function.is_condition()) {
-            Some(truth) => Expr::Boolean(truth),
-            None => Expr::Constant(value).cast(&ty),
-        });
-    }
-    Ok(Expr::Call(function, arguments, ty))
-}
-
-fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
-    let adapt = |expr: Expr, other: Type| match other {
-        Type::Json => as_json(expr),
-        _ => Ok(if other.is_number() { as_number(expr) } else { expr }),
-    };
-    let types = (left.ty(), right.ty());
-    Ok(Expr::Compare(comparison, Box::new([adapt(left, types.1)?, adapt(right, types.0)?])))
-}
-
-/// Converts an operand that meets JSON: a condition becomes `true` or `false`.
-pub(super) fn as_json(expr: Expr) -> Result<Expr> {
-    if expr.is_condition() { call("json_boolean", vec![expr]) } else { Ok(expr) }
-}
-
-/// Converts the operands of `BETWEEN` and `CASE`, which MySQL compares as numbers or as text even if they are JSON.
-fn without_json(operands: &mut [&mut Expr]) {
-    let has_number = operands.iter().any(|it| it.ty().is_number());
-    let ty = if has_number { Type::Double } else { Type::TEXT.unify(&Type::Json) };
-    for operand in operands.iter_mut().filter(|it| it.ty() == Type::Json) {
-        **operand = operand.clone().cast(&ty);
-    }
-}
-
-/// Converts an operand for a numeric context: a hexadecimal literal is its number, and an enum its position.
-pub(super) fn as_number(expr: Expr) -> Expr {
-    match (expr.ty(), expr) {
-        (_, Expr::Constant(bytes @ Value::Bytes(_))) => Expr::Constant(Type::Bit(64).cast(bytes)),
-        (Type::Enum(words), expr) => {
-            let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
-            call("field", [expr].into_iter().chain(words).collect())
-                .and_then(|position| call("nullif", vec![position, Expr::Constant(0.into())]))
-                .expect("an enum has a word")
+    /// Converts a row, and the columns of the subquery with which it is compared.
+    fn compared(&mut self, mut query: Query, row: Vec<Expr>) -> Result<(Query, Vec<Expr>)> {
+        let (mut converted, mut computed) = (Vec::new(), Vec::new());
+        for (operand, field) in row.into_iter().zip(&mut query.fields) {
+            let [operand, column] = comparable(operand, Expr::Field(field.clone()))?;
+            if column.as_slot().is_none() {
+                *field = self.field(&field.name, column.ty());
+                computed.push((field.slot, column));
+            }
+            converted.push(operand);
         }
-        (_, other) => other,
+        if !computed.is_empty() {
+            query.plan = query.plan.then(Operator::Project(computed));
+        }
+        Ok((query, converted))
     }
-}
-
-pub(super) fn argument_count(function: &str) -> Error {
-    error!(ArgumentCount, "Incorrect parameter count in the call to native function '{function}'")
 }
 
 fn operand_columns(count: usize) -> Error {

@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use super::Planner;
 use super::access::Wanted;
-use super::expression::call;
 use super::join::Join;
+use super::operand::call;
 use super::query::{Slice, ordinal};
 use super::scope::{Clause, Scope};
 use crate::error::{Result, bail};
@@ -145,7 +145,7 @@ impl Planner<'_> {
         }
         self.enter(Clause::Having).grouped =
             clauses.group.iter().filter_map(Expr::as_slot).collect();
-        clauses.having = self.exprs(select.having.as_slice())?;
+        clauses.having = self.conditions(select.having.as_slice())?;
         // An alias may stand for what is computed only later.
         let scope = self.enter(Clause::Output);
         let reads =

@@ -5,6 +5,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::join::{Join, RELATIONS_MAX, Relation};
+use super::operand::compare;
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
@@ -24,14 +25,14 @@ impl Planner<'_> {
         self.queries += 1;
         let (mut join, fields) = from.map_or(Ok(Rows::default()), |it| self.source(it))?;
         if let Some(filter) = filter {
-            join.conditions.extend(self.conditions(filter, &fields)?);
+            join.conditions.extend(self.conjuncts(filter, &fields)?);
         }
         Ok((join, fields))
     }
 
-    fn conditions(&mut self, condition: &ast::Expr, fields: &[Rc<Field>]) -> Result<Vec<Expr>> {
+    fn conjuncts(&mut self, condition: &ast::Expr, fields: &[Rc<Field>]) -> Result<Vec<Expr>> {
         Ok(self
-            .within(Scope::of(fields.to_vec()), |planner| planner.expr(condition))?
+            .within(Scope::of(fields.to_vec()), |planner| planner.condition(condition))?
             .0
             .into_conjuncts())
     }
@@ -175,7 +176,7 @@ impl Planner<'_> {
             ast::JoinCondition::On(condition) => {
                 let fields =
                     if kind == ast::Join::Right { [inner, outer] } else { [outer, inner] }.concat();
-                (self.conditions(condition, &fields)?, fields)
+                (self.conjuncts(condition, &fields)?, fields)
             }
             ast::JoinCondition::Using(names) => using(names, outer, inner)?,
             ast::JoinCondition::Natural(keyword, end) => {
@@ -216,8 +217,7 @@ fn using(
                 .map(Expr::Field)
                 .ok_or_else(|| error!(UnknownColumn, "Unknown column '{name}' in 'from clause'"))
         };
-        conditions
-            .push(Expr::Compare(ast::Comparison::Eq, Box::new([column(&outer)?, column(&inner)?])));
+        conditions.push(compare(ast::Comparison::Eq, column(&outer)?, column(&inner)?)?);
     }
     let is_shared = |field: &Field| {
         !field.is_hidden && names.iter().any(|it| it.eq_ignore_ascii_case(&field.name))

@@ -4,11 +4,11 @@ use std::mem::take;
 use std::rc::Rc;
 
 use super::Planner;
-use super::expression::as_number;
+use super::operand::{as_number, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
 use crate::catalog::{Column, Name, Privilege};
-use crate::datum::{Type, Value};
+use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
 use crate::syntax::{self, ast};
@@ -27,7 +27,7 @@ impl Planner<'_> {
                     targets: self.assignments(assignments, &tables, fields, *ignore)?,
                 })
             }
-            ast::Data::Delete { rows, targets: names } => {
+            ast::Data::Delete { rows, targets: names, ignore } => {
                 let (rows, mut targets, _) = self.selection(rows)?;
                 targets.retain(|it| {
                     names.is_empty() || names.iter().any(|name| name.table == it.alias)
@@ -38,7 +38,7 @@ impl Planner<'_> {
                 targets
                     .iter()
                     .try_for_each(|it| self.require(Privilege::Delete, &it.table.name))?;
-                Ok(Statement::Delete { rows, targets })
+                Ok(Statement::Delete { rows, targets, ignore: *ignore })
             }
         }
     }
@@ -110,7 +110,7 @@ impl Planner<'_> {
         }
         for check in &source.table.checks {
             let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
-            checks.push(self.stored(&check.condition, table_fields(&own))?);
+            checks.push(read(self.stored(&check.condition, table_fields(&own))?, Context::Truth));
         }
         Ok(Target { source, assignments: Vec::new(), on_update, checks, ignore })
     }
@@ -141,7 +141,9 @@ impl Planner<'_> {
         match (value, &column.default) {
             (ast::Expr::Default, Some(text)) => self.stored(text, Vec::new()),
             (ast::Expr::Default, None)
-                if !column.is_not_null || column.is_auto_increment || ignore =>
+                if !column.is_not_null
+                    || column.is_auto_increment
+                    || (ignore && !matches!(column.ty, Type::Enum(_))) =>
             {
                 Ok(Expr::Constant(Value::Null))
             }

@@ -137,7 +137,8 @@ impl Session {
             interrupt: &self.process.interrupt,
             memory_max: self.instance.options.query_bytes_max,
             recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
-            keeps_zero_ids: self.variables.contains("sql_mode", "NO_AUTO_VALUE_ON_ZERO"),
+            concat_bytes_max: self.variables.number("group_concat_max_len").max(4) as usize,
+            mode: self.variables.mode(),
         }
     }
 
@@ -216,8 +217,8 @@ impl Session {
             Statement::Update { rows, targets } => {
                 outcome.changes = executor.update(rows, targets)?
             }
-            Statement::Delete { rows, targets } => {
-                outcome.changes = executor.delete(rows, targets)?
+            Statement::Delete { rows, targets, ignore } => {
+                outcome.changes = executor.delete(rows, targets, *ignore)?
             }
         }
         Ok(Outcome { warnings: executor.warnings, ..outcome })

@@ -4,15 +4,12 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::datum::{PACKET_BYTES_MAX, Value};
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Result, bail, error};
+use crate::mode::{self, SqlMode};
 use crate::store::Isolation;
 
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));
-
-/// Modes that would change how statements are parsed.
-const UNSUPPORTED_MODES: [&str; 4] =
-    ["ANSI", "NO_BACKSLASH_ESCAPES", "PIPES_AS_CONCAT", "HIGH_NOT_PRECEDENCE"];
 
 const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "NULL"];
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
@@ -46,10 +43,8 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("foreign_key_checks", Switch(true)),
     ("wait_timeout", Number(28_800)),
     ("net_write_timeout", Number(60)),
-    (
-        "sql_mode",
-        Text("STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO"),
-    ),
+    ("sql_mode", Text(mode::DEFAULT)),
+    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
     // Clients read or set the others, which change nothing.
     ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
     ("character_set_client", OneOf(CHARSETS)),
@@ -57,7 +52,6 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("character_set_results", OneOf(CHARSETS)),
     ("collation_connection", Text(COLLATION)),
     ("default_storage_engine", Text("InnoDB")),
-    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
     ("interactive_timeout", Number(28_800)),
     ("net_read_timeout", Number(30)),
     ("sql_notes", Switch(true)),
@@ -145,6 +139,10 @@ impl Variables {
         self.0.get(name).is_some_and(|it| it.to_text().contains(word))
     }
 
+    pub(super) fn mode(&self) -> SqlMode {
+        SqlMode::new(&self.0.get("sql_mode").map_or(mode::DEFAULT.into(), Value::to_text))
+    }
+
     pub(super) fn lock_wait(&self) -> Duration {
         self.seconds("innodb_lock_wait_timeout")
     }
@@ -206,10 +204,7 @@ impl Domain {
                 .map(|it| (*it).into())
                 .ok_or_else(|| invalid(&words.join(", "))),
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
-            Text(_) if UNSUPPORTED_MODES.iter().any(|it| text.contains(it)) => {
-                Err(Error::unsupported(&format!("the sql_mode '{text}'")))
-            }
-            Text(_) => Ok(text.into()),
+            Text(_) => mode::normalize(&text).map(Value::from),
             FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),
             FixedNumber(_) | FixedText(_) => {
                 bail!(ReadOnlyVariable, "Variable '{name}' is a read only variable")

@@ -48,6 +48,7 @@ pub(crate) enum Data {
     Delete {
         rows: Selection,
         targets: Vec<TableName>,
+        ignore: bool,
     },
 }
 

@@ -130,8 +130,7 @@ impl Parser<'_> {
     }
 
     fn delete(&mut self) -> Result<Data> {
-        // Without foreign keys, a delete has no error to ignore.
-        self.modifiers();
+        let ignore = self.modifiers();
         let mut targets =
             if self.is_at("FROM") { Vec::new() } else { self.list(Self::table_name)? };
         let mut from = self.after("FROM", Self::sources)?;
@@ -144,7 +143,7 @@ impl Parser<'_> {
         if targets.is_empty() && !matches!(from, Source::Table { .. }) {
             return Err(self.error());
         }
-        Ok(Data::Delete { rows: self.selection(from)?, targets })
+        Ok(Data::Delete { rows: self.selection(from)?, targets, ignore })
     }
 
     fn assignment(&mut self) -> Result<Assignment> {

@@ -57,10 +57,10 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
             COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ")
         ),
         2 => format!(
-            "UPDATE $ x SET {name} = {} WHERE {filter} ORDER BY id LIMIT 2",
+            "UPDATE IGNORE $ x SET {name} = {} WHERE {filter} ORDER BY id LIMIT 2",
             pick(rng, &[stored])
         ),
-        3 => format!("DELETE FROM $ x WHERE {filter} ORDER BY id {direction} LIMIT 3"),
+        3 => format!("DELETE IGNORE FROM $ x WHERE {filter} ORDER BY id {direction} LIMIT 3"),
         4 => pick(rng, &[&["BEGIN", "ROLLBACK"]]).to_owned(),
         5 | 6 => format!(
             "SELECT x.id, y.id FROM $ x LEFT JOIN $ y ON x.{name} = y.{other} WHERE {filter} ORDER BY 1, 2"

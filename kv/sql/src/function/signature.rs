@@ -1,0 +1,34 @@
+//! The contexts in which functions read their arguments.
+
+use crate::datum::Context::{self, Any, Integer, Moment, Real, Time, Truth};
+
+/// Returns the context of an argument of a function, which is given by its first name.
+pub(super) fn context(function: &str, position: usize) -> Context {
+    // The last context also applies to all further arguments.
+    let contexts: &[Context] = match function {
+        "not" | "xor" | "istrue" | "isfalse" => &[Truth],
+        "-" | "abs" | "sign" | "floor" | "ceil" | "pow" | "sqrt" | "exp" | "log" | "log2"
+        | "log10" | "sin" | "cos" | "tan" | "cot" | "asin" | "acos" | "atan" | "radians"
+        | "degrees" | "sec_to_time" | "from_unixtime" => &[Real],
+        "round" | "truncate" | "format" => &[Real, Integer],
+        "~" | "&" | "|" | "^" | "<<" | ">>" | "bit_count" | "signed" | "unsigned" | "space"
+        | "char" | "inet_ntoa" | "from_days" | "makedate" => &[Integer],
+        "conv" | "left" | "right" | "substring" | "repeat" | "sha2" => &[Any, Integer],
+        "substring_index" | "locate" => &[Any, Any, Integer],
+        "lpad" | "rpad" => &[Any, Integer, Any],
+        "insert" => &[Any, Integer, Integer, Any],
+        "elt" => &[Integer, Any],
+        "maketime" => &[Integer, Integer, Real],
+        "date" | "timestamp" | "year" | "quarter" | "month" | "day" | "dayofyear" | "dayofweek"
+        | "weekday" | "weekofyear" | "to_days" | "last_day" | "year_month" | "dayname"
+        | "monthname" | "unix_timestamp" | "datediff" => &[Moment],
+        "week" | "yearweek" => &[Moment, Integer],
+        "date_format" | "date_add" | "date_sub" | "convert_tz" => &[Moment, Any],
+        "timestampdiff" => &[Moment, Moment, Any],
+        "time" | "hour" | "minute" | "second" | "microsecond" | "time_to_sec" => &[Time],
+        "time_format" => &[Time, Any],
+        "addtime" | "subtime" => &[Any, Time],
+        _ => &[Any],
+    };
+    contexts[position.min(contexts.len() - 1)]
+}

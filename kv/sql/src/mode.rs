@@ -1,0 +1,79 @@
+//! The variable `sql_mode`, and the behaviour that it selects: [`SqlMode`].
+
+use crate::error::{Error, Result, bail};
+
+/// Value in a new session.
+pub(crate) const DEFAULT: &str =
+    "STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO";
+
+/// The modes that can be set, in MySQL's order. Those that [`SqlMode`] does not read are always in effect, or
+/// concern only statements and values that are refused.
+const SUPPORTED: [&str; 11] = [
+    "IGNORE_SPACE",
+    "ONLY_FULL_GROUP_BY",
+    "NO_DIR_IN_CREATE",
+    "NO_AUTO_VALUE_ON_ZERO",
+    "STRICT_TRANS_TABLES",
+    "STRICT_ALL_TABLES",
+    "NO_ZERO_IN_DATE",
+    "NO_ZERO_DATE",
+    "ERROR_FOR_DIVISION_BY_ZERO",
+    "TRADITIONAL",
+    "NO_ENGINE_SUBSTITUTION",
+];
+
+/// Position in [`SUPPORTED`] from which on `TRADITIONAL` implies all modes.
+const TRADITIONAL_START: usize = 4;
+
+const UNSUPPORTED: [&str; 10] = [
+    "ALLOW_INVALID_DATES",
+    "ANSI",
+    "ANSI_QUOTES",
+    "HIGH_NOT_PRECEDENCE",
+    "NO_BACKSLASH_ESCAPES",
+    "NO_UNSIGNED_SUBTRACTION",
+    "PAD_CHAR_TO_FULL_LENGTH",
+    "PIPES_AS_CONCAT",
+    "REAL_AS_FLOAT",
+    "TIME_TRUNCATE_FRACTIONAL",
+];
+
+/// The modes that change what a statement does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SqlMode {
+    /// Whether a write that loses data fails.
+    pub(crate) is_strict: bool,
+    /// Whether a division by zero counts as a loss of data.
+    pub(crate) reports_division_by_zero: bool,
+    /// Whether 0 is stored in an `AUTO_INCREMENT` column as it is.
+    pub(crate) keeps_zero_ids: bool,
+}
+
+impl SqlMode {
+    /// Reads a value that [`normalize`] has returned.
+    pub(crate) fn new(modes: &str) -> SqlMode {
+        SqlMode {
+            is_strict: modes.contains("STRICT_"),
+            reports_division_by_zero: modes.contains("ERROR_FOR_DIVISION_BY_ZERO"),
+            keeps_zero_ids: modes.contains("NO_AUTO_VALUE_ON_ZERO"),
+        }
+    }
+}
+
+/// Checks a list of modes in upper case, and returns it as MySQL shows it.
+pub(crate) fn normalize(modes: &str) -> Result<String> {
+    let named: Vec<&str> = modes.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+    match named.iter().find(|it| !SUPPORTED.contains(it)) {
+        Some(mode) if UNSUPPORTED.contains(mode) => {
+            return Err(Error::unsupported(&format!("the sql_mode '{mode}'")));
+        }
+        Some(mode) => {
+            bail!(InvalidSetting, "Variable 'sql_mode' can't be set to the value of '{mode:.64}'")
+        }
+        None => {}
+    }
+    let implied =
+        if named.contains(&"TRADITIONAL") { &SUPPORTED[TRADITIONAL_START..] } else { &[] };
+    let set = SUPPORTED.into_iter().filter(|it| named.contains(it) || implied.contains(it));
+    Ok(set.collect::<Vec<_>>().join(","))
+}

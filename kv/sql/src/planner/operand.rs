@@ -1,0 +1,122 @@
+//! Implicit conversions. Operands are converted when they are planned, so the executor sees matching types, and each
+//! conversion that can lose data is a node that reports it.
+
+use crate::datum::{Context, Type, Value};
+use crate::error::{Error, Result, error};
+use crate::function::Function;
+use crate::plan::Expr;
+use crate::syntax::ast::Comparison;
+
+/// Plans a call of a scalar function, or its result if that is known already.
+pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    let function = Function::named(name)
+        .ok_or_else(|| error!(DoesNotExist, "FUNCTION {name} does not exist"))?;
+    if !function.arity.contains(&arguments.len()) {
+        return Err(argument_count(name));
+    }
+    let context = |at| function.context(at);
+    let numbered = arguments.into_iter().enumerate();
+    let arguments: Vec<Expr> = numbered
+        .map(|(at, it)| if context(at).is_numeric() { as_number(it) } else { it })
+        .collect();
+    // The notation of a constant decides whether it is a date, and how many digits its seconds have.
+    let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
+    let ty = (function.returns)(&known);
+    let arguments: Vec<Expr> =
+        arguments.into_iter().enumerate().map(|(at, it)| read(it, context(at))).collect();
+    // Strings are left to the executor, since they may be large.
+    if !function.is_volatile()
+        && !ty.is_string()
+        && ty != Type::Json
+        && let Some(constants) =
+            arguments.iter().map(|it| it.as_constant().cloned()).collect::<Option<Vec<_>>>()
+        && let Ok((value, None)) = function.apply(&constants, &ty)
+    {
+        return Ok(match value.truth().filter(|_| function.is_condition()) {
+            Some(truth) => Expr::Boolean(truth),
+            None => Expr::Constant(value).cast(&ty),
+        });
+    }
+    Ok(Expr::Call(function, arguments, ty))
+}
+
+/// Converts an operand for a context. A constant is converted at once, unless that has a loss to report.
+pub(super) fn read(expr: Expr, context: Context) -> Expr {
+    let expr = if context.is_numeric() { as_number(expr) } else { expr };
+    let Some(ty) = context.target(&expr.ty()) else { return expr };
+    match expr.as_constant().map(|it| context.read(it.clone())) {
+        Some((value, None)) => Expr::Constant(value),
+        _ => Expr::Read(Box::new(expr), context, ty),
+    }
+}
+
+pub(super) fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
+    Ok(Expr::Compare(comparison, Box::new(comparable(left, right)?)))
+}
+
+/// Converts two operands to the types in which they are compared.
+pub(super) fn comparable(left: Expr, right: Expr) -> Result<[Expr; 2]> {
+    Ok([adapt(left.clone(), &right)?, adapt(right, &left)?])
+}
+
+/// Converts an operand that is compared with another one.
+fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
+    let (own, ty) = (expr.ty(), other.ty());
+    Ok(match expr.as_constant() {
+        _ if ty == Type::Json => as_json(expr)?,
+        // A double could not tell large integers apart, and drivers often send ids as text.
+        Some(text @ Value::Text(..))
+            if ty.is_number() && ty.widened() != Type::Double && other.as_constant().is_none() =>
+        {
+            match Type::decimal(text.to_decimal().fractional_digit_count()).convert(text.clone()) {
+                (exact, None)
+                    if ty.is_integer()
+                        && Type::of(&exact).scale() == 0
+                        && exact.to_int().unsigned_abs() < 1 << 63 =>
+                {
+                    Expr::Constant(Value::Int(exact.to_int()))
+                }
+                (exact, None) => Expr::Constant(exact),
+                _ => read(expr, Context::Real),
+            }
+        }
+        _ if ty.is_number() && own.is_string() => read(expr, Context::Real),
+        _ => expr,
+    })
+}
+
+/// Converts an operand that meets JSON: a condition becomes `true` or `false`.
+pub(super) fn as_json(expr: Expr) -> Result<Expr> {
+    if expr.is_condition() { call("json_boolean", vec![expr]) } else { Ok(expr) }
+}
+
+/// Converts the operands of `BETWEEN` and `CASE`, which MySQL compares as numbers or as text even if they are JSON.
+pub(super) fn without_json(operands: &mut [&mut Expr]) {
+    let has_number = operands.iter().any(|it| it.ty().is_number());
+    let ty = if has_number { Type::Double } else { Type::TEXT.unify(&Type::Json) };
+    for operand in operands.iter_mut().filter(|it| it.ty() == Type::Json) {
+        **operand = operand.clone().cast(&ty);
+    }
+}
+
+/// Converts the strings that have a number of their own: a hexadecimal literal, an enum, and a set.
+pub(super) fn as_number(expr: Expr) -> Expr {
+    match (expr.ty(), expr) {
+        (_, Expr::Constant(bytes @ Value::Bytes(_))) => Expr::Constant(Type::Bit(64).cast(bytes)),
+        (Type::Enum(words), expr) => {
+            let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
+            call("field", [expr].into_iter().chain(words).collect())
+                .and_then(|position| call("nullif", vec![position, Expr::Constant(0.into())]))
+                .expect("an enum has a word")
+        }
+        (Type::Set(words), expr) => {
+            call("set_bits", vec![expr, Expr::Constant(words.join(",").into())])
+                .expect("it takes two arguments")
+        }
+        (_, other) => other,
+    }
+}
+
+pub(super) fn argument_count(function: &str) -> Error {
+    error!(ArgumentCount, "Incorrect parameter count in the call to native function '{function}'")
+}
