@@ -2,6 +2,7 @@
 
 mod collation;
 pub(crate) mod json;
+pub(crate) mod notation;
 pub(crate) mod number;
 mod primitive;
 pub(crate) mod time;
@@ -22,6 +23,7 @@ use chrono::{NaiveDate, NaiveDateTime};
 pub(crate) use collation::Collation;
 pub(crate) use context::{Context, truncated};
 use json::{Document, Json};
+use notation::Reading;
 pub(crate) use primitive::from_primitives;
 pub use types::Length;
 pub(crate) use types::Type;
@@ -151,23 +153,46 @@ impl Value {
 
     /// Returns the value as a moment; `None` if it is not a valid one.
     pub(crate) fn to_datetime(&self) -> Option<NaiveDateTime> {
-        match self {
-            Value::Date(date) => Some((*date).into()),
-            Value::DateTime(moment, _) => Some(*moment),
-            Value::Time(..) => None,
-            Value::Json(document) => document.to_scalar().to_datetime(),
-            other => time::parse_datetime(&other.to_text()),
-        }
+        self.read_datetime().map(|it| it.value)
     }
 
     /// Returns the value as a duration or a time of day, in microseconds.
     pub(crate) fn to_time(&self) -> Option<i64> {
+        self.read_time().map(|it| it.value)
+    }
+
+    pub(crate) fn read_datetime(&self) -> Option<Reading<NaiveDateTime>> {
+        let exact = |value, has_time, digits| {
+            Some(Reading { value, has_time, digits, is_truncated: false })
+        };
         match self {
-            Value::Time(micros, _) => Some(*micros),
-            Value::Json(document) => document.to_scalar().to_time(),
-            other => {
-                time::parse_time(&other.to_text()).or_else(|| other.to_datetime().map(time::of_day))
+            Value::Date(date) => exact((*date).into(), false, 0),
+            Value::DateTime(moment, digits) => exact(*moment, true, *digits),
+            Value::Null | Value::Time(..) => None,
+            Value::Json(document) => document.to_scalar().read_datetime(),
+            Value::Text(..) | Value::Bytes(_) => notation::datetime(&self.to_text()),
+            number => notation::datetime_of_number(&number.to_text()),
+        }
+    }
+
+    pub(crate) fn read_time(&self) -> Option<Reading<i64>> {
+        match self {
+            Value::Time(value, digits) => Some(Reading {
+                value: *value,
+                has_time: true,
+                digits: *digits,
+                is_truncated: false,
+            }),
+            Value::Json(document) => document.to_scalar().read_time(),
+            Value::Text(..) | Value::Bytes(_) => notation::time(&self.to_text()),
+            number if number.is_number() && number.to_double().abs() < 1e10 => {
+                notation::time(&number.to_decimal().to_plain_string())
+                    .filter(|it| it.value.abs() < time::TIME_MAX + time::SECOND)
             }
+            other => other
+                .read_datetime()
+                .filter(|it| it.has_time || !other.is_number())
+                .map(|it| it.map(time::of_day)),
         }
     }
 
@@ -190,6 +215,12 @@ impl Value {
             }
             (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
             (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
+            (Date(_) | DateTime(..) | Time(..), number)
+            | (number, Date(_) | DateTime(..) | Time(..))
+                if number.is_number() =>
+            {
+                self.to_decimal().cmp(&other.to_decimal())
+            }
             (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
                 self.to_datetime()?.cmp(&other.to_datetime()?)
             }

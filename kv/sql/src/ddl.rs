@@ -18,7 +18,7 @@ use std::sync::Arc;
 use crate::catalog::{
     self, Catalog, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table, View,
 };
-use crate::datum::Collation;
+use crate::datum::{Collation, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::executor::{Executor, Resources};
 use crate::planner::{Environment, Planner};
@@ -183,7 +183,8 @@ impl Ddl<'_> {
             .map(|it| it.slots().iter().map(|slot| slot - old.first).collect())
             .collect();
         let mut draft = Draft::new(&old.table, &checked, changes)?;
-        for column in &mut draft.table.columns {
+        // A column that stays as it is was checked by the rules of its time.
+        for column in draft.table.columns.iter_mut().filter(|it| !old.table.columns.contains(it)) {
             let initial = match &column.default {
                 Some(text) => {
                     let default = planner.stored(text, Vec::new())?;
@@ -193,6 +194,11 @@ impl Ddl<'_> {
                         (value, None) if !(value.is_null() && column.is_not_null) => value,
                         _ => bail!(InvalidDefault, "Invalid default value for '{}'", column.name),
                     }
+                }
+                // Existing rows would need a zero date, so copying them fails.
+                None if column.is_not_null && column.ty.is_moment() => {
+                    draft.needs_rebuild |= column.id > last_id;
+                    Value::Null
                 }
                 None => (column.is_not_null && !column.is_auto_increment)
                     .then(|| column.ty.zero())

@@ -16,6 +16,10 @@ pub(crate) enum Context {
     Moment,
     /// A duration or a time of day.
     Time,
+    /// A string that is compared with a date. An invalid one is less than any date.
+    ComparedMoment,
+    /// A number that is compared with a date or a time, but is not a valid one. It stays a number.
+    MisplacedNumber,
 }
 
 impl Context {
@@ -29,7 +33,10 @@ impl Context {
         match self {
             Context::Truth | Context::Real if is_parsed => Some(Type::Double),
             Context::Integer if is_parsed => Some(Type::decimal(0)),
-            Context::Moment if is_parsed || operand.is_number() => Some(Type::DateTime(6)),
+            Context::MisplacedNumber => Some(operand.clone()),
+            Context::Moment | Context::ComparedMoment if is_parsed || operand.is_number() => {
+                Some(Type::DateTime(6))
+            }
             Context::Time if is_parsed || operand.is_number() => Some(Type::Time(6)),
             _ => None,
         }
@@ -49,7 +56,13 @@ impl Context {
                 ("INTEGER", Value::Int(int), !is_exact)
             }
             (Context::Integer, _) => return (Value::Int(value.to_int()), None),
-            (Context::Moment, _) => {
+            (Context::MisplacedNumber, _) => {
+                ("date or time", value.clone(), value.to_double() != 0.0)
+            }
+            (Context::ComparedMoment, _) if value.to_datetime().is_none() => {
+                ("datetime", Type::DateTime(6).cast("0000-01-01".into()), true)
+            }
+            (Context::Moment | Context::ComparedMoment, _) => {
                 let (moment, loss) = Type::DateTime(6).convert(value.clone());
                 ("datetime", moment, loss.is_some())
             }

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use bigdecimal::{BigDecimal, RoundingMode, Signed};
+use chrono::Datelike;
 
 use super::json::Json;
-use super::{Collation, Length, Type, Value, number, time};
+use super::{Collation, Length, Type, Value, notation, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
@@ -38,27 +39,12 @@ impl Type {
                     loss.map(|it| if it == Kind::Truncated { Kind::InvalidValue } else { it }),
                 )
             }
-            Type::Date => {
-                or_fail(value.to_datetime().map(|it| Value::Date(it.date())), Kind::InvalidTime)
-            }
-            Type::DateTime(digits) | Type::Timestamp(digits) => {
-                let micros =
-                    value.to_datetime().map(|it| time::round(time::to_micros(it), *digits));
-                or_fail(
-                    micros.and_then(time::from_micros).map(|it| Value::DateTime(it, *digits)),
-                    Kind::InvalidTime,
-                )
-            }
-            Type::Time(digits) => match value.to_time().map(|it| time::round(it, *digits)) {
-                Some(micros) => {
-                    let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
-                    (
-                        Value::Time(nearest, *digits),
-                        (nearest != micros).then_some(Kind::InvalidTime),
-                    )
+            Type::Date | Type::DateTime(_) | Type::Timestamp(_) | Type::Time(_) => {
+                match self.to_temporal(&value) {
+                    Some((nearest, is_lossy)) => (nearest, is_lossy.then_some(Kind::InvalidTime)),
+                    None => (Value::Null, Some(Kind::InvalidTime)),
                 }
-                None => (Value::Null, Some(Kind::InvalidTime)),
-            },
+            }
             _ => self.to_number(&value),
         }
     }
@@ -74,6 +60,24 @@ impl Type {
         })
     }
 
+    /// Returns the nearest date or time, and whether more than fractional digits were lost.
+    fn to_temporal(&self, value: &Value) -> Option<(Value, bool)> {
+        let digits = self.scale();
+        if let Type::Time(_) = self {
+            let read = value.read_time()?;
+            let micros = read.value.signum() * time::round(read.value.abs(), digits);
+            let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
+            return Some((Value::Time(nearest, digits), read.is_truncated || nearest != micros));
+        }
+        let read = value.read_datetime()?;
+        if *self == Type::Date {
+            return Some((Value::Date(read.value.date()), read.is_truncated));
+        }
+        let micros = time::round(time::to_micros(read.value), digits);
+        let fits = matches!(self, Type::DateTime(_)) || time::TIMESTAMPS.contains(&micros);
+        Some((Value::DateTime(time::from_micros(micros)?, digits), read.is_truncated || !fits))
+    }
+
     fn to_number(&self, value: &Value) -> Converted {
         let is_string = value.is_string();
         if is_string && matches!(self, Type::Bit(_)) {
@@ -83,10 +87,14 @@ impl Type {
                 .fold(0_i128, |int, byte| int.saturating_mul(256) | i128::from(*byte));
             return self.to_number(&Value::Int(int));
         }
+        if let (Type::Year, Value::Date(_) | Value::DateTime(..)) = (self, value) {
+            return self.to_number(&value.to_datetime().map(|it| it.year()).into());
+        }
         let (nearest, fits) = match (self, self.range()) {
             (Type::Year, _) => match value.to_int() {
-                year @ 1..70 => (Value::Int(year + 2000), true),
-                year @ 70..100 => (Value::Int(year + 1900), true),
+                // Only the number 0 and the string '0000' are the year 0.
+                0 if is_string && value.to_text().len() != 4 => (Value::Int(2000), true),
+                year @ 1..100 => (notation::full_year(year as i64).into(), true),
                 year @ 1901..=2155 => (Value::Int(year), true),
                 year => (Value::Int(0), year == 0),
             },

@@ -1,8 +1,9 @@
-//! Dates and times in MySQL's notations. Durations are in microseconds.
+//! Arithmetic and printing of dates and times. Durations are in microseconds.
 
 use std::fmt;
+use std::ops::Range;
 
-use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
+use chrono::{DateTime, Datelike, NaiveDateTime};
 
 pub(crate) const SECOND: i64 = 1_000_000;
 pub(crate) const MINUTE: i64 = 60 * SECOND;
@@ -11,6 +12,9 @@ pub(crate) const DAY: i64 = 24 * HOUR;
 
 /// The greatest `TIME`: 838:59:59.
 pub(crate) const TIME_MAX: i64 = 839 * HOUR - SECOND;
+
+/// The values of `TIMESTAMP`, in microseconds since 1970.
+pub(super) const TIMESTAMPS: Range<i64> = SECOND..(1 << 31) * SECOND;
 
 /// Returns the microseconds since 1970.
 pub(crate) fn to_micros(moment: NaiveDateTime) -> i64 {
@@ -36,52 +40,6 @@ pub(crate) fn resolution(digits: u8) -> i64 {
 pub(super) fn round(micros: i64, digits: u8) -> i64 {
     let step = resolution(digits);
     (micros + step / 2).div_euclid(step) * step
-}
-
-/// Parses `YYYY-MM-DD[ hh:mm[:ss[.ffffff]][+hh:mm]]` or `YYYYMMDD[hhmmss]`.
-pub(super) fn parse_datetime(text: &str) -> Option<NaiveDateTime> {
-    let text = text.trim().trim_end_matches('Z');
-    let (date, time) = match text.bytes().take_while(u8::is_ascii_digit).count() {
-        8 | 14 => (vec![&text[..4], &text[4..6], &text[6..8]], &text[8..]),
-        _ => {
-            let (date, time) = text.split_once([' ', 'T']).unwrap_or((text, ""));
-            (date.splitn(3, ['-', '/', '.']).collect(), time)
-        }
-    };
-    let [year, month, day] = date[..] else { return None };
-    let year = match (year.len(), year.parse::<i32>().ok()?) {
-        (2, year @ ..70) => year + 2000,
-        (2, year) => year + 1900,
-        (_, year) => year,
-    };
-    let date = NaiveDate::from_ymd_opt(year, month.parse().ok()?, day.parse().ok()?)?;
-    let (time, offset) = time.split_at(time.find(['+', '-']).unwrap_or(time.len()));
-    let parse = |text: &str| {
-        if text.is_empty() { Some(0) } else { parse_time(text).filter(|it| it.abs() < DAY) }
-    };
-    from_micros(to_micros(date.into()) + parse(time)? - parse(offset)?)
-}
-
-/// Parses `[-][D ]hh:mm[:ss][.ffffff]` or `[-]hhmmss[.ffffff]`.
-pub(super) fn parse_time(text: &str) -> Option<i64> {
-    let number = |text: &str| text.parse::<u32>().ok().filter(|it| *it < 10_000_000).map(i64::from);
-    let text = text.trim();
-    let (sign, text) = text.strip_prefix('-').map_or((1, text), |rest| (-1, rest));
-    let (days, text) = text.split_once(' ').unwrap_or(("0", text));
-    let (text, fraction) = text.split_once('.').unwrap_or((text, ""));
-    let (hours, minutes, seconds) =
-        match text.splitn(3, ':').map(number).collect::<Option<Vec<_>>>()?[..] {
-            [packed] => (packed / 10_000, packed / 100 % 100, packed % 100),
-            [hours, minutes] => (hours, minutes, 0),
-            [hours, minutes, seconds] => (hours, minutes, seconds),
-            _ => return None,
-        };
-    let micros = number(days)? * DAY
-        + hours * HOUR
-        + minutes * MINUTE
-        + seconds * SECOND
-        + number(&format!("{fraction:0<6.6}"))?;
-    (minutes < 60 && seconds < 60 && micros <= TIME_MAX).then_some(sign * micros)
 }
 
 pub(super) fn write(f: &mut fmt::Formatter<'_>, micros: i64, digits: u8) -> fmt::Result {

@@ -191,6 +191,15 @@ impl Type {
         self.is_integer() || matches!(self, Type::Decimal(..) | Type::Float | Type::Double)
     }
 
+    /// Whether it has a day: `DATE`, `DATETIME` or `TIMESTAMP`.
+    pub(crate) fn is_moment(&self) -> bool {
+        matches!(self, Type::Date | Type::DateTime(_) | Type::Timestamp(_))
+    }
+
+    pub(crate) fn is_time(&self) -> bool {
+        matches!(self, Type::Time(_))
+    }
+
     pub(crate) fn is_string(&self) -> bool {
         matches!(self.widened(), Type::Text(..) | Type::Bytes(_))
     }

@@ -269,7 +269,14 @@ impl Executor<'_> {
         Column { name, ty, is_not_null, .. }: &Column,
         number: u64,
     ) -> Result<Value> {
-        let (converted, loss) = ty.convert(value.clone());
+        let (converted, loss) = match ty {
+            // Unlike `CAST`, a column rounds the seconds before it drops the time.
+            Type::Date => {
+                let (moment, loss) = Type::DateTime(0).convert(value.clone());
+                (ty.cast(moment), loss)
+            }
+            _ => ty.convert(value.clone()),
+        };
         if let Some(kind) = loss {
             let problem = match kind {
                 Kind::OutOfRange => "Out of range value",
@@ -280,7 +287,7 @@ impl Executor<'_> {
             let error =
                 Error { kind, message: format!("{problem} for column '{name}' at row {number}") };
             // Where no value is near, MySQL stores a zero date or an empty enum. Neither exists here.
-            if converted.is_null() {
+            if converted.is_null() || matches!(ty, Type::Timestamp(_)) {
                 return Err(error);
             }
             self.warn(error)?;

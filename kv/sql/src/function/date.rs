@@ -10,7 +10,7 @@ use super::Class::Strict;
 use super::text::check_size;
 use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
-use crate::datum::{Type, Value};
+use crate::datum::{Type, Value, notation};
 use crate::error::{Error, Result};
 
 const DATE: Returns = |_| Type::Date;
@@ -19,14 +19,15 @@ const DATETIME: Returns = |a| Type::DateTime(digits(&a[0]));
 
 /// A date stays a date if whole days are added.
 const SHIFTED: Returns = |a| {
-    let is_date =
-        a[0].0 == Type::Date || a[0].1.is_some_and(|it| it.to_text().len() <= "YYYY-MM-DD".len());
-    match a[2].1.map(Unit::named) {
-        Some(Unit::Micros(1)) => Type::DateTime(6),
-        Some(Unit::Micros(SECOND)) => Type::DateTime(digits(&a[0]).max(digits(&a[1]))),
-        Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => Type::Date,
-        _ => DATETIME(a),
-    }
+    let is_date = a[0].0 == Type::Date
+        || a[0].1.and_then(Value::read_datetime).is_some_and(|it| !it.has_time);
+    let digits = match a[2].1.map(Unit::named) {
+        Some(Unit::Micros(1)) => 6,
+        Some(Unit::Micros(SECOND)) => digits(&a[0]).max(digits(&a[1])),
+        Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => return Type::Date,
+        _ => digits(&a[0]),
+    };
+    if a[0].0.is_time() { Type::Time(digits) } else { Type::DateTime(digits) }
 };
 
 /// A time stays a time if a duration is added.
@@ -86,15 +87,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("from_days", 1..=1, DATE, |a| ok(day_of_year(1, a[0].to_i64().saturating_sub(365)))),
     Strict.of("makedate", 2..=2, DATE, |a| {
-        let year = a[0].to_i64();
-        let century = if (0..70).contains(&year) {
-            2000
-        } else if (70..100).contains(&year) {
-            1900
-        } else {
-            0
-        };
-        ok(day_of_year(century + year, a[1].to_i64()))
+        ok(day_of_year(notation::full_year(a[0].to_i64()), a[1].to_i64()))
     }),
     Strict.of("maketime", 3..=3, TIME, |a| {
         let (hours, minutes, micros) =
@@ -132,7 +125,9 @@ pub(super) static ALL: &[Function] = &[
         part(a, |it| BigDecimal::new(to_micros(it).max(0).into(), 6))
     }),
     Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
-        ok(from_micros(seconds(&a[0])).map(|it| Value::DateTime(it, 6)))
+        ok(from_micros(seconds(&a[0]))
+            .filter(|it| to_micros(*it) >= 0)
+            .map(|it| Value::DateTime(it, 6)))
     }),
     Strict
         .of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1)))
@@ -145,12 +140,21 @@ pub(super) static ALL: &[Function] = &[
         ok(both(a).map(|(end, start)| Unit::named(&a[2]).between(start, end)))
     }),
     Strict.of("timediff", 2..=2, TIME, |a| {
-        let moments = both(a).map(|(end, start)| (to_micros(end), to_micros(start)));
-        ok(moments.or(a[0].to_time().zip(a[1].to_time())).map(|(end, start)| duration(end - start)))
+        ok(match (moment_of(&a[0]), moment_of(&a[1])) {
+            (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
+            (None, None) => {
+                a[0].to_time().zip(a[1].to_time()).map(|(end, start)| duration(end - start))
+            }
+            _ => None,
+        })
     }),
     Strict.of("convert_tz", 3..=3, DATETIME, |a| {
         // Named zones give null, as in a MySQL without time zone tables.
-        let offsets = a[1].to_time().zip(a[2].to_time());
+        let offset = |zone: &Value| match zone.to_text() {
+            name if name.eq_ignore_ascii_case("system") => Some(0),
+            text => notation::zone_offset(&text),
+        };
+        let offsets = offset(&a[1]).zip(offset(&a[2]));
         part(a, |it| {
             offsets
                 .and_then(|(from, to)| from_micros(to_micros(it) - from + to))
@@ -196,9 +200,11 @@ impl Unit {
 /// Returns the number of fractional digits of an argument.
 fn digits(argument: &Argument<'_>) -> u8 {
     match argument {
-        (_, Some(Value::Text(text, _))) => {
-            text.split_once('.').map_or(0, |(_, it)| it.len().min(6) as u8)
+        (_, Some(text @ Value::Text(..))) => {
+            let of_moment = moment_of(text).and(text.read_datetime()).map(|it| it.digits);
+            of_moment.or_else(|| Some(text.read_time()?.digits)).unwrap_or(0)
         }
+        (ty, _) if ty.numeric() == Type::Double => 6,
         (ty, _) => ty.scale().min(6),
     }
 }
@@ -223,7 +229,10 @@ fn duration(micros: i64) -> Value {
 
 /// Returns the moment of a value, unless it is written as a time alone.
 fn moment_of(value: &Value) -> Option<NaiveDateTime> {
-    value.to_datetime().filter(|_| value.to_text().trim_start_matches('-').contains('-'))
+    let text = value.to_text();
+    value.to_datetime().filter(|_| {
+        text.trim_start_matches('-').contains('-') || notation::moment_with_time(&text).is_some()
+    })
 }
 
 fn add_time(start: &Value, micros: i64) -> Option<Value> {
@@ -286,8 +295,13 @@ fn interval(amount: &Value, unit: &Value) -> Option<(i64, Unit)> {
 }
 
 fn shift(a: &[Value], sign: i64) -> Option<Value> {
-    let (start, (amount, unit)) = (a[0].to_datetime()?, interval(&a[1], &a[2])?);
+    let (amount, unit) = interval(&a[1], &a[2])?;
     let amount = amount.checked_mul(sign)?;
+    if let (Value::Time(start, _), Unit::Micros(micros)) = (&a[0], unit) {
+        let end = start.checked_add(amount.checked_mul(micros)?)?;
+        return (-time::TIME_MAX..=time::TIME_MAX).contains(&end).then_some(Value::Time(end, 6));
+    }
+    let start = a[0].to_datetime()?;
     let end = match unit {
         Unit::Micros(micros) => to_micros(start).checked_add(amount.checked_mul(micros)?)?,
         Unit::Months(months) => {

@@ -156,5 +156,8 @@ fn temporal(mut reader: Reader<'_>, ty: u8) -> Value {
         field::TIME => Type::Time(digits),
         _ => Type::DateTime(digits),
     };
-    Some(ty.cast(text.clone())).filter(|it| !it.is_null()).unwrap_or(text)
+    match ty.convert(text.clone()) {
+        (value, None) => value,
+        _ => text,
+    }
 }

@@ -167,6 +167,7 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<
 fn put_text(out: &mut Vec<u8>, ty: &Type, value: &Value) {
     match (ty, value) {
         (_, Value::Null) => out.push(NULL),
+        (Type::Year, Value::Int(0)) => put_string(out, b"0000"),
         (Type::Bit(bits), Value::Int(int)) => {
             put_string(out, &int.to_be_bytes()[16 - usize::from(bits.div_ceil(8))..])
         }

@@ -8,6 +8,7 @@ use super::scope::{Clause, Scope};
 use super::source::table_fields;
 use crate::datum::{Context, Type, Value, time};
 use crate::error::{Error, Result, bail, error};
+use crate::function::Function;
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
@@ -45,6 +46,26 @@ impl Planner<'_> {
         if let Some(value) = self.session_function(name, &arguments) {
             return Ok(Expr::Constant(value));
         }
+        if let Some(function) = Function::named(name) {
+            // A time stays a time if less than days are added.
+            let unit = arguments
+                .get(2)
+                .and_then(Expr::as_constant)
+                .map(Value::to_text)
+                .unwrap_or_default();
+            let keeps_time = matches!(function.name(), "date_add" | "date_sub")
+                && ["hour", "minute", "second"].iter().any(|it| unit.ends_with(it));
+            for at in (0..arguments.len())
+                .filter(|at| function.context(*at) == Context::Moment && !keeps_time)
+            {
+                arguments[at] = self.dated(arguments[at].clone(), &Type::Date)?;
+            }
+        }
+        self.scalar(name, arguments)
+    }
+
+    /// Plans a call of a scalar function. Some convert their arguments depending on each other.
+    fn scalar(&mut self, name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
         match (name, &arguments[..]) {
             ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
@@ -59,8 +80,10 @@ impl Planner<'_> {
                 ))
             }
             ("<=>", [left, right]) => {
+                operand::check_dates(left, right)?;
                 operand::call(name, comparable(left.clone(), right.clone())?.into())
             }
+            ("least" | "greatest", _) => operand::call(name, operand::ranked(arguments)),
             ("nullif", [value, other]) if !value.is_volatile() => {
                 let is_equal = compare(Comparison::Eq, self.copy(value)?, other.clone())?;
                 Ok(Expr::Case(
@@ -92,13 +115,9 @@ impl Planner<'_> {
         let convert = |(position, expr)| {
             if is_json_value(&call.name, position) { as_json(expr) } else { Ok(expr) }
         };
-        let arguments = self.exprs(&call.arguments)?;
-        let has_json = arguments.iter().any(|it| it.ty() == Type::Json);
-        let arguments = arguments.into_iter();
+        let arguments = self.exprs(&call.arguments)?.into_iter();
+
         match call.name.as_str() {
-            "least" | "greatest" if has_json => {
-                Ok(arguments.map(|it| it.cast(&Type::TEXT.unify(&Type::Json))).collect())
-            }
             "json_arrayagg" if call.arguments.len() == 1 => Ok(vec![operand::call(
                 "json_array",
                 arguments.map(as_json).collect::<Result<_>>()?,

@@ -4,7 +4,9 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
-use super::operand::{as_json, as_number, call, comparable, compare, read, without_json};
+use super::operand::{
+    as_json, as_number, call, check_dates, comparable, compare, read, without_json,
+};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::function::arithmetic;
@@ -71,8 +73,9 @@ impl Planner<'_> {
             ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
             ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
             ast::Expr::Compare(comparison, pair) => {
-                let left = self.row(&pair[0])?;
-                self.compare_row(*comparison, &left, &pair[1])
+                let (left, right) = (self.row(&pair[0])?, self.row(&pair[1])?);
+                left.iter().zip(&right).try_for_each(|(left, right)| check_dates(left, right))?;
+                self.compare_rows(*comparison, &left, &right)
             }
             ast::Expr::Arithmetic(operator, pair) => {
                 let pair = [self.number(&pair[0])?, self.number(&pair[1])?];
@@ -94,7 +97,10 @@ impl Planner<'_> {
             ast::Expr::Cast(operand, ty) if ty.is_number() => {
                 Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
             }
-            ast::Expr::Cast(operand, ty) => Ok(self.expr(operand)?.cast(ty)),
+            ast::Expr::Cast(operand, ty) => {
+                let operand = self.expr(operand)?;
+                Ok(self.dated(operand, ty)?.cast(ty))
+            }
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
             ast::Expr::Exists(query) => self.exists(query),
@@ -103,6 +109,17 @@ impl Planner<'_> {
                 self.subquery(query, Test::Any(*comparison), row)
             }
         }
+    }
+
+    /// Puts a time on the current day, if it is used as a value of a type that has one.
+    pub(super) fn dated(&self, expr: Expr, used_as: &Type) -> Result<Expr> {
+        if !expr.ty().is_time() || !used_as.is_moment() {
+            return Ok(expr);
+        }
+        call(
+            "addtime",
+            vec![Expr::Constant(Value::DateTime(self.environment.now.date().into(), 0)), expr],
+        )
     }
 
     fn column(&mut self, path: &[String]) -> Result<Expr> {
@@ -148,7 +165,9 @@ impl Planner<'_> {
             return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
         }
         let mut pair = |comparison, at: usize| {
-            compare(comparison, self.copy(&left[at])?, self.copy(&right[at])?)
+            let (left, right) = (self.copy(&left[at])?, self.copy(&right[at])?);
+            let types = (left.ty(), right.ty());
+            compare(comparison, self.dated(left, &types.1)?, self.dated(right, &types.0)?)
         };
         let mut rest = pair(comparison, left.len() - 1)?;
         for at in (0..left.len() - 1).rev() {

@@ -2,7 +2,7 @@
 //! conversion that can lose data is a node that reports it.
 
 use crate::datum::{Context, Type, Value};
-use crate::error::{Error, Result, error};
+use crate::error::{Error, Result, bail, error};
 use crate::function::Function;
 use crate::plan::Expr;
 use crate::syntax::ast::Comparison;
@@ -56,7 +56,69 @@ pub(super) fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result
 
 /// Converts two operands to the types in which they are compared.
 pub(super) fn comparable(left: Expr, right: Expr) -> Result<[Expr; 2]> {
+    let is_temporal = |ty: Type| ty.is_moment() || ty.is_time();
+    if is_temporal(left.ty()) {
+        return with_temporal(left, right);
+    }
+    if is_temporal(right.ty()) {
+        return with_temporal(right, left).map(|[right, left]| [left, right]);
+    }
     Ok([adapt(left.clone(), &right)?, adapt(right, &left)?])
+}
+
+/// Fails if a date is compared with a constant string that is none. `BETWEEN` and `IN` only warn of that.
+pub(super) fn check_dates(left: &Expr, right: &Expr) -> Result<()> {
+    for (date, other) in [(left, right), (right, left)] {
+        if let Some(text) = other
+            .as_constant()
+            .filter(|it| date.ty().is_moment() && it.is_string() && it.to_datetime().is_none())
+        {
+            bail!(
+                InvalidTime,
+                "Incorrect {} value: '{:.128}'",
+                date.ty().to_string().to_uppercase(),
+                text.to_text()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Converts a date or a time, and the operand with which it is compared.
+fn with_temporal(temporal: Expr, other: Expr) -> Result<[Expr; 2]> {
+    let (own, ty) = (temporal.ty(), other.ty());
+    let context = if own.is_time() { Context::Time } else { Context::Moment };
+    // Only a column makes MySQL read a number as a date.
+    let is_converted = ty.is_string() || (ty.is_number() && temporal.as_slot().is_some());
+    let constant = other.as_constant().filter(|_| is_converted).map(|it| context.read(it.clone()));
+    Ok(match constant {
+        Some((value, None)) => [temporal, Expr::Constant(value)],
+        Some(_) if ty.is_number() => {
+            [temporal.cast(&own.numeric()), read(other, Context::MisplacedNumber)]
+        }
+        _ if ty.is_number() => [temporal.cast(&own.numeric()), other],
+        _ if ty.is_string() && own.is_time() => [temporal.cast(&ty.widened()), other],
+        _ if ty.is_string() => [temporal, read(other, Context::ComparedMoment)],
+        _ if (own.is_time() && ty.is_moment()) || (own.is_moment() && ty.is_time()) => {
+            return Err(Error::unsupported(
+                "comparing a TIME with a date here; convert it with CAST",
+            ));
+        }
+        _ => [temporal, other],
+    })
+}
+
+/// Converts the arguments of `LEAST` and `GREATEST` to the type in which they are compared.
+pub(super) fn ranked(arguments: Vec<Expr>) -> Vec<Expr> {
+    let unified = |keep: fn(&Type) -> bool| {
+        arguments.iter().map(Expr::ty).filter(keep).fold(Type::Null, |a, b| a.unify(&b)).widened()
+    };
+    let ty = match (unified(Type::is_moment), unified(|_| true)) {
+        (Type::Null, Type::Json) => Type::TEXT.unify(&Type::Json),
+        (Type::Null, common) => common,
+        (moment, _) => moment,
+    };
+    arguments.into_iter().map(|it| it.cast(&ty)).collect()
 }
 
 /// Converts an operand that is compared with another one.
@@ -64,6 +126,13 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
     let (own, ty) = (expr.ty(), other.ty());
     Ok(match expr.as_constant() {
         _ if ty == Type::Json => as_json(expr)?,
+        Some(value)
+            if ty == Type::Year
+                && let (year, None) = ty.convert(value.clone())
+                && value.to_double().fract() == 0.0 =>
+        {
+            Expr::Constant(year)
+        }
         // A double could not tell large integers apart, and drivers often send ids as text.
         Some(text @ Value::Text(..))
             if ty.is_number() && ty.widened() != Type::Double && other.as_constant().is_none() =>

@@ -139,7 +139,13 @@ impl Planner<'_> {
 
     fn column_value(&mut self, value: &ast::Expr, column: &Column, ignore: bool) -> Result<Expr> {
         match (value, &column.default) {
-            (ast::Expr::Default, Some(text)) => self.stored(text, Vec::new()),
+            (ast::Expr::Default, Some(text)) => Ok(match self.stored(text, Vec::new())? {
+                // Version 0.1.0 accepted defaults with text after the date, such as a final `Z`.
+                Expr::Constant(value) if column.ty.is_moment() && value.to_datetime().is_some() => {
+                    Expr::Constant(column.ty.cast(value))
+                }
+                other => other,
+            }),
             (ast::Expr::Default, None)
                 if !column.is_not_null
                     || column.is_auto_increment
@@ -154,7 +160,7 @@ impl Planner<'_> {
                 bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
             }
             _ if column.ty.is_number() => self.operand(value).map(as_number),
-            _ => self.expr(value),
+            _ => self.expr(value).and_then(|it| self.dated(it, &column.ty)),
         }
     }
 

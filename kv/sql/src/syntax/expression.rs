@@ -4,7 +4,7 @@ use super::ast::{Arithmetic, Comparison, Expr};
 use super::lexer::Token;
 use super::parser::Parser;
 use crate::datum::{Collation, Length, Type, Value};
-use crate::error::Result;
+use crate::error::{Result, error};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
 const BITWISE_OR: u8 = 1;
@@ -227,7 +227,7 @@ impl Parser<'_> {
             "case" => self.case()?,
             "exists" => Expr::Exists(Box::new(self.parenthesized(Self::query)?)),
             "date" | "time" | "timestamp" if is_at_literal => {
-                Expr::call(word, [Expr::Literal(self.literal()?)])
+                Expr::Literal(temporal_literal(word, &self.literal()?)?)
             }
             "_binary" if is_at_literal => Expr::Literal(Type::BYTES.cast(self.literal()?)),
             "_utf8" | "_utf8mb3" | "_utf8mb4" | "_latin1" if is_at_literal => {
@@ -261,6 +261,19 @@ impl Parser<'_> {
         self.expect("END")?;
         Ok(Expr::Case { operand, branches, otherwise })
     }
+}
+
+/// Returns the value of `DATE '...'`, `TIME '...'` or `TIMESTAMP '...'`.
+fn temporal_literal(keyword: &str, text: &Value) -> Result<Value> {
+    let ty = match keyword {
+        "time" => text.read_time().map(|it| Type::Time(it.digits)),
+        "date" => text.read_datetime().filter(|it| !it.has_time).map(|_| Type::Date),
+        _ => text.read_datetime().filter(|it| it.has_time).map(|it| Type::DateTime(it.digits)),
+    };
+    let exact = ty.map(|it| it.convert(text.clone())).filter(|(_, loss)| loss.is_none());
+    exact.map(|(value, _)| value).ok_or_else(|| {
+        error!(InvalidTime, "Incorrect {} value: '{:.128}'", keyword.to_uppercase(), text.to_text())
+    })
 }
 
 fn negate(expr: Expr, is_negated: bool) -> Expr {

@@ -100,3 +100,12 @@ fn views_keep_their_columns_when_a_table_changes() {
         ("SELECT mail, secret FROM swapped", "s | m"),
     ]);
 }
+
+#[test]
+fn dates_that_are_refused_now_stay_usable() {
+    check(&[
+        ("UPDATE users SET mail = 'n' WHERE at < '1970-01-01'", "1 affected"),
+        ("INSERT INTO users (mail) VALUES ('o')", "1 affected, id 4001"),
+        ("SELECT at FROM users", "1960-01-01 00:00:00\n2024-03-05 14:30:00"),
+    ]);
+}
