@@ -33,8 +33,6 @@ pub(crate) struct Ddl<'a> {
     pub(crate) editor: Editor<'a>,
     pub(crate) environment: Environment<'a>,
     pub(crate) resources: Resources<'a>,
-    /// Whether foreign keys are skipped with a warning instead of refused.
-    pub(crate) skips_foreign_keys: bool,
     pub(crate) warnings: Vec<Error>,
 }
 
@@ -167,14 +165,6 @@ impl Ddl<'_> {
 
     /// Applies changes to a definition, and checks its expressions.
     fn draft(&mut self, base: Table, changes: &[Change]) -> Result<Draft> {
-        if changes.iter().any(|it| matches!(it, Change::ForeignKey)) {
-            if !self.skips_foreign_keys {
-                return Err(Error::unsupported(
-                    "FOREIGN KEY; remove it, or SET foreign_key_checks = 0 to have it skipped",
-                ));
-            }
-            self.warnings.push(Error::unsupported("FOREIGN KEY; it was skipped"));
-        }
         let (last_id, mut planner) = (base.last_id, Planner::new(self.environment));
         let old = planner.table_ref(&Arc::new(base), "");
         let checks = planner.target(old.clone(), false)?.checks;

@@ -241,7 +241,7 @@ impl Session {
                     .editor(self.variables.seconds("lock_wait_timeout"), &self.process.interrupt),
                 environment,
                 resources: self.resources(),
-                skips_foreign_keys: !self.variables.is_on("foreign_key_checks"),
+
                 warnings: Vec::new(),
             };
             change(&mut ddl).map(|()| ddl.warnings)

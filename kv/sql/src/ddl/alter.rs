@@ -28,13 +28,7 @@ use crate::syntax::ast::{Change, TableName};
 impl Ddl<'_> {
     pub(super) fn alter(&mut self, written: &TableName, changes: &[Change]) -> Result<()> {
         let is_online = changes.iter().all(|it| {
-            matches!(
-                it,
-                Change::Index { .. }
-                    | Change::DropIndex(_)
-                    | Change::RenameIndex(..)
-                    | Change::ForeignKey
-            )
+            matches!(it, Change::Index { .. } | Change::DropIndex(_) | Change::RenameIndex(..))
         });
         let name = self.authorize(Privilege::Alter, written).or_else(|denied| {
             if is_online { self.authorize(Privilege::Index, written) } else { Err(denied) }

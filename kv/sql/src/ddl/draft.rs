@@ -136,7 +136,9 @@ impl Draft {
                     table.checks.retain(|it| !it.name.eq_ignore_ascii_case(name));
                     continue;
                 }
-                Change::DropCheck(name) => return Err(cannot_drop(name)),
+                Change::DropCheck(name) | Change::DropForeignKey(name) => {
+                    return Err(cannot_drop(name));
+                }
                 Change::DropIndex(name) | Change::DropConstraint(name) => {
                     let is_constraint = matches!(change, Change::DropConstraint(_));
                     if !table.indexes.remove(index(table, name)?).is_unique && is_constraint {

@@ -154,7 +154,7 @@ pub(crate) enum Change {
     DropCheck(String),
     /// A check or a unique key.
     DropConstraint(String),
-    ForeignKey,
+    DropForeignKey(String),
     Rename(TableName),
     AutoIncrement(u64),
     Collation(Collation),

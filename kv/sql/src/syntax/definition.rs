@@ -126,7 +126,9 @@ impl Parser<'_> {
             Change::DropIndex(self.name()?)
         } else if self.eat("DROP CHECK") {
             Change::DropCheck(self.name()?)
-        } else if self.eat_any(&["DROP CONSTRAINT", "DROP FOREIGN KEY"]) {
+        } else if self.eat("DROP FOREIGN KEY") {
+            Change::DropForeignKey(self.name()?)
+        } else if self.eat("DROP CONSTRAINT") {
             Change::DropConstraint(self.name()?)
         } else if self.eat_any(&["DROP COLUMN", "DROP"]) {
             Change::DropColumn(self.name()?)
@@ -171,9 +173,7 @@ impl Parser<'_> {
         } else if self.is_at("CHECK") {
             self.check(name)?
         } else if self.eat("FOREIGN KEY") {
-            self.optional_name()?;
-            self.tuple(Self::name)?;
-            self.after("REFERENCES", Self::references)?
+            return Err(foreign_key());
         } else {
             let name = self.name()?;
             return self.column(None, name);
@@ -216,7 +216,7 @@ impl Parser<'_> {
                 let name = self.optional_name()?;
                 changes.push(self.check(name)?);
             } else if self.eat("REFERENCES") {
-                changes.push(self.references()?);
+                return Err(foreign_key());
             } else if self.eat_any(&["GENERATED", "AS"]) {
                 return Err(Error::unsupported("generated columns"));
             } else {
@@ -245,15 +245,6 @@ impl Parser<'_> {
         Ok(Change::Check(Check { name: name.unwrap_or_default(), condition }))
     }
 
-    fn references(&mut self) -> Result<Change> {
-        self.table_name()?;
-        self.optional_tuple(Self::name)?;
-        while self.eat_any(&["ON DELETE", "ON UPDATE"]) {
-            self.eat_any(&["CASCADE", "RESTRICT", "SET NULL", "SET DEFAULT", "NO ACTION"]);
-        }
-        Ok(Change::ForeignKey)
-    }
-
     /// Parses the columns of a key. Keys hold whole values, and are read in either direction.
     fn key_columns(&mut self, is_unique: bool) -> Result<Vec<String>> {
         self.options()?;
@@ -272,4 +263,9 @@ impl Parser<'_> {
     fn optional_name(&mut self) -> Result<Option<String>> {
         self.is_at_name().then(|| self.name()).transpose()
     }
+}
+
+/// Returns the refusal of a foreign key. It also applies under `foreign_key_checks = 0`, which only postpones them.
+fn foreign_key() -> Error {
+    Error::unsupported("FOREIGN KEY; remove the constraint from the statement")
 }
