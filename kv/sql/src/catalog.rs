@@ -4,6 +4,7 @@
 //!  "m_version"              -> counter that every change raises; also the source of table ids
 //!  "m_object/" kind "/" id  -> an [`Object`] as JSON
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
+//!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
 //! ```
 
@@ -156,6 +157,10 @@ pub(crate) fn quote_name(name: &str) -> String {
 
 pub(crate) fn counter_key(counter: u64) -> Bytes {
     format!("m_next/{counter}").into()
+}
+
+pub(crate) fn floor_key(counter: u64) -> Bytes {
+    format!("m_floor/{counter}").into()
 }
 
 pub(crate) fn owner_key(table: u64) -> Bytes {

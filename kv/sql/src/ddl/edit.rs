@@ -126,6 +126,7 @@ impl Edit<'_> {
     pub(super) fn drop_table(&mut self, table: &Arc<Table>) -> Result<()> {
         table.copy_id.into_iter().chain([table.id]).try_for_each(|id| self.discard(id))?;
         self.txn.set(catalog::counter_key(table.counter_id), None)?;
+        self.txn.set(catalog::floor_key(table.counter_id), None)?;
         self.remove(&Object::Table(table.clone()))
     }
 }

@@ -3,8 +3,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::Executor;
-use crate::catalog::{Column, Table};
+use crate::catalog::{Column, Table, floor_key};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Plan, TableRef, Target};
@@ -53,13 +55,17 @@ impl Executor<'_> {
                 *value = self.convert(value, column, number)?;
             }
         }
-        let generated = self.generate_ids(table, &mut rows)?;
-        let txn = self.txn()?;
-        let rows: Vec<Row> =
-            rows.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+        let keeps_zero = self.resources.mode.keeps_zero_ids;
+        let is_missing = |id: &Value| id.is_null() || (*id == Value::Int(0) && !keeps_zero);
+        let auto = table.auto_increment();
+        let generated: Vec<bool> =
+            rows.iter().map(|row| auto.is_some_and(|at| is_missing(&row[at]))).collect();
+        let rows = self.keyed_rows(table, rows, &generated)?;
         for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
-            let claims = rows.iter().flat_map(|it| it.claims(table, None));
-            self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
+            // The claims of the first batch were fetched with the floor.
+            if changes.rows > 0 {
+                self.prefetch_claims(table, rows, None)?;
+            }
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
                 if self.passes_checks(&insert.target, row)?
@@ -160,22 +166,71 @@ impl Executor<'_> {
         Some(Row { key: key.clone(), values: self.slots[source.columns()].to_vec() })
     }
 
-    /// Fills in the `AUTO_INCREMENT` column where it is null or 0. Returns for each row whether it did.
-    fn generate_ids(&mut self, table: &Table, rows: &mut [Vec<Value>]) -> Result<Vec<bool>> {
-        let Some(at) = table.auto_increment() else { return Ok(vec![false; rows.len()]) };
-        let keeps_zero = self.resources.mode.keeps_zero_ids;
-        let is_missing =
-            |row: &Vec<Value>| row[at].is_null() || (row[at] == Value::Int(0) && !keeps_zero);
-        let (generated, column) = (rows.iter().map(is_missing).collect(), &table.columns[at]);
-        for run in rows.chunk_by_mut(|a, b| is_missing(a) == is_missing(b)) {
-            let floor = run.iter().map(|row| row[at].to_int()).max().unwrap_or(0);
-            let count = if is_missing(&run[0]) { run.len() } else { 0 };
-            let first = self.txn()?.allocate(table.counter_id, &column.ty, floor.max(0), count)?;
-            for (row, id) in run[..count].iter_mut().zip(first..) {
-                row[at] = self.convert(&Value::Int(id), column, 1)?;
+    /// Gives new rows their ids and keys, and prefetches the claims of the first batch.
+    ///
+    /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
+    /// so, the ids are generated again.
+    fn keyed_rows(
+        &mut self,
+        table: &Table,
+        mut values: Vec<Vec<Value>>,
+        generated: &[bool],
+    ) -> Result<Vec<Row>> {
+        let first = generated.iter().position(|it| *it);
+        loop {
+            self.generate_ids(table, &mut values, generated)?;
+            let txn = self.txn()?;
+            let rows: Vec<Row> =
+                values.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+            let floor = first.map(|_| floor_key(table.counter_id));
+            self.prefetch_claims(table, &rows[..rows.len().min(BATCH_ROWS)], floor)?;
+            let Some(id) = first.map(|at| i128::from(id_of(table, &rows[at]))) else {
+                return Ok(rows);
+            };
+            if id > self.txn()?.follow_floor(table.counter_id)? {
+                return Ok(rows);
+            }
+            values = rows.into_iter().map(|it| it.values).collect();
+        }
+    }
+
+    fn prefetch_claims(&mut self, table: &Table, rows: &[Row], other: Option<Bytes>) -> Result<()> {
+        let claims = rows.iter().flat_map(|it| it.claims(table, None)).map(|(key, _)| key);
+        self.txn()?.prefetch(claims.chain(other).map(checked).collect::<Result<_>>()?)
+    }
+
+    /// Fills in the `AUTO_INCREMENT` column of the rows that are marked in `generated`.
+    fn generate_ids(
+        &mut self,
+        table: &Table,
+        rows: &mut [Vec<Value>],
+        generated: &[bool],
+    ) -> Result<()> {
+        let Some(at) = table.auto_increment() else { return Ok(()) };
+        let (ty, mut marked): (_, Vec<_>) = (
+            &table.columns[at].ty,
+            rows.iter_mut().map(|row| &mut row[at]).zip(generated).collect(),
+        );
+        for run in marked.chunk_by_mut(|a, b| a.1 == b.1) {
+            if !run[0].1 {
+                let ids: Vec<i128> = run.iter().map(|(id, _)| id.to_int()).collect();
+                self.txn()?.exclude(table.counter_id, ty, &ids)?;
+                continue;
+            }
+            let first = self.txn()?.allocate(table.counter_id, ty, run.len())?;
+            for ((cell, _), id) in run.iter_mut().zip(first..) {
+                // Clamping it, as IGNORE would, leads to the row with the greatest id.
+                if ty.range().is_some_and(|it| !it.contains(&id)) {
+                    bail!(
+                        OutOfRange,
+                        "Out of range value for column '{}' at row 1",
+                        table.columns[at].name
+                    );
+                }
+                **cell = Value::Int(id);
             }
         }
-        Ok(generated)
+        Ok(())
     }
 
     /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
@@ -238,11 +293,10 @@ impl Executor<'_> {
             return self.reject(duplicate.error).map(|()| false);
         }
         if let Some(at) = table.auto_increment().filter(|at| old.values[*at] != new.values[*at]) {
-            self.txn()?.allocate(
+            self.txn()?.exclude(
                 table.counter_id,
                 &table.columns[at].ty,
-                new.values[at].to_int().max(0),
-                0,
+                &[new.values[at].to_int()],
             )?;
         }
         self.txn()?.write_row(table, Some(old), Some(new)).map(|()| true)

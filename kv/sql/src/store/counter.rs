@@ -1,54 +1,104 @@
 //! Counters for `AUTO_INCREMENT` and for handles. A server reserves a batch of values in a transaction of its own, so
 //! values are unique, but ascend only within one server.
+//!
+//! An explicit value may lie in the batch of another server. So before a server writes one that is not in its own
+//! batch, it raises the counter's *floor* to it; and a statement that generates values reads the floor in its snapshot.
+//! If that is too old to show the raise, it cannot show the row either, and the two writes of its key conflict.
 
 use std::collections::HashMap;
-use std::ops::Range;
+
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use super::txn::{Isolation, Txn, TxnOptions};
-use crate::catalog::{counter_key, decode_counter};
+use crate::catalog::{counter_key, decode_counter, floor_key};
 use crate::datum::Type;
 use crate::error::{Error, Kind, Result, error};
 
 /// Maximum number of values that are reserved at once.
 const BATCH_MAX: i128 = 4000;
 
-/// The values that this server has left, by counter.
-pub(super) type Batches = Mutex<HashMap<u64, Arc<Mutex<Range<i128>>>>>;
+/// The batches of this server, by counter.
+pub(super) type Batches = Mutex<HashMap<u64, Arc<Mutex<Batch>>>>;
+
+/// Values that no other server generates: from `start` to before `end`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Batch {
+    start: i128,
+    /// The next value to be generated; above `end` once the floor has passed the batch.
+    next: i128,
+    end: i128,
+    /// The stored floor is at least this.
+    floor: i128,
+}
 
 impl Txn {
-    /// Takes `count` consecutive values above `floor` for a column of a type, and returns the first one.
-    pub(crate) fn allocate(
-        &self,
-        counter: u64,
-        ty: &Type,
-        floor: i128,
-        count: usize,
-    ) -> Result<i128> {
-        let batch = self.store.counters.lock().entry(counter).or_default().clone();
-        let (mut batch, count) = (batch.lock(), count as i128);
-        batch.start = batch.start.max(floor + 1);
-        if batch.start + count > batch.end {
-            // A restart loses the rest of a batch, which must not exhaust a narrow type.
-            let spare = ty.range().map_or(0, |it| it.end() / 1000).min(BATCH_MAX - 1);
-            let options = TxnOptions {
-                isolation: Isolation::default(),
-                is_optimistic: true,
-                ..self.options.clone()
-            };
-            let reserved = self.store.transact(&options, |txn| {
-                let next = i128::from(decode_counter(txn.get(&counter_key(counter))?)?);
-                let start = if next == batch.end { batch.start } else { batch.start.max(next) };
-                let end = (start + count + spare).min(u64::MAX.into());
-                txn.set(counter_key(counter), Some(end.to_string().into()))?;
-                Ok(start..end)
-            });
-            *batch = reserved.map_err(unreserved)?;
+    /// Takes `count` consecutive values for a column of a type, and returns the first one.
+    pub(crate) fn allocate(&self, counter: u64, ty: &Type, count: usize) -> Result<i128> {
+        let (batch, count) = (self.batch(counter), count as i128);
+        let mut batch = batch.lock();
+        batch.next = batch.next.max(1);
+        if batch.next + count > batch.end {
+            *batch = self.reserve(counter, ty, *batch, count)?;
         }
-        batch.start += count;
-        Ok(batch.start - count)
+        batch.next += count;
+        Ok(batch.next - count)
+    }
+
+    /// Keeps all servers from generating values that a statement has given explicitly.
+    pub(crate) fn exclude(&self, counter: u64, ty: &Type, values: &[i128]) -> Result<()> {
+        let (batch, greatest) = (self.batch(counter), values.iter().copied().max().unwrap_or(0));
+        let mut batch = batch.lock();
+        batch.next = batch.next.max(greatest + 1);
+        if values.iter().any(|it| *it > batch.floor && !(batch.start..batch.end).contains(it)) {
+            *batch = self.reserve(counter, ty, Batch { floor: greatest, ..*batch }, 0)?;
+        }
+        Ok(())
+    }
+
+    /// Reads the floor of a counter. From then on, this server generates only values above it.
+    pub(crate) fn follow_floor(&mut self, counter: u64) -> Result<i128> {
+        let (floor, batch) =
+            (i128::from(decode_counter(self.get(&floor_key(counter))?)?), self.batch(counter));
+        let mut batch = batch.lock();
+        (batch.next, batch.floor) = (batch.next.max(floor + 1), batch.floor.max(floor));
+        Ok(floor)
+    }
+
+    fn batch(&self, counter: u64) -> Arc<Mutex<Batch>> {
+        self.store.counters.lock().entry(counter).or_default().clone()
+    }
+
+    /// Stores the floor of a batch, and returns the batch with room for `count` values.
+    fn reserve(&self, counter: u64, ty: &Type, old: Batch, count: i128) -> Result<Batch> {
+        // A restart loses the rest of a batch, which must not exhaust a narrow type.
+        let spare = ty.range().map_or(0, |it| it.end() / 1000).min(BATCH_MAX - 1);
+        let options = TxnOptions {
+            isolation: Isolation::default(),
+            is_optimistic: true,
+            ..self.options.clone()
+        };
+        let reserved = self.store.transact(&options, |txn| {
+            txn.prefetch(vec![counter_key(counter), floor_key(counter)])?;
+            let mut read = |key| decode_counter(txn.get(&key)?).map(i128::from);
+            let (free, floor) = (read(counter_key(counter))?, read(floor_key(counter))?);
+            let mut new =
+                Batch { next: old.next.max(floor + 1), floor: old.floor.max(floor), ..old };
+            if new.floor > floor {
+                txn.set(floor_key(counter), Some(new.floor.to_string().into()))?;
+            }
+            if new.next + count > new.end {
+                // Unless another server has reserved values in between, the batch just grows.
+                if free != old.end {
+                    (new.start, new.next) = (free, new.next.max(free));
+                }
+                new.end = (new.next + count + spare).min(u64::MAX.into());
+                txn.set(counter_key(counter), Some(new.end.to_string().into()))?;
+            }
+            Ok(new)
+        });
+        reserved.map_err(unreserved)
     }
 }
 

@@ -80,7 +80,7 @@ impl Txn {
     /// Creates a row from values, deriving or generating its key.
     pub(crate) fn new_row(&self, table: &Table, values: Vec<Value>) -> Result<Row> {
         let generate = || -> Result<Bytes> {
-            let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 0, 1)?);
+            let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 1)?);
             Ok(key::row_key(table.id, &key::of([&handle])).into())
         };
         Ok(Row { key: table.row_key(&values).map_or_else(generate, Ok)?, values })

@@ -6,6 +6,7 @@
 mod cluster;
 
 mod answers;
+mod auto_increment;
 mod limits;
 mod plans;
 mod protocol;
