@@ -61,6 +61,9 @@ pub(crate) struct View {
     pub(crate) definer: String,
     /// The database of the tables that the query names without one.
     pub(crate) default_database: Option<String>,
+    /// The collation of its literals.
+    #[serde(default)]
+    pub(crate) collation: Collation,
     /// The columns that its tables had when `*` and `NATURAL` in the query were spelled out. `None` in a view of
     /// version 0.1.0, until the next change of a schema does that.
     pub(crate) sources: Option<Vec<(Name, Vec<String>)>>,

@@ -1,5 +1,6 @@
 //! Values with MySQL's rules for comparing and converting them: [`Value`], and their static types: [`Type`].
 
+pub(crate) mod charset;
 mod collation;
 pub(crate) mod json;
 pub(crate) mod notation;
@@ -7,6 +8,7 @@ pub(crate) mod number;
 mod primitive;
 pub(crate) mod time;
 mod types;
+mod weights;
 
 mod context;
 mod convert;
@@ -20,13 +22,14 @@ use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
 use bytes::Bytes;
 use chrono::{NaiveDate, NaiveDateTime};
 
+pub(crate) use charset::Charset;
 pub(crate) use collation::Collation;
 pub(crate) use context::{Context, truncated};
 use json::{Document, Json};
 use notation::Reading;
 pub(crate) use primitive::from_primitives;
 pub use types::Length;
-pub(crate) use types::Type;
+pub(crate) use types::{Type, Words};
 
 /// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
 pub(crate) const PACKET_BYTES_MAX: usize = 64 << 20;
@@ -199,9 +202,15 @@ impl Value {
     pub(crate) fn collation(&self) -> Collation {
         match self {
             Value::Text(_, collation) => *collation,
-            Value::Bytes(_) | Value::Json(_) => Collation::Binary,
+            Value::Bytes(_) => Collation::Binary,
+            Value::Json(_) => Collation::Bin,
             _ => Collation::default(),
         }
+    }
+
+    /// Returns text with another collation, and other values as they are.
+    pub(crate) fn with_collation(self, collation: Collation) -> Value {
+        if let Value::Text(text, _) = self { Value::Text(text, collation) } else { self }
     }
 
     /// Compares as SQL does; `None` if a value is null, or no valid date where one is needed.

@@ -150,10 +150,14 @@ impl Ddl<'_> {
         is_optional: bool,
     ) -> Result<()> {
         let (name, catalog) = (self.authorize(Privilege::Create, name)?, self.environment.catalog);
-        let base = match like {
+        let mut base = match like {
             Some(like) => blank(catalog.table(&self.authorize(Privilege::Select, like)?)?),
             None => Table { collation: catalog.database(&name.database)?, ..Table::default() },
         };
+        base.collation = base.collation.upgraded();
+        for Column { ty, .. } in &mut base.columns {
+            *ty = ty.clone().with_collation(ty.collation().upgraded());
+        }
         let Draft { table, next_id, .. } = self.draft(Table { name, ..base }, changes)?;
         self.change(is_optional, |catalog, edit| {
             check_free(catalog, &table.name)?;
@@ -262,6 +266,7 @@ impl Ddl<'_> {
             query: query.to_owned(),
             definer: user.name.clone(),
             default_database,
+            collation: self.environment.collation,
             sources: None,
         };
         let view = Object::View(Planner::pin(self.environment, &view)?);

@@ -29,11 +29,11 @@ const UNSIGNED: Returns = |_| Type::UNSIGNED;
 const DOUBLE: Returns = |_| Type::Double;
 const TEXT: Returns = |_| Type::TEXT;
 
-/// Bytes if an argument is, and otherwise text in the collation of the arguments.
+/// Bytes if an argument is, and otherwise text. The planner chooses its collation.
 const STRING: Returns = |arguments| arguments.iter().fold(Type::TEXT, |ty, it| ty.unify(&it.0));
 
 /// Text whose case matters.
-const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Binary);
+const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Bin);
 
 /// Tells from the arguments and the result whether a call has lost data.
 type IsLossy = fn(&[Value], &Value) -> bool;
@@ -117,6 +117,14 @@ impl Function {
     /// Returns the context in which it reads an argument.
     pub(crate) fn context(&self, position: usize) -> Context {
         signature::context(self.name(), position)
+    }
+
+    pub(crate) fn inherits_collation(&self) -> bool {
+        signature::inherits_collation(self.name())
+    }
+
+    pub(crate) fn compares_text(&self) -> bool {
+        signature::compares_text(self.name())
     }
 
     pub(crate) fn is_volatile(&self) -> bool {

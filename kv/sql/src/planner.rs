@@ -4,6 +4,7 @@
 //! A prepared statement is planned at each execution, with its parameters as constants.
 
 mod access;
+mod collation;
 mod join;
 mod operand;
 mod scope;
@@ -22,9 +23,10 @@ use chrono::NaiveDateTime;
 use client::Timestamp;
 
 use crate::catalog::{Catalog, User, View};
-use crate::datum::{Type, Value};
+use crate::datum::{Collation, Type, Value};
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Field, Slot, TableRef};
+use crate::syntax::ast::Strength;
 use scope::{CteEntry, Scope};
 
 pub(crate) use scope::renamed;
@@ -50,6 +52,8 @@ pub(crate) struct Environment<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<Value>,
     pub(crate) system_table: &'a dyn Fn(&str) -> Result<Option<SystemTable>>,
     pub(crate) now: NaiveDateTime,
+    /// The collation of literals: `collation_connection`.
+    pub(crate) collation: Collation,
     /// The snapshot that will be read. Younger indexes are not used.
     pub(crate) read_ts: Timestamp,
     /// Whether the transaction can scan in descending order.
@@ -96,9 +100,15 @@ impl<'a> Planner<'a> {
     }
 
     /// Allocates a slot.
-    fn field(&mut self, name: &str, ty: Type) -> Rc<Field> {
+    fn field(&mut self, name: &str, (ty, strength): (Type, Strength)) -> Rc<Field> {
         self.slots += 1;
-        Rc::new(Field { slot: self.slots - 1, ty, name: name.to_owned(), ..Field::default() })
+        Rc::new(Field {
+            slot: self.slots - 1,
+            ty,
+            strength,
+            name: name.to_owned(),
+            ..Field::default()
+        })
     }
 
     /// Plans a node below the current one.

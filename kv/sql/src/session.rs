@@ -1,9 +1,11 @@
 //! The state of one client, and the way of its statements: [`Session`].
 
 mod describe;
+mod names;
 mod variables;
 
 mod data;
+mod encoding;
 mod information_schema;
 mod named;
 mod show;
@@ -15,7 +17,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
-use crate::datum::Value;
+use crate::datum::{Collation, Value};
 use crate::ddl::Ddl;
 use crate::error::{Error, Result, bail, error};
 use crate::instance::{Activity, Instance, Process};
@@ -130,6 +132,8 @@ impl Session {
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
         self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
         self.publish(Some(&parsed.summary));
+        let (is_readable, sink) =
+            (self.check_encoding(parsed, parameters), &mut self.encoder(sink));
         let parameters = &parameters.iter().map(Value::from).collect::<Vec<_>>();
         let request =
             Request { parameters, has_tables: parsed.has_tables, locking: parsed.locking };
@@ -137,6 +141,7 @@ impl Session {
             .process
             .interrupt
             .check()
+            .and(is_readable)
             .and_then(|()| self.dispatch(&parsed.statement, request, sink));
         self.affected_rows = result.as_ref().map_or(0, |it| it.affected_rows);
         self.publish(None);
@@ -290,9 +295,16 @@ impl Session {
             "connection_id()" => self.process.id.into(),
             "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),
             "row_count()" => self.affected_rows.into(),
+            "collation_database" => self.database_collation().name().into(),
+            "character_set_database" => self.database_collation().charset().name().into(),
             "max_connections" => self.instance.options.connections_max.into(),
             _ => self.variables.get(name)?,
         })
+    }
+
+    fn database_collation(&self) -> Collation {
+        let catalog = self.instance.store.cached_catalog();
+        self.database.as_ref().and_then(|it| catalog.database(it).ok()).unwrap_or_default()
     }
 
     fn account<'a>(&self, catalog: &'a Catalog) -> Result<&'a User> {

@@ -9,6 +9,7 @@ mod parser;
 
 mod admin;
 mod call;
+mod charset;
 mod data_type;
 mod definition;
 mod expression;
@@ -26,6 +27,8 @@ pub struct Parsed {
     pub(crate) parameters: usize,
     /// Whether it names a table. If not, a query needs no cluster.
     pub(crate) has_tables: bool,
+    /// Whether its text means the same in all character sets.
+    pub(crate) is_ascii: bool,
     /// Whether it has `FOR UPDATE` or the like.
     pub(crate) locking: Option<ast::Locking>,
     /// The beginning of its text, for logs and the process list. It contains no password.
@@ -70,10 +73,10 @@ impl<'a> Script<'a> {
 
 /// Parses an expression of the catalog.
 pub(crate) fn expression(text: &str) -> Result<ast::Expr> {
-    Parser::new(text.as_bytes())?.whole(Parser::expr)
+    Parser::of_stored(text)?.whole(Parser::expr)
 }
 
 /// Parses the query of a view.
 pub(crate) fn query(text: &str) -> Result<ast::Query> {
-    Parser::new(text.as_bytes())?.whole(Parser::query)
+    Parser::of_stored(text)?.whole(Parser::query)
 }

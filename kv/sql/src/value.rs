@@ -84,10 +84,10 @@ pub enum Type {
 /// Rule by which text is compared. Where two meet, the greater one applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Collation {
-    /// Ignoring case and accents.
+    /// Ignoring case: in a result, any collation whose name ends in `_ci`. In a key, it is the order of version 0.1.0.
     #[default]
     Insensitive,
-    /// By code points.
+    /// By code points; in a result, any collation in which case matters.
     Binary,
 }
 
@@ -155,8 +155,8 @@ impl From<&Type> for datum::Type {
             Type::Double => Self::Double,
             Type::Text(length, collation) => Self::Text(length, collation.into()),
             Type::Bytes(length) => Self::Bytes(length),
-            Type::Enum(words) => Self::Enum(words),
-            Type::Set(words) => Self::Set(words),
+            Type::Enum(words) => Self::Enum(datum::Words::new(words)),
+            Type::Set(words) => Self::Set(datum::Words::new(words)),
             Type::Json => Self::Json,
             Type::Date => Self::Date,
             Type::DateTime(digits) => Self::DateTime(digits),
@@ -181,8 +181,8 @@ impl datum::Type {
             Self::Double => Type::Double,
             Self::Text(length, collation) => Type::Text(length, collation.to_public()),
             Self::Bytes(length) => Type::Bytes(length),
-            Self::Enum(words) => Type::Enum(words),
-            Self::Set(words) => Type::Set(words),
+            Self::Enum(words) => Type::Enum(words.list),
+            Self::Set(words) => Type::Set(words.list),
             Self::Json => Type::Json,
             Self::Date => Type::Date,
             Self::DateTime(digits) => Type::DateTime(digits),
@@ -195,7 +195,7 @@ impl datum::Type {
 impl From<Collation> for datum::Collation {
     fn from(collation: Collation) -> Self {
         match collation {
-            Collation::Insensitive => Self::Insensitive,
+            Collation::Insensitive => Self::default(),
             Collation::Binary => Self::Binary,
         }
     }
@@ -203,10 +203,7 @@ impl From<Collation> for datum::Collation {
 
 impl datum::Collation {
     fn to_public(self) -> Collation {
-        match self {
-            Self::Insensitive => Collation::Insensitive,
-            Self::Binary => Collation::Binary,
-        }
+        if self.ignores_case() { Collation::Insensitive } else { Collation::Binary }
     }
 }
 

@@ -18,7 +18,7 @@ use bigdecimal::num_bigint::Sign;
 
 use crate::datum::json::Json;
 use crate::datum::{self, number, time};
-use crate::value::Value;
+use crate::value::{Collation, Value};
 
 const NULL: u8 = 0;
 const BYTES: u8 = 1;
@@ -80,8 +80,9 @@ pub fn append(key: &mut Vec<u8>, value: &Value) {
         },
         Value::Decimal(decimal) => put(DECIMAL, &ordered_decimal(decimal)),
         Value::Double(double) => put(DOUBLE, &ordered_double(*double)),
-        Value::Text(text, collation) => {
-            put(BYTES, &groups(datum::Collation::from(*collation).sort_key(text).as_bytes()))
+        Value::Text(text, Collation::Binary) => put(BYTES, &groups(text.as_bytes())),
+        Value::Text(text, Collation::Insensitive) => {
+            put(BYTES, &groups(&datum::Collation::Legacy.sort_key(text)))
         }
         Value::Bytes(bytes) => put(BYTES, &groups(bytes)),
         Value::Date(date) => put(INT, &ordered(time::to_micros((*date).into()))),
@@ -93,6 +94,7 @@ pub fn append(key: &mut Vec<u8>, value: &Value) {
 /// Returns the value whose encoding has the order and the equality of a datum.
 pub(crate) fn comparable(datum: &datum::Value) -> Value {
     match datum {
+        datum::Value::Text(text, collation) => collation.sort_key(text).into_owned().into(),
         datum::Value::Json(document) => {
             let mut bytes = Vec::new();
             match document.tree() {

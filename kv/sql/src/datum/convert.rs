@@ -1,12 +1,13 @@
 //! Conversion of values to a type. `CAST` takes the nearest value; a column rejects a lossy conversion.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use bigdecimal::{BigDecimal, RoundingMode, Signed};
 use chrono::Datelike;
 
 use super::json::Json;
-use super::{Collation, Length, Type, Value, notation, number, time};
+use super::{Collation, Length, Type, Value, Words, notation, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
@@ -27,10 +28,14 @@ impl Type {
             Type::Text(length, collation) => to_text(value, *length, *collation),
             Type::Bytes(length) => to_bytes(&value, *length),
             Type::Enum(words) => or_fail(
-                position(words, &value).map(|at| words[at].as_str().into()),
+                position(words, &value)
+                    .map(|at| Value::Text(words[at].as_str().into(), words.collation)),
                 Kind::Truncated,
             ),
-            Type::Set(words) => or_fail(to_set(words, &value), Kind::Truncated),
+            Type::Set(words) => or_fail(
+                to_set(words, &value).map(|it| it.with_collation(words.collation)),
+                Kind::Truncated,
+            ),
             Type::Json => or_fail(to_json(value), Kind::InvalidJson),
             _ if let Value::Json(document) = &value => {
                 let (converted, loss) = self.convert(document.to_scalar());
@@ -144,11 +149,14 @@ fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
 }
 
 fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
-    let is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
-    let text = match value {
+    let mut is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
+    let mut text = match value {
         Value::Text(text, _) => text,
         other => other.to_text().into(),
     };
+    if let Cow::Owned(restricted) = collation.charset().restrict(&text) {
+        (text, is_invalid) = (restricted.into(), true);
+    }
     let limit = length.limit() as usize;
     let end = match length {
         _ if text.len() <= limit => text.len(),
@@ -173,7 +181,7 @@ fn to_bytes(value: &Value, length: Length) -> Converted {
 }
 
 /// Finds a word by its text or by its 1-based number.
-fn position(words: &[String], value: &Value) -> Option<usize> {
+fn position(words: &Words, value: &Value) -> Option<usize> {
     let numbered = |number: i128| usize::try_from(number - 1).ok().filter(|at| *at < words.len());
     if value.is_number() {
         return numbered(value.to_double() as i128);
@@ -181,14 +189,14 @@ fn position(words: &[String], value: &Value) -> Option<usize> {
     find(words, &value.to_text()).or_else(|| numbered(value.to_text().parse::<u16>().ok()?.into()))
 }
 
-fn find(words: &[String], text: &str) -> Option<usize> {
+fn find(words: &Words, text: &str) -> Option<usize> {
     let find = |collation: Collation| {
         words.iter().position(|it| collation.compare(it, text.trim_end()).is_eq())
     };
-    find(Collation::Binary).or_else(|| find(Collation::Insensitive))
+    find(Collation::Binary).or_else(|| find(words.collation))
 }
 
-fn to_set(words: &[String], value: &Value) -> Option<Value> {
+fn to_set(words: &Words, value: &Value) -> Option<Value> {
     let text = value.to_text();
     let named = text
         .split_terminator(',')

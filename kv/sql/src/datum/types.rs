@@ -1,7 +1,7 @@
 //! Static types of columns and expressions: [`Type`].
 
 use std::fmt;
-use std::ops::RangeInclusive;
+use std::ops::{Deref, RangeInclusive};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -36,9 +36,9 @@ pub(crate) enum Type {
     /// Bytes.
     Bytes(Length),
     /// One of some words.
-    Enum(Arc<[String]>),
+    Enum(Words),
     /// Any of some words.
-    Set(Arc<[String]>),
+    Set(Words),
     /// A JSON document.
     Json,
     /// A day.
@@ -49,6 +49,48 @@ pub(crate) enum Type {
     Timestamp(u8),
     /// A duration, with the number of fractional digits.
     Time(u8),
+}
+
+/// The members of an `ENUM` or a `SET`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredWords")]
+pub(crate) struct Words {
+    pub(crate) list: Arc<[String]>,
+    pub(crate) collation: Collation,
+}
+
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum StoredWords {
+    /// The form of version 0.1.0.
+    List(Arc<[String]>),
+    Collated {
+        list: Arc<[String]>,
+        collation: Collation,
+    },
+}
+
+impl From<StoredWords> for Words {
+    fn from(stored: StoredWords) -> Words {
+        match stored {
+            StoredWords::List(list) => Words { list, collation: Collation::Legacy },
+            StoredWords::Collated { list, collation } => Words { list, collation },
+        }
+    }
+}
+
+impl Words {
+    pub(crate) fn new(list: impl Into<Arc<[String]>>) -> Words {
+        Words { list: list.into(), collation: Collation::default() }
+    }
+}
+
+impl Deref for Words {
+    type Target = [String];
+
+    fn deref(&self) -> &[String] {
+        &self.list
+    }
 }
 
 /// Maximum length of a string.
@@ -86,7 +128,7 @@ impl Length {
 impl Type {
     pub(crate) const INT: Type = Type::Int(64);
     pub(crate) const UNSIGNED: Type = Type::Unsigned(64);
-    pub(crate) const TEXT: Type = Type::Text(Length::ANY, Collation::Insensitive);
+    pub(crate) const TEXT: Type = Type::Text(Length::ANY, Collation::Uca900);
     pub(crate) const BYTES: Type = Type::Bytes(Length::ANY);
 
     /// Returns the type of a computed decimal.
@@ -224,10 +266,28 @@ impl Type {
         }
     }
 
+    /// Whether its values are characters with a collation.
+    pub(crate) fn is_text(&self) -> bool {
+        matches!(self, Type::Text(..) | Type::Enum(_) | Type::Set(_))
+    }
+
+    /// Returns a type of text with another collation, and other types as they are.
+    pub(crate) fn with_collation(mut self, collation: Collation) -> Type {
+        if let Type::Text(_, own)
+        | Type::Enum(Words { collation: own, .. })
+        | Type::Set(Words { collation: own, .. }) = &mut self
+        {
+            *own = collation;
+        }
+        self
+    }
+
     pub(crate) fn collation(&self) -> Collation {
         match self {
             Type::Text(_, collation) => *collation,
-            Type::Bytes(_) | Type::Json => Collation::Binary,
+            Type::Enum(words) | Type::Set(words) => words.collation,
+            Type::Bytes(_) => Collation::Binary,
+            Type::Json => Collation::Bin,
             _ => Collation::default(),
         }
     }

@@ -10,7 +10,7 @@ use client::Timestamp;
 use crate::catalog::{Check, Column, Index, IndexState, Table};
 use crate::datum::{Collation, Length, Type};
 use crate::error::{Error, Result, bail, error};
-use crate::syntax::ast::{Change, Position};
+use crate::syntax::ast::{Change, ColumnCollation, Position};
 
 /// MySQL's limits.
 const NAME_CHARS_MAX: usize = 64;
@@ -35,12 +35,17 @@ impl Draft {
                 Change::AutoIncrement(next) => {
                     (draft.next_id, draft.needs_rebuild) = (Some(*next), true)
                 }
-                Change::Collation(collation) => draft.table.collation = *collation,
+                Change::Collation(collation) | Change::Convert(collation) => {
+                    draft.table.collation = *collation
+                }
                 Change::Comment(comment) => draft.table.comment.clone_from(comment),
                 _ => {}
             }
         }
         draft.change_columns(old, changes)?;
+        if changes.iter().any(|it| matches!(it, Change::Convert(_))) {
+            draft.convert_columns();
+        }
         draft.drop_constraints(changes)?;
         draft.rename_indexes(changes)?;
         draft.carry_keys(old);
@@ -93,11 +98,13 @@ impl Draft {
         &mut self,
         old: Option<&Column>,
         mut column: Column,
-        collation: Option<Collation>,
+        collation: ColumnCollation,
     ) -> Column {
-        if let Type::Text(_, own) = &mut column.ty {
-            *own = collation.unwrap_or(self.table.collation);
-        }
+        column.ty = column.ty.with_collation(match collation {
+            ColumnCollation::Inherited => self.table.collation,
+            ColumnCollation::InheritedBinary => Collation::bin_of(self.table.collation.charset()),
+            ColumnCollation::Own(collation) => collation,
+        });
         self.needs_rebuild |= match old {
             Some(old) => {
                 (column.id, column.initial) = (old.id, old.initial.clone());
@@ -112,6 +119,15 @@ impl Draft {
             }
         };
         column
+    }
+
+    /// Gives all text the collation of the table.
+    fn convert_columns(&mut self) {
+        for Column { ty, .. } in &mut self.table.columns {
+            let converted = ty.clone().with_collation(self.table.collation);
+            self.needs_rebuild |= *ty != converted;
+            *ty = converted;
+        }
     }
 
     fn place(&mut self, column: Column, position: Option<&Position>) -> Result<()> {
@@ -289,7 +305,7 @@ fn is_widening(old: &Type, new: &Type) -> bool {
         (Type::Text(Length::Varying(a), one), Type::Text(Length::Varying(b), other), _) => {
             a <= b && one == other
         }
-        (Type::Enum(a), Type::Enum(b), _) => b.starts_with(a),
+        (Type::Enum(a), Type::Enum(b), _) => b.starts_with(a) && a.collation == b.collation,
         _ => old == new,
     }
 }

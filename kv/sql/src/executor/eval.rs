@@ -58,6 +58,7 @@ impl Executor<'_> {
                 let (converted, loss) = ty.convert(value.clone());
                 self.report((converted, loss.map(|_| truncated(ty, &value))))
             }
+            Expr::Collate(operand, ty, _) => Ok(self.eval(operand)?.with_collation(ty.collation())),
             Expr::Read(operand, context, _) => {
                 let value = self.eval(operand)?;
                 self.report(context.read(value))

@@ -116,10 +116,13 @@ impl<'a> Executor<'a> {
                 .unwrap_or_default(),
             Bounds::Null => vec![KeyRange::with_prefix(key::of([&Value::Null]))],
             Bounds::Prefix(prefix) => {
-                let low = ty.collation().sort_key(prefix).as_bytes().to_vec();
+                let low = ty.collation().prefix_key(prefix).into_owned();
+                // The collation may ignore all characters of the prefix.
+                let high =
+                    Some(range::successor(low.clone())).filter(|it| !it.is_empty()).map(Into::into);
                 vec![KeyRange::between(
-                    Included(&low.clone().into()),
-                    Excluded(&range::successor(low).into()),
+                    Included(&low.into()),
+                    high.as_ref().map_or(Unbounded, Excluded),
                 )]
             }
             Bounds::Compare(comparison, value) => {

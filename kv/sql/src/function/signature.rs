@@ -1,4 +1,4 @@
-//! The contexts in which functions read their arguments.
+//! The contexts in which functions read their arguments, and their use of collations.
 
 use crate::datum::Context::{self, Any, Integer, Moment, Real, Time, Truth};
 
@@ -31,4 +31,53 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         _ => &[Any],
     };
     contexts[position.min(contexts.len() - 1)]
+}
+
+/// Whether the result of a function has the collation of its arguments, and not that of the connection.
+pub(super) fn inherits_collation(function: &str) -> bool {
+    matches!(
+        function,
+        "concat"
+            | "concat_ws"
+            | "upper"
+            | "lower"
+            | "left"
+            | "right"
+            | "substring"
+            | "substring_index"
+            | "ltrim"
+            | "rtrim"
+            | "trim"
+            | "lpad"
+            | "rpad"
+            | "replace"
+            | "reverse"
+            | "repeat"
+            | "elt"
+            | "insert"
+            | "quote"
+            | "regexp_substr"
+            | "regexp_replace"
+            | "coalesce"
+            | "nullif"
+            | "least"
+            | "greatest"
+    )
+}
+
+/// Whether a function compares its arguments, which then must agree on a collation.
+pub(super) fn compares_text(function: &str) -> bool {
+    function.starts_with("regexp_")
+        || matches!(
+            function,
+            "like"
+                | "strcmp"
+                | "locate"
+                | "instr"
+                | "find_in_set"
+                | "field"
+                | "nullif"
+                | "least"
+                | "greatest"
+        )
 }

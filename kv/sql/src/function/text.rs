@@ -30,8 +30,8 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("length octet_length", 1..=1, INT, |a| ok(a[0].to_bytes().len())),
     Characters.of("char_length character_length", 1..=1, INT, |a| ok(length(&a[0]))),
-    Strict.of("upper ucase", 1..=1, STRING, |a| map_text(&a[0], str::to_uppercase)),
-    Strict.of("lower lcase", 1..=1, STRING, |a| map_text(&a[0], str::to_lowercase)),
+    Strict.of("upper ucase", 1..=1, STRING, |a| map_text(&a[0], char::to_uppercase)),
+    Strict.of("lower lcase", 1..=1, STRING, |a| map_text(&a[0], char::to_lowercase)),
     Characters.of("left", 2..=2, STRING, |a| slice(&a[0], 0, count(&a[1]))),
     Characters.of("right", 2..=2, STRING, |a| {
         slice(&a[0], length(&a[0]).saturating_sub(count(&a[1])), usize::MAX)
@@ -55,12 +55,13 @@ pub(super) static ALL: &[Function] = &[
     }),
     Characters.of("instr", 2..=2, INT, |a| ok(locate(&a[1], &a[0], 1).unwrap_or(0))),
     Characters.of("strcmp", 2..=2, INT, |a| {
-        let [one, other] = sort_keys(&a[0], &a[1]);
-        ok(one.cmp(&other) as i32)
+        ok(collation(a).compare(&a[0].to_text(), &a[1].to_text()) as i32)
     }),
     Characters.of("find_in_set", 2..=2, INT, |a| {
-        let [word, set] = sort_keys(&a[0], &a[1]);
-        ok(set.split_terminator(',').position(|it| it == word).map_or(0, |at| at + 1))
+        let (word, set, collation) = (a[0].to_text(), a[1].to_text(), collation(a));
+        // Trailing spaces count here in every collation.
+        let is_word = |it: &str| collation.compare(&format!("{it},"), &format!("{word},")).is_eq();
+        ok(set.split(',').position(is_word).filter(|_| !set.is_empty()).map_or(0, |at| at + 1))
     }),
     // The number of a SET value, given all members of its type.
     Strict.of("set_bits", 2..=2, UNSIGNED, |a| {
@@ -71,8 +72,8 @@ pub(super) static ALL: &[Function] = &[
     }),
     Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
     Characters.of("like", 2..=3, INT, |a| {
-        let [text, pattern] = sort_keys(&a[0], &a[1]);
-        ok(like(&text, &pattern, a.get(2).map_or(Some('\\'), |it| it.to_text().chars().next())))
+        let escape = a.get(2).map_or(Some('\\'), |it| it.to_text().chars().next());
+        ok(like(&a[0].to_text(), &a[1].to_text(), escape, collation(a)))
     }),
     Characters.of("regexp_like", 2..=2, INT, |a| ok(regex(a)?.is_match(&a[0].to_text()))),
     Characters.of("regexp_substr", 2..=2, STRING, |a| {
@@ -196,12 +197,22 @@ fn padding(arguments: &[Value]) -> Cow<'_, str> {
     arguments.get(1).map_or(" ".into(), Value::to_text)
 }
 
-fn sort_keys(a: &Value, b: &Value) -> [String; 2] {
-    [a, b].map(|it| a.collation().max(b.collation()).sort_key(&it.to_text()).into_owned())
+/// Returns the collation of the first two arguments. The planner has given it to both, unless one is no text.
+fn collation(arguments: &[Value]) -> Collation {
+    let strings =
+        arguments.iter().take(2).filter(|it| it.is_string() || matches!(it, Value::Json(_)));
+    strings.map(Value::collation).max().unwrap_or_default()
 }
 
-fn map_text(value: &Value, map: fn(&str) -> String) -> Result<Value> {
-    if let Value::Text(text, _) = value { ok(map(text)) } else { ok(value.clone()) }
+/// Changes the case of each character that has a single counterpart: `ß` stays as it is.
+fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I) -> Result<Value> {
+    let mapped = |letter| {
+        Some(map(letter)).filter(|it| it.len() == 1).and_then(|mut it| it.next()).unwrap_or(letter)
+    };
+    match value {
+        Value::Bytes(_) => ok(value.clone()),
+        other => ok(other.to_text().chars().map(mapped).collect::<String>()),
+    }
 }
 
 fn hash<D: Digest>(arguments: &[Value]) -> Result<Value> {
@@ -264,15 +275,27 @@ fn replace(a: &[Value]) -> Result<Value> {
     ok(text.replace(&*from, &to))
 }
 
+/// Finds a string. As in MySQL, a match has as many bytes as the needle, so `e` does not find `é`.
 fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
-    let [needle, haystack] = sort_keys(needle, haystack);
-    let mut offsets = haystack.char_indices().map(|(at, _)| at).chain([haystack.len()]);
-    let rest = &haystack[offsets.nth(start.checked_sub(1)?)?..];
-    Some(start + rest[..rest.find(&needle)?].chars().count())
+    let collation = collation(&[needle.clone(), haystack.clone()]);
+    let (needle, haystack) = (needle.to_text(), haystack.to_text());
+    let mut offsets = haystack
+        .char_indices()
+        .map(|(at, _)| at)
+        .chain([haystack.len()])
+        .skip(start.checked_sub(1)?);
+    if collation.is_binary() {
+        let rest = &haystack[offsets.next()?..];
+        return Some(start + rest[..rest.find(&*needle)?].chars().count());
+    }
+    let is_match = |at: usize| {
+        haystack.get(at..at + needle.len()).is_some_and(|it| collation.compare(it, &needle).is_eq())
+    };
+    Some(start + offsets.position(is_match)?)
 }
 
 fn regex(a: &[Value]) -> Result<Regex> {
-    let ignores_case = a.iter().all(|it| it.collation() == Collation::Insensitive);
+    let ignores_case = collation(a).ignores_case();
     let built = RegexBuilder::new(&a[1].to_text()).case_insensitive(ignores_case).build();
     built.map_err(|reason| error!(WrongArguments, "Invalid regular expression: {reason}"))
 }
@@ -289,19 +312,22 @@ fn regexp_replace(a: &[Value]) -> Result<Value> {
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
-fn like(text: &str, pattern: &str, escape: Option<char>) -> bool {
+fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
+    let is_same = |a: Option<char>, b: Option<char>| {
+        a.zip(b).is_some_and(|(a, b)| collation.is_same_letter(a, b))
+    };
     let (mut text, mut pattern, mut resume) = (text.chars(), pattern.chars(), None);
     loop {
         let is_match = match pattern.next() {
             None if text.as_str().is_empty() => return true,
             None => false,
-            wanted if wanted == escape => text.next() == pattern.next().or(wanted),
+            wanted if wanted == escape => is_same(text.next(), pattern.next().or(wanted)),
             Some('%') => {
                 resume = Some((text.clone(), pattern.clone()));
                 true
             }
             Some('_') => text.next().is_some(),
-            wanted => text.next() == wanted,
+            wanted => is_same(text.next(), wanted),
         };
         if !is_match {
             let Some(resume) = resume.as_mut().filter(|it| !it.0.as_str().is_empty()) else {

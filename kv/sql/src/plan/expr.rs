@@ -8,7 +8,7 @@ use super::{Query, Slot};
 use crate::catalog::Table;
 use crate::datum::{Context, Type, Value};
 use crate::function::Function;
-use crate::syntax::ast::{Arithmetic, Comparison};
+use crate::syntax::ast::{Arithmetic, Comparison, Strength};
 
 /// A column of a table or of an intermediate result.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +21,7 @@ pub(crate) struct Field {
     /// Whether only its qualified name finds it, as after `USING`.
     pub(crate) is_hidden: bool,
     pub(crate) is_not_null: bool,
+    pub(crate) strength: Strength,
     /// The stored column that it shows.
     pub(crate) origin: Option<(Arc<Table>, usize)>,
 }
@@ -40,6 +41,8 @@ pub(crate) enum Expr {
     /// Conditions and results in turn, and the result if no condition holds.
     Case(Vec<Expr>, Type),
     Cast(Box<Expr>, Type),
+    /// Text with another collation.
+    Collate(Box<Expr>, Type, Strength),
     /// An implicit conversion of an operand.
     Read(Box<Expr>, Context, Type),
     Call(&'static Function, Vec<Expr>, Type),
@@ -72,6 +75,7 @@ impl Expr {
             Expr::Arithmetic(.., ty)
             | Expr::Case(_, ty)
             | Expr::Cast(_, ty)
+            | Expr::Collate(_, ty, _)
             | Expr::Read(.., ty)
             | Expr::Call(.., ty) => ty.clone(),
             Expr::Subquery(subquery, _) if subquery.test == Test::Scalar => {
@@ -89,6 +93,7 @@ impl Expr {
         static TRUTHS: [Value; 2] = [Value::Int(0), Value::Int(1)];
         match self {
             Expr::Constant(value) => Some(value),
+            Expr::Collate(operand, ..) => operand.as_constant(),
             Expr::Boolean(truth) => Some(&TRUTHS[usize::from(*truth)]),
             _ => None,
         }
@@ -121,6 +126,7 @@ impl Expr {
             Expr::Compare(_, pair) | Expr::Arithmetic(_, pair, _) => &pair[..],
             Expr::In(operand, _)
             | Expr::Cast(operand, _)
+            | Expr::Collate(operand, ..)
             | Expr::Read(operand, ..)
             | Expr::Sleep(operand) => std::slice::from_ref(operand),
         }
@@ -180,6 +186,9 @@ impl fmt::Display for Expr {
             Expr::Case(..) => write!(f, "case({})", joined(", ")),
             Expr::Cast(operand, ty) | Expr::Read(operand, _, ty) => {
                 write!(f, "cast({operand} as {ty})")
+            }
+            Expr::Collate(operand, ty, _) => {
+                write!(f, "{operand} collate {}", ty.collation().name())
             }
             Expr::Call(function, ..) => write!(f, "{}({})", function.name(), joined(", ")),
             Expr::Subquery(..) => write!(f, "subquery({})", joined(", ")),

@@ -167,9 +167,8 @@ impl KeyColumn<'_> {
             // Indexes on JSON can no longer be created. Existing ones are in the order of the text.
             (Type::Json, _) | (_, Type::Json) => false,
             (_, Type::Null) => true,
-            (Type::Text(..) | Type::Bytes(_), _) => {
-                other.is_string() && other.collation() <= self.ty.collation()
-            }
+            (Type::Bytes(_), _) => other.is_string(),
+            (Type::Text(_, collation), _) => other.is_string() && other.collation() == collation,
             (Type::Date | Type::DateTime(_), Type::Date | Type::DateTime(_))
             | (Type::Time(_), Type::Time(_)) => true,
             _ => other.is_string() || (self.ty.is_number() && other.is_number()),

@@ -3,6 +3,8 @@
 use std::mem::replace;
 
 use super::Planner;
+use super::collation::{self, has_collation};
+use super::expression::system_value;
 use super::operand::{self, argument_count, as_json, as_number, comparable, compare, read};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
@@ -44,7 +46,7 @@ impl Planner<'_> {
             _ => self.arguments(call)?,
         };
         if let Some(value) = self.session_function(name, &arguments) {
-            return Ok(Expr::Constant(value));
+            return Ok(system_value(value));
         }
         if let Some(function) = Function::named(name) {
             // A time stays a time if less than days are added.
@@ -61,12 +63,26 @@ impl Planner<'_> {
                 arguments[at] = self.dated(arguments[at].clone(), &Type::Date)?;
             }
         }
-        self.scalar(name, arguments)
+        Ok(match self.scalar(name, arguments)? {
+            // Text that comes from no other text has the collation of the connection. That of JSON is binary.
+            Expr::Call(function, arguments, ty)
+                if !(name.starts_with("json_")
+                    || (function.inherits_collation() && arguments.iter().any(has_collation))) =>
+            {
+                Expr::Call(function, arguments, ty.with_collation(self.environment.collation))
+            }
+            other => other,
+        })
     }
 
     /// Plans a call of a scalar function. Some convert their arguments depending on each other.
     fn scalar(&mut self, name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
         match (name, &arguments[..]) {
+            ("collation", [operand]) => {
+                let name =
+                    if has_collation(operand) { operand.ty().collation().name() } else { "binary" };
+                Ok(system_value(name.into()))
+            }
             ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
             ("-", [operand])
@@ -176,7 +192,10 @@ impl Planner<'_> {
             _ => return Err(argument_count(&call.name)),
         };
         let (order, slots) = (self.sort_keys(&call.order)?, arguments[0].slots());
-        let result = self.field(&call.name, function.result_type(&arguments[0].ty()));
+        let result = self.field(
+            &call.name,
+            collation::derived(function.result_type(&arguments[0].ty()), &arguments[..1], false)?,
+        );
         let scope = self.host(&call.name, &[Clause::Row])?;
         if !slots.is_empty() && !scope.fields.iter().any(|it| slots.contains(&it.slot)) {
             return Err(Error::unsupported("aggregates of an outer query within a subquery"));
@@ -232,7 +251,7 @@ impl Planner<'_> {
             );
         }
         self.queries += 1;
-        let result = self.field(&call.name, ty);
+        let result = self.field(&call.name, collation::derived(ty, &arguments, false)?);
         let planned =
             WindowCall { function, arguments, partition, order, frame, result: result.clone() };
         self.host(&call.name, &[Clause::Output])?.windows.push(planned);

@@ -4,14 +4,15 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
+use super::collation::{self, collate, strength};
 use super::operand::{
     as_json, as_number, call, check_dates, comparable, compare, read, without_json,
 };
-use crate::datum::{Context, Type, Value};
+use crate::datum::{Collation, Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::function::arithmetic;
 use crate::plan::{Expr, Operator, Query, Subquery, Test};
-use crate::syntax::ast::{self, Comparison};
+use crate::syntax::ast::{self, Comparison, Strength};
 
 /// Maximum number of columns of rows that are compared by order.
 const ORDERED_COLUMNS_MAX: usize = 64;
@@ -56,15 +57,23 @@ impl Planner<'_> {
 
     fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match expr {
-            ast::Expr::Literal(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Literal(value) => self.literal(value.clone()),
             ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
             ast::Expr::Parameter(at) => {
-                Ok(Expr::Constant(self.environment.parameters.get(*at).cloned().into()))
+                self.literal(self.environment.parameters.get(*at).cloned().into())
             }
             ast::Expr::Variable(name) => match (self.environment.variable)(name) {
-                Some(value) => Ok(Expr::Constant(value)),
+                Some(value) => Ok(system_value(value)),
                 None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
             },
+            ast::Expr::Introduced(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Collate(operand, collation) => {
+                Ok(collate(self.expr(operand)?, *collation, Strength::Explicit))
+            }
+            ast::Expr::CastText(operand, length, collation) => {
+                let ty = Type::Text(*length, collation.unwrap_or(self.environment.collation));
+                Ok(Expr::Cast(Box::new(self.expr(operand)?), ty))
+            }
             ast::Expr::Column(path) => self.column(path),
             ast::Expr::Default => {
                 bail!(Parse, "DEFAULT is allowed only as the whole value of a column")
@@ -87,26 +96,45 @@ impl Planner<'_> {
             ast::Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise)
             }
-            ast::Expr::Cast(operand, Type::INT) => call("signed", vec![self.operand(operand)?]),
-            ast::Expr::Cast(operand, Type::UNSIGNED) => {
-                call("unsigned", vec![self.operand(operand)?])
-            }
-            ast::Expr::Cast(operand, Type::Json) => {
-                call("cast_as_json", vec![as_json(self.expr(operand)?)?])
-            }
-            ast::Expr::Cast(operand, ty) if ty.is_number() => {
-                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
-            }
-            ast::Expr::Cast(operand, ty) => {
-                let operand = self.expr(operand)?;
-                Ok(self.dated(operand, ty)?.cast(ty))
-            }
+            ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
             ast::Expr::Exists(query) => self.exists(query),
             ast::Expr::Any(comparison, operand, query) => {
                 let row = self.row(operand)?;
                 self.subquery(query, Test::Any(*comparison), row)
+            }
+        }
+    }
+
+    /// Plans a literal or a parameter. Text is in the character set and the collation of the connection.
+    fn literal(&self, value: Value) -> Result<Expr> {
+        let collation = self.environment.collation;
+        Ok(Expr::Constant(match value {
+            Value::Text(text, _) if collation.charset().restrict(&text) != *text => {
+                bail!(
+                    InvalidValue,
+                    "Invalid {} character string: '{text:.64}'; use SET NAMES utf8mb4",
+                    collation.charset().name()
+                )
+            }
+            Value::Text(text, own) if own == Collation::default() => Value::Text(text, collation),
+            other => other,
+        }))
+    }
+
+    fn cast(&mut self, operand: &ast::Expr, ty: &Type) -> Result<Expr> {
+        match *ty {
+            Type::INT => call("signed", vec![self.operand(operand)?]),
+            Type::UNSIGNED => call("unsigned", vec![self.operand(operand)?]),
+            Type::Json => call("cast_as_json", vec![as_json(self.expr(operand)?)?]),
+            Type::Bytes(_) => Ok(Expr::Cast(Box::new(self.expr(operand)?), ty.clone())),
+            _ if ty.is_number() => {
+                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
+            }
+            _ => {
+                let operand = self.expr(operand)?;
+                Ok(self.dated(operand, ty)?.cast(ty))
             }
         }
     }
@@ -145,16 +173,6 @@ impl Planner<'_> {
         Ok(row)
     }
 
-    fn compare_row(
-        &mut self,
-        comparison: Comparison,
-        left: &[Expr],
-        right: &ast::Expr,
-    ) -> Result<Expr> {
-        let right = self.row(right)?;
-        self.compare_rows(comparison, left, &right)
-    }
-
     fn compare_rows(
         &mut self,
         comparison: Comparison,
@@ -189,6 +207,11 @@ impl Planner<'_> {
         let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
         if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
             without_json(&mut [operand, low, high]);
+            if [&*operand, low, high].iter().all(|it| it.ty().is_string()) {
+                let mut all = [operand.clone(), low.clone(), high.clone()];
+                collation::align(&mut all)?;
+                [*operand, *low, *high] = all;
+            }
         }
         let low = self.compare_rows(Comparison::Ge, &parts[0], &parts[1])?;
         Ok(Expr::And(vec![low, self.compare_rows(Comparison::Le, &parts[0], &parts[2])?]))
@@ -196,9 +219,19 @@ impl Planner<'_> {
 
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
         let mut operand = self.repeated(operand)?;
-        let tests: Vec<Expr> = list
+        let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
+        // A COLLATE on one item applies to all of them.
+        if let [single] = &mut operand[..]
+            && single.ty().is_text()
+            && let Some((collation, Strength::Explicit)) =
+                collation::common(items.iter().flatten().chain([&*single]), true)?
+            && collation != single.ty().collation()
+        {
+            *single = collate(single.clone(), collation, Strength::Explicit);
+        }
+        let tests: Vec<Expr> = items
             .iter()
-            .map(|it| self.compare_row(Comparison::Eq, &operand, it))
+            .map(|it| self.compare_rows(Comparison::Eq, &operand, it))
             .collect::<Result<_>>()?;
         let ty = operand[0].ty();
         let constant = |test: &Expr| match test {
@@ -239,6 +272,7 @@ impl Planner<'_> {
             parts.extend([condition, result]);
         }
         parts.push(otherwise);
+        let (ty, _) = collation::derived(ty, &parts, false)?;
         Ok(Expr::Case(parts, ty))
     }
 
@@ -269,7 +303,7 @@ impl Planner<'_> {
         for (operand, field) in row.into_iter().zip(&mut query.fields) {
             let [operand, column] = comparable(operand, Expr::Field(field.clone()))?;
             if column.as_slot().is_none() {
-                *field = self.field(&field.name, column.ty());
+                *field = self.field(&field.name, (column.ty(), strength(&column)));
                 computed.push((field.slot, column));
             }
             converted.push(operand);
@@ -278,6 +312,14 @@ impl Planner<'_> {
             query.plan = query.plan.then(Operator::Project(computed));
         }
         Ok((query, converted))
+    }
+}
+
+/// Returns the value of a variable, or of a function of the session.
+pub(super) fn system_value(value: Value) -> Expr {
+    match value {
+        Value::Text(_, collation) => collate(Expr::Constant(value), collation, Strength::System),
+        other => Expr::Constant(other),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Implicit conversions. Operands are converted when they are planned, so the executor sees matching types, and each
 //! conversion that can lose data is a node that reports it.
 
+use super::collation;
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::function::Function;
@@ -22,8 +23,16 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     // The notation of a constant decides whether it is a date, and how many digits its seconds have.
     let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
     let ty = (function.returns)(&known);
-    let arguments: Vec<Expr> =
+    let mut arguments: Vec<Expr> =
         arguments.into_iter().enumerate().map(|(at, it)| read(it, context(at))).collect();
+    if function.compares_text() {
+        collation::align(&mut arguments)?;
+    }
+    let ty = if function.inherits_collation() {
+        collation::derived(ty, &arguments, false)?.0
+    } else {
+        ty
+    };
     // Strings are left to the executor, since they may be large.
     if !function.is_volatile()
         && !ty.is_string()
@@ -63,7 +72,12 @@ pub(super) fn comparable(left: Expr, right: Expr) -> Result<[Expr; 2]> {
     if is_temporal(right.ty()) {
         return with_temporal(right, left).map(|[right, left]| [left, right]);
     }
-    Ok([adapt(left.clone(), &right)?, adapt(right, &left)?])
+    let mut pair = [adapt(left.clone(), &right)?, adapt(right, &left)?];
+    // A string that meets JSON becomes a JSON string, whatever its collation.
+    if pair.iter().all(|it| it.ty().is_string()) {
+        collation::align(&mut pair)?;
+    }
+    Ok(pair)
 }
 
 /// Fails if a date is compared with a constant string that is none. `BETWEEN` and `IN` only warn of that.
@@ -118,7 +132,10 @@ pub(super) fn ranked(arguments: Vec<Expr>) -> Vec<Expr> {
         (Type::Null, common) => common,
         (moment, _) => moment,
     };
-    arguments.into_iter().map(|it| it.cast(&ty)).collect()
+    arguments
+        .into_iter()
+        .map(|it| if it.ty().is_text() && ty.is_text() { it } else { it.cast(&ty) })
+        .collect()
 }
 
 /// Converts an operand that is compared with another one.

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::Planner;
 use super::call::sort_key;
+use super::collation::derived;
 use super::scope::{CteEntry, Scope, renamed};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail};
@@ -133,8 +134,13 @@ impl Planner<'_> {
     ) -> Result<Query> {
         rows.iter().try_for_each(|row| same_width(row.len(), names.len()))?;
         let ty = |at: usize| rows.iter().fold(Type::Null, |ty, row| ty.unify(&row[at].ty()));
-        let fields: Vec<_> =
-            names.iter().enumerate().map(|(at, name)| self.field(name.as_ref(), ty(at))).collect();
+        let column = |(at, name): (usize, &_)| {
+            Ok(self.field(
+                AsRef::as_ref(name),
+                derived(ty(at), rows.iter().map(|row| &row[at]), false)?,
+            ))
+        };
+        let fields: Vec<_> = names.iter().enumerate().map(column).collect::<Result<_>>()?;
         let cast = |row: Vec<Expr>| {
             row.into_iter().zip(&fields).map(|(it, field)| it.cast(&field.ty)).collect()
         };
@@ -156,7 +162,11 @@ impl Planner<'_> {
     ) -> Result<Query> {
         same_width(left.fields.len(), right.fields.len())?;
         let pairs = left.fields.iter().zip(&right.fields);
-        let fields: Vec<_> = pairs.map(|(a, b)| self.field(&a.name, a.ty.unify(&b.ty))).collect();
+        let column = |(a, b): (&Rc<Field>, &Rc<Field>)| {
+            let both = [a, b].map(|it| Expr::Field(it.clone()));
+            Ok(self.field(&a.name, derived(a.ty.unify(&b.ty), &both, true)?))
+        };
+        let fields: Vec<_> = pairs.map(column).collect::<Result<_>>()?;
         let (left, right) = (project(left, &fields), Box::new(project(right, &fields)));
         let distinct = |plan: Plan| {
             if is_all { plan } else { plan.then(Operator::Distinct(slots_of(&fields))) }
@@ -203,8 +213,11 @@ impl Planner<'_> {
     ) -> Result<Query> {
         let anchor = self.body(anchor)?;
         let widened = |ty: &Type| if *ty == Type::Null { Type::TEXT } else { ty.widened() };
-        let fields: Vec<_> =
-            anchor.fields.iter().map(|it| self.field(&it.name, widened(&it.ty))).collect();
+        let fields: Vec<_> = anchor
+            .fields
+            .iter()
+            .map(|it| self.field(&it.name, (widened(&it.ty), it.strength)))
+            .collect();
         let fields = renamed(&fields, "", &entry.cte.columns)?;
         self.ctes.push(CteEntry { current_row: Some(fields.clone()), ..entry.clone() });
         let (step, outer) = self.correlated(|planner| planner.body(step))?;

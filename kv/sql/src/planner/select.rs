@@ -9,6 +9,7 @@ use std::rc::Rc;
 
 use super::Planner;
 use super::access::Wanted;
+use super::collation::strength;
 use super::join::Join;
 use super::operand::call;
 use super::query::{Slice, ordinal};
@@ -130,7 +131,7 @@ impl Planner<'_> {
                     Rc::new(Field { name: name.clone(), ..Field::clone(field) })
                 }
                 _ => {
-                    let field = self.field(name, expr.ty());
+                    let field = self.field(name, (expr.ty(), strength(expr)));
                     clauses.computed.push((field.slot, expr.clone()));
                     field
                 }

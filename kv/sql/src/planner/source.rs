@@ -66,7 +66,10 @@ impl Planner<'_> {
         {
             let rows =
                 rows.into_iter().map(|row| row.into_iter().map(Expr::Constant).collect()).collect();
-            return self.opaque(alias, &[], |planner| planner.values(&columns, rows));
+            let (join, mut fields) =
+                self.opaque(alias, &[], |planner| planner.values(&columns, rows))?;
+            fields.iter_mut().for_each(|it| Rc::make_mut(it).strength = ast::Strength::System);
+            return Ok((join, fields));
         }
         user.require_on(Privilege::Select, &name)?;
         let (join, mut fields) = if let Some(view) = catalog.views.get(&name) {
@@ -241,6 +244,7 @@ pub(super) fn table_fields(source: &TableRef) -> Vec<Rc<Field>> {
         qualifier: source.alias.clone(),
         is_hidden: false,
         is_not_null: column.is_not_null,
+        strength: ast::Strength::Column,
         origin: Some((source.table.clone(), at)),
     });
     fields.map(Rc::new).collect()

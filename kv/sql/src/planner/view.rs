@@ -113,6 +113,7 @@ impl<'a> Environment<'a> {
         Ok(Environment {
             user: self.catalog.user(&view.definer)?,
             database: view.default_database.as_deref(),
+            collation: view.collation,
             ..self
         })
     }

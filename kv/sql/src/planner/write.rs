@@ -118,9 +118,11 @@ impl Planner<'_> {
     /// Plans an expression of the catalog, which sees nothing but `fields`.
     pub(crate) fn stored(&mut self, text: &str, fields: Vec<Rc<Field>>) -> Result<Expr> {
         let (scopes, queries) = (take(&mut self.scopes), self.queries);
+        // It means the same in every session.
+        let collation = take(&mut self.environment.collation);
         let (expr, _) =
             self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?))?;
-        self.scopes = scopes;
+        (self.scopes, self.environment.collation) = (scopes, collation);
         if self.queries > queries {
             Err(Error::unsupported("subqueries in the definition of a table"))
         } else {

@@ -5,7 +5,7 @@ use client::Timestamp;
 use super::Session;
 use super::transaction::Access;
 use crate::catalog::{Catalog, Privilege};
-use crate::datum::Value;
+use crate::datum::{Collation, Value};
 use crate::ddl::check_table;
 use crate::error::{Error, Kind, Result};
 use crate::executor::{Changes, Executor, Resources};
@@ -17,6 +17,8 @@ use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
+
+const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
 
 /// Properties of a statement besides its syntax tree: see [`Parsed`].
 #[derive(Clone, Copy, Default)]
@@ -101,8 +103,12 @@ impl Session {
     }
 
     pub(super) fn evaluate(&mut self, expr: &ast::Expr, request: Request<'_>) -> Result<Value> {
-        let result = self.query(ast::Body::Values(vec![vec![expr.clone()]]).into(), request)?;
-        Ok(result.rows.into_iter().flatten().next().as_ref().map(Value::from).into())
+        // Rows have public values, which tell only two collations apart.
+        let row = vec![expr.clone(), ast::Expr::call("collation", [expr.clone()])];
+        let result = self.query(ast::Body::Values(vec![row]).into(), request)?;
+        let mut cells = result.rows.iter().flatten().map(Value::from);
+        let (value, name) = (cells.next().unwrap_or_default(), cells.next().unwrap_or_default());
+        Ok(value.with_collation(Collation::named(&name.to_text()).unwrap_or_default()))
     }
 
     pub(super) fn explain(&mut self, data: &Data, request: Request<'_>) -> Result<Rows> {
@@ -121,9 +127,13 @@ impl Session {
         for name in names {
             let name = name.resolve(self.database.as_deref())?;
             self.account(&catalog)?.require_on(Privilege::Select, &name)?;
-            let problems = check_table(&mut txn, catalog.table(&name)?)?;
+            let table = catalog.table(&name)?;
+            let problems = check_table(&mut txn, table)?;
+            let is_old = table.columns.iter().any(|it| it.ty.collation() == Collation::Legacy);
+            let note = is_old.then_some(("note", OLD_COLLATION_NOTE));
             let status = ("status", if problems.is_empty() { "OK" } else { "Corrupt" });
-            let messages = problems.iter().map(|it| ("error", it.as_str())).chain([status]);
+            let messages =
+                problems.iter().map(|it| ("error", it.as_str())).chain(note).chain([status]);
             rows.extend(messages.map(|(kind, text)| {
                 [&name.to_string(), "check", kind, text].map(Value::from).to_vec()
             }));
@@ -157,6 +167,7 @@ impl Session {
             variable: &|name| self.variable(name),
             system_table: &|name| self.system_table(name),
             now: chrono::Utc::now().naive_utc(),
+            collation: self.variables.collation(),
             read_ts: txn.map_or(Timestamp(u64::MAX), |it| it.read_ts),
             can_reverse: !txn.is_some_and(Txn::is_serializable),
         })

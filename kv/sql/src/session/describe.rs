@@ -28,10 +28,11 @@ pub(super) fn create_table(table: &Table) -> String {
     } else {
         format!(" COMMENT={}", quote(&table.comment))
     };
+    let charset = table.collation.charset().name();
     let (name, lines, collation) =
         (quote_name(&table.name.table), lines.join(",\n  "), table.collation.name());
     format!(
-        "CREATE TABLE {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE={collation}{comment}"
+        "CREATE TABLE {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={charset} COLLATE={collation}{comment}"
     )
 }
 
@@ -74,7 +75,7 @@ pub(super) fn constant_default(column: &Column) -> Option<Value> {
         Ok(ast::Expr::Boolean(truth)) if !text.starts_with('-') => {
             Some(column.ty.cast(truth.into()))
         }
-        Ok(ast::Expr::Literal(value)) => Some(column.ty.cast(value)),
+        Ok(ast::Expr::Literal(value) | ast::Expr::Introduced(value)) => Some(column.ty.cast(value)),
         _ => None,
     }
 }
@@ -89,7 +90,7 @@ fn column(table: &Table, column: &Column) -> String {
         }
     };
     let has_collation =
-        matches!(column.ty, Type::Text(_, collation) if collation != table.collation);
+        column.ty.is_text() && column.ty.collation().name() != table.collation.name();
     let parts = [
         Some(format!("{} {}", quote_name(&column.name), column.ty)),
         has_collation.then(|| format!("COLLATE {}", column.ty.collation().name())),

@@ -4,7 +4,7 @@ use super::Session;
 use super::describe::constant_default;
 use super::variables::Variables;
 use crate::catalog::{Column, INFORMATION_SCHEMA, Level, Name, Privilege, Table, View};
-use crate::datum::{Collation, Type, Value};
+use crate::datum::{Charset, Collation, Type, Value};
 use crate::error::Result;
 use crate::planner::SystemTable;
 
@@ -37,7 +37,7 @@ const TABLES: &[(&str, &str, Source)] = &[
         Source::Catalog(|it| {
             it.databases
                 .iter()
-                .map(|(name, it)| row!["def", exact(name), "utf8mb4", it.name()])
+                .map(|(name, it)| row!["def", exact(name), it.charset().name(), it.name()])
                 .collect()
         }),
     ),
@@ -133,19 +133,30 @@ const TABLES: &[(&str, &str, Source)] = &[
     ),
     (
         "COLLATIONS",
-        "COLLATION_NAME CHARACTER_SET_NAME ID IS_DEFAULT",
+        "COLLATION_NAME CHARACTER_SET_NAME ID IS_DEFAULT PAD_ATTRIBUTE",
         Source::Server(|_| {
-            vec![
-                row![Collation::Insensitive.name(), "utf8mb4", 255, "Yes"],
-                row![Collation::Binary.name(), "utf8mb4", 46, ""],
-            ]
+            let describe = |(it, name, id): (Collation, &str, u16)| {
+                let is_default = if it == Collation::default_of(it.charset()) { "Yes" } else { "" };
+                row![
+                    name,
+                    it.charset().name(),
+                    id,
+                    is_default,
+                    if it.is_padded() { "PAD SPACE" } else { "NO PAD" }
+                ]
+            };
+            Collation::NAMED.map(describe).into()
         }),
     ),
     (
         "CHARACTER_SETS",
         "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION MAXLEN",
         Source::Server(|_| {
-            vec![row!["utf8mb4", Collation::Insensitive.name(), "UTF-8 Unicode", 4]]
+            let describe = |it: Charset| {
+                let description = if it == Charset::Ascii { "US ASCII" } else { "UTF-8 Unicode" };
+                row![it.name(), Collation::default_of(it).name(), description, it.width()]
+            };
+            Charset::ALL.map(describe).into()
         }),
     ),
 ];
@@ -247,8 +258,7 @@ fn column(column: &Column, at: usize, key: &str) -> Vec<Value> {
         _ => (None, ty.range().map(|it| it.end().ilog10() + 1)),
     };
     let digits = matches!(ty.widened(), Type::DateTime(_) | Type::Time(_)).then(|| ty.scale());
-    let collation =
-        matches!(ty, Type::Text(..) | Type::Enum(_) | Type::Set(_)).then(|| ty.collation().name());
+    let collation = ty.is_text().then(|| ty.collation());
     let extra = match &column.on_update {
         Some(value) => &format!("on update {value}"),
         None if column.is_auto_increment => "auto_increment",
@@ -258,7 +268,12 @@ fn column(column: &Column, at: usize, key: &str) -> Vec<Value> {
         (if column.is_not_null { "NO" } else { "YES" }, full_type.split(['(', ' ']).next());
     [
         row![&*column.name, at + 1, default, nullable, name, length, ty.bytes_max(), precision],
-        row![precision.map(|_| ty.scale()), digits, collation.map(|_| "utf8mb4"), collation],
+        row![
+            precision.map(|_| ty.scale()),
+            digits,
+            collation.map(|it| it.charset().name()),
+            collation.map(Collation::name)
+        ],
         row![&*full_type, key, extra, "", &*column.comment, ""],
     ]
     .concat()

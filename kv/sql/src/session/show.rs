@@ -3,7 +3,7 @@
 use super::data::Request;
 use super::{Session, describe};
 use crate::catalog::{Catalog, Level, Name, Privilege, quote_name};
-use crate::datum::{Collation, Value, quote};
+use crate::datum::{Value, quote};
 use crate::error::{Result, error};
 use crate::result::Rows;
 use crate::syntax::{
@@ -45,8 +45,8 @@ impl Session {
                         &[
                             &name.table,
                             &describe::create_view(view),
-                            "utf8mb4",
-                            Collation::default().name(),
+                            view.collation.charset().name(),
+                            view.collation.name(),
                         ],
                     ),
                     None => one_row(

@@ -1,9 +1,11 @@
 //! System variables and user variables of a session: [`Variables`].
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::datum::{PACKET_BYTES_MAX, Value};
+use super::names::{charset_of, connection_collation, default_collation};
+use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
 use crate::error::{Result, bail, error};
 use crate::mode::{self, SqlMode};
 use crate::store::Isolation;
@@ -11,7 +13,8 @@ use crate::store::Isolation;
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));
 
-const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "NULL"];
+const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1"];
+const RESULT_CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1", "binary", "NULL"];
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
 
 /// The default of a variable, and the values that it takes.
@@ -45,12 +48,12 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("net_write_timeout", Number(60)),
     ("sql_mode", Text(mode::DEFAULT)),
     ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
-    // Clients read or set the others, which change nothing.
-    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
     ("character_set_client", OneOf(CHARSETS)),
     ("character_set_connection", OneOf(CHARSETS)),
-    ("character_set_results", OneOf(CHARSETS)),
+    ("character_set_results", OneOf(RESULT_CHARSETS)),
     ("collation_connection", Text(COLLATION)),
+    // Clients read or set the others, which change nothing.
+    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
     ("default_storage_engine", Text("InnoDB")),
     ("interactive_timeout", Number(28_800)),
     ("net_read_timeout", Number(30)),
@@ -117,7 +120,19 @@ impl Variables {
                 "The variables of a session can hold at most {PACKET_BYTES_MAX} bytes"
             );
         }
-        self.0.insert(name.to_owned(), value);
+        // Each of these two follows the other.
+        let linked = match name {
+            "character_set_connection" => {
+                Some(("collation_connection", default_collation(&value.to_text()).into()))
+            }
+            "collation_connection" => {
+                Some(("character_set_connection", charset_of(&value.to_text()).into()))
+            }
+            _ => None,
+        };
+        self.0.extend(
+            linked.into_iter().chain([(name, value)]).map(|(name, it)| (name.to_owned(), it)),
+        );
         Ok(())
     }
 
@@ -139,8 +154,24 @@ impl Variables {
         self.0.get(name).is_some_and(|it| it.to_text().contains(word))
     }
 
+    /// Returns a system variable as text.
+    pub(super) fn text(&self, name: &str) -> Cow<'_, str> {
+        match (self.0.get(name), find(name)) {
+            (Some(value), _) => value.to_text(),
+            (None, Some((_, Text(text) | OneOf(&[text, ..])))) => text.into(),
+            _ => "".into(),
+        }
+    }
+
+    /// Returns the collation of literals.
+    pub(super) fn collation(&self) -> Collation {
+        let set =
+            self.0.get("collation_connection").and_then(|it| connection_collation(&it.to_text()));
+        set.unwrap_or_default().0
+    }
+
     pub(super) fn mode(&self) -> SqlMode {
-        SqlMode::new(&self.0.get("sql_mode").map_or(mode::DEFAULT.into(), Value::to_text))
+        SqlMode::new(&self.text("sql_mode"))
     }
 
     pub(super) fn lock_wait(&self) -> Duration {
@@ -200,9 +231,12 @@ impl Domain {
             Number(_) => text.parse::<u32>().map(Value::from).map_err(|_| invalid("a number")),
             OneOf(words) => words
                 .iter()
-                .find(|it| it.eq_ignore_ascii_case(&text))
+                .find(|it| it.eq_ignore_ascii_case(if text == "UTF8" { "utf8mb3" } else { &text }))
                 .map(|it| (*it).into())
                 .ok_or_else(|| invalid(&words.join(", "))),
+            Text(_) if name == "collation_connection" => connection_collation(&text)
+                .map(|it| it.1.into())
+                .ok_or_else(|| invalid("a name from SHOW COLLATION")),
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
             Text(_) => mode::normalize(&text).map(Value::from),
             FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),

@@ -1,15 +1,17 @@
 //! Grammar of `SET`, `SHOW` and account management.
 
 use super::ast::{Account, Expr, Setting, Show, Subject, TableName};
+use super::charset::chosen;
 use super::parser::Parser;
 use crate::catalog::{Password, Privilege};
+use crate::datum::{Charset, Collation};
 use crate::error::{Error, Result};
 
 impl Parser<'_> {
     pub(super) fn settings(&mut self) -> Result<Vec<Setting>> {
         match self.choose([("TRANSACTION", true), ("SESSION TRANSACTION", false)]) {
             Some(is_once) => self.list(|parser| parser.characteristic(is_once)),
-            None => self.list(Self::setting),
+            None => Ok(self.list(Self::names_or_setting)?.into_iter().flatten().collect()),
         }
     }
 
@@ -25,15 +27,34 @@ impl Parser<'_> {
         Ok(Setting { name: name.to_owned(), value, is_once })
     }
 
+    /// Parses one item of `SET`. `NAMES` and `CHARACTER SET` stand for several variables.
+    fn names_or_setting(&mut self) -> Result<Vec<Setting>> {
+        let Some(is_names) =
+            self.choose([("NAMES", true), ("CHARACTER SET", false), ("CHARSET", false)])
+        else {
+            return Ok(vec![self.setting()?]);
+        };
+        let charset = if self.eat("DEFAULT") { None } else { Some(self.word()?) };
+        let collation = if is_names { self.clause("COLLATE", Self::word)? } else { None };
+        let value = charset.clone().map_or(Expr::Default, Expr::literal);
+        let connection = match collation {
+            Some(name) => {
+                chosen(charset.as_deref().and_then(Charset::named), Collation::named(&name))?;
+                ("collation_connection", Expr::literal(name))
+            }
+            None if is_names => ("character_set_connection", value.clone()),
+            None => ("collation_connection", Expr::Variable("collation_database".to_owned())),
+        };
+        let settings =
+            [connection, ("character_set_client", value.clone()), ("character_set_results", value)];
+        Ok(settings
+            .map(|(name, value)| Setting { name: name.to_owned(), value, is_once: false })
+            .into())
+    }
+
     fn setting(&mut self) -> Result<Setting> {
         if self.eat_any(&["GLOBAL", "@@ GLOBAL", "PERSIST"]) {
             return Err(Error::unsupported("SET GLOBAL; set the variable in each session"));
-        }
-        if self.eat_any(&["NAMES", "CHARACTER SET", "CHARSET"]) {
-            let value =
-                if self.eat("DEFAULT") { Expr::Default } else { Expr::literal(self.word()?) };
-            self.clause("COLLATE", Self::word)?;
-            return Ok(Setting { name: "character_set_client".to_owned(), value, is_once: false });
         }
         self.eat_any(&["SESSION", "LOCAL"]);
         let name = self.variable()?;

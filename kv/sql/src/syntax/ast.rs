@@ -8,7 +8,7 @@ use crate::error::{Result, bail};
 
 pub(crate) use query::{
     Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit,
-    Locking, Order, Query, Select, SetOperator, Source, Window,
+    Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
 };
 
 #[derive(Debug)]
@@ -134,7 +134,7 @@ pub(crate) enum Change {
     Column {
         replaces: Option<String>,
         column: Column,
-        collation: Option<Collation>,
+        collation: ColumnCollation,
         position: Option<Position>,
     },
     DropColumn(String),
@@ -157,8 +157,20 @@ pub(crate) enum Change {
     DropForeignKey(String),
     Rename(TableName),
     AutoIncrement(u64),
+    /// The default for new columns.
     Collation(Collation),
+    /// `CONVERT TO CHARACTER SET`: the collation of all columns.
+    Convert(Collation),
     Comment(String),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ColumnCollation {
+    /// That of the table.
+    Inherited,
+    /// The binary one of the table's character set.
+    InheritedBinary,
+    Own(Collation),
 }
 
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use super::ast::{Arithmetic, Call, Expr, Frame, Window};
 use super::parser::Parser;
-use crate::datum::Type;
-use crate::error::{Error, Result};
+use crate::datum::Length;
+use crate::error::Result;
 
 /// Units of time. Each is also the name of the function that extracts it.
 const UNITS: [&str; 9] =
@@ -34,7 +34,10 @@ impl Parser<'_> {
     fn arguments(&mut self, name: &str) -> Result<Expr> {
         Ok(match name {
             "row" => Expr::Row(self.list(Self::expr)?),
-            "cast" => Expr::Cast(Box::new(self.expr()?), self.after("AS", Self::cast_type)?),
+            "cast" => {
+                let operand = self.expr()?;
+                self.after("AS", |parser| parser.cast(operand))?
+            }
             "convert" => self.convert()?,
             "if" => {
                 let branches = vec![(self.expr()?, self.after(",", Self::expr)?)];
@@ -105,24 +108,17 @@ impl Parser<'_> {
     }
 
     fn convert(&mut self) -> Result<Expr> {
-        let operand = Box::new(self.expr()?);
-        let ty = match self.clause("USING", Self::word)? {
-            Some(charset) if charset.eq_ignore_ascii_case("binary") => Type::BYTES,
-            Some(_) => Type::TEXT,
-            None => self.after(",", Self::cast_type)?,
-        };
-        Ok(Expr::Cast(operand, ty))
+        let operand = self.expr()?;
+        if self.eat("USING") {
+            self.recode(operand, Length::ANY)
+        } else {
+            self.after(",", |parser| parser.cast(operand))
+        }
     }
 
     fn characters(&mut self) -> Result<Expr> {
         let bytes = Expr::call("char", self.list(Self::expr)?);
-        match self.clause("USING", Self::word)?.map(|it| it.to_ascii_lowercase()) {
-            None => Ok(bytes),
-            Some(charset) if charset.starts_with("utf8") => {
-                Ok(Expr::Cast(Box::new(bytes), Type::TEXT))
-            }
-            Some(_) => Err(Error::unsupported("character sets other than UTF-8")),
-        }
+        if self.eat("USING") { self.recode(bytes, Length::ANY) } else { Ok(bytes) }
     }
 
     fn trim(&mut self) -> Result<Expr> {

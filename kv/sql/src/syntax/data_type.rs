@@ -1,8 +1,9 @@
 //! Grammar of types.
 
+use super::ast::Expr;
 use super::parser::Parser;
 use crate::datum::number::{PRECISION_MAX, SCALE_MAX};
-use crate::datum::{Collation, Length, Type};
+use crate::datum::{Collation, Length, Type, Words};
 use crate::error::{Error, Result, bail};
 
 impl Parser<'_> {
@@ -16,8 +17,8 @@ impl Parser<'_> {
                 None => self.word()?.to_ascii_lowercase(),
             };
         match name.as_str() {
-            "enum" => return Ok(Type::Enum(self.tuple(Self::string)?.into())),
-            "set" => return Ok(Type::Set(self.tuple(Self::string)?.into())),
+            "enum" => return Ok(Type::Enum(self.words()?)),
+            "set" => return Ok(Type::Set(self.words()?)),
             "geometry" | "point" | "linestring" | "polygon" => {
                 return Err(Error::unsupported("spatial types"));
             }
@@ -36,17 +37,34 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses the target of `CAST`.
-    pub(super) fn cast_type(&mut self) -> Result<Type> {
+    fn words(&mut self) -> Result<Words> {
+        self.tuple(|parser| Ok(parser.string()?.trim_end_matches(' ').to_owned())).map(Words::new)
+    }
+
+    /// Parses the target of `CAST`, and returns the cast.
+    pub(super) fn cast(&mut self, operand: Expr) -> Result<Expr> {
+        if !self.eat_any(&["CHAR", "NCHAR"]) {
+            return Ok(Expr::Cast(Box::new(operand), self.cast_type()?));
+        }
+        let length = self.optional_tuple(Self::integer)?.pop().map_or(Length::ANY, Length::Varying);
+        if self.eat_any(&["CHARACTER SET", "CHARSET"]) {
+            return self.recode(operand, length);
+        }
+        Ok(Expr::CastText(Box::new(operand), length, None))
+    }
+
+    /// Parses the name of a character set, and returns the conversion to it.
+    pub(super) fn recode(&mut self, operand: Expr, length: Length) -> Result<Expr> {
+        if self.eat_binary() {
+            return Ok(Expr::Cast(Box::new(operand), Type::Bytes(length)));
+        }
+        Ok(Expr::CastText(Box::new(operand), length, Some(Collation::default_of(self.charset()?))))
+    }
+
+    fn cast_type(&mut self) -> Result<Type> {
         if let Some(ty) = self.choose([("SIGNED", Type::INT), ("UNSIGNED", Type::UNSIGNED)]) {
             self.eat_any(&["INTEGER", "INT"]);
             return Ok(ty);
-        }
-        if self.eat_any(&["CHAR", "NCHAR"]) {
-            let length =
-                self.optional_tuple(Self::integer)?.pop().map_or(Length::ANY, Length::Varying);
-            self.clause("CHARACTER SET", Self::word)?;
-            return Ok(Type::Text(length, Collation::default()));
         }
         if !self.is_at("BINARY (") && self.eat("BINARY") {
             return Ok(Type::BYTES);

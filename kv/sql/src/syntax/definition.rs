@@ -1,14 +1,33 @@
 //! Grammar of schema changes.
 
-use super::ast::{Change, Definition, Position};
+use super::ast::{Change, ColumnCollation, Definition, Position};
+use super::charset::chosen;
 use super::parser::Parser;
 use crate::catalog::{Check, Column};
-use crate::datum::Collation;
+use crate::datum::{Charset, Collation, Type};
 use crate::error::{Error, Result};
 
 /// Options that have no meaning here. Each is followed by a word.
-const IGNORED_OPTIONS: &[&str] =
-    &["ENGINE", "CHARACTER SET", "CHARSET", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+const IGNORED_OPTIONS: &[&str] = &["ENGINE", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+
+/// The clauses of a column that choose its collation.
+#[derive(Default)]
+struct TextClauses {
+    charset: Option<Charset>,
+    collation: Option<Collation>,
+    is_binary: bool,
+}
+
+impl TextClauses {
+    fn collation(self) -> Result<ColumnCollation> {
+        let binary = self.charset.filter(|_| self.is_binary).map(Collation::bin_of);
+        Ok(match chosen(self.charset, self.collation.or(binary))? {
+            Some(collation) => ColumnCollation::Own(collation),
+            None if self.is_binary => ColumnCollation::InheritedBinary,
+            None => ColumnCollation::Inherited,
+        })
+    }
+}
 
 impl Parser<'_> {
     pub(super) fn definition(&mut self) -> Result<Definition> {
@@ -88,13 +107,15 @@ impl Parser<'_> {
 
     /// Parses the options of a database, a table or an index.
     fn options(&mut self) -> Result<Vec<Change>> {
-        let mut changes = Vec::new();
+        let (mut changes, mut charset, mut collation) = (Vec::new(), None, None);
         loop {
             self.eat("DEFAULT");
             if self.eat_any(&["AUTO_INCREMENT =", "AUTO_INCREMENT"]) {
                 changes.push(Change::AutoIncrement(self.integer()?));
             } else if self.eat_any(&["COLLATE =", "COLLATE"]) {
-                changes.push(Change::Collation(Collation::named(&self.word()?)));
+                collation = Some(self.collation()?);
+            } else if self.eat_any(&["CHARACTER SET =", "CHARACTER SET", "CHARSET =", "CHARSET"]) {
+                charset = Some(self.charset()?);
             } else if self.eat_any(&["COMMENT =", "COMMENT"]) {
                 changes.push(Change::Comment(self.string()?));
             } else if self.eat_any(IGNORED_OPTIONS) {
@@ -103,6 +124,7 @@ impl Parser<'_> {
             } else if self.eat_any(&["KEY_BLOCK_SIZE =", "STATS_PERSISTENT =", "MAX_ROWS ="]) {
                 self.primary()?;
             } else if !self.eat_any(&["DISABLE KEYS", "ENABLE KEYS"]) {
+                changes.extend(chosen(charset, collation)?.map(Change::Collation));
                 return Ok(changes);
             }
         }
@@ -132,6 +154,11 @@ impl Parser<'_> {
             Change::DropConstraint(self.name()?)
         } else if self.eat_any(&["DROP COLUMN", "DROP"]) {
             Change::DropColumn(self.name()?)
+        } else if self.eat_any(&["CONVERT TO CHARACTER SET", "CONVERT TO CHARSET"]) {
+            Change::Convert(
+                chosen(Some(self.charset()?), self.clause("COLLATE", Self::collation)?)?
+                    .unwrap_or_default(),
+            )
         } else if self.eat("RENAME COLUMN") {
             Change::RenameColumn(self.name()?, self.after("TO", Self::name)?)
         } else if self.eat_any(&["RENAME INDEX", "RENAME KEY"]) {
@@ -190,7 +217,8 @@ impl Parser<'_> {
             is_auto_increment,
             ..Column::default()
         };
-        let (mut changes, mut collation) = (Vec::from_iter(is_auto_increment.then(unique)), None);
+        let (mut changes, mut text) =
+            (Vec::from_iter(is_auto_increment.then(unique)), TextClauses::default());
         loop {
             if let Some(is_not_null) = self.choose([("NOT NULL", true), ("NULL", false)]) {
                 column.is_not_null = is_not_null;
@@ -202,12 +230,6 @@ impl Parser<'_> {
                 column.is_auto_increment = true;
             } else if self.eat("COMMENT") {
                 column.comment = self.string()?;
-            } else if self.eat("COLLATE") {
-                collation = Some(Collation::named(&self.word()?));
-            } else if self.eat("BINARY") {
-                collation = Some(Collation::Binary);
-            } else if self.eat_any(&["CHARACTER SET", "CHARSET"]) {
-                self.word()?;
             } else if self.eat_any(&["PRIMARY KEY", "KEY"]) {
                 changes.push(Change::PrimaryKey(vec![name.clone()]));
             } else if self.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
@@ -219,7 +241,7 @@ impl Parser<'_> {
                 return Err(foreign_key());
             } else if self.eat_any(&["GENERATED", "AS"]) {
                 return Err(Error::unsupported("generated columns"));
-            } else {
+            } else if !self.text_clause(&mut text, &mut column.ty)? {
                 break;
             }
         }
@@ -228,8 +250,27 @@ impl Parser<'_> {
         } else {
             self.clause("AFTER", Self::name)?.map(Position::After)
         };
-        changes.insert(0, Change::Column { replaces, column, collation, position });
+        changes
+            .insert(0, Change::Column { replaces, column, collation: text.collation()?, position });
         Ok(changes)
+    }
+
+    /// Parses a clause of a column that concerns its collation, and returns whether there was one.
+    fn text_clause(&mut self, clauses: &mut TextClauses, ty: &mut Type) -> Result<bool> {
+        let is_charset = self.eat_any(&["CHARACTER SET", "CHARSET"]);
+        if !is_charset && !self.eat("COLLATE") {
+            let is_binary = self.eat("BINARY");
+            clauses.is_binary |= is_binary;
+            return Ok(is_binary);
+        }
+        match *ty {
+            Type::Text(length, _) | Type::Bytes(length) if self.eat_binary() => {
+                *ty = Type::Bytes(length)
+            }
+            _ if is_charset => clauses.charset = Some(self.charset()?),
+            _ => clauses.collation = Some(self.collation()?),
+        }
+        Ok(true)
     }
 
     fn default_value(&mut self) -> Result<String> {

@@ -3,7 +3,8 @@
 use super::ast::{Arithmetic, Comparison, Expr};
 use super::lexer::Token;
 use super::parser::Parser;
-use crate::datum::{Collation, Length, Type, Value};
+use crate::datum::charset::from_latin1;
+use crate::datum::{Charset, Collation, Length, Type, Value};
 use crate::error::{Result, error};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
@@ -177,10 +178,8 @@ impl Parser<'_> {
                 operand = Expr::call("json_unquote", [operand]);
             }
         }
-        Ok(match self.clause("COLLATE", Self::word)? {
-            Some(name) => {
-                Expr::Cast(Box::new(operand), Type::Text(Length::ANY, Collation::named(&name)))
-            }
+        Ok(match self.clause("COLLATE", Self::collation)? {
+            Some(collation) => Expr::Collate(Box::new(operand), collation),
             None => operand,
         })
     }
@@ -230,8 +229,15 @@ impl Parser<'_> {
                 Expr::Literal(temporal_literal(word, &self.literal()?)?)
             }
             "_binary" if is_at_literal => Expr::Literal(Type::BYTES.cast(self.literal()?)),
-            "_utf8" | "_utf8mb3" | "_utf8mb4" | "_latin1" if is_at_literal => {
-                Expr::Literal(Type::TEXT.cast(self.literal()?))
+            "_latin1" if is_at_literal => {
+                Expr::Introduced(from_latin1(&self.literal()?.to_bytes()).into())
+            }
+            _ if is_at_literal
+                && let Some(charset) = word.strip_prefix('_').and_then(Charset::named) =>
+            {
+                Expr::Introduced(
+                    Type::Text(Length::ANY, Collation::default_of(charset)).cast(self.literal()?),
+                )
             }
             _ if self.is_at("(") => self.call(word)?,
             "current_timestamp" | "current_date" | "current_time" | "current_user"

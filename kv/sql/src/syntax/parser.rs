@@ -32,6 +32,8 @@ pub(super) struct Parser<'a> {
     /// Depth of the current rule, and of the deepest node that it has built. A link pushes all of them down.
     depth: usize,
     deepest: usize,
+    /// Whether the text comes from the catalog, where version 0.1.0 stored any name of a collation.
+    pub(super) is_stored: bool,
     /// Facts about the current statement: see [`Parsed`](super::Parsed).
     pub(super) parameters: usize,
     pub(super) has_tables: bool,
@@ -50,10 +52,15 @@ impl<'a> Parser<'a> {
             at: 0,
             depth: 0,
             deepest: 0,
+            is_stored: false,
             parameters: 0,
             has_tables: false,
             locking: None,
         })
+    }
+
+    pub(super) fn of_stored(text: &'a str) -> Result<Parser<'a>> {
+        Ok(Parser { is_stored: true, ..Parser::new(text.as_bytes())? })
     }
 
     /// Applies a rule that must consume all tokens.

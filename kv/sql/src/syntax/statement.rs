@@ -29,6 +29,7 @@ impl Parser<'_> {
             statement,
             parameters: take(&mut self.parameters),
             has_tables: take(&mut self.has_tables),
+            is_ascii: text.is_ascii(),
             locking: self.locking.take(),
             summary: summary.to_owned(),
         })

@@ -7,6 +7,7 @@ mod cluster;
 
 mod answers;
 mod auto_increment;
+mod charsets;
 mod limits;
 mod plans;
 mod protocol;

@@ -109,3 +109,49 @@ fn dates_that_are_refused_now_stay_usable() {
         ("SELECT at FROM users", "1960-01-01 00:00:00\n2024-03-05 14:30:00"),
     ]);
 }
+
+#[test]
+fn keys_keep_the_old_order_of_text_until_the_table_is_converted() {
+    let note = "test.words | check | note | It sorts text as version 0.1.0 did; ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
+    check(&[
+        ("SELECT w FROM words WHERE w IN ('МОЙ', 'elan', 'STRASSE')", "Élan\nstrasse\nмой"),
+        ("SELECT w FROM words WHERE w LIKE 'straß%'", "Straße"),
+        ("SELECT COUNT(*) FROM words WHERE w = 'strasse' COLLATE utf8mb4_0900_ai_ci", "2"),
+        ("SELECT w FROM words WHERE b = 'a '", "Straße"),
+        ("SELECT COUNT(*) FROM words WHERE e = 'NÖ'", "2"),
+        ("SELECT w FROM words WHERE s = 'x'", "мой"),
+        ("UPDATE words SET e = 'Ja', s = 'y', b = 'c' WHERE w = 'strasse'", "1 affected"),
+        (
+            "ALTER TABLE words ADD n INT; CHECK TABLE words",
+            &format!("{note}\ntest.words | check | status | OK"),
+        ),
+        // New tables get the new order, also in an old database, and can be joined with old ones.
+        (
+            "CREATE TABLE fresh (w VARCHAR(9) PRIMARY KEY); INSERT INTO fresh VALUES ('мой'), ('мои')",
+            "2 affected",
+        ),
+        ("SELECT fresh.w FROM fresh JOIN words USING (w)", "мой"),
+        (
+            "CREATE TABLE copy LIKE words; INSERT INTO copy (w) VALUES ('мой'), ('мои')",
+            "2 affected",
+        ),
+        (
+            "ALTER TABLE words CONVERT TO CHARACTER SET utf8mb4",
+            "error 1062: Duplicate entry 'Straße' for key 'words.PRIMARY'",
+        ),
+        (
+            "DELETE FROM words WHERE w = 'strasse'; ALTER TABLE words CONVERT TO CHARACTER SET utf8mb4",
+            "",
+        ),
+        (
+            "INSERT INTO words (w) VALUES ('мои'); SELECT w FROM words WHERE w > 'strassd'",
+            "Straße\nмои\nмой",
+        ),
+        ("CHECK TABLE words", "test.words | check | status | OK"),
+        // Its check names a collation that is refused now.
+        (
+            "INSERT INTO users (mail) VALUES ('x')",
+            "error 3819: Check constraint 'users_chk_1' is violated.",
+        ),
+    ]);
+}

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::TableName;
-use crate::datum::{Type, Value};
+use crate::datum::{Collation, Length, Type, Value};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Query {
@@ -110,6 +110,8 @@ pub(crate) enum Locking {
 pub(crate) enum Expr {
     Literal(Value),
     Boolean(bool),
+    /// A string that names its character set, such as `_utf8mb4'a'`.
+    Introduced(Value),
     Parameter(usize),
     /// A column, possibly after its table and its database.
     Column(Vec<String>),
@@ -129,12 +131,28 @@ pub(crate) enum Expr {
         otherwise: Box<Expr>,
     },
     Cast(Box<Expr>, Type),
+    /// A cast to text; without a collation, to that of the connection.
+    CastText(Box<Expr>, Length, Option<Collation>),
+    Collate(Box<Expr>, Collation),
     /// A function, or an operator that the planner need not know.
     Call(Box<Call>),
     Subquery(Box<Query>),
     Exists(Box<Query>),
     /// `IN` and `ALL` are expressed by it, too.
     Any(Comparison, Box<Expr>, Box<Query>),
+}
+
+/// How firmly a string holds its collation when it meets another one: the inverse of MySQL's coercibility.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Strength {
+    #[default]
+    Literal,
+    /// A variable, or a column of `information_schema`.
+    System,
+    /// A column, or a cast.
+    Column,
+    /// A `COLLATE` clause.
+    Explicit,
 }
 
 impl Expr {
