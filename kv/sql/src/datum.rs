@@ -172,7 +172,9 @@ impl Value {
             Value::Date(date) => exact((*date).into(), false, 0),
             Value::DateTime(moment, digits) => exact(*moment, true, *digits),
             Value::Null | Value::Time(..) => None,
-            Value::Json(document) => document.to_scalar().read_datetime(),
+            Value::Json(document) => {
+                Some(document.to_scalar()).filter(|it| !it.is_number())?.read_datetime()
+            }
             Value::Text(..) | Value::Bytes(_) => notation::datetime(&self.to_text()),
             number => notation::datetime_of_number(&number.to_text()),
         }
@@ -186,7 +188,9 @@ impl Value {
                 digits: *digits,
                 is_truncated: false,
             }),
-            Value::Json(document) => document.to_scalar().read_time(),
+            Value::Json(document) => {
+                Some(document.to_scalar()).filter(|it| !it.is_number())?.read_time()
+            }
             Value::Text(..) | Value::Bytes(_) => notation::time(&self.to_text()),
             number if number.is_number() && number.to_double().abs() < 1e10 => {
                 notation::time(&number.to_decimal().to_plain_string())

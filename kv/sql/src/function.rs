@@ -6,6 +6,7 @@ mod date;
 pub(crate) mod json;
 mod logic;
 mod math;
+mod regexp;
 mod signature;
 mod text;
 
@@ -85,8 +86,9 @@ impl Function {
     /// Finds a function by its name in lower case.
     pub(crate) fn named(name: &str) -> Option<&'static Function> {
         static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
-            let all =
-                [logic::ALL, math::ALL, text::ALL, date::ALL, json::ALL].into_iter().flatten();
+            let all = [logic::ALL, math::ALL, text::ALL, regexp::ALL, date::ALL, json::ALL]
+                .into_iter()
+                .flatten();
             all.flat_map(|it| it.names.split(' ').map(move |name| (name, it))).collect()
         });
         BY_NAME.get(name).copied()

@@ -46,7 +46,9 @@ impl Context {
     pub(crate) fn read(self, value: Value) -> (Value, Option<Error>) {
         let (name, converted, is_lossy) = match (self, &value) {
             (Context::Any, _) | (_, Value::Null) => return (value, None),
-            (_, Value::Json(document)) => return self.read(document.to_scalar()),
+            (_, Value::Json(document)) if self.is_numeric() => {
+                return self.read(document.to_scalar());
+            }
             (Context::Truth | Context::Real, _) => {
                 let is_lossy = value.is_string() && !number::is_double(&value.to_text());
                 ("DOUBLE", Value::Double(value.to_double()), is_lossy)
@@ -63,7 +65,13 @@ impl Context {
                 ("datetime", Type::DateTime(6).cast("0000-01-01".into()), true)
             }
             (Context::Moment | Context::ComparedMoment, _) => {
-                let (moment, loss) = Type::DateTime(6).convert(value.clone());
+                // The result keeps the form of the operand, which decides that of a sum with an interval.
+                let ty = match value.read_datetime() {
+                    Some(read) if !read.has_time && self == Context::Moment => Type::Date,
+                    Some(read) if read.digits == 0 => Type::DateTime(0),
+                    _ => Type::DateTime(6),
+                };
+                let (moment, loss) = ty.convert(value.clone());
                 ("datetime", moment, loss.is_some())
             }
             (Context::Time, _) => {

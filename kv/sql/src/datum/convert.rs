@@ -37,7 +37,9 @@ impl Type {
                 Kind::Truncated,
             ),
             Type::Json => or_fail(to_json(value), Kind::InvalidJson),
-            _ if let Value::Json(document) = &value => {
+            _ if let Value::Json(document) = &value
+                && self.is_number() =>
+            {
                 let (converted, loss) = self.convert(document.to_scalar());
                 (
                     converted,

@@ -17,8 +17,11 @@ const DATE: Returns = |_| Type::Date;
 const TIME: Returns = |a| Type::Time(a.iter().map(digits).max().unwrap_or(0));
 const DATETIME: Returns = |a| Type::DateTime(digits(&a[0]));
 
-/// A date stays a date if whole days are added.
+/// A date stays a date if whole days are added. Only its value tells whether a string is one.
 const SHIFTED: Returns = |a| {
+    if a[0].1.is_none() && !a[0].0.is_moment() && !a[0].0.is_time() {
+        return Type::TEXT;
+    }
     let is_date = a[0].0 == Type::Date
         || a[0].1.and_then(Value::read_datetime).is_some_and(|it| !it.has_time);
     let digits = match a[2].1.map(Unit::named) {
@@ -313,7 +316,14 @@ fn shift(a: &[Value], sign: i64) -> Option<Value> {
             }?)
         }
     };
-    Some(Value::DateTime(from_micros(end)?, 6))
+    let (moment, has_fraction) = (from_micros(end)?, end % SECOND != 0);
+    Some(match a[0] {
+        Value::Date(_) if matches!(Unit::named(&a[2]), Unit::Months(_) | Unit::Micros(DAY..)) => {
+            Value::Date(moment.date())
+        }
+        Value::DateTime(_, 1..) => Value::DateTime(moment, 6),
+        _ => Value::DateTime(moment, if has_fraction { 6 } else { 0 }),
+    })
 }
 
 /// A piece of a pattern of `DATE_FORMAT` or `STR_TO_DATE`.
@@ -401,6 +411,9 @@ fn parse(mut text: &str, pattern: &str) -> Result<(Value, bool)> {
             text = &text[digits..];
             continue;
         }
+        let is_short_year = piece == Piece::Specifier('Y')
+            && text.bytes().take_while(u8::is_ascii_digit).count() <= 2;
+        let piece = if is_short_year { Piece::Specifier('y') } else { piece };
         match parse_and_remainder(&mut parsed, text, StrftimeItems::new(&piece.to_strftime()?)) {
             Ok(rest) if piece == Piece::Specifier('D') => text = rest.get(2..).unwrap_or_default(),
             Ok(rest) => text = rest,

@@ -74,7 +74,10 @@ pub(super) static ALL: &[Function] = &[
     Strict.of(">>", 2..=2, UNSIGNED, |a| ok(bits(&a[0]).unbounded_shr(bits(&a[1]).min(64) as u32))),
     Strict.of("bit_count", 1..=1, INT, |a| ok(bits(&a[0]).count_ones())),
     // CAST between integers wraps around.
-    Strict.of("signed", 1..=1, INT, |a| ok(bits(&a[0]).cast_signed())),
+    Strict.of("signed", 1..=1, INT, |a| match a[0] {
+        Value::Int(_) => ok(bits(&a[0]).cast_signed()),
+        _ => ok(a[0].to_i64()),
+    }),
     Strict.of("unsigned", 1..=1, UNSIGNED, |a| ok(bits(&a[0]))),
 ];
 

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use crc::{CRC_32_ISO_HDLC, Crc};
 use md5::Md5;
-use regex_lite::{Regex, RegexBuilder};
+
 use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
@@ -14,7 +14,7 @@ use super::Class::{Characters, Strict, Total, Volatile};
 use super::math::bits;
 use super::{Function, INT, IS_NULL, MANY, Returns, STRING, TEXT, UNSIGNED, ok};
 use crate::datum::{Collation, PACKET_BYTES_MAX, Type, Value};
-use crate::error::{Result, bail, error};
+use crate::error::{Result, bail};
 
 const BYTES: Returns = |_| Type::BYTES;
 
@@ -75,15 +75,6 @@ pub(super) static ALL: &[Function] = &[
         let escape = a.get(2).map_or(Some('\\'), |it| it.to_text().chars().next());
         ok(like(&a[0].to_text(), &a[1].to_text(), escape, collation(a)))
     }),
-    Characters.of("regexp_like", 2..=2, INT, |a| ok(regex(a)?.is_match(&a[0].to_text()))),
-    Characters.of("regexp_substr", 2..=2, STRING, |a| {
-        ok(regex(a)?.find(&a[0].to_text()).map(|it| it.as_str()))
-    }),
-    Characters.of("regexp_instr", 2..=2, INT, |a| {
-        let text = a[0].to_text();
-        ok(regex(a)?.find(&text).map_or(0, |it| text[..it.start()].chars().count() + 1))
-    }),
-    Characters.of("regexp_replace", 3..=3, STRING, regexp_replace),
     Characters.of("insert", 4..=4, STRING, |a| match count(&a[1]).checked_sub(1) {
         Some(kept) if kept < length(&a[0]) => {
             let rest =
@@ -198,7 +189,7 @@ fn padding(arguments: &[Value]) -> Cow<'_, str> {
 }
 
 /// Returns the collation of the first two arguments. The planner has given it to both, unless one is no text.
-fn collation(arguments: &[Value]) -> Collation {
+pub(super) fn collation(arguments: &[Value]) -> Collation {
     let strings =
         arguments.iter().take(2).filter(|it| it.is_string() || matches!(it, Value::Json(_)));
     strings.map(Value::collation).max().unwrap_or_default()
@@ -206,7 +197,11 @@ fn collation(arguments: &[Value]) -> Collation {
 
 /// Changes the case of each character that has a single counterpart: `ß` stays as it is.
 fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I) -> Result<Value> {
+    // The dot of the Turkish capital would become a second character.
     let mapped = |letter| {
+        if letter == 'İ' && map('I').eq(['i']) {
+            return 'i';
+        }
         Some(map(letter)).filter(|it| it.len() == 1).and_then(|mut it| it.next()).unwrap_or(letter)
     };
     match value {
@@ -292,23 +287,6 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
         haystack.get(at..at + needle.len()).is_some_and(|it| collation.compare(it, &needle).is_eq())
     };
     Some(start + offsets.position(is_match)?)
-}
-
-fn regex(a: &[Value]) -> Result<Regex> {
-    let ignores_case = collation(a).ignores_case();
-    let built = RegexBuilder::new(&a[1].to_text()).case_insensitive(ignores_case).build();
-    built.map_err(|reason| error!(WrongArguments, "Invalid regular expression: {reason}"))
-}
-
-/// Replaces all matches. `$1` in the replacement is the first group.
-fn regexp_replace(a: &[Value]) -> Result<Value> {
-    let (text, replacement, regex) = (a[0].to_text(), a[2].to_text(), regex(a)?);
-    // A group is no longer than its match.
-    let copies = 1 + replacement.matches('$').count();
-    check_size(copies * text.len() + regex.find_iter(&text).count() * replacement.len())?;
-    // Digits end a reference, so that `$1x` is no group named `1x`.
-    let references = Regex::new(r"\$(\d)").expect("it is valid");
-    ok(&*regex.replace_all(&text, &*references.replace_all(&replacement, "$${$1}")))
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.

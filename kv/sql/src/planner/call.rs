@@ -3,8 +3,8 @@
 use std::mem::replace;
 
 use super::Planner;
-use super::collation::{self, has_collation};
-use super::expression::system_value;
+use super::collation::{self, constant, has_collation};
+
 use super::operand::{self, argument_count, as_json, as_number, comparable, compare, read};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
@@ -14,7 +14,7 @@ use crate::function::Function;
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
-use crate::syntax::ast::{self, Arithmetic, Comparison, Frame};
+use crate::syntax::ast::{self, Arithmetic, Comparison, Frame, Strength};
 
 impl Planner<'_> {
     pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
@@ -46,7 +46,7 @@ impl Planner<'_> {
             _ => self.arguments(call)?,
         };
         if let Some(value) = self.session_function(name, &arguments) {
-            return Ok(system_value(value));
+            return Ok(constant(value, Strength::System));
         }
         if let Some(function) = Function::named(name) {
             // A time stays a time if less than days are added.
@@ -78,10 +78,11 @@ impl Planner<'_> {
     /// Plans a call of a scalar function. Some convert their arguments depending on each other.
     fn scalar(&mut self, name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
         match (name, &arguments[..]) {
+            ("as_real", [_]) => Ok(read(arguments.remove(0), Context::Real)),
             ("collation", [operand]) => {
                 let name =
                     if has_collation(operand) { operand.ty().collation().name() } else { "binary" };
-                Ok(system_value(name.into()))
+                Ok(constant(name.into(), Strength::System))
             }
             ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
@@ -99,8 +100,9 @@ impl Planner<'_> {
                 operand::check_dates(left, right)?;
                 operand::call(name, comparable(left.clone(), right.clone())?.into())
             }
-            ("least" | "greatest", _) => operand::call(name, operand::ranked(arguments)),
+            ("least" | "greatest", _) => operand::call(name, operand::ranked(arguments)?),
             ("nullif", [value, other]) if !value.is_volatile() => {
+                operand::check_dates(value, other)?;
                 let is_equal = compare(Comparison::Eq, self.copy(value)?, other.clone())?;
                 Ok(Expr::Case(
                     vec![is_equal, Expr::Constant(Value::Null), value.clone()],

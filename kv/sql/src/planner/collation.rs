@@ -83,8 +83,8 @@ pub(super) fn derived<'a>(
 pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
     let Some((collation, strongest)) = common(&*operands, true)? else { return Ok(()) };
     for operand in operands {
-        if let Expr::Constant(Value::Bytes(bytes)) = operand
-            && strongest > Strength::Literal
+        if let Some(Value::Bytes(bytes)) = operand.as_constant()
+            && strongest > strength(operand)
         {
             *operand = Expr::Constant(Value::of_string(bytes).with_collation(collation));
         } else if operand.ty().is_text() && operand.ty().collation() != collation {
@@ -105,5 +105,14 @@ pub(super) fn collate(expr: Expr, collation: Collation, strength: Strength) -> E
     match operand {
         Expr::Constant(_) if strength == Strength::Literal => operand,
         _ => Expr::Collate(Box::new(operand), ty, strength),
+    }
+}
+
+/// Returns a constant of a strength. Bytes are wrapped, since a bare constant of bytes is a hexadecimal literal.
+pub(super) fn constant(value: Value, strength: Strength) -> Expr {
+    match value {
+        Value::Text(_, collation) => collate(Expr::Constant(value), collation, strength),
+        Value::Bytes(_) => Expr::Collate(Box::new(Expr::Constant(value)), Type::BYTES, strength),
+        other => Expr::Constant(other),
     }
 }

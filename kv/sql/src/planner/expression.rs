@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
-use super::collation::{self, collate, strength};
+use super::collation::{self, collate, constant, strength};
 use super::operand::{
-    as_json, as_number, call, check_dates, comparable, compare, read, without_json,
+    as_json, as_number, bounded, call, check_dates, comparable, compare, read, without_json,
 };
 use crate::datum::{Collation, Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
@@ -63,10 +63,10 @@ impl Planner<'_> {
                 self.literal(self.environment.parameters.get(*at).cloned().into())
             }
             ast::Expr::Variable(name) => match (self.environment.variable)(name) {
-                Some(value) => Ok(system_value(value)),
+                Some(value) => Ok(constant(value, Strength::System)),
                 None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
             },
-            ast::Expr::Introduced(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Introduced(value) => Ok(constant(value.clone(), Strength::Literal)),
             ast::Expr::Collate(operand, collation) => {
                 Ok(collate(self.expr(operand)?, *collation, Strength::Explicit))
             }
@@ -206,12 +206,7 @@ impl Planner<'_> {
     fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
         let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
         if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
-            without_json(&mut [operand, low, high]);
-            if [&*operand, low, high].iter().all(|it| it.ty().is_string()) {
-                let mut all = [operand.clone(), low.clone(), high.clone()];
-                collation::align(&mut all)?;
-                [*operand, *low, *high] = all;
-            }
+            [*operand, *low, *high] = bounded([operand.clone(), low.clone(), high.clone()])?;
         }
         let low = self.compare_rows(Comparison::Ge, &parts[0], &parts[1])?;
         Ok(Expr::And(vec![low, self.compare_rows(Comparison::Le, &parts[0], &parts[2])?]))
@@ -312,14 +307,6 @@ impl Planner<'_> {
             query.plan = query.plan.then(Operator::Project(computed));
         }
         Ok((query, converted))
-    }
-}
-
-/// Returns the value of a variable, or of a function of the session.
-pub(super) fn system_value(value: Value) -> Expr {
-    match value {
-        Value::Text(_, collation) => collate(Expr::Constant(value), collation, Strength::System),
-        other => Expr::Constant(other),
     }
 }
 

@@ -51,6 +51,9 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
 
 /// Converts an operand for a context. A constant is converted at once, unless that has a loss to report.
 pub(super) fn read(expr: Expr, context: Context) -> Expr {
+    if context == Context::Real && matches!(expr.ty(), Type::Enum(_) | Type::Set(_)) {
+        return as_number(expr).cast(&Type::Double);
+    }
     let expr = if context.is_numeric() { as_number(expr) } else { expr };
     let Some(ty) = context.target(&expr.ty()) else { return expr };
     match expr.as_constant().map(|it| context.read(it.clone())) {
@@ -110,6 +113,9 @@ fn with_temporal(temporal: Expr, other: Expr) -> Result<[Expr; 2]> {
         Some(_) if ty.is_number() => {
             [temporal.cast(&own.numeric()), read(other, Context::MisplacedNumber)]
         }
+        _ if ty == Type::Year => {
+            return Err(Error::unsupported("comparing a YEAR with a date or a time; use YEAR()"));
+        }
         _ if ty.is_number() => [temporal.cast(&own.numeric()), other],
         _ if ty.is_string() && own.is_time() => [temporal.cast(&ty.widened()), other],
         _ if ty.is_string() => [temporal, read(other, Context::ComparedMoment)],
@@ -123,7 +129,7 @@ fn with_temporal(temporal: Expr, other: Expr) -> Result<[Expr; 2]> {
 }
 
 /// Converts the arguments of `LEAST` and `GREATEST` to the type in which they are compared.
-pub(super) fn ranked(arguments: Vec<Expr>) -> Vec<Expr> {
+pub(super) fn ranked(arguments: Vec<Expr>) -> Result<Vec<Expr>> {
     let unified = |keep: fn(&Type) -> bool| {
         arguments.iter().map(Expr::ty).filter(keep).fold(Type::Null, |a, b| a.unify(&b)).widened()
     };
@@ -132,10 +138,28 @@ pub(super) fn ranked(arguments: Vec<Expr>) -> Vec<Expr> {
         (Type::Null, common) => common,
         (moment, _) => moment,
     };
-    arguments
-        .into_iter()
-        .map(|it| if it.ty().is_text() && ty.is_text() { it } else { it.cast(&ty) })
-        .collect()
+    let convert = |it: Expr| match it.ty() {
+        own if ty.is_moment() && (own.is_number() || own.is_time()) => Err(Error::unsupported(
+            "LEAST or GREATEST of dates and other types; convert them with CAST",
+        )),
+        own if ty.is_moment() && own.is_string() => Ok(read(it, Context::ComparedMoment).cast(&ty)),
+        own if ty.is_text() && own.is_text() => Ok(it),
+        _ => Ok(it.cast(&ty)),
+    };
+    arguments.into_iter().map(convert).collect()
+}
+
+/// Converts the three operands of `BETWEEN`, which are all compared in one way.
+pub(super) fn bounded(mut operands: [Expr; 3]) -> Result<[Expr; 3]> {
+    without_json(&mut operands.each_mut());
+    let has = |test: fn(&Type) -> bool| operands.iter().any(|it| test(&it.ty()));
+    let context = match () {
+        _ if !operands[0].ty().is_string() || has(Type::is_time) => return Ok(operands),
+        _ if has(Type::is_number) => Context::Real,
+        _ if has(Type::is_moment) => Context::ComparedMoment,
+        _ => return collation::align(&mut operands).map(|()| operands),
+    };
+    Ok(operands.map(|it| read(it, context)))
 }
 
 /// Converts an operand that is compared with another one.
@@ -145,8 +169,7 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
         _ if ty == Type::Json => as_json(expr)?,
         Some(value)
             if ty == Type::Year
-                && let (year, None) = ty.convert(value.clone())
-                && value.to_double().fract() == 0.0 =>
+                && let (year, None) = ty.convert(value.clone()) =>
         {
             Expr::Constant(year)
         }

@@ -40,7 +40,9 @@ impl Parser<'_> {
             }
             "convert" => self.convert()?,
             "if" => {
-                let branches = vec![(self.expr()?, self.after(",", Self::expr)?)];
+                // Unlike other conditions, this one reads JSON as a number.
+                let branches =
+                    vec![(Expr::call("as_real", [self.expr()?]), self.after(",", Self::expr)?)];
                 Expr::Case {
                     operand: None,
                     branches,

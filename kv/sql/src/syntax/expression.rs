@@ -228,7 +228,7 @@ impl Parser<'_> {
             "date" | "time" | "timestamp" if is_at_literal => {
                 Expr::Literal(temporal_literal(word, &self.literal()?)?)
             }
-            "_binary" if is_at_literal => Expr::Literal(Type::BYTES.cast(self.literal()?)),
+            "_binary" if is_at_literal => Expr::Introduced(Type::BYTES.cast(self.literal()?)),
             "_latin1" if is_at_literal => {
                 Expr::Introduced(from_latin1(&self.literal()?.to_bytes()).into())
             }

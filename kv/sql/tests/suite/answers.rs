@@ -67,4 +67,4 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(json, alter, views, strict, dates, collations);
+scripts!(json, alter, views, strict, dates, collations, mixed);
