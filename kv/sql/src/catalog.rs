@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
-pub(crate) use table::{Check, Column, Index, IndexState, Table};
+pub(crate) use table::{Check, Column, Index, IndexState, Limits, Table};
 pub(crate) use user::{Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");

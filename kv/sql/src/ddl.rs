@@ -183,8 +183,7 @@ impl Ddl<'_> {
                 Some(text) => {
                     let default = planner.stored(text, Vec::new())?;
                     draft.needs_rebuild |= column.id > last_id && default.is_volatile();
-                    match column.ty.convert(Executor::new(self.resources, None, 0).eval(&default)?)
-                    {
+                    match column.convert(Executor::new(self.resources, None, 0).eval(&default)?) {
                         (value, None) if !(value.is_null() && column.is_not_null) => value,
                         _ => bail!(InvalidDefault, "Invalid default value for '{}'", column.name),
                     }

@@ -47,6 +47,8 @@ pub(crate) struct SqlMode {
     pub(crate) reports_division_by_zero: bool,
     /// Whether 0 is stored in an `AUTO_INCREMENT` column as it is.
     pub(crate) keeps_zero_ids: bool,
+    /// Whether a query fails if it shows a column that has several values in a group.
+    pub(crate) checks_grouping: bool,
 }
 
 impl SqlMode {
@@ -55,6 +57,7 @@ impl SqlMode {
         SqlMode {
             is_strict: modes.contains("STRICT_"),
             reports_division_by_zero: modes.contains("ERROR_FOR_DIVISION_BY_ZERO"),
+            checks_grouping: modes.contains("ONLY_FULL_GROUP_BY"),
             keeps_zero_ids: modes.contains("NO_AUTO_VALUE_ON_ZERO"),
         }
     }

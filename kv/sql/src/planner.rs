@@ -5,6 +5,7 @@
 
 mod access;
 mod collation;
+mod grouping;
 mod join;
 mod operand;
 mod scope;
@@ -25,6 +26,7 @@ use client::Timestamp;
 use crate::catalog::{Catalog, User, View};
 use crate::datum::{Collation, Type, Value};
 use crate::error::{Result, bail};
+use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
 use crate::syntax::ast::Strength;
 use scope::{CteEntry, Scope};
@@ -54,6 +56,7 @@ pub(crate) struct Environment<'a> {
     pub(crate) now: NaiveDateTime,
     /// The collation of literals: `collation_connection`.
     pub(crate) collation: Collation,
+    pub(crate) mode: SqlMode,
     /// The snapshot that will be read. Younger indexes are not used.
     pub(crate) read_ts: Timestamp,
     /// Whether the transaction can scan in descending order.

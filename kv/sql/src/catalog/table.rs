@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::Name;
 use crate::codec::{key, row};
 use crate::datum::{Collation, Type, Value};
-use crate::error::{Error, Result, error};
+use crate::error::{Error, Kind, Result, error};
 
 /// Definition of a table.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -45,6 +45,8 @@ pub(crate) struct Column {
     pub(crate) name: String,
     #[serde(rename = "type")]
     pub(crate) ty: Type,
+    #[serde(default)]
+    pub(crate) limits: Limits,
     pub(crate) is_not_null: bool,
     pub(crate) is_auto_increment: bool,
     /// Expressions in SQL.
@@ -53,6 +55,14 @@ pub(crate) struct Column {
     /// Its value in rows that were written before it was added, as text; `None` means null.
     pub(crate) initial: Option<Vec<u8>>,
     pub(crate) comment: String,
+}
+
+/// Attributes of a `DECIMAL`, `FLOAT` or `DOUBLE` column that restrict its values, but not the type of expressions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Limits {
+    pub(crate) is_unsigned: bool,
+    /// The precision and the scale of `FLOAT(M,D)` and `DOUBLE(M,D)`.
+    pub(crate) digits: Option<(u8, u8)>,
 }
 
 /// A secondary index.
@@ -151,6 +161,36 @@ impl Table {
 }
 
 impl Column {
+    /// Returns its type as it was declared.
+    pub(crate) fn type_name(&self) -> String {
+        let digits = self.limits.digits.map(|(precision, scale)| format!("({precision},{scale})"));
+        format!(
+            "{}{}{}",
+            self.ty,
+            digits.unwrap_or_default(),
+            if self.limits.is_unsigned { " unsigned" } else { "" }
+        )
+    }
+
+    /// Returns the nearest value that it can hold, and the error that storing it causes in strict mode.
+    pub(crate) fn convert(&self, value: Value) -> (Value, Option<Kind>) {
+        // Unlike `CAST`, a column rounds the seconds before it drops the time.
+        let first = if self.ty == Type::Date { &Type::DateTime(0) } else { &self.ty };
+        let (mut value, mut loss) = first.convert(value);
+        if let (Some((precision, scale)), Value::Double(double)) = (self.limits.digits, &value) {
+            let (unit, whole) = (10_f64.powi(scale.into()), double.floor());
+            let rounded = whole + ((double - whole) * unit).round_ties_even() / unit;
+            let max = 10_f64.powi((precision - scale).into()) - unit.recip();
+            loss = loss.or((rounded.abs() > max).then_some(Kind::OutOfRange));
+            // This takes the double that is nearest to the digits.
+            value = self.ty.cast(format!("{:.*}", scale.into(), rounded.clamp(-max, max)).into());
+        }
+        if self.limits.is_unsigned && !value.is_null() && value.to_double() < 0.0 {
+            return (self.ty.zero(), Some(Kind::OutOfRange));
+        }
+        (if self.ty == Type::Date { self.ty.cast(value) } else { value }, loss)
+    }
+
     /// Returns its value in rows that are older than the column.
     pub(crate) fn initial_value(&self) -> Value {
         self.ty.widened().cast(self.initial.clone().into())

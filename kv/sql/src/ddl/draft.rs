@@ -109,6 +109,7 @@ impl Draft {
             Some(old) => {
                 (column.id, column.initial) = (old.id, old.initial.clone());
                 !is_widening(&old.ty, &column.ty)
+                    || old.limits != column.limits
                     || (column.is_not_null && !old.is_not_null)
                     || (column.is_auto_increment && !old.is_auto_increment)
             }

@@ -317,20 +317,9 @@ impl Executor<'_> {
     }
 
     /// Converts a value for a column of the row with a number.
-    fn convert(
-        &mut self,
-        value: &Value,
-        Column { name, ty, is_not_null, .. }: &Column,
-        number: u64,
-    ) -> Result<Value> {
-        let (converted, loss) = match ty {
-            // Unlike `CAST`, a column rounds the seconds before it drops the time.
-            Type::Date => {
-                let (moment, loss) = Type::DateTime(0).convert(value.clone());
-                (ty.cast(moment), loss)
-            }
-            _ => ty.convert(value.clone()),
-        };
+    fn convert(&mut self, value: &Value, column: &Column, number: u64) -> Result<Value> {
+        let Column { name, ty, is_not_null, .. } = column;
+        let (converted, loss) = column.convert(value.clone());
         if let Some(kind) = loss {
             let problem = match kind {
                 Kind::OutOfRange => "Out of range value",

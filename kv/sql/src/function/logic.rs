@@ -15,9 +15,10 @@ pub(super) static ALL: &[Function] = &[
     Total.of("istrue", 1..=1, INT, |a| ok(is_true(&a[0]))),
     Total.of("isfalse", 1..=1, INT, |a| ok(a[0].truth() == Some(false))),
     Total.of("<=>", 2..=2, INT, |a| ok(a[0] == a[1] || is_equal(&a[0], &a[1]))),
-    Total.of("coalesce ifnull any_value", 1..=MANY, COMMON, |a| {
+    Total.of("coalesce ifnull", 1..=MANY, COMMON, |a| {
         ok(a.iter().find(|it| !it.is_null()).cloned())
     }),
+    Strict.of("any_value", 1..=1, COMMON, |a| ok(a[0].clone())),
     Total.of(
         "nullif",
         2..=2,

@@ -59,6 +59,7 @@ pub(super) fn inherits_collation(function: &str) -> bool {
             | "regexp_substr"
             | "regexp_replace"
             | "coalesce"
+            | "any_value"
             | "nullif"
             | "least"
             | "greatest"

@@ -115,7 +115,7 @@ impl Expr {
         if let Expr::Field(field) = self { Some(field.slot) } else { None }
     }
 
-    fn children(&self) -> &[Expr] {
+    pub(crate) fn children(&self) -> &[Expr] {
         match self {
             Expr::Constant(_) | Expr::Boolean(_) | Expr::Field(_) => &[],
             Expr::And(list)

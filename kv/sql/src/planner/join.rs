@@ -127,7 +127,7 @@ impl Join {
 }
 
 impl Relation {
-    fn slots(&self) -> Vec<Slot> {
+    pub(super) fn slots(&self) -> Vec<Slot> {
         match self {
             Relation::Table(table) => (table.first..=table.key_slot()).collect(),
             Relation::Derived { slots, .. } => slots.clone(),

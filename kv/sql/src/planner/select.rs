@@ -10,6 +10,7 @@ use std::rc::Rc;
 use super::Planner;
 use super::access::Wanted;
 use super::collation::strength;
+use super::grouping::Grouping;
 use super::join::Join;
 use super::operand::call;
 use super::query::{Slice, ordinal};
@@ -17,7 +18,8 @@ use super::scope::{Clause, Scope};
 use crate::error::{Result, bail};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{
-    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, TableRef, slots_of,
+    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, TableRef, WindowCall,
+    slots_of,
 };
 use crate::syntax::ast;
 
@@ -34,6 +36,40 @@ struct Clauses {
     order: Vec<SortKey>,
 }
 
+impl Clauses {
+    /// Applies `ONLY_FULL_GROUP_BY`.
+    fn check_grouping(
+        &self,
+        join: &Join,
+        windows: &[WindowCall],
+        is_grouped: bool,
+        is_distinct: bool,
+    ) -> Result<()> {
+        let columns = self.outputs.iter().cloned().map(Expr::Field);
+        let shown: Vec<Expr> = columns.chain(self.computed.iter().map(|it| it.1.clone())).collect();
+        // A single group is not sorted.
+        let order =
+            self.order.iter().map(|it| &it.expr).filter(|_| !is_grouped || !self.group.is_empty());
+        if is_grouped {
+            let grouping = Grouping::of_groups(join, &self.group);
+            let windowed = windows.iter().flat_map(|it| {
+                it.arguments.iter().chain(&it.partition).chain(it.order.iter().map(|it| &it.expr))
+            });
+            shown
+                .iter()
+                .chain(&self.having)
+                .chain(order.clone())
+                .chain(windowed)
+                .try_for_each(|it| grouping.check(it))?;
+        }
+        if is_distinct {
+            let grouping = Grouping::of_distinct(join, &shown);
+            order.into_iter().try_for_each(|it| grouping.check(it))?;
+        }
+        Ok(())
+    }
+}
+
 impl Planner<'_> {
     pub(super) fn select(
         &mut self,
@@ -46,8 +82,11 @@ impl Planner<'_> {
         let scope = Scope { named_windows: select.windows.clone(), ..Scope::of(fields) };
         let (clauses, Scope { aggregates, windows, .. }) =
             self.within(scope, |planner| planner.clauses(select, order))?;
+        let is_grouped = !clauses.group.is_empty() || !aggregates.is_empty();
+        if self.environment.mode.checks_grouping {
+            clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
+        }
         let Clauses { outputs, computed, group, having, mut order } = clauses;
-        let is_grouped = !group.is_empty() || !aggregates.is_empty();
         let mut kept = join.slots();
         let mut locked: Vec<Slot> = if is_locking {
             join.lock().iter().map(TableRef::key_slot).collect()

@@ -168,6 +168,7 @@ impl Session {
             system_table: &|name| self.system_table(name),
             now: chrono::Utc::now().naive_utc(),
             collation: self.variables.collation(),
+            mode: self.variables.mode(),
             read_ts: txn.map_or(Timestamp(u64::MAX), |it| it.read_ts),
             can_reverse: !txn.is_some_and(Txn::is_serializable),
         })

@@ -92,7 +92,7 @@ fn column(table: &Table, column: &Column) -> String {
     let has_collation =
         column.ty.is_text() && column.ty.collation().name() != table.collation.name();
     let parts = [
-        Some(format!("{} {}", quote_name(&column.name), column.ty)),
+        Some(format!("{} {}", quote_name(&column.name), column.type_name())),
         has_collation.then(|| format!("COLLATE {}", column.ty.collation().name())),
         column.is_not_null.then(|| "NOT NULL".to_owned()),
         default.map(|it| format!("DEFAULT {it}")),

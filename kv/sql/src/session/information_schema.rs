@@ -249,7 +249,7 @@ fn columns(visible: &Visible<'_>) -> Rows {
 }
 
 fn column(column: &Column, at: usize, key: &str) -> Vec<Value> {
-    let (ty, full_type) = (&column.ty, column.ty.to_string());
+    let (ty, full_type) = (&column.ty, column.type_name());
     let default = constant_default(column)
         .map_or_else(|| column.default.clone().into(), |it| Type::TEXT.cast(it));
     let (length, precision) = match ty {

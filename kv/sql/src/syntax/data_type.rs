@@ -2,13 +2,14 @@
 
 use super::ast::Expr;
 use super::parser::Parser;
+use crate::catalog::Limits;
 use crate::datum::number::{PRECISION_MAX, SCALE_MAX};
 use crate::datum::{Collation, Length, Type, Words};
 use crate::error::{Error, Result, bail};
 
 impl Parser<'_> {
     /// Parses the type of a column.
-    pub(super) fn data_type(&mut self) -> Result<Type> {
+    pub(super) fn data_type(&mut self) -> Result<(Type, Limits)> {
         self.eat("NATIONAL");
         let start = self.at;
         let name =
@@ -17,23 +18,36 @@ impl Parser<'_> {
                 None => self.word()?.to_ascii_lowercase(),
             };
         match name.as_str() {
-            "enum" => return Ok(Type::Enum(self.words()?)),
-            "set" => return Ok(Type::Set(self.words()?)),
+            "enum" => return Ok((Type::Enum(self.words()?), Limits::default())),
+            "set" => return Ok((Type::Set(self.words()?), Limits::default())),
             "geometry" | "point" | "linestring" | "polygon" => {
                 return Err(Error::unsupported("spatial types"));
             }
             _ => {}
         }
-        let Some(ty) = named(&name, &self.optional_tuple(Self::integer)?)? else {
+        let sizes = self.optional_tuple(Self::integer)?;
+        let Some(ty) = named(&name, &sizes)? else {
             self.at = start;
             return Err(self.error());
         };
         let is_unsigned = !self.eat("SIGNED") && self.eat("UNSIGNED");
         self.refuse(&["ZEROFILL"])?;
+        let digits = match (&ty, &sizes[..]) {
+            (Type::Float | Type::Double, &[precision @ 1..=255, scale])
+                if scale <= precision.min(SCALE_MAX.into()) =>
+            {
+                Some((precision as u8, scale as u8))
+            }
+            (Type::Float | Type::Double, [_, _]) => {
+                bail!(InvalidLength, "Invalid precision or scale for {name}")
+            }
+            _ => None,
+        };
         Ok(match ty {
-            Type::Int(bits) if is_unsigned => Type::Unsigned(bits),
-            Type::Bool if is_unsigned => Type::Unsigned(8),
-            ty => ty,
+            Type::Int(bits) if is_unsigned => (Type::Unsigned(bits), Limits::default()),
+            Type::Bool if is_unsigned => (Type::Unsigned(8), Limits::default()),
+            Type::Decimal(..) | Type::Float | Type::Double => (ty, Limits { is_unsigned, digits }),
+            ty => (ty, Limits::default()),
         })
     }
 
@@ -69,7 +83,7 @@ impl Parser<'_> {
         if !self.is_at("BINARY (") && self.eat("BINARY") {
             return Ok(Type::BYTES);
         }
-        self.data_type().map(|ty| if matches!(ty, Type::Int(_)) { Type::INT } else { ty })
+        self.data_type().map(|(ty, _)| if matches!(ty, Type::Int(_)) { Type::INT } else { ty })
     }
 }
 

@@ -211,12 +211,9 @@ impl Parser<'_> {
     fn column(&mut self, replaces: Option<String>, name: String) -> Result<Vec<Change>> {
         let unique = || Change::Index { name: None, columns: vec![name.clone()], is_unique: true };
         let is_auto_increment = self.is_at("SERIAL");
-        let mut column = Column {
-            name: name.clone(),
-            ty: self.data_type()?,
-            is_auto_increment,
-            ..Column::default()
-        };
+        let (ty, limits) = self.data_type()?;
+        let mut column =
+            Column { name: name.clone(), ty, limits, is_auto_increment, ..Column::default() };
         let (mut changes, mut text) =
             (Vec::from_iter(is_auto_increment.then(unique)), TextClauses::default());
         loop {

@@ -15,6 +15,7 @@ use crate::scripts::path;
 const SUBSTITUTES: &[(u16, &[u16])] = &[
     (1054, &[1356, 3959]),
     (1091, &[1176, 3821, 3940]),
+    (1111, &[1055, 1140, 3065]),
     (1210, &[1253, 1267, 1270, 1271, 3143, 3149, 3153, 3154]),
     (1235, &[1115, 1273, 3152]),
     (1265, &[1260]),
@@ -67,4 +68,4 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(json, alter, views, strict, dates, collations, mixed);
+scripts!(json, alter, views, strict, dates, collations, mixed, limits);
