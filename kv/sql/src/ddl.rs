@@ -16,7 +16,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::catalog::{
-    self, Catalog, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table, View,
+    self, Catalog, Check, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table,
+    View,
 };
 use crate::datum::{Collation, Value};
 use crate::error::{Error, Result, bail, error};
@@ -158,7 +159,7 @@ impl Ddl<'_> {
         for Column { ty, .. } in &mut base.columns {
             *ty = ty.clone().with_collation(ty.collation().upgraded());
         }
-        let Draft { table, next_id, .. } = self.draft(Table { name, ..base }, changes)?;
+        let Draft { table, next_id, .. } = self.draft(&Table { name, ..base }, changes)?;
         self.change(is_optional, |catalog, edit| {
             check_free(catalog, &table.name)?;
             let id = edit.new_id();
@@ -168,17 +169,12 @@ impl Ddl<'_> {
     }
 
     /// Applies changes to a definition, and checks its expressions.
-    fn draft(&mut self, base: Table, changes: &[Change]) -> Result<Draft> {
+    fn draft(&mut self, base: &Table, changes: &[Change]) -> Result<Draft> {
         let (last_id, mut planner) = (base.last_id, Planner::new(self.environment));
-        let old = planner.table_ref(&Arc::new(base), "");
-        let checks = planner.target(old.clone(), false)?.checks;
-        let checked: Vec<Vec<usize>> = checks
-            .iter()
-            .map(|it| it.slots().iter().map(|slot| slot - old.first).collect())
-            .collect();
-        let mut draft = Draft::new(&old.table, &checked, changes)?;
+        let checked: Vec<_> = base.checks.iter().map(|it| self.columns_of(base, it)).collect();
+        let mut draft = Draft::new(base, &checked, changes)?;
         // A column that stays as it is was checked by the rules of its time.
-        for column in draft.table.columns.iter_mut().filter(|it| !old.table.columns.contains(it)) {
+        for column in draft.table.columns.iter_mut().filter(|it| !base.columns.contains(it)) {
             let initial = match &column.default {
                 Some(text) => {
                     let default = planner.stored(text, Vec::new())?;
@@ -203,6 +199,15 @@ impl Ddl<'_> {
         }
         let source = planner.table_ref(&Arc::new(draft.table.clone()), "");
         planner.target(source, false).map(|_| draft)
+    }
+
+    /// Returns the positions of the columns that a check reads. One that is no longer valid has none, so that it can
+    /// be dropped.
+    fn columns_of(&self, table: &Table, check: &Check) -> Vec<usize> {
+        let mut planner = Planner::new(self.environment);
+        // The slots of a planner's first table are the positions of its columns.
+        let source = planner.table_ref(&Arc::new(table.clone()), &table.name.table);
+        planner.check(&source, check).map(|it| it.slots()).unwrap_or_default()
     }
 
     fn rename(&mut self, pairs: &[(TableName, TableName)]) -> Result<()> {

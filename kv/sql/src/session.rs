@@ -52,6 +52,8 @@ pub struct Session {
     /// Of the last statement.
     affected_rows: u64,
     pub(crate) warnings: Vec<Error>,
+    /// The error of the last statement, which `SHOW WARNINGS` lists, too.
+    failure: Option<Error>,
 }
 
 impl Session {
@@ -80,6 +82,7 @@ impl Session {
             last_insert_id: 0,
             affected_rows: 0,
             warnings: Vec::new(),
+            failure: None,
         })
     }
 
@@ -128,6 +131,7 @@ impl Session {
         }
         if !matches!(parsed.statement, Statement::Show(Show::Warnings)) {
             self.warnings.clear();
+            self.failure = None;
         }
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
         self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
@@ -143,6 +147,9 @@ impl Session {
             .check()
             .and(is_readable)
             .and_then(|()| self.dispatch(&parsed.statement, request, sink));
+        if let Err(error) = &result {
+            self.failure = Some(error.clone());
+        }
         self.affected_rows = result.as_ref().map_or(0, |it| it.affected_rows);
         self.publish(None);
         let (time, metrics) = (start.elapsed(), &self.instance.metrics);
@@ -162,6 +169,7 @@ impl Session {
         (self.variables, self.next_transaction, self.last_insert_id) = Default::default();
         self.named.clear();
         self.warnings.clear();
+        self.failure = None;
         self.publish(None);
     }
 

@@ -14,7 +14,8 @@ use super::weights::{GENERAL, UCA_400, UCA_520, UCA_900, Weights};
 /// Rule by which text is compared. The names of the variants are stored in the catalog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Collation {
-    /// The order of version 0.1.0 for all names that end in `_ci`: by code points, after [`fold`]. Only its tables have it.
+    /// The order of version 0.1.0 for all names that end in `_ci`: by code points, after [`fold`].
+    /// Only its tables have it.
     #[serde(rename = "Insensitive")]
     Legacy,
     AsciiGeneral,
@@ -45,7 +46,7 @@ enum Order {
 }
 
 impl Collation {
-    /// The collations that can be named, with MySQL's ids.
+    /// The collations that can be named, with MySQL's ids. The first is the default.
     pub(crate) const NAMED: [(Collation, &'static str, u16); 14] = [
         (Self::Uca900, "utf8mb4_0900_ai_ci", 255),
         (Self::Uca900Accents, "utf8mb4_0900_as_ci", 305),
@@ -180,6 +181,8 @@ impl Collation {
             || match self.order() {
                 Order::Folded => fold(a) == fold(b),
                 Order::Bytes => false,
+                // Beyond its table, all characters sort alike, but a pattern tells them apart.
+                _ if self == Self::Unicode && a.max(b) > '\u{ffff}' => false,
                 Order::Table(table, levels) => {
                     (0..levels).all(|it| table.of(a, it).eq(table.of(b, it)))
                 }

@@ -41,7 +41,7 @@ impl Ddl<'_> {
                 break (table, ownership);
             }
         };
-        let mut draft = self.draft(Table::clone(&old), changes)?;
+        let mut draft = self.draft(&old, changes)?;
         for change in changes {
             if let Change::Rename(new) = change {
                 self.authorize(Privilege::Drop, written)?;

@@ -397,7 +397,8 @@ fn format(value: &Value, pattern: &str) -> Result<Value> {
     ok(text)
 }
 
-/// Parses a moment or a time of day. Missing parts of the time are zero. Also returns whether all of the text was valid.
+/// Parses a moment or a time of day. Missing parts of the time are zero.
+/// Also returns whether all of the text was valid.
 fn parse(mut text: &str, pattern: &str) -> Result<(Value, bool)> {
     let (mut parsed, mut micros) = (Parsed::new(), 0);
     for piece in pieces(pattern) {

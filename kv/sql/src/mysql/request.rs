@@ -124,8 +124,8 @@ fn parameter(reader: &mut Reader<'_>, [ty, flags]: [u8; 2]) -> Result<Value> {
     }
     Ok(match ty {
         field::NULL => Value::Null,
-        field::FLOAT => f64::from(f32::from_bits(reader.int(4)? as u32)).into(),
-        field::DOUBLE => f64::from_bits(reader.int(8)?).into(),
+        field::FLOAT => finite(f32::from_bits(reader.int(4)? as u32).into())?,
+        field::DOUBLE => finite(f64::from_bits(reader.int(8)?))?,
         field::DECIMAL | field::OLD_DECIMAL => {
             let decimal =
                 Value::from(number::parse_decimal(&String::from_utf8_lossy(reader.string()?)));
@@ -136,6 +136,13 @@ fn parameter(reader: &mut Reader<'_>, [ty, flags]: [u8; 2]) -> Result<Value> {
         }
         _ => Value::of_string(reader.string()?),
     })
+}
+
+fn finite(double: f64) -> Result<Value> {
+    if !double.is_finite() {
+        bail!(Overflow, "DOUBLE value is out of range in the parameter '{double}'");
+    }
+    Ok(Value::Double(double))
 }
 
 /// Decodes a date or a time. An invalid one stays text, which a column then refuses.

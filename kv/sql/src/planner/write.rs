@@ -7,7 +7,7 @@ use super::Planner;
 use super::operand::{as_number, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
-use crate::catalog::{Column, Name, Privilege};
+use crate::catalog::{Check, Column, Name, Privilege};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
@@ -109,10 +109,14 @@ impl Planner<'_> {
             }
         }
         for check in &source.table.checks {
-            let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
-            checks.push(read(self.stored(&check.condition, table_fields(&own))?, Context::Truth));
+            checks.push(self.check(&source, check)?);
         }
         Ok(Target { source, assignments: Vec::new(), on_update, checks, ignore })
+    }
+
+    pub(crate) fn check(&mut self, source: &TableRef, check: &Check) -> Result<Expr> {
+        let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
+        Ok(read(self.stored(&check.condition, table_fields(&own))?, Context::Truth))
     }
 
     /// Plans an expression of the catalog, which sees nothing but `fields`.

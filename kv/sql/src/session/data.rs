@@ -18,7 +18,8 @@ use crate::syntax::ast::{self, Data, Locking};
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
 
-const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
+const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; \
+    ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
 
 /// Properties of a statement besides its syntax tree: see [`Parsed`].
 #[derive(Clone, Copy, Default)]

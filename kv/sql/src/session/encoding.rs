@@ -27,6 +27,8 @@ impl Session {
     /// # Errors
     /// The collation is not implemented.
     pub fn set_client_collation(&mut self, id: u16) -> Result<()> {
+        // Some clients send no choice at all.
+        let id = if id == 0 { Collation::NAMED[0].2 } else { id };
         let found = Collation::NAMED.iter().chain(&LATIN1_COLLATIONS).find(|it| it.2 == id);
         let (_, name, _) = found.ok_or_else(|| {
             Error::unsupported(&format!("the collation with id {id}; connect with utf8mb4"))

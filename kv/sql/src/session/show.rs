@@ -74,9 +74,12 @@ impl Session {
                 Rows::new(&[&format!("Grants for {name}@{}", user.host())], rows)
             }
             Show::Warnings => {
-                let rows = self.warnings.iter().map(|it| {
-                    vec!["Warning".into(), it.kind.code().0.into(), it.to_string().into()]
-                });
+                let warnings = self.warnings.iter().map(|it| ("Warning", it));
+                let rows = warnings.chain(self.failure.iter().map(|it| ("Error", it))).map(
+                    |(level, it)| {
+                        vec![level.into(), it.kind.code().0.into(), it.to_string().into()]
+                    },
+                );
                 Rows::new(&["Level", "Code", "Message"], rows.collect())
             }
         })

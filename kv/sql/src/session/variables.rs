@@ -106,6 +106,11 @@ impl Variables {
         let (name, value) = match (find(name), value) {
             (Some((name, domain)), Some(value)) => (name, domain.accept(name, &value)?),
             (Some((name, domain)), None) => (name, domain.default()),
+            (None, Some(value @ (Value::Date(_) | Value::DateTime(..) | Value::Time(..))))
+                if name.starts_with('@') =>
+            {
+                (name, value.to_string().into())
+            }
             (None, value) if name.starts_with('@') => (name, value.into()),
             (None, _) => bail!(UnknownVariable, "Unknown system variable '{name}'"),
         };

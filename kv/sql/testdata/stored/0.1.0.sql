@@ -8,3 +8,5 @@ CREATE TABLE users (id INT AUTO_INCREMENT PRIMARY KEY, mail VARCHAR(9), secret V
 INSERT INTO users (mail, secret, at) VALUES ('m', 's', '1960-01-01');
 CREATE VIEW everything AS SELECT * FROM users;
 CREATE VIEW swapped (secret, mail) AS SELECT * FROM (SELECT mail, secret FROM users) d;
+CREATE TABLE days (d DATE PRIMARY KEY, CHECK (d > '0000-00-00'));
+INSERT INTO days VALUES ('2024-03-05');

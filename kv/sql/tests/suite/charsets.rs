@@ -11,6 +11,8 @@ fn the_collation_of_the_handshake_applies() {
     assert_eq!(run(&mut session, "SELECT 'a' = 'A', @@collation_connection"), "0 | utf8mb4_bin");
     session.set_client_collation(8).unwrap();
     assert_eq!(run(&mut session, "SELECT 'a' = 'A ', @@character_set_client"), "1 | latin1");
+    session.set_client_collation(0).unwrap();
+    assert_eq!(run(&mut session, "SELECT @@collation_connection"), "utf8mb4_0900_ai_ci");
     // The id of gbk_chinese_ci.
     assert_eq!(session.set_client_collation(28).unwrap_err().kind, Kind::Unsupported);
 }

@@ -87,6 +87,14 @@ fn prepared_statements_take_and_return_binary_values() {
 }
 
 #[test]
+fn an_infinite_parameter_is_an_error() {
+    let execute =
+        [b"\x17\x01\0\0\0\0\x01\0\0\0\0\x01\x05\0", &f64::INFINITY.to_le_bytes()[..]].concat();
+    let answers = answers(&server(), &conversation(&[b"\x16SELECT ?", &execute]));
+    assert_eq!(error_number(answers.last().unwrap()), Some(1690));
+}
+
+#[test]
 fn bad_commands_get_errors_and_the_connection_goes_on() {
     let commands = [
         &b""[..],

@@ -155,3 +155,18 @@ fn keys_keep_the_old_order_of_text_until_the_table_is_converted() {
         ),
     ]);
 }
+
+#[test]
+fn a_check_that_is_invalid_now_can_be_dropped() {
+    check(&[
+        ("SELECT d FROM days", "2024-03-05"),
+        (
+            "INSERT INTO days VALUES ('2024-03-06')",
+            "error 1292: Incorrect DATE value: '0000-00-00'",
+        ),
+        (
+            "ALTER TABLE days DROP CHECK days_chk_1; INSERT INTO days VALUES ('2024-03-06')",
+            "1 affected",
+        ),
+    ]);
+}
