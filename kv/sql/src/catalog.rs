@@ -4,6 +4,7 @@
 //!  "m_version"              -> counter that every change raises; also the source of table ids
 //!  "m_object/" kind "/" id  -> an [`Object`] as JSON
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
+//!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
 //! ```
 
@@ -17,10 +18,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
-use crate::value::Collation;
 
-pub(crate) use table::{Check, Column, Index, IndexState, Table};
+pub(crate) use table::{Check, Column, Index, IndexState, Limits, Table};
 pub(crate) use user::{Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
@@ -60,6 +61,12 @@ pub(crate) struct View {
     pub(crate) definer: String,
     /// The database of the tables that the query names without one.
     pub(crate) default_database: Option<String>,
+    /// The collation of its literals.
+    #[serde(default)]
+    pub(crate) collation: Collation,
+    /// The columns that its tables had when `*` and `NATURAL` in the query were spelled out. `None` in a view of
+    /// version 0.1.0, until the next change of a schema does that.
+    pub(crate) sources: Option<Vec<(Name, Vec<String>)>>,
 }
 
 /// An entry of the catalog.
@@ -153,6 +160,10 @@ pub(crate) fn quote_name(name: &str) -> String {
 
 pub(crate) fn counter_key(counter: u64) -> Bytes {
     format!("m_next/{counter}").into()
+}
+
+pub(crate) fn floor_key(counter: u64) -> Bytes {
+    format!("m_floor/{counter}").into()
 }
 
 pub(crate) fn owner_key(table: u64) -> Bytes {

@@ -16,16 +16,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::catalog::{
-    self, Catalog, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table, View,
+    self, Catalog, Check, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table,
+    View,
 };
+use crate::datum::{Collation, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::executor::{Executor, Resources};
 use crate::planner::{Environment, Planner};
-use crate::syntax::{
-    self,
-    ast::{Change, Definition, TableName},
-};
-use crate::value::Collation;
+use crate::syntax::ast::{Change, Definition, TableName};
 use draft::{Draft, check_name};
 
 pub(crate) use batch::check_table;
@@ -36,13 +34,12 @@ pub(crate) struct Ddl<'a> {
     pub(crate) editor: Editor<'a>,
     pub(crate) environment: Environment<'a>,
     pub(crate) resources: Resources<'a>,
-    /// Whether foreign keys are skipped with a warning instead of refused.
-    pub(crate) skips_foreign_keys: bool,
     pub(crate) warnings: Vec<Error>,
 }
 
 impl Ddl<'_> {
     pub(crate) fn define(&mut self, definition: &Definition) -> Result<()> {
+        self.pin_old_views()?;
         match definition {
             Definition::CreateDatabase { name, collation, is_optional } => {
                 self.create_database(name, *collation, *is_optional)
@@ -63,6 +60,22 @@ impl Ddl<'_> {
                 self.drop(names, *is_view, *is_optional)
             }
         }
+    }
+
+    /// Fixes the meaning of the views of version 0.1.0, before a change of their tables can alter it.
+    fn pin_old_views(&self) -> Result<()> {
+        let pinned = |catalog: &Catalog| -> Vec<View> {
+            let old = catalog.views.values().filter(|it| it.sources.is_none());
+            // One that cannot be planned returns no rows at all, so it can wait.
+            old.filter_map(|it| Planner::pin(Environment { catalog, ..self.environment }, it).ok())
+                .collect()
+        };
+        if pinned(self.environment.catalog).is_empty() {
+            return Ok(());
+        }
+        self.editor.change(|catalog, edit| {
+            pinned(catalog).into_iter().try_for_each(|it| edit.add(&Object::View(it)))
+        })
     }
 
     /// Resolves a name on which the user needs a privilege.
@@ -138,11 +151,15 @@ impl Ddl<'_> {
         is_optional: bool,
     ) -> Result<()> {
         let (name, catalog) = (self.authorize(Privilege::Create, name)?, self.environment.catalog);
-        let base = match like {
+        let mut base = match like {
             Some(like) => blank(catalog.table(&self.authorize(Privilege::Select, like)?)?),
             None => Table { collation: catalog.database(&name.database)?, ..Table::default() },
         };
-        let Draft { table, next_id, .. } = self.draft(Table { name, ..base }, changes)?;
+        base.collation = base.collation.upgraded();
+        for Column { ty, .. } in &mut base.columns {
+            *ty = ty.clone().with_collation(ty.collation().upgraded());
+        }
+        let Draft { table, next_id, .. } = self.draft(&Table { name, ..base }, changes)?;
         self.change(is_optional, |catalog, edit| {
             check_free(catalog, &table.name)?;
             let id = edit.new_id();
@@ -152,27 +169,25 @@ impl Ddl<'_> {
     }
 
     /// Applies changes to a definition, and checks its expressions.
-    fn draft(&mut self, base: Table, changes: &[Change]) -> Result<Draft> {
-        if changes.iter().any(|it| matches!(it, Change::ForeignKey)) {
-            if !self.skips_foreign_keys {
-                return Err(Error::unsupported(
-                    "FOREIGN KEY; remove it, or SET foreign_key_checks = 0 to have it skipped",
-                ));
-            }
-            self.warnings.push(Error::unsupported("FOREIGN KEY; it was skipped"));
-        }
+    fn draft(&mut self, base: &Table, changes: &[Change]) -> Result<Draft> {
         let (last_id, mut planner) = (base.last_id, Planner::new(self.environment));
-        let mut draft = Draft::new(base, changes)?;
-        for column in &mut draft.table.columns {
+        let checked: Vec<_> = base.checks.iter().map(|it| self.columns_of(base, it)).collect();
+        let mut draft = Draft::new(base, &checked, changes)?;
+        // A column that stays as it is was checked by the rules of its time.
+        for column in draft.table.columns.iter_mut().filter(|it| !base.columns.contains(it)) {
             let initial = match &column.default {
                 Some(text) => {
                     let default = planner.stored(text, Vec::new())?;
                     draft.needs_rebuild |= column.id > last_id && default.is_volatile();
-                    match column.ty.convert(Executor::new(self.resources, None, 0).eval(&default)?)
-                    {
+                    match column.convert(Executor::new(self.resources, None, 0).eval(&default)?) {
                         (value, None) if !(value.is_null() && column.is_not_null) => value,
                         _ => bail!(InvalidDefault, "Invalid default value for '{}'", column.name),
                     }
+                }
+                // Existing rows would need a zero date, so copying them fails.
+                None if column.is_not_null && column.ty.is_moment() => {
+                    draft.needs_rebuild |= column.id > last_id;
+                    Value::Null
                 }
                 None => (column.is_not_null && !column.is_auto_increment)
                     .then(|| column.ty.zero())
@@ -184,6 +199,15 @@ impl Ddl<'_> {
         }
         let source = planner.table_ref(&Arc::new(draft.table.clone()), "");
         planner.target(source, false).map(|_| draft)
+    }
+
+    /// Returns the positions of the columns that a check reads. One that is no longer valid has none, so that it can
+    /// be dropped.
+    fn columns_of(&self, table: &Table, check: &Check) -> Vec<usize> {
+        let mut planner = Planner::new(self.environment);
+        // The slots of a planner's first table are the positions of its columns.
+        let source = planner.table_ref(&Arc::new(table.clone()), &table.name.table);
+        planner.check(&source, check).map(|it| it.slots()).unwrap_or_default()
     }
 
     fn rename(&mut self, pairs: &[(TableName, TableName)]) -> Result<()> {
@@ -232,23 +256,24 @@ impl Ddl<'_> {
         or_replace: bool,
     ) -> Result<()> {
         let name = self.authorize(Privilege::Create, name)?;
-        let fields = Planner::new(self.environment).query(&syntax::query(query)?)?.fields;
+        let fields = Planner::view_fields(self.environment, query)?;
         let fields = crate::planner::renamed(&fields, &name.table, columns)?;
         let columns = fields
             .iter()
             .map(|it| Column { name: it.name.clone(), ty: it.ty.clone(), ..Column::default() })
             .collect();
         let default_database = self.environment.database.map(str::to_owned);
-        let (view, user) = (
-            Object::View(View {
-                name: name.clone(),
-                columns,
-                query: query.to_owned(),
-                definer: self.environment.user.name.clone(),
-                default_database,
-            }),
-            self.environment.user,
-        );
+        let user = self.environment.user;
+        let view = View {
+            name: name.clone(),
+            columns,
+            query: query.to_owned(),
+            definer: user.name.clone(),
+            default_database,
+            collation: self.environment.collation,
+            sources: None,
+        };
+        let view = Object::View(Planner::pin(self.environment, &view)?);
         self.change(false, |catalog, edit| {
             if or_replace && catalog.views.contains_key(&name) {
                 user.require_on(Privilege::Drop, &name)?;

@@ -6,14 +6,16 @@ mod date;
 pub(crate) mod json;
 mod logic;
 mod math;
+mod regexp;
+mod signature;
 mod text;
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
-use crate::error::{Kind, Result, bail};
-use crate::value::{Collation, Length, Type, Value};
+use crate::datum::{Collation, Context, Length, Type, Value};
+use crate::error::{Error, Kind, Result, bail, error};
 
 /// Upper bound of a variadic function's arity.
 const MANY: usize = usize::MAX;
@@ -28,11 +30,17 @@ const UNSIGNED: Returns = |_| Type::UNSIGNED;
 const DOUBLE: Returns = |_| Type::Double;
 const TEXT: Returns = |_| Type::TEXT;
 
-/// Bytes if an argument is, and otherwise text in the collation of the arguments.
+/// Bytes if an argument is, and otherwise text. The planner chooses its collation.
 const STRING: Returns = |arguments| arguments.iter().fold(Type::TEXT, |ty, it| ty.unify(&it.0));
 
 /// Text whose case matters.
-const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Binary);
+const EXACT_TEXT: Returns = |_| Type::Text(Length::ANY, Collation::Bin);
+
+/// Tells from the arguments and the result whether a call has lost data.
+type IsLossy = fn(&[Value], &Value) -> bool;
+
+/// A null result means that an argument was invalid.
+const IS_NULL: IsLossy = |_, result| result.is_null();
 
 /// A scalar function.
 #[derive(Debug)]
@@ -43,6 +51,7 @@ pub(crate) struct Function {
     pub(crate) returns: Returns,
     call: fn(&[Value]) -> Result<Value>,
     class: Class,
+    is_lossy: IsLossy,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,16 +74,21 @@ impl Class {
         returns: Returns,
         call: fn(&[Value]) -> Result<Value>,
     ) -> Function {
-        Function { names, arity, returns, call, class: self }
+        Function { names, arity, returns, call, class: self, is_lossy: |_, _| false }
     }
 }
 
 impl Function {
+    const fn warning_if(self, is_lossy: IsLossy) -> Function {
+        Function { is_lossy, ..self }
+    }
+
     /// Finds a function by its name in lower case.
     pub(crate) fn named(name: &str) -> Option<&'static Function> {
         static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
-            let all =
-                [logic::ALL, math::ALL, text::ALL, date::ALL, json::ALL].into_iter().flatten();
+            let all = [logic::ALL, math::ALL, text::ALL, regexp::ALL, date::ALL, json::ALL]
+                .into_iter()
+                .flatten();
             all.flat_map(|it| it.names.split(' ').map(move |name| (name, it))).collect()
         });
         BY_NAME.get(name).copied()
@@ -84,14 +98,46 @@ impl Function {
         self.names.split(' ').next().unwrap_or_default()
     }
 
+    /// Whether its result is a truth value, which JSON tells from a number.
+    pub(crate) fn is_condition(&self) -> bool {
+        matches!(
+            self.name(),
+            "not"
+                | "xor"
+                | "isnull"
+                | "istrue"
+                | "isfalse"
+                | "<=>"
+                | "like"
+                | "regexp_like"
+                | "json_valid"
+                | "json_contains"
+                | "json_contains_path"
+        )
+    }
+
+    /// Returns the context in which it reads an argument.
+    pub(crate) fn context(&self, position: usize) -> Context {
+        signature::context(self.name(), position)
+    }
+
+    pub(crate) fn inherits_collation(&self) -> bool {
+        signature::inherits_collation(self.name())
+    }
+
+    pub(crate) fn compares_text(&self) -> bool {
+        signature::compares_text(self.name())
+    }
+
     pub(crate) fn is_volatile(&self) -> bool {
         self.class == Class::Volatile
     }
 
-    /// Calls the function, and converts the result to the type that [`Function::returns`] has given.
-    pub(crate) fn apply(&self, arguments: &[Value], ty: &Type) -> Result<Value> {
+    /// Calls the function, and converts the result to the type that [`Function::returns`] has given. The
+    /// error beside the result describes a loss of data.
+    pub(crate) fn apply(&self, arguments: &[Value], ty: &Type) -> Result<(Value, Option<Error>)> {
         if self.class != Class::Total && arguments.iter().any(Value::is_null) {
-            return Ok(Value::Null);
+            return Ok((Value::Null, None));
         }
         let is_bytewise = self.class == Class::Characters
             && arguments.iter().any(|it| matches!(it, Value::Bytes(_)));
@@ -101,7 +147,18 @@ impl Function {
             (_, Some(Kind::OutOfRange)) => {
                 bail!(Overflow, "{ty} value is out of range in '{}'", self.name())
             }
-            (value, _) => Ok(value),
+            (value, loss) if loss.is_some() || (self.is_lossy)(arguments, &value) => {
+                let input = arguments.first().map(Value::to_text).unwrap_or_default();
+                Ok((
+                    value,
+                    Some(error!(
+                        InvalidTime,
+                        "Incorrect value: '{input:.128}' for function {}",
+                        self.name()
+                    )),
+                ))
+            }
+            (value, _) => Ok((value, None)),
         }
     }
 

@@ -4,7 +4,10 @@
 //! A prepared statement is planned at each execution, with its parameters as constants.
 
 mod access;
+mod collation;
+mod grouping;
 mod join;
+mod operand;
 mod scope;
 
 mod call;
@@ -12,6 +15,7 @@ mod expression;
 mod query;
 mod select;
 mod source;
+mod view;
 mod write;
 
 use std::rc::Rc;
@@ -19,10 +23,12 @@ use std::rc::Rc;
 use chrono::NaiveDateTime;
 use client::Timestamp;
 
-use crate::catalog::{Catalog, User};
+use crate::catalog::{Catalog, User, View};
+use crate::datum::{Collation, Type, Value};
 use crate::error::{Result, bail};
+use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
-use crate::value::{Type, Value};
+use crate::syntax::ast::Strength;
 use scope::{CteEntry, Scope};
 
 pub(crate) use scope::renamed;
@@ -48,6 +54,9 @@ pub(crate) struct Environment<'a> {
     pub(crate) variable: &'a dyn Fn(&str) -> Option<Value>,
     pub(crate) system_table: &'a dyn Fn(&str) -> Result<Option<SystemTable>>,
     pub(crate) now: NaiveDateTime,
+    /// The collation of literals: `collation_connection`.
+    pub(crate) collation: Collation,
+    pub(crate) mode: SqlMode,
     /// The snapshot that will be read. Younger indexes are not used.
     pub(crate) read_ts: Timestamp,
     /// Whether the transaction can scan in descending order.
@@ -66,6 +75,10 @@ pub(crate) struct Planner<'a> {
     references: Vec<Slot>,
     /// The row that `VALUES(column)` reads.
     inserted: Option<TableRef>,
+    /// The innermost view whose query is being planned.
+    view: Option<&'a View>,
+    /// Collects the meaning of names while a view is created.
+    expansion: Option<view::Expansion>,
     depth: usize,
     nodes: usize,
     queries: usize,
@@ -81,6 +94,8 @@ impl<'a> Planner<'a> {
             ctes,
             references,
             inserted: None,
+            view: None,
+            expansion: None,
             depth: 0,
             nodes: 0,
             queries: 0,
@@ -88,9 +103,15 @@ impl<'a> Planner<'a> {
     }
 
     /// Allocates a slot.
-    fn field(&mut self, name: &str, ty: Type) -> Rc<Field> {
+    fn field(&mut self, name: &str, (ty, strength): (Type, Strength)) -> Rc<Field> {
         self.slots += 1;
-        Rc::new(Field { slot: self.slots - 1, ty, name: name.to_owned(), ..Field::default() })
+        Rc::new(Field {
+            slot: self.slots - 1,
+            ty,
+            strength,
+            name: name.to_owned(),
+            ..Field::default()
+        })
     }
 
     /// Plans a node below the current one.

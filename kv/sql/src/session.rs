@@ -1,9 +1,11 @@
 //! The state of one client, and the way of its statements: [`Session`].
 
 mod describe;
+mod names;
 mod variables;
 
 mod data;
+mod encoding;
 mod information_schema;
 mod named;
 mod show;
@@ -15,6 +17,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
+use crate::datum::{Collation, Value};
 use crate::ddl::Ddl;
 use crate::error::{Error, Result, bail, error};
 use crate::instance::{Activity, Instance, Process};
@@ -22,7 +25,6 @@ use crate::result::{Done, Sink};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Definition, Show, Statement};
-use crate::value::Value;
 use data::Request;
 use variables::Variables;
 
@@ -50,6 +52,8 @@ pub struct Session {
     /// Of the last statement.
     affected_rows: u64,
     pub(crate) warnings: Vec<Error>,
+    /// The error of the last statement, which `SHOW WARNINGS` lists, too.
+    failure: Option<Error>,
 }
 
 impl Session {
@@ -78,6 +82,7 @@ impl Session {
             last_insert_id: 0,
             affected_rows: 0,
             warnings: Vec::new(),
+            failure: None,
         })
     }
 
@@ -113,7 +118,7 @@ impl Session {
     pub fn execute(
         &mut self,
         parsed: &Parsed,
-        parameters: &[Value],
+        parameters: &[crate::value::Value],
         sink: &mut dyn Sink,
     ) -> Result<Done> {
         if parameters.len() != parsed.parameters {
@@ -126,17 +131,25 @@ impl Session {
         }
         if !matches!(parsed.statement, Statement::Show(Show::Warnings)) {
             self.warnings.clear();
+            self.failure = None;
         }
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
         self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
         self.publish(Some(&parsed.summary));
+        let (is_readable, sink) =
+            (self.check_encoding(parsed, parameters), &mut self.encoder(sink));
+        let parameters = &parameters.iter().map(Value::from).collect::<Vec<_>>();
         let request =
             Request { parameters, has_tables: parsed.has_tables, locking: parsed.locking };
         let result = self
             .process
             .interrupt
             .check()
+            .and(is_readable)
             .and_then(|()| self.dispatch(&parsed.statement, request, sink));
+        if let Err(error) = &result {
+            self.failure = Some(error.clone());
+        }
         self.affected_rows = result.as_ref().map_or(0, |it| it.affected_rows);
         self.publish(None);
         let (time, metrics) = (start.elapsed(), &self.instance.metrics);
@@ -156,6 +169,7 @@ impl Session {
         (self.variables, self.next_transaction, self.last_insert_id) = Default::default();
         self.named.clear();
         self.warnings.clear();
+        self.failure = None;
         self.publish(None);
     }
 
@@ -240,7 +254,7 @@ impl Session {
                     .editor(self.variables.seconds("lock_wait_timeout"), &self.process.interrupt),
                 environment,
                 resources: self.resources(),
-                skips_foreign_keys: !self.variables.is_on("foreign_key_checks"),
+
                 warnings: Vec::new(),
             };
             change(&mut ddl).map(|()| ddl.warnings)
@@ -289,9 +303,16 @@ impl Session {
             "connection_id()" => self.process.id.into(),
             "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),
             "row_count()" => self.affected_rows.into(),
+            "collation_database" => self.database_collation().name().into(),
+            "character_set_database" => self.database_collation().charset().name().into(),
             "max_connections" => self.instance.options.connections_max.into(),
             _ => self.variables.get(name)?,
         })
+    }
+
+    fn database_collation(&self) -> Collation {
+        let catalog = self.instance.store.cached_catalog();
+        self.database.as_ref().and_then(|it| catalog.database(it).ok()).unwrap_or_default()
     }
 
     fn account<'a>(&self, catalog: &'a Catalog) -> Result<&'a User> {

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Name;
 use crate::codec::{key, row};
-use crate::error::{Error, Result, error};
-use crate::value::{Collation, Type, Value};
+use crate::datum::{Collation, Type, Value};
+use crate::error::{Error, Kind, Result, error};
 
 /// Definition of a table.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -45,6 +45,8 @@ pub(crate) struct Column {
     pub(crate) name: String,
     #[serde(rename = "type")]
     pub(crate) ty: Type,
+    #[serde(default)]
+    pub(crate) limits: Limits,
     pub(crate) is_not_null: bool,
     pub(crate) is_auto_increment: bool,
     /// Expressions in SQL.
@@ -53,6 +55,14 @@ pub(crate) struct Column {
     /// Its value in rows that were written before it was added, as text; `None` means null.
     pub(crate) initial: Option<Vec<u8>>,
     pub(crate) comment: String,
+}
+
+/// Attributes of a `DECIMAL`, `FLOAT` or `DOUBLE` column that restrict its values, but not the type of expressions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Limits {
+    pub(crate) is_unsigned: bool,
+    /// The precision and the scale of `FLOAT(M,D)` and `DOUBLE(M,D)`.
+    pub(crate) digits: Option<(u8, u8)>,
 }
 
 /// A secondary index.
@@ -116,14 +126,15 @@ impl Table {
 
     /// Returns the key of a row; `None` without a primary key.
     pub(crate) fn row_key(&self, row: &[Value]) -> Option<Bytes> {
-        let handle = key::encode(self.primary_key.iter().map(|at| &row[*at]));
+        let mut handle = Vec::new();
+        self.primary_key.iter().for_each(|at| key::append_cell(&mut handle, &row[*at]));
         (!handle.is_empty()).then(|| key::row_key(self.id, &handle).into())
     }
 
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
-        index.columns.iter().for_each(|at| key::append(&mut entry, &row[*at]));
+        index.columns.iter().for_each(|at| key::append_cell(&mut entry, &row[*at]));
         if !index.constrains(row) {
             entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
         }
@@ -131,7 +142,7 @@ impl Table {
     }
 
     pub(crate) fn encode_row(&self, values: &[Value]) -> Bytes {
-        row::encode(self.columns.iter().map(|it| it.id).zip(values)).into()
+        row::encode_data(self.columns.iter().map(|it| it.id).zip(values)).into()
     }
 
     pub(crate) fn decode_row(&self, stored: &[u8]) -> Result<Vec<Value>> {
@@ -140,7 +151,7 @@ impl Table {
         let decode = |(at, column): (usize, &Column)| {
             // Unless the table was altered, the cell is at the position of its column.
             match cells.get(at).into_iter().chain(&cells).find(|(id, _)| *id == column.id) {
-                Some((_, Some(cell))) => row::decode_cell(cell, &column.ty).ok_or_else(corrupt),
+                Some((_, Some(cell))) => row::decode_datum(cell, &column.ty).ok_or_else(corrupt),
                 Some((_, None)) => Ok(Value::Null),
                 None => Ok(column.initial_value()),
             }
@@ -150,6 +161,36 @@ impl Table {
 }
 
 impl Column {
+    /// Returns its type as it was declared.
+    pub(crate) fn type_name(&self) -> String {
+        let digits = self.limits.digits.map(|(precision, scale)| format!("({precision},{scale})"));
+        format!(
+            "{}{}{}",
+            self.ty,
+            digits.unwrap_or_default(),
+            if self.limits.is_unsigned { " unsigned" } else { "" }
+        )
+    }
+
+    /// Returns the nearest value that it can hold, and the error that storing it causes in strict mode.
+    pub(crate) fn convert(&self, value: Value) -> (Value, Option<Kind>) {
+        // Unlike `CAST`, a column rounds the seconds before it drops the time.
+        let first = if self.ty == Type::Date { &Type::DateTime(0) } else { &self.ty };
+        let (mut value, mut loss) = first.convert(value);
+        if let (Some((precision, scale)), Value::Double(double)) = (self.limits.digits, &value) {
+            let (unit, whole) = (10_f64.powi(scale.into()), double.floor());
+            let rounded = whole + ((double - whole) * unit).round_ties_even() / unit;
+            let max = 10_f64.powi((precision - scale).into()) - unit.recip();
+            loss = loss.or((rounded.abs() > max).then_some(Kind::OutOfRange));
+            // This takes the double that is nearest to the digits.
+            value = self.ty.cast(format!("{:.*}", scale.into(), rounded.clamp(-max, max)).into());
+        }
+        if self.limits.is_unsigned && !value.is_null() && value.to_double() < 0.0 {
+            return (self.ty.zero(), Some(Kind::OutOfRange));
+        }
+        (if self.ty == Type::Date { self.ty.cast(value) } else { value }, loss)
+    }
+
     /// Returns its value in rows that are older than the column.
     pub(crate) fn initial_value(&self) -> Value {
         self.ty.widened().cast(self.initial.clone().into())

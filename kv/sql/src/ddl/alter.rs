@@ -28,13 +28,7 @@ use crate::syntax::ast::{Change, TableName};
 impl Ddl<'_> {
     pub(super) fn alter(&mut self, written: &TableName, changes: &[Change]) -> Result<()> {
         let is_online = changes.iter().all(|it| {
-            matches!(
-                it,
-                Change::Index { .. }
-                    | Change::DropIndex(_)
-                    | Change::RenameIndex(..)
-                    | Change::ForeignKey
-            )
+            matches!(it, Change::Index { .. } | Change::DropIndex(_) | Change::RenameIndex(..))
         });
         let name = self.authorize(Privilege::Alter, written).or_else(|denied| {
             if is_online { self.authorize(Privilege::Index, written) } else { Err(denied) }
@@ -47,7 +41,7 @@ impl Ddl<'_> {
                 break (table, ownership);
             }
         };
-        let mut draft = self.draft(Table::clone(&old), changes)?;
+        let mut draft = self.draft(&old, changes)?;
         for change in changes {
             if let Change::Rename(new) = change {
                 self.authorize(Privilege::Drop, written)?;
@@ -132,16 +126,10 @@ impl Ddl<'_> {
 
     /// Inserts the rows of one table into another one, which converts and checks them.
     fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
-        let (mut planner, mut sources) = (Planner::new(self.environment), Vec::new());
-        for column in &new.columns {
-            let default = column
-                .default
-                .as_ref()
-                .map_or(Ok(Expr::Constant(column.initial_value())), |it| {
-                    planner.stored(it, Vec::new())
-                })?;
-            sources.push((old.columns.iter().position(|it| it.id == column.id), default));
-        }
+        let mut planner = Planner::new(self.environment);
+        let old_source = planner.table_ref(old, "");
+        let cells: Vec<Expr> =
+            new.columns.iter().map(|it| planner.copied(&old_source, it)).collect::<Result<_>>()?;
         let source = planner.table_ref(new, "");
         let insert = Insert {
             target: planner.target(source.clone(), false)?,
@@ -150,17 +138,15 @@ impl Ddl<'_> {
             replace: false,
         };
         let mut resources = self.resources;
-        resources.keeps_zero_ids |= old.auto_increment().is_some();
+        // No mode lets a change of the schema truncate stored values.
+        resources.mode.is_strict = true;
+        resources.mode.keeps_zero_ids |= old.auto_increment().is_some();
         in_batches(&self.editor, key::row_key(old.id, &[]), |txn, pairs| {
             txn.depend_on(old)?;
             let (mut executor, mut rows) =
                 (Executor::new(resources, Some(txn), planner.slots), Vec::new());
             for pair in pairs {
-                let row = Row::decode(old, pair)?.values;
-                let cells = sources.iter().map(|(at, default)| {
-                    at.map_or_else(|| executor.eval(default), |at| Ok(row[at].clone()))
-                });
-                rows.push(cells.collect::<Result<_>>()?);
+                rows.push(executor.eval_on(&old_source, Row::decode(old, pair)?, &cells)?);
             }
             executor.insert_rows(&insert, rows).map(drop)
         })

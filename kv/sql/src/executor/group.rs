@@ -6,10 +6,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
-use crate::error::Result;
-use crate::function::aggregate::Accumulator;
+use crate::datum::Value;
+use crate::error::{Result, error};
+use crate::function::aggregate::{Accumulator, Aggregate};
 use crate::plan::{AggregateCall, Expr, Plan, Slot};
-use crate::value::Value;
 
 /// State of one aggregate in one group.
 #[derive(Default)]
@@ -32,7 +32,7 @@ impl<'a> Executor<'a> {
         let (mut groups, mut memory) = (BTreeMap::new(), self.memory.sibling());
         let states = || calls.iter().map(|_| State::default()).collect::<Vec<_>>();
         self.for_each(input, |executor| {
-            let (_, states) = match groups.entry(key::encode(&executor.eval_all(keys)?)) {
+            let (_, states) = match groups.entry(key::of(&executor.eval_all(keys)?)) {
                 Entry::Occupied(group) => group.into_mut(),
                 Entry::Vacant(group) => {
                     let row = executor.save(kept);
@@ -52,10 +52,27 @@ impl<'a> Executor<'a> {
         self.each(groups.into_values(), |executor, (row, states)| {
             executor.restore(kept, &row);
             for (AggregateCall { function, result, .. }, mut state) in calls.iter().zip(states) {
-                executor.slots[result.slot] = state.accumulator.result(function, &result.ty)?;
+                let mut value = state.accumulator.result(function, &result.ty)?;
+                if let Aggregate::Concat(_) = function {
+                    value = executor.cut_concatenation(value)?;
+                }
+                executor.slots[result.slot] = value;
             }
             consume(executor)
         })
+    }
+
+    /// Applies `group_concat_max_len`.
+    fn cut_concatenation(&mut self, value: Value) -> Result<Value> {
+        let limit = self.resources.concat_bytes_max;
+        let cut = match &value {
+            Value::Text(text, collation) if text.len() > limit => {
+                Value::Text(text[..text.floor_char_boundary(limit)].into(), *collation)
+            }
+            Value::Bytes(bytes) if bytes.len() > limit => Value::Bytes(bytes.slice(..limit)),
+            _ => return Ok(value),
+        };
+        self.warn(error!(Truncated, "A row was cut by GROUP_CONCAT()")).map(|()| cut)
     }
 
     fn accumulate(
@@ -66,7 +83,7 @@ impl<'a> Executor<'a> {
     ) -> Result<()> {
         let mut arguments = self.eval_all(&call.arguments)?;
         if arguments.iter().any(Value::is_null)
-            || (call.is_distinct && !state.seen.insert(key::encode(&arguments)))
+            || (call.is_distinct && !state.seen.insert(key::of(&arguments)))
         {
             return Ok(());
         }

@@ -3,12 +3,14 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::Executor;
-use crate::catalog::{Column, Table};
+use crate::catalog::{Column, Table, floor_key};
+use crate::datum::{Type, Value};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Plan, TableRef, Target};
 use crate::store::rows::{Duplicate, Row, checked};
-use crate::value::Value;
 
 /// The number of rows whose unique keys are fetched together.
 const BATCH_ROWS: usize = 256;
@@ -43,7 +45,7 @@ impl Executor<'_> {
         mut rows: Vec<Vec<Value>>,
     ) -> Result<Changes> {
         let (table, mut changes) = (&insert.new.table, Changes::default());
-        self.is_strict = !insert.target.ignore;
+        self.start_writing(insert.target.ignore);
         for (row, number) in rows.iter_mut().zip(1..) {
             for (value, column) in row
                 .iter_mut()
@@ -53,13 +55,17 @@ impl Executor<'_> {
                 *value = self.convert(value, column, number)?;
             }
         }
-        let generated = self.generate_ids(table, &mut rows)?;
-        let txn = self.txn()?;
-        let rows: Vec<Row> =
-            rows.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+        let keeps_zero = self.resources.mode.keeps_zero_ids;
+        let is_missing = |id: &Value| id.is_null() || (*id == Value::Int(0) && !keeps_zero);
+        let auto = table.auto_increment();
+        let generated: Vec<bool> =
+            rows.iter().map(|row| auto.is_some_and(|at| is_missing(&row[at]))).collect();
+        let rows = self.keyed_rows(table, rows, &generated)?;
         for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
-            let claims = rows.iter().flat_map(|it| it.claims(table, None));
-            self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
+            // The claims of the first batch were fetched with the floor.
+            if changes.rows > 0 {
+                self.prefetch_claims(table, rows, None)?;
+            }
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
                 if self.passes_checks(&insert.target, row)?
@@ -74,6 +80,17 @@ impl Executor<'_> {
             }
         }
         Ok(changes)
+    }
+
+    /// Evaluates expressions that read a row of a table.
+    pub(crate) fn eval_on(
+        &mut self,
+        source: &TableRef,
+        mut row: Row,
+        exprs: &[Expr],
+    ) -> Result<Vec<Value>> {
+        self.slots[source.columns()].swap_with_slice(&mut row.values);
+        exprs.iter().map(|it| self.eval(it)).collect()
     }
 
     pub(crate) fn update(&mut self, rows: &Plan, targets: &[Target]) -> Result<Changes> {
@@ -105,8 +122,13 @@ impl Executor<'_> {
         Ok(Changes { unchanged: changes.rows - changes.affected, ..changes })
     }
 
-    pub(crate) fn delete(&mut self, rows: &Plan, targets: &[TableRef]) -> Result<Changes> {
-        targets.iter().try_for_each(|it| self.will_write(&it.table, true))?;
+    pub(crate) fn delete(
+        &mut self,
+        rows: &Plan,
+        targets: &[TableRef],
+        ignore: bool,
+    ) -> Result<Changes> {
+        targets.iter().try_for_each(|it| self.will_write(&it.table, ignore))?;
         let (mut found, mut seen) = (Vec::new(), HashSet::new());
         self.for_each(rows, |executor| {
             for target in targets {
@@ -122,8 +144,12 @@ impl Executor<'_> {
         Ok(Changes { affected: found.len() as u64, ..Changes::default() })
     }
 
-    fn will_write(&mut self, table: &Arc<Table>, is_lenient: bool) -> Result<()> {
-        self.is_strict = !is_lenient;
+    fn start_writing(&mut self, ignore: bool) {
+        (self.is_strict, self.ignores) = (self.resources.mode.is_strict && !ignore, ignore);
+    }
+
+    fn will_write(&mut self, table: &Arc<Table>, ignore: bool) -> Result<()> {
+        self.start_writing(ignore);
         self.txn()?.will_read(table)?;
         if table.is_frozen {
             bail!(TableFrozen, "Table '{}' is read only while it is altered", table.name);
@@ -140,22 +166,71 @@ impl Executor<'_> {
         Some(Row { key: key.clone(), values: self.slots[source.columns()].to_vec() })
     }
 
-    /// Fills in the `AUTO_INCREMENT` column where it is null or 0. Returns for each row whether it did.
-    fn generate_ids(&mut self, table: &Table, rows: &mut [Vec<Value>]) -> Result<Vec<bool>> {
-        let Some(at) = table.auto_increment() else { return Ok(vec![false; rows.len()]) };
-        let keeps_zero = self.resources.keeps_zero_ids;
-        let is_missing =
-            |row: &Vec<Value>| row[at].is_null() || (row[at] == Value::Int(0) && !keeps_zero);
-        let (generated, column) = (rows.iter().map(is_missing).collect(), &table.columns[at]);
-        for run in rows.chunk_by_mut(|a, b| is_missing(a) == is_missing(b)) {
-            let floor = run.iter().map(|row| row[at].to_int()).max().unwrap_or(0);
-            let count = if is_missing(&run[0]) { run.len() } else { 0 };
-            let first = self.txn()?.allocate(table.counter_id, &column.ty, floor.max(0), count)?;
-            for (row, id) in run[..count].iter_mut().zip(first..) {
-                row[at] = self.convert(&Value::Int(id), column, 1)?;
+    /// Gives new rows their ids and keys, and prefetches the claims of the first batch.
+    ///
+    /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
+    /// so, the ids are generated again.
+    fn keyed_rows(
+        &mut self,
+        table: &Table,
+        mut values: Vec<Vec<Value>>,
+        generated: &[bool],
+    ) -> Result<Vec<Row>> {
+        let first = generated.iter().position(|it| *it);
+        loop {
+            self.generate_ids(table, &mut values, generated)?;
+            let txn = self.txn()?;
+            let rows: Vec<Row> =
+                values.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+            let floor = first.map(|_| floor_key(table.counter_id));
+            self.prefetch_claims(table, &rows[..rows.len().min(BATCH_ROWS)], floor)?;
+            let Some(id) = first.map(|at| i128::from(id_of(table, &rows[at]))) else {
+                return Ok(rows);
+            };
+            if id > self.txn()?.follow_floor(table.counter_id)? {
+                return Ok(rows);
+            }
+            values = rows.into_iter().map(|it| it.values).collect();
+        }
+    }
+
+    fn prefetch_claims(&mut self, table: &Table, rows: &[Row], other: Option<Bytes>) -> Result<()> {
+        let claims = rows.iter().flat_map(|it| it.claims(table, None)).map(|(key, _)| key);
+        self.txn()?.prefetch(claims.chain(other).map(checked).collect::<Result<_>>()?)
+    }
+
+    /// Fills in the `AUTO_INCREMENT` column of the rows that are marked in `generated`.
+    fn generate_ids(
+        &mut self,
+        table: &Table,
+        rows: &mut [Vec<Value>],
+        generated: &[bool],
+    ) -> Result<()> {
+        let Some(at) = table.auto_increment() else { return Ok(()) };
+        let (ty, mut marked): (_, Vec<_>) = (
+            &table.columns[at].ty,
+            rows.iter_mut().map(|row| &mut row[at]).zip(generated).collect(),
+        );
+        for run in marked.chunk_by_mut(|a, b| a.1 == b.1) {
+            if !run[0].1 {
+                let ids: Vec<i128> = run.iter().map(|(id, _)| id.to_int()).collect();
+                self.txn()?.exclude(table.counter_id, ty, &ids)?;
+                continue;
+            }
+            let first = self.txn()?.allocate(table.counter_id, ty, run.len())?;
+            for ((cell, _), id) in run.iter_mut().zip(first..) {
+                // Clamping it, as IGNORE would, leads to the row with the greatest id.
+                if ty.range().is_some_and(|it| !it.contains(&id)) {
+                    bail!(
+                        OutOfRange,
+                        "Out of range value for column '{}' at row 1",
+                        table.columns[at].name
+                    );
+                }
+                **cell = Value::Int(id);
             }
         }
-        Ok(generated)
+        Ok(())
     }
 
     /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
@@ -165,7 +240,7 @@ impl Executor<'_> {
             changes.duplicates += 1;
             self.txn()?.lock(key.clone())?;
             if !insert.replace && target.assignments.is_empty() {
-                return self.warn(error).map(|()| false);
+                return self.reject(error).map(|()| false);
             }
             let stored = self.txn()?.get(&key)?;
             let stored = stored.ok_or_else(|| {
@@ -215,14 +290,13 @@ impl Executor<'_> {
             return Ok(false);
         }
         if let Some(duplicate) = self.txn()?.find_duplicate(table, Some(old), new)? {
-            return self.warn(duplicate.error).map(|()| false);
+            return self.reject(duplicate.error).map(|()| false);
         }
         if let Some(at) = table.auto_increment().filter(|at| old.values[*at] != new.values[*at]) {
-            self.txn()?.allocate(
+            self.txn()?.exclude(
                 table.counter_id,
                 &table.columns[at].ty,
-                new.values[at].to_int().max(0),
-                0,
+                &[new.values[at].to_int()],
             )?;
         }
         self.txn()?.write_row(table, Some(old), Some(new)).map(|()| true)
@@ -235,7 +309,7 @@ impl Executor<'_> {
             target.checks.iter().zip(&target.source.table.checks),
             |executor, (condition, check)| match executor.truth(condition)? {
                 Some(false) => executor
-                    .warn(error!(CheckViolated, "Check constraint '{}' is violated.", check.name))
+                    .reject(error!(CheckViolated, "Check constraint '{}' is violated.", check.name))
                     .map(|()| false),
                 _ => Ok(true),
             },
@@ -243,13 +317,9 @@ impl Executor<'_> {
     }
 
     /// Converts a value for a column of the row with a number.
-    fn convert(
-        &mut self,
-        value: &Value,
-        Column { name, ty, is_not_null, .. }: &Column,
-        number: u64,
-    ) -> Result<Value> {
-        let (converted, loss) = ty.convert(value.clone());
+    fn convert(&mut self, value: &Value, column: &Column, number: u64) -> Result<Value> {
+        let Column { name, ty, is_not_null, .. } = column;
+        let (converted, loss) = column.convert(value.clone());
         if let Some(kind) = loss {
             let problem = match kind {
                 Kind::OutOfRange => "Out of range value",
@@ -257,15 +327,20 @@ impl Executor<'_> {
                 Kind::Truncated => "Data truncated",
                 _ => &format!("Incorrect {ty} value: '{:.64}'", value.to_text()),
             };
-            self.warn(Error {
-                kind,
-                message: format!("{problem} for column '{name}' at row {number}"),
-            })?;
+            let error =
+                Error { kind, message: format!("{problem} for column '{name}' at row {number}") };
+            // Where no value is near, MySQL stores a zero date or an empty enum. Neither exists here.
+            if converted.is_null() || matches!(ty, Type::Timestamp(_)) {
+                return Err(error);
+            }
+            self.warn(error)?;
         }
         if converted.is_null() && *is_not_null {
-            return self
-                .warn(error!(NotNull, "Column '{name}' cannot be null"))
-                .map(|()| ty.zero());
+            let error = error!(NotNull, "Column '{name}' cannot be null");
+            return match ty {
+                Type::Date | Type::DateTime(_) | Type::Timestamp(_) | Type::Enum(_) => Err(error),
+                _ => self.reject(error).map(|()| ty.zero()),
+            };
         }
         Ok(converted)
     }

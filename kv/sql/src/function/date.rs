@@ -1,4 +1,4 @@
-//! Functions of dates and times. An invalid date results in null.
+//! Functions of dates and times. An invalid date results in null, and in a warning.
 
 use std::fmt::Write;
 
@@ -8,25 +8,29 @@ use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, Weekday};
 
 use super::Class::Strict;
 use super::text::check_size;
-use super::{Argument, Function, INT, Returns, TEXT, ok};
+use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
+use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
+use crate::datum::{Type, Value, notation};
 use crate::error::{Error, Result};
-use crate::value::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
-use crate::value::{Type, Value};
 
 const DATE: Returns = |_| Type::Date;
 const TIME: Returns = |a| Type::Time(a.iter().map(digits).max().unwrap_or(0));
 const DATETIME: Returns = |a| Type::DateTime(digits(&a[0]));
 
-/// A date stays a date if whole days are added.
+/// A date stays a date if whole days are added. Only its value tells whether a string is one.
 const SHIFTED: Returns = |a| {
-    let is_date =
-        a[0].0 == Type::Date || a[0].1.is_some_and(|it| it.to_text().len() <= "YYYY-MM-DD".len());
-    match a[2].1.map(Unit::named) {
-        Some(Unit::Micros(1)) => Type::DateTime(6),
-        Some(Unit::Micros(SECOND)) => Type::DateTime(digits(&a[0]).max(digits(&a[1]))),
-        Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => Type::Date,
-        _ => DATETIME(a),
+    if a[0].1.is_none() && !a[0].0.is_moment() && !a[0].0.is_time() {
+        return Type::TEXT;
     }
+    let is_date = a[0].0 == Type::Date
+        || a[0].1.and_then(Value::read_datetime).is_some_and(|it| !it.has_time);
+    let digits = match a[2].1.map(Unit::named) {
+        Some(Unit::Micros(1)) => 6,
+        Some(Unit::Micros(SECOND)) => digits(&a[0]).max(digits(&a[1])),
+        Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => return Type::Date,
+        _ => digits(&a[0]),
+    };
+    if a[0].0.is_time() { Type::Time(digits) } else { Type::DateTime(digits) }
 };
 
 /// A time stays a time if a duration is added.
@@ -86,15 +90,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("from_days", 1..=1, DATE, |a| ok(day_of_year(1, a[0].to_i64().saturating_sub(365)))),
     Strict.of("makedate", 2..=2, DATE, |a| {
-        let year = a[0].to_i64();
-        let century = if (0..70).contains(&year) {
-            2000
-        } else if (70..100).contains(&year) {
-            1900
-        } else {
-            0
-        };
-        ok(day_of_year(century + year, a[1].to_i64()))
+        ok(day_of_year(notation::full_year(a[0].to_i64()), a[1].to_i64()))
     }),
     Strict.of("maketime", 3..=3, TIME, |a| {
         let (hours, minutes, micros) =
@@ -103,8 +99,12 @@ pub(super) static ALL: &[Function] = &[
         let sign = if hours < 0 { -1 } else { 1 };
         ok(is_valid.then(|| duration(hours * HOUR + sign * (minutes * MINUTE + micros))))
     }),
-    Strict.of("addtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], it)))),
-    Strict.of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it)))),
+    Strict
+        .of("addtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], it))))
+        .warning_if(IS_NULL),
+    Strict
+        .of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it))))
+        .warning_if(IS_NULL),
     Strict.of("time_format", 2..=2, TEXT, |a| match a[0].to_time() {
         Some(micros @ 0..DAY) if !has_any(&a[1].to_text(), OF_DATES) => {
             format(&from_micros(micros).map(|it| Value::DateTime(it, 6)).into(), &a[1].to_text())
@@ -115,7 +115,9 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("dayname", 1..=1, TEXT, |a| format(&a[0], "%W")),
     Strict.of("monthname", 1..=1, TEXT, |a| format(&a[0], "%M")),
     Strict.of("date_format", 2..=2, TEXT, |a| format(&a[0], &a[1].to_text())),
-    Strict.of("str_to_date", 2..=2, PARSED, |a| parse(&a[0].to_text(), &a[1].to_text())),
+    Strict
+        .of("str_to_date", 2..=2, PARSED, |a| Ok(parse(&a[0].to_text(), &a[1].to_text())?.0))
+        .warning_if(|a, _| !matches!(parse(&a[0].to_text(), &a[1].to_text()), Ok((_, true)))),
     Strict.of("hour", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / HOUR))),
     Strict.of("minute", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / MINUTE % 60))),
     Strict.of("second", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / SECOND % 60))),
@@ -126,10 +128,14 @@ pub(super) static ALL: &[Function] = &[
         part(a, |it| BigDecimal::new(to_micros(it).max(0).into(), 6))
     }),
     Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
-        ok(from_micros(seconds(&a[0])).map(|it| Value::DateTime(it, 6)))
+        ok(from_micros(seconds(&a[0]))
+            .filter(|it| to_micros(*it) >= 0)
+            .map(|it| Value::DateTime(it, 6)))
     }),
-    Strict.of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1))),
-    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, -1))),
+    Strict
+        .of("date_add adddate timestampadd", 3..=3, SHIFTED, |a| ok(shift(a, 1)))
+        .warning_if(IS_NULL),
+    Strict.of("date_sub subdate", 3..=3, SHIFTED, |a| ok(shift(a, -1))).warning_if(IS_NULL),
     Strict.of("datediff", 2..=2, INT, |a| {
         ok(both(a).map(|(end, start)| (end.date() - start.date()).num_days()))
     }),
@@ -137,12 +143,21 @@ pub(super) static ALL: &[Function] = &[
         ok(both(a).map(|(end, start)| Unit::named(&a[2]).between(start, end)))
     }),
     Strict.of("timediff", 2..=2, TIME, |a| {
-        let moments = both(a).map(|(end, start)| (to_micros(end), to_micros(start)));
-        ok(moments.or(a[0].to_time().zip(a[1].to_time())).map(|(end, start)| duration(end - start)))
+        ok(match (moment_of(&a[0]), moment_of(&a[1])) {
+            (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
+            (None, None) => {
+                a[0].to_time().zip(a[1].to_time()).map(|(end, start)| duration(end - start))
+            }
+            _ => None,
+        })
     }),
     Strict.of("convert_tz", 3..=3, DATETIME, |a| {
         // Named zones give null, as in a MySQL without time zone tables.
-        let offsets = a[1].to_time().zip(a[2].to_time());
+        let offset = |zone: &Value| match zone.to_text() {
+            name if name.eq_ignore_ascii_case("system") => Some(0),
+            text => notation::zone_offset(&text),
+        };
+        let offsets = offset(&a[1]).zip(offset(&a[2]));
         part(a, |it| {
             offsets
                 .and_then(|(from, to)| from_micros(to_micros(it) - from + to))
@@ -188,9 +203,11 @@ impl Unit {
 /// Returns the number of fractional digits of an argument.
 fn digits(argument: &Argument<'_>) -> u8 {
     match argument {
-        (_, Some(Value::Text(text, _))) => {
-            text.split_once('.').map_or(0, |(_, it)| it.len().min(6) as u8)
+        (_, Some(text @ Value::Text(..))) => {
+            let of_moment = moment_of(text).and(text.read_datetime()).map(|it| it.digits);
+            of_moment.or_else(|| Some(text.read_time()?.digits)).unwrap_or(0)
         }
+        (ty, _) if ty.numeric() == Type::Double => 6,
         (ty, _) => ty.scale().min(6),
     }
 }
@@ -209,12 +226,16 @@ fn seconds(value: &Value) -> i64 {
 }
 
 fn duration(micros: i64) -> Value {
-    Value::Time(micros.clamp(-time::TIME_MAX, time::TIME_MAX), 6)
+    // The conversion of the result clamps it to the range of the type, and reports that.
+    Value::Time(micros.clamp(-2 * time::TIME_MAX, 2 * time::TIME_MAX), 6)
 }
 
 /// Returns the moment of a value, unless it is written as a time alone.
 fn moment_of(value: &Value) -> Option<NaiveDateTime> {
-    value.to_datetime().filter(|_| value.to_text().trim_start_matches('-').contains('-'))
+    let text = value.to_text();
+    value.to_datetime().filter(|_| {
+        text.trim_start_matches('-').contains('-') || notation::moment_with_time(&text).is_some()
+    })
 }
 
 fn add_time(start: &Value, micros: i64) -> Option<Value> {
@@ -277,8 +298,13 @@ fn interval(amount: &Value, unit: &Value) -> Option<(i64, Unit)> {
 }
 
 fn shift(a: &[Value], sign: i64) -> Option<Value> {
-    let (start, (amount, unit)) = (a[0].to_datetime()?, interval(&a[1], &a[2])?);
+    let (amount, unit) = interval(&a[1], &a[2])?;
     let amount = amount.checked_mul(sign)?;
+    if let (Value::Time(start, _), Unit::Micros(micros)) = (&a[0], unit) {
+        let end = start.checked_add(amount.checked_mul(micros)?)?;
+        return (-time::TIME_MAX..=time::TIME_MAX).contains(&end).then_some(Value::Time(end, 6));
+    }
+    let start = a[0].to_datetime()?;
     let end = match unit {
         Unit::Micros(micros) => to_micros(start).checked_add(amount.checked_mul(micros)?)?,
         Unit::Months(months) => {
@@ -290,7 +316,14 @@ fn shift(a: &[Value], sign: i64) -> Option<Value> {
             }?)
         }
     };
-    Some(Value::DateTime(from_micros(end)?, 6))
+    let (moment, has_fraction) = (from_micros(end)?, end % SECOND != 0);
+    Some(match a[0] {
+        Value::Date(_) if matches!(Unit::named(&a[2]), Unit::Months(_) | Unit::Micros(DAY..)) => {
+            Value::Date(moment.date())
+        }
+        Value::DateTime(_, 1..) => Value::DateTime(moment, 6),
+        _ => Value::DateTime(moment, if has_fraction { 6 } else { 0 }),
+    })
 }
 
 /// A piece of a pattern of `DATE_FORMAT` or `STR_TO_DATE`.
@@ -364,8 +397,9 @@ fn format(value: &Value, pattern: &str) -> Result<Value> {
     ok(text)
 }
 
-/// Parses a moment or a time of day. Text after the pattern is ignored, and missing parts of the time are zero.
-fn parse(mut text: &str, pattern: &str) -> Result<Value> {
+/// Parses a moment or a time of day. Missing parts of the time are zero.
+/// Also returns whether all of the text was valid.
+fn parse(mut text: &str, pattern: &str) -> Result<(Value, bool)> {
     let (mut parsed, mut micros) = (Parsed::new(), 0);
     for piece in pieces(pattern) {
         text = text.trim_start();
@@ -378,10 +412,13 @@ fn parse(mut text: &str, pattern: &str) -> Result<Value> {
             text = &text[digits..];
             continue;
         }
+        let is_short_year = piece == Piece::Specifier('Y')
+            && text.bytes().take_while(u8::is_ascii_digit).count() <= 2;
+        let piece = if is_short_year { Piece::Specifier('y') } else { piece };
         match parse_and_remainder(&mut parsed, text, StrftimeItems::new(&piece.to_strftime()?)) {
             Ok(rest) if piece == Piece::Specifier('D') => text = rest.get(2..).unwrap_or_default(),
             Ok(rest) => text = rest,
-            Err(_) => return ok(Value::Null),
+            Err(_) => return Ok((Value::Null, false)),
         }
     }
     let [half, hour, minute, second] =
@@ -389,9 +426,11 @@ fn parse(mut text: &str, pattern: &str) -> Result<Value> {
             .map(|it| i64::from(it.unwrap_or(0)));
     let time = (12 * half + hour) * HOUR + minute * MINUTE + second * SECOND + micros;
     let moment = || from_micros(to_micros(parsed.to_naive_date().ok()?.into()) + time);
-    match has_any(pattern, OF_DATES) {
-        _ if second > 59 => ok(Value::Null),
-        true => ok(moment().map(|it| Value::DateTime(it, 6))),
-        false => ok(duration(time)),
-    }
+    let value = match has_any(pattern, OF_DATES) {
+        _ if second > 59 => None,
+        true => moment().map(|it| Value::DateTime(it, 6)),
+        false => Some(duration(time)),
+    };
+    let is_valid = value.is_some() && text.trim().is_empty();
+    Ok((value.into(), is_valid))
 }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use super::{Query, Slot};
 use crate::catalog::Table;
+use crate::datum::{Context, Type, Value};
 use crate::function::Function;
-use crate::syntax::ast::{Arithmetic, Comparison};
-use crate::value::{Type, Value};
+use crate::syntax::ast::{Arithmetic, Comparison, Strength};
 
 /// A column of a table or of an intermediate result.
 #[derive(Clone, Debug, Default)]
@@ -21,6 +21,7 @@ pub(crate) struct Field {
     /// Whether only its qualified name finds it, as after `USING`.
     pub(crate) is_hidden: bool,
     pub(crate) is_not_null: bool,
+    pub(crate) strength: Strength,
     /// The stored column that it shows.
     pub(crate) origin: Option<(Arc<Table>, usize)>,
 }
@@ -28,6 +29,8 @@ pub(crate) struct Field {
 #[derive(Clone, Debug)]
 pub(crate) enum Expr {
     Constant(Value),
+    /// `TRUE` or `FALSE`: the number 1 or 0, except in JSON.
+    Boolean(bool),
     Field(Rc<Field>),
     And(Vec<Expr>),
     Or(Vec<Expr>),
@@ -38,6 +41,10 @@ pub(crate) enum Expr {
     /// Conditions and results in turn, and the result if no condition holds.
     Case(Vec<Expr>, Type),
     Cast(Box<Expr>, Type),
+    /// Text with another collation.
+    Collate(Box<Expr>, Type, Strength),
+    /// An implicit conversion of an operand.
+    Read(Box<Expr>, Context, Type),
     Call(&'static Function, Vec<Expr>, Type),
     /// A subquery, and the row with which [`Test::Any`] compares.
     Subquery(Rc<Subquery>, Vec<Expr>),
@@ -68,6 +75,8 @@ impl Expr {
             Expr::Arithmetic(.., ty)
             | Expr::Case(_, ty)
             | Expr::Cast(_, ty)
+            | Expr::Collate(_, ty, _)
+            | Expr::Read(.., ty)
             | Expr::Call(.., ty) => ty.clone(),
             Expr::Subquery(subquery, _) if subquery.test == Test::Scalar => {
                 subquery.query.fields[0].ty.clone()
@@ -81,25 +90,45 @@ impl Expr {
     }
 
     pub(crate) fn as_constant(&self) -> Option<&Value> {
-        if let Expr::Constant(value) = self { Some(value) } else { None }
+        static TRUTHS: [Value; 2] = [Value::Int(0), Value::Int(1)];
+        match self {
+            Expr::Constant(value) => Some(value),
+            Expr::Collate(operand, ..) => operand.as_constant(),
+            Expr::Boolean(truth) => Some(&TRUTHS[usize::from(*truth)]),
+            _ => None,
+        }
+    }
+
+    /// Whether its result is a truth value, which JSON tells from a number.
+    pub(crate) fn is_condition(&self) -> bool {
+        match self {
+            Expr::Boolean(_) | Expr::And(_) | Expr::Or(_) | Expr::Compare(..) | Expr::In(..) => {
+                true
+            }
+            Expr::Call(function, ..) => function.is_condition(),
+            Expr::Subquery(subquery, _) => subquery.test != Test::Scalar,
+            _ => false,
+        }
     }
 
     pub(crate) fn as_slot(&self) -> Option<Slot> {
         if let Expr::Field(field) = self { Some(field.slot) } else { None }
     }
 
-    fn children(&self) -> &[Expr] {
+    pub(crate) fn children(&self) -> &[Expr] {
         match self {
-            Expr::Constant(_) | Expr::Field(_) => &[],
+            Expr::Constant(_) | Expr::Boolean(_) | Expr::Field(_) => &[],
             Expr::And(list)
             | Expr::Or(list)
             | Expr::Case(list, _)
             | Expr::Call(_, list, _)
             | Expr::Subquery(_, list) => list,
             Expr::Compare(_, pair) | Expr::Arithmetic(_, pair, _) => &pair[..],
-            Expr::In(operand, _) | Expr::Cast(operand, _) | Expr::Sleep(operand) => {
-                std::slice::from_ref(operand)
-            }
+            Expr::In(operand, _)
+            | Expr::Cast(operand, _)
+            | Expr::Collate(operand, ..)
+            | Expr::Read(operand, ..)
+            | Expr::Sleep(operand) => std::slice::from_ref(operand),
         }
     }
 
@@ -142,6 +171,7 @@ impl fmt::Display for Expr {
         };
         match self {
             Expr::Constant(value) => f.write_str(&value.to_literal()),
+            Expr::Boolean(truth) => write!(f, "{truth}"),
             Expr::Field(field) if field.qualifier.is_empty() => f.write_str(&field.name),
             Expr::Field(field) => write!(f, "{}.{}", field.qualifier, field.name),
             Expr::And(_) => write!(f, "({})", joined(" and ")),
@@ -154,7 +184,12 @@ impl fmt::Display for Expr {
             }
             Expr::In(operand, values) => write!(f, "{operand} in ({} values)", values.len()),
             Expr::Case(..) => write!(f, "case({})", joined(", ")),
-            Expr::Cast(operand, ty) => write!(f, "cast({operand} as {ty})"),
+            Expr::Cast(operand, ty) | Expr::Read(operand, _, ty) => {
+                write!(f, "cast({operand} as {ty})")
+            }
+            Expr::Collate(operand, ty, _) => {
+                write!(f, "{operand} collate {}", ty.collation().name())
+            }
             Expr::Call(function, ..) => write!(f, "{}({})", function.name(), joined(", ")),
             Expr::Subquery(..) => write!(f, "subquery({})", joined(", ")),
             Expr::Sleep(seconds) => write!(f, "sleep({seconds})"),

@@ -4,11 +4,15 @@ use std::cmp::Ordering;
 use std::rc::Rc;
 
 use super::Planner;
+use super::collation::{self, collate, constant, strength};
+use super::operand::{
+    as_json, as_number, bounded, call, check_dates, comparable, compare, read, without_json,
+};
+use crate::datum::{Collation, Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
-use crate::function::{Function, arithmetic};
-use crate::plan::{Expr, Subquery, Test};
-use crate::syntax::ast::{self, Comparison};
-use crate::value::{Type, Value};
+use crate::function::arithmetic;
+use crate::plan::{Expr, Operator, Query, Subquery, Test};
+use crate::syntax::ast::{self, Comparison, Strength};
 
 /// Maximum number of columns of rows that are compared by order.
 const ORDERED_COLUMNS_MAX: usize = 64;
@@ -33,6 +37,19 @@ impl Planner<'_> {
         exprs.iter().map(|it| self.expr(it)).collect()
     }
 
+    pub(super) fn condition(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        Ok(read(self.expr(expr)?, Context::Truth))
+    }
+
+    pub(super) fn conditions(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
+        exprs.iter().map(|it| self.condition(it)).collect()
+    }
+
+    /// Plans an operand that is read as a number.
+    pub(super) fn number(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        Ok(read(self.operand(expr)?, Context::Real))
+    }
+
     /// Plans an operand of arithmetic, which keeps the extra digits of a quotient.
     pub(super) fn operand(&mut self, expr: &ast::Expr) -> Result<Expr> {
         self.descend(|planner| planner.node(expr))
@@ -40,57 +57,97 @@ impl Planner<'_> {
 
     fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match expr {
-            ast::Expr::Literal(value) => Ok(Expr::Constant(value.clone())),
+            ast::Expr::Literal(value) => self.literal(value.clone()),
+            ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
             ast::Expr::Parameter(at) => {
-                Ok(Expr::Constant(self.environment.parameters.get(*at).cloned().into()))
+                self.literal(self.environment.parameters.get(*at).cloned().into())
             }
             ast::Expr::Variable(name) => match (self.environment.variable)(name) {
-                Some(value) => Ok(Expr::Constant(value)),
+                Some(value) => Ok(constant(value, Strength::System)),
                 None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
             },
+            ast::Expr::Introduced(value) => Ok(constant(value.clone(), Strength::Literal)),
+            ast::Expr::Collate(operand, collation) => {
+                Ok(collate(self.expr(operand)?, *collation, Strength::Explicit))
+            }
+            ast::Expr::CastText(operand, length, collation) => {
+                let ty = Type::Text(*length, collation.unwrap_or(self.environment.collation));
+                Ok(Expr::Cast(Box::new(self.expr(operand)?), ty))
+            }
             ast::Expr::Column(path) => self.column(path),
             ast::Expr::Default => {
                 bail!(Parse, "DEFAULT is allowed only as the whole value of a column")
             }
             ast::Expr::Row(_) => Err(operand_columns(1)),
-            ast::Expr::And(parts) => self.exprs(parts).map(Expr::And),
-            ast::Expr::Or(parts) => self.exprs(parts).map(Expr::Or),
+            ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
+            ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
             ast::Expr::Compare(comparison, pair) => {
-                let left = self.row(&pair[0])?;
-                self.compare_row(*comparison, &left, &pair[1])
+                let (left, right) = (self.row(&pair[0])?, self.row(&pair[1])?);
+                left.iter().zip(&right).try_for_each(|(left, right)| check_dates(left, right))?;
+                self.compare_rows(*comparison, &left, &right)
             }
             ast::Expr::Arithmetic(operator, pair) => {
-                let pair = [as_number(self.operand(&pair[0])?), as_number(self.operand(&pair[1])?)];
+                let pair = [self.number(&pair[0])?, self.number(&pair[1])?];
                 let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
                 Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
             }
-            ast::Expr::Between(parts) => {
-                let operand = self.repeated(&parts[0])?;
-                let low = self.compare_row(Comparison::Ge, &operand, &parts[1])?;
-                Ok(Expr::And(vec![low, self.compare_row(Comparison::Le, &operand, &parts[2])?]))
-            }
+            ast::Expr::Between(parts) => self.between(parts),
             ast::Expr::In(operand, list) => self.membership(operand, list),
             ast::Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise)
             }
-            ast::Expr::Cast(operand, Type::INT) => {
-                call("signed", vec![as_number(self.operand(operand)?)])
-            }
-            ast::Expr::Cast(operand, Type::UNSIGNED) => {
-                call("unsigned", vec![as_number(self.operand(operand)?)])
-            }
-            ast::Expr::Cast(operand, ty) if ty.is_number() => {
-                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
-            }
-            ast::Expr::Cast(operand, ty) => Ok(self.expr(operand)?.cast(ty)),
+            ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
             ast::Expr::Call(call) => self.call(call),
             ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
-            ast::Expr::Exists(query) => self.subquery(query, Test::Exists, Vec::new()),
+            ast::Expr::Exists(query) => self.exists(query),
             ast::Expr::Any(comparison, operand, query) => {
                 let row = self.row(operand)?;
                 self.subquery(query, Test::Any(*comparison), row)
             }
         }
+    }
+
+    /// Plans a literal or a parameter. Text is in the character set and the collation of the connection.
+    fn literal(&self, value: Value) -> Result<Expr> {
+        let collation = self.environment.collation;
+        Ok(Expr::Constant(match value {
+            Value::Text(text, _) if collation.charset().restrict(&text) != *text => {
+                bail!(
+                    InvalidValue,
+                    "Invalid {} character string: '{text:.64}'; use SET NAMES utf8mb4",
+                    collation.charset().name()
+                )
+            }
+            Value::Text(text, own) if own == Collation::default() => Value::Text(text, collation),
+            other => other,
+        }))
+    }
+
+    fn cast(&mut self, operand: &ast::Expr, ty: &Type) -> Result<Expr> {
+        match *ty {
+            Type::INT => call("signed", vec![self.operand(operand)?]),
+            Type::UNSIGNED => call("unsigned", vec![self.operand(operand)?]),
+            Type::Json => call("cast_as_json", vec![as_json(self.expr(operand)?)?]),
+            Type::Bytes(_) => Ok(Expr::Cast(Box::new(self.expr(operand)?), ty.clone())),
+            _ if ty.is_number() => {
+                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
+            }
+            _ => {
+                let operand = self.expr(operand)?;
+                Ok(self.dated(operand, ty)?.cast(ty))
+            }
+        }
+    }
+
+    /// Puts a time on the current day, if it is used as a value of a type that has one.
+    pub(super) fn dated(&self, expr: Expr, used_as: &Type) -> Result<Expr> {
+        if !expr.ty().is_time() || !used_as.is_moment() {
+            return Ok(expr);
+        }
+        call(
+            "addtime",
+            vec![Expr::Constant(Value::DateTime(self.environment.now.date().into(), 0)), expr],
+        )
     }
 
     fn column(&mut self, path: &[String]) -> Result<Expr> {
@@ -116,18 +173,19 @@ impl Planner<'_> {
         Ok(row)
     }
 
-    fn compare_row(
+    fn compare_rows(
         &mut self,
         comparison: Comparison,
         left: &[Expr],
-        right: &ast::Expr,
+        right: &[Expr],
     ) -> Result<Expr> {
-        let right = self.row(right)?;
         if left.len() != right.len() || left.len() > ORDERED_COLUMNS_MAX {
             return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
         }
         let mut pair = |comparison, at: usize| {
-            compare(comparison, self.copy(&left[at])?, self.copy(&right[at])?)
+            let (left, right) = (self.copy(&left[at])?, self.copy(&right[at])?);
+            let types = (left.ty(), right.ty());
+            compare(comparison, self.dated(left, &types.1)?, self.dated(right, &types.0)?)
         };
         let mut rest = pair(comparison, left.len() - 1)?;
         for at in (0..left.len() - 1).rev() {
@@ -145,15 +203,36 @@ impl Planner<'_> {
         Ok(rest)
     }
 
+    fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
+        let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
+        if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
+            [*operand, *low, *high] = bounded([operand.clone(), low.clone(), high.clone()])?;
+        }
+        let low = self.compare_rows(Comparison::Ge, &parts[0], &parts[1])?;
+        Ok(Expr::And(vec![low, self.compare_rows(Comparison::Le, &parts[0], &parts[2])?]))
+    }
+
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
         let mut operand = self.repeated(operand)?;
-        let tests: Vec<Expr> = list
+        let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
+        // A COLLATE on one item applies to all of them.
+        if let [single] = &mut operand[..]
+            && single.ty().is_text()
+            && let Some((collation, Strength::Explicit)) =
+                collation::common(items.iter().flatten().chain([&*single]), true)?
+            && collation != single.ty().collation()
+        {
+            *single = collate(single.clone(), collation, Strength::Explicit);
+        }
+        let tests: Vec<Expr> = items
             .iter()
-            .map(|it| self.compare_row(Comparison::Eq, &operand, it))
+            .map(|it| self.compare_rows(Comparison::Eq, &operand, it))
             .collect::<Result<_>>()?;
         let ty = operand[0].ty();
         let constant = |test: &Expr| match test {
-            Expr::Compare(_, pair) if ty != Type::Json && pair[1].ty().has_keys_of(&ty) => {
+            Expr::Compare(_, pair)
+                if ty != Type::Json && pair[0].ty() == ty && pair[1].ty().has_keys_of(&ty) =>
+            {
                 pair[1].as_constant().cloned()
             }
             _ => None,
@@ -176,15 +255,31 @@ impl Planner<'_> {
         let (mut parts, mut ty) = (Vec::new(), otherwise.ty());
         for (condition, result) in branches {
             let condition = match &operand {
-                Some(operand) => self.compare_row(Comparison::Eq, operand, condition)?,
-                None => self.expr(condition)?,
+                Some(operand) => {
+                    let (mut operand, mut value) = (operand.clone(), self.row(condition)?);
+                    without_json(&mut [&mut operand[0], &mut value[0]]);
+                    self.compare_rows(Comparison::Eq, &operand, &value)?
+                }
+                None => self.condition(condition)?,
             };
             let result = self.expr(result)?;
             ty = ty.unify(&result.ty());
             parts.extend([condition, result]);
         }
         parts.push(otherwise);
+        let (ty, _) = collation::derived(ty, &parts, false)?;
         Ok(Expr::Case(parts, ty))
+    }
+
+    fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
+        let planned = self.subquery(query, Test::Exists, Vec::new())?;
+        if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
+            && let [ast::Item::All(_, span)] = &select.items[..]
+            && !select.is_distinct
+        {
+            expansion.keep_star(span);
+        }
+        Ok(planned)
     }
 
     fn subquery(&mut self, query: &ast::Query, test: Test, row: Vec<Expr>) -> Result<Expr> {
@@ -193,55 +288,26 @@ impl Planner<'_> {
         if test != Test::Exists && (query.fields.len() != columns || row.len() > columns) {
             return Err(operand_columns(columns));
         }
+        let (query, row) = if row.is_empty() { (query, row) } else { self.compared(query, row)? };
         Ok(Expr::Subquery(Rc::new(Subquery { query, test, outer }), row))
     }
-}
 
-/// Plans a call of a scalar function, or its result if that is known already.
-pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
-    let function = Function::named(name)
-        .ok_or_else(|| error!(DoesNotExist, "FUNCTION {name} does not exist"))?;
-    if !function.arity.contains(&arguments.len()) {
-        return Err(argument_count(name));
-    }
-    let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
-    let ty = (function.returns)(&known);
-    // Strings are left to the executor, since they may be large.
-    if !function.is_volatile()
-        && !ty.is_string()
-        && let Some(constants) = known.iter().map(|it| it.1.cloned()).collect::<Option<Vec<_>>>()
-        && let Ok(value) = function.apply(&constants, &ty)
-    {
-        return Ok(Expr::Constant(value).cast(&ty));
-    }
-    Ok(Expr::Call(function, arguments, ty))
-}
-
-fn compare(comparison: Comparison, left: Expr, right: Expr) -> Result<Expr> {
-    let adapt = |expr: Expr, other: Type| match expr.ty() {
-        Type::Json if other != Type::Json => call("json_unquote", vec![expr]),
-        _ => Ok(if other.is_number() { as_number(expr) } else { expr }),
-    };
-    let types = (left.ty(), right.ty());
-    Ok(Expr::Compare(comparison, Box::new([adapt(left, types.1)?, adapt(right, types.0)?])))
-}
-
-/// Converts an operand for a numeric context: a hexadecimal literal is its number, and an enum its position.
-pub(super) fn as_number(expr: Expr) -> Expr {
-    match (expr.ty(), expr) {
-        (_, Expr::Constant(bytes @ Value::Bytes(_))) => Expr::Constant(Type::Bit(64).cast(bytes)),
-        (Type::Enum(words), expr) => {
-            let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
-            call("field", [expr].into_iter().chain(words).collect())
-                .and_then(|position| call("nullif", vec![position, Expr::Constant(0.into())]))
-                .expect("an enum has a word")
+    /// Converts a row, and the columns of the subquery with which it is compared.
+    fn compared(&mut self, mut query: Query, row: Vec<Expr>) -> Result<(Query, Vec<Expr>)> {
+        let (mut converted, mut computed) = (Vec::new(), Vec::new());
+        for (operand, field) in row.into_iter().zip(&mut query.fields) {
+            let [operand, column] = comparable(operand, Expr::Field(field.clone()))?;
+            if column.as_slot().is_none() {
+                *field = self.field(&field.name, (column.ty(), strength(&column)));
+                computed.push((field.slot, column));
+            }
+            converted.push(operand);
         }
-        (_, other) => other,
+        if !computed.is_empty() {
+            query.plan = query.plan.then(Operator::Project(computed));
+        }
+        Ok((query, converted))
     }
-}
-
-pub(super) fn argument_count(function: &str) -> Error {
-    error!(ArgumentCount, "Incorrect parameter count in the call to native function '{function}'")
 }
 
 fn operand_columns(count: usize) -> Error {

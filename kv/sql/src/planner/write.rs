@@ -4,14 +4,14 @@ use std::mem::take;
 use std::rc::Rc;
 
 use super::Planner;
-use super::expression::as_number;
+use super::operand::{as_number, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
-use crate::catalog::{Column, Name, Privilege};
+use crate::catalog::{Check, Column, Name, Privilege};
+use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
 use crate::syntax::{self, ast};
-use crate::value::{Type, Value};
 
 impl Planner<'_> {
     pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {
@@ -27,7 +27,7 @@ impl Planner<'_> {
                     targets: self.assignments(assignments, &tables, fields, *ignore)?,
                 })
             }
-            ast::Data::Delete { rows, targets: names } => {
+            ast::Data::Delete { rows, targets: names, ignore } => {
                 let (rows, mut targets, _) = self.selection(rows)?;
                 targets.retain(|it| {
                     names.is_empty() || names.iter().any(|name| name.table == it.alias)
@@ -38,7 +38,7 @@ impl Planner<'_> {
                 targets
                     .iter()
                     .try_for_each(|it| self.require(Privilege::Delete, &it.table.name))?;
-                Ok(Statement::Delete { rows, targets })
+                Ok(Statement::Delete { rows, targets, ignore: *ignore })
             }
         }
     }
@@ -109,18 +109,24 @@ impl Planner<'_> {
             }
         }
         for check in &source.table.checks {
-            let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
-            checks.push(self.stored(&check.condition, table_fields(&own))?);
+            checks.push(self.check(&source, check)?);
         }
         Ok(Target { source, assignments: Vec::new(), on_update, checks, ignore })
+    }
+
+    pub(crate) fn check(&mut self, source: &TableRef, check: &Check) -> Result<Expr> {
+        let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
+        Ok(read(self.stored(&check.condition, table_fields(&own))?, Context::Truth))
     }
 
     /// Plans an expression of the catalog, which sees nothing but `fields`.
     pub(crate) fn stored(&mut self, text: &str, fields: Vec<Rc<Field>>) -> Result<Expr> {
         let (scopes, queries) = (take(&mut self.scopes), self.queries);
+        // It means the same in every session.
+        let collation = take(&mut self.environment.collation);
         let (expr, _) =
             self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?))?;
-        self.scopes = scopes;
+        (self.scopes, self.environment.collation) = (scopes, collation);
         if self.queries > queries {
             Err(Error::unsupported("subqueries in the definition of a table"))
         } else {
@@ -128,11 +134,28 @@ impl Planner<'_> {
         }
     }
 
+    /// Plans the value that a column of an altered table gets from a row of the old table.
+    pub(crate) fn copied(&mut self, old: &TableRef, column: &Column) -> Result<Expr> {
+        match (old.table.columns.iter().position(|it| it.id == column.id), &column.default) {
+            (Some(at), _) => Ok(assignable(table_fields(old).swap_remove(at), column)),
+            (None, Some(text)) => self.stored(text, Vec::new()),
+            (None, None) => Ok(Expr::Constant(column.initial_value())),
+        }
+    }
+
     fn column_value(&mut self, value: &ast::Expr, column: &Column, ignore: bool) -> Result<Expr> {
         match (value, &column.default) {
-            (ast::Expr::Default, Some(text)) => self.stored(text, Vec::new()),
+            (ast::Expr::Default, Some(text)) => Ok(match self.stored(text, Vec::new())? {
+                // Version 0.1.0 accepted defaults with text after the date, such as a final `Z`.
+                Expr::Constant(value) if column.ty.is_moment() && value.to_datetime().is_some() => {
+                    Expr::Constant(column.ty.cast(value))
+                }
+                other => other,
+            }),
             (ast::Expr::Default, None)
-                if !column.is_not_null || column.is_auto_increment || ignore =>
+                if !column.is_not_null
+                    || column.is_auto_increment
+                    || (ignore && !matches!(column.ty, Type::Enum(_))) =>
             {
                 Ok(Expr::Constant(Value::Null))
             }
@@ -143,7 +166,7 @@ impl Planner<'_> {
                 bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
             }
             _ if column.ty.is_number() => self.operand(value).map(as_number),
-            _ => self.expr(value),
+            _ => self.expr(value).and_then(|it| self.dated(it, &column.ty)),
         }
     }
 
@@ -192,24 +215,27 @@ impl Planner<'_> {
         };
         let (slots, mut computed): (Vec<Slot>, _) =
             (given.iter().map(|at| new.first + at).collect(), Vec::new());
-        let plan =
-            if let ast::Query { body: ast::Body::Values(values), limit: None, .. } = &insert.rows {
-                let mut rows = Vec::new();
-                for row in values {
-                    check_width(row.len(), rows.len() + 1)?;
-                    let cells = row
-                        .iter()
-                        .zip(&given)
-                        .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
-                    rows.push(cells.collect::<Result<_>>()?);
-                }
-                Plan::Values { rows, slots }
-            } else {
-                let query = self.query(&insert.rows)?;
-                check_width(query.fields.len(), 1)?;
-                computed.extend(slots.into_iter().zip(query.fields.into_iter().map(Expr::Field)));
-                query.plan
-            };
+        let plan = if let ast::Query { body: ast::Body::Values(values), limit: None, .. } =
+            &insert.rows
+        {
+            let mut rows = Vec::new();
+            for row in values {
+                check_width(row.len(), rows.len() + 1)?;
+                let cells = row
+                    .iter()
+                    .zip(&given)
+                    .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
+                rows.push(cells.collect::<Result<_>>()?);
+            }
+            Plan::Values { rows, slots }
+        } else {
+            let query = self.query(&insert.rows)?;
+            check_width(query.fields.len(), 1)?;
+            let cells =
+                query.fields.into_iter().zip(&given).map(|(it, at)| assignable(it, &columns[*at]));
+            computed.extend(slots.into_iter().zip(cells));
+            query.plan
+        };
         for at in (0..columns.len()).filter(|at| !given.contains(at)) {
             computed.push((
                 new.first + at,
@@ -218,6 +244,11 @@ impl Planner<'_> {
         }
         Ok(plan.then(Operator::Project(computed)))
     }
+}
+
+/// Returns a field as the value for a column.
+fn assignable(field: Rc<Field>, column: &Column) -> Expr {
+    if column.ty.is_number() { as_number(Expr::Field(field)) } else { Expr::Field(field) }
 }
 
 fn not_updatable() -> Error {

@@ -5,18 +5,21 @@ use client::Timestamp;
 use super::Session;
 use super::transaction::Access;
 use crate::catalog::{Catalog, Privilege};
+use crate::datum::{Collation, Value};
 use crate::ddl::check_table;
 use crate::error::{Error, Kind, Result};
 use crate::executor::{Changes, Executor, Resources};
 use crate::plan::{Query, Statement, slots_of};
 use crate::planner::{Environment, Planner};
-use crate::result::{Done, ResultColumn, Rows, Sink};
+use crate::result::{Done, ResultColumn, Rows, Sink, public_row};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
-use crate::value::Value;
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
+
+const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; \
+    ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
 
 /// Properties of a statement besides its syntax tree: see [`Parsed`].
 #[derive(Clone, Copy, Default)]
@@ -101,8 +104,12 @@ impl Session {
     }
 
     pub(super) fn evaluate(&mut self, expr: &ast::Expr, request: Request<'_>) -> Result<Value> {
-        let result = self.query(ast::Body::Values(vec![vec![expr.clone()]]).into(), request)?;
-        Ok(result.rows.into_iter().flatten().next().into())
+        // Rows have public values, which tell only two collations apart.
+        let row = vec![expr.clone(), ast::Expr::call("collation", [expr.clone()])];
+        let result = self.query(ast::Body::Values(vec![row]).into(), request)?;
+        let mut cells = result.rows.iter().flatten().map(Value::from);
+        let (value, name) = (cells.next().unwrap_or_default(), cells.next().unwrap_or_default());
+        Ok(value.with_collation(Collation::named(&name.to_text()).unwrap_or_default()))
     }
 
     pub(super) fn explain(&mut self, data: &Data, request: Request<'_>) -> Result<Rows> {
@@ -121,9 +128,13 @@ impl Session {
         for name in names {
             let name = name.resolve(self.database.as_deref())?;
             self.account(&catalog)?.require_on(Privilege::Select, &name)?;
-            let problems = check_table(&mut txn, catalog.table(&name)?)?;
+            let table = catalog.table(&name)?;
+            let problems = check_table(&mut txn, table)?;
+            let is_old = table.columns.iter().any(|it| it.ty.collation() == Collation::Legacy);
+            let note = is_old.then_some(("note", OLD_COLLATION_NOTE));
             let status = ("status", if problems.is_empty() { "OK" } else { "Corrupt" });
-            let messages = problems.iter().map(|it| ("error", it.as_str())).chain([status]);
+            let messages =
+                problems.iter().map(|it| ("error", it.as_str())).chain(note).chain([status]);
             rows.extend(messages.map(|(kind, text)| {
                 [&name.to_string(), "check", kind, text].map(Value::from).to_vec()
             }));
@@ -137,7 +148,8 @@ impl Session {
             interrupt: &self.process.interrupt,
             memory_max: self.instance.options.query_bytes_max,
             recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
-            keeps_zero_ids: self.variables.contains("sql_mode", "NO_AUTO_VALUE_ON_ZERO"),
+            concat_bytes_max: self.variables.number("group_concat_max_len").max(4) as usize,
+            mode: self.variables.mode(),
         }
     }
 
@@ -156,6 +168,8 @@ impl Session {
             variable: &|name| self.variable(name),
             system_table: &|name| self.system_table(name),
             now: chrono::Utc::now().naive_utc(),
+            collation: self.variables.collation(),
+            mode: self.variables.mode(),
             read_ts: txn.map_or(Timestamp(u64::MAX), |it| it.read_ts),
             can_reverse: !txn.is_some_and(Txn::is_serializable),
         })
@@ -199,19 +213,25 @@ impl Session {
             Statement::Query(query) if request.locking.is_some() => {
                 outcome.rows = Some(Rows {
                     columns: columns(query),
-                    rows: executor.collect(&query.plan, &slots_of(&query.fields))?,
+                    rows: executor
+                        .collect(&query.plan, &slots_of(&query.fields))?
+                        .iter()
+                        .map(|it| public_row(it))
+                        .collect(),
                 });
             }
             Statement::Query(query) => {
                 sink.columns(columns(query))?;
-                executor.stream(&query.plan, &slots_of(&query.fields), |row| sink.row(row))?;
+                executor.stream(&query.plan, &slots_of(&query.fields), |row| {
+                    sink.row(&public_row(row))
+                })?;
             }
             Statement::Insert(insert) => outcome.changes = executor.insert(insert)?,
             Statement::Update { rows, targets } => {
                 outcome.changes = executor.update(rows, targets)?
             }
-            Statement::Delete { rows, targets } => {
-                outcome.changes = executor.delete(rows, targets)?
+            Statement::Delete { rows, targets, ignore } => {
+                outcome.changes = executor.delete(rows, targets, *ignore)?
             }
         }
         Ok(Outcome { warnings: executor.warnings, ..outcome })

@@ -1,8 +1,8 @@
 //! Objects of the catalog as statements, in the exact layout of MySQL, which tools parse.
 
 use crate::catalog::{Column, Level, Privilege, Table, User, View, quote_name};
+use crate::datum::{Type, Value, quote};
 use crate::syntax::{self, ast};
-use crate::value::{Type, Value, quote};
 
 pub(super) fn create_table(table: &Table) -> String {
     let mut lines: Vec<String> = table.columns.iter().map(|it| column(table, it)).collect();
@@ -28,10 +28,11 @@ pub(super) fn create_table(table: &Table) -> String {
     } else {
         format!(" COMMENT={}", quote(&table.comment))
     };
+    let charset = table.collation.charset().name();
     let (name, lines, collation) =
         (quote_name(&table.name.table), lines.join(",\n  "), table.collation.name());
     format!(
-        "CREATE TABLE {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE={collation}{comment}"
+        "CREATE TABLE {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={charset} COLLATE={collation}{comment}"
     )
 }
 
@@ -71,7 +72,10 @@ pub(super) fn constant_default(column: &Column) -> Option<Value> {
         Ok(ast::Expr::Literal(value)) if text.starts_with('-') => {
             Some(column.ty.cast(format!("-{value}").into()))
         }
-        Ok(ast::Expr::Literal(value)) => Some(column.ty.cast(value)),
+        Ok(ast::Expr::Boolean(truth)) if !text.starts_with('-') => {
+            Some(column.ty.cast(truth.into()))
+        }
+        Ok(ast::Expr::Literal(value) | ast::Expr::Introduced(value)) => Some(column.ty.cast(value)),
         _ => None,
     }
 }
@@ -86,9 +90,9 @@ fn column(table: &Table, column: &Column) -> String {
         }
     };
     let has_collation =
-        matches!(column.ty, Type::Text(_, collation) if collation != table.collation);
+        column.ty.is_text() && column.ty.collation().name() != table.collation.name();
     let parts = [
-        Some(format!("{} {}", quote_name(&column.name), column.ty)),
+        Some(format!("{} {}", quote_name(&column.name), column.type_name())),
         has_collation.then(|| format!("COLLATE {}", column.ty.collation().name())),
         column.is_not_null.then(|| "NOT NULL".to_owned()),
         default.map(|it| format!("DEFAULT {it}")),

@@ -3,13 +3,13 @@
 use super::data::Request;
 use super::{Session, describe};
 use crate::catalog::{Catalog, Level, Name, Privilege, quote_name};
+use crate::datum::{Value, quote};
 use crate::error::{Result, error};
 use crate::result::Rows;
 use crate::syntax::{
     self,
     ast::{Show, Subject, TableName},
 };
-use crate::value::{Collation, Value, quote};
 
 impl Session {
     pub(super) fn show(&mut self, show: &Show) -> Result<Rows> {
@@ -45,8 +45,8 @@ impl Session {
                         &[
                             &name.table,
                             &describe::create_view(view),
-                            "utf8mb4",
-                            Collation::default().name(),
+                            view.collation.charset().name(),
+                            view.collation.name(),
                         ],
                     ),
                     None => one_row(
@@ -74,9 +74,12 @@ impl Session {
                 Rows::new(&[&format!("Grants for {name}@{}", user.host())], rows)
             }
             Show::Warnings => {
-                let rows = self.warnings.iter().map(|it| {
-                    vec!["Warning".into(), it.kind.code().0.into(), it.to_string().into()]
-                });
+                let warnings = self.warnings.iter().map(|it| ("Warning", it));
+                let rows = warnings.chain(self.failure.iter().map(|it| ("Error", it))).map(
+                    |(level, it)| {
+                        vec![level.into(), it.kind.code().0.into(), it.to_string().into()]
+                    },
+                );
                 Rows::new(&["Level", "Code", "Message"], rows.collect())
             }
         })

@@ -1,20 +1,20 @@
 //! System variables and user variables of a session: [`Variables`].
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::error::{Error, Result, bail, error};
+use super::names::{charset_of, connection_collation, default_collation};
+use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
+use crate::error::{Result, bail, error};
+use crate::mode::{self, SqlMode};
 use crate::store::Isolation;
-use crate::value::{PACKET_BYTES_MAX, Value};
 
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));
 
-/// Modes that would change how statements are parsed.
-const UNSUPPORTED_MODES: [&str; 4] =
-    ["ANSI", "NO_BACKSLASH_ESCAPES", "PIPES_AS_CONCAT", "HIGH_NOT_PRECEDENCE"];
-
-const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "utf8", "ascii", "binary", "NULL"];
+const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1"];
+const RESULT_CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1", "binary", "NULL"];
 const COLLATION: &str = "utf8mb4_0900_ai_ci";
 
 /// The default of a variable, and the values that it takes.
@@ -46,18 +46,15 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("foreign_key_checks", Switch(true)),
     ("wait_timeout", Number(28_800)),
     ("net_write_timeout", Number(60)),
-    (
-        "sql_mode",
-        Text("STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO"),
-    ),
-    // Clients read or set the others, which change nothing.
-    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
+    ("sql_mode", Text(mode::DEFAULT)),
+    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
     ("character_set_client", OneOf(CHARSETS)),
     ("character_set_connection", OneOf(CHARSETS)),
-    ("character_set_results", OneOf(CHARSETS)),
+    ("character_set_results", OneOf(RESULT_CHARSETS)),
     ("collation_connection", Text(COLLATION)),
+    // Clients read or set the others, which change nothing.
+    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
     ("default_storage_engine", Text("InnoDB")),
-    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
     ("interactive_timeout", Number(28_800)),
     ("net_read_timeout", Number(30)),
     ("sql_notes", Switch(true)),
@@ -109,6 +106,11 @@ impl Variables {
         let (name, value) = match (find(name), value) {
             (Some((name, domain)), Some(value)) => (name, domain.accept(name, &value)?),
             (Some((name, domain)), None) => (name, domain.default()),
+            (None, Some(value @ (Value::Date(_) | Value::DateTime(..) | Value::Time(..))))
+                if name.starts_with('@') =>
+            {
+                (name, value.to_string().into())
+            }
             (None, value) if name.starts_with('@') => (name, value.into()),
             (None, _) => bail!(UnknownVariable, "Unknown system variable '{name}'"),
         };
@@ -123,7 +125,19 @@ impl Variables {
                 "The variables of a session can hold at most {PACKET_BYTES_MAX} bytes"
             );
         }
-        self.0.insert(name.to_owned(), value);
+        // Each of these two follows the other.
+        let linked = match name {
+            "character_set_connection" => {
+                Some(("collation_connection", default_collation(&value.to_text()).into()))
+            }
+            "collation_connection" => {
+                Some(("character_set_connection", charset_of(&value.to_text()).into()))
+            }
+            _ => None,
+        };
+        self.0.extend(
+            linked.into_iter().chain([(name, value)]).map(|(name, it)| (name.to_owned(), it)),
+        );
         Ok(())
     }
 
@@ -143,6 +157,26 @@ impl Variables {
     /// Whether a variable was set to text that contains a word.
     pub(super) fn contains(&self, name: &str, word: &str) -> bool {
         self.0.get(name).is_some_and(|it| it.to_text().contains(word))
+    }
+
+    /// Returns a system variable as text.
+    pub(super) fn text(&self, name: &str) -> Cow<'_, str> {
+        match (self.0.get(name), find(name)) {
+            (Some(value), _) => value.to_text(),
+            (None, Some((_, Text(text) | OneOf(&[text, ..])))) => text.into(),
+            _ => "".into(),
+        }
+    }
+
+    /// Returns the collation of literals.
+    pub(super) fn collation(&self) -> Collation {
+        let set =
+            self.0.get("collation_connection").and_then(|it| connection_collation(&it.to_text()));
+        set.unwrap_or_default().0
+    }
+
+    pub(super) fn mode(&self) -> SqlMode {
+        SqlMode::new(&self.text("sql_mode"))
     }
 
     pub(super) fn lock_wait(&self) -> Duration {
@@ -202,14 +236,14 @@ impl Domain {
             Number(_) => text.parse::<u32>().map(Value::from).map_err(|_| invalid("a number")),
             OneOf(words) => words
                 .iter()
-                .find(|it| it.eq_ignore_ascii_case(&text))
+                .find(|it| it.eq_ignore_ascii_case(if text == "UTF8" { "utf8mb3" } else { &text }))
                 .map(|it| (*it).into())
                 .ok_or_else(|| invalid(&words.join(", "))),
+            Text(_) if name == "collation_connection" => connection_collation(&text)
+                .map(|it| it.1.into())
+                .ok_or_else(|| invalid("a name from SHOW COLLATION")),
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
-            Text(_) if UNSUPPORTED_MODES.iter().any(|it| text.contains(it)) => {
-                Err(Error::unsupported(&format!("the sql_mode '{text}'")))
-            }
-            Text(_) => Ok(text.into()),
+            Text(_) => mode::normalize(&text).map(Value::from),
             FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),
             FixedNumber(_) | FixedText(_) => {
                 bail!(ReadOnlyVariable, "Variable '{name}' is a read only variable")

@@ -3,12 +3,12 @@
 mod query;
 
 use crate::catalog::{Check, Column, Name, Password, Privilege};
+use crate::datum::Collation;
 use crate::error::{Result, bail};
-use crate::value::Collation;
 
 pub(crate) use query::{
     Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit,
-    Locking, Order, Query, Select, SetOperator, Source, Window,
+    Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
 };
 
 #[derive(Debug)]
@@ -48,6 +48,7 @@ pub(crate) enum Data {
     Delete {
         rows: Selection,
         targets: Vec<TableName>,
+        ignore: bool,
     },
 }
 
@@ -133,7 +134,7 @@ pub(crate) enum Change {
     Column {
         replaces: Option<String>,
         column: Column,
-        collation: Option<Collation>,
+        collation: ColumnCollation,
         position: Option<Position>,
     },
     DropColumn(String),
@@ -150,12 +151,26 @@ pub(crate) enum Change {
     RenameIndex(String, String),
     /// An empty name is generated.
     Check(Check),
+    DropCheck(String),
+    /// A check or a unique key.
     DropConstraint(String),
-    ForeignKey,
+    DropForeignKey(String),
     Rename(TableName),
     AutoIncrement(u64),
+    /// The default for new columns.
     Collation(Collation),
+    /// `CONVERT TO CHARACTER SET`: the collation of all columns.
+    Convert(Collation),
     Comment(String),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ColumnCollation {
+    /// That of the table.
+    Inherited,
+    /// The binary one of the table's character set.
+    InheritedBinary,
+    Own(Collation),
 }
 
 #[derive(Debug)]

@@ -1,13 +1,15 @@
 //! Grammar of types.
 
+use super::ast::Expr;
 use super::parser::Parser;
+use crate::catalog::Limits;
+use crate::datum::number::{PRECISION_MAX, SCALE_MAX};
+use crate::datum::{Collation, Length, Type, Words};
 use crate::error::{Error, Result, bail};
-use crate::value::number::{PRECISION_MAX, SCALE_MAX};
-use crate::value::{Collation, Length, Type};
 
 impl Parser<'_> {
     /// Parses the type of a column.
-    pub(super) fn data_type(&mut self) -> Result<Type> {
+    pub(super) fn data_type(&mut self) -> Result<(Type, Limits)> {
         self.eat("NATIONAL");
         let start = self.at;
         let name =
@@ -16,42 +18,72 @@ impl Parser<'_> {
                 None => self.word()?.to_ascii_lowercase(),
             };
         match name.as_str() {
-            "enum" => return Ok(Type::Enum(self.tuple(Self::string)?.into())),
-            "set" => return Ok(Type::Set(self.tuple(Self::string)?.into())),
+            "enum" => return Ok((Type::Enum(self.words()?), Limits::default())),
+            "set" => return Ok((Type::Set(self.words()?), Limits::default())),
             "geometry" | "point" | "linestring" | "polygon" => {
                 return Err(Error::unsupported("spatial types"));
             }
             _ => {}
         }
-        let Some(ty) = named(&name, &self.optional_tuple(Self::integer)?)? else {
+        let sizes = self.optional_tuple(Self::integer)?;
+        let Some(ty) = named(&name, &sizes)? else {
             self.at = start;
             return Err(self.error());
         };
         let is_unsigned = !self.eat("SIGNED") && self.eat("UNSIGNED");
         self.refuse(&["ZEROFILL"])?;
+        let digits = match (&ty, &sizes[..]) {
+            (Type::Float | Type::Double, &[precision @ 1..=255, scale])
+                if scale <= precision.min(SCALE_MAX.into()) =>
+            {
+                Some((precision as u8, scale as u8))
+            }
+            (Type::Float | Type::Double, [_, _]) => {
+                bail!(InvalidLength, "Invalid precision or scale for {name}")
+            }
+            _ => None,
+        };
         Ok(match ty {
-            Type::Int(bits) if is_unsigned => Type::Unsigned(bits),
-            Type::Bool if is_unsigned => Type::Unsigned(8),
-            ty => ty,
+            Type::Int(bits) if is_unsigned => (Type::Unsigned(bits), Limits::default()),
+            Type::Bool if is_unsigned => (Type::Unsigned(8), Limits::default()),
+            Type::Decimal(..) | Type::Float | Type::Double => (ty, Limits { is_unsigned, digits }),
+            ty => (ty, Limits::default()),
         })
     }
 
-    /// Parses the target of `CAST`.
-    pub(super) fn cast_type(&mut self) -> Result<Type> {
+    fn words(&mut self) -> Result<Words> {
+        self.tuple(|parser| Ok(parser.string()?.trim_end_matches(' ').to_owned())).map(Words::new)
+    }
+
+    /// Parses the target of `CAST`, and returns the cast.
+    pub(super) fn cast(&mut self, operand: Expr) -> Result<Expr> {
+        if !self.eat_any(&["CHAR", "NCHAR"]) {
+            return Ok(Expr::Cast(Box::new(operand), self.cast_type()?));
+        }
+        let length = self.optional_tuple(Self::integer)?.pop().map_or(Length::ANY, Length::Varying);
+        if self.eat_any(&["CHARACTER SET", "CHARSET"]) {
+            return self.recode(operand, length);
+        }
+        Ok(Expr::CastText(Box::new(operand), length, None))
+    }
+
+    /// Parses the name of a character set, and returns the conversion to it.
+    pub(super) fn recode(&mut self, operand: Expr, length: Length) -> Result<Expr> {
+        if self.eat_binary() {
+            return Ok(Expr::Cast(Box::new(operand), Type::Bytes(length)));
+        }
+        Ok(Expr::CastText(Box::new(operand), length, Some(Collation::default_of(self.charset()?))))
+    }
+
+    fn cast_type(&mut self) -> Result<Type> {
         if let Some(ty) = self.choose([("SIGNED", Type::INT), ("UNSIGNED", Type::UNSIGNED)]) {
             self.eat_any(&["INTEGER", "INT"]);
             return Ok(ty);
         }
-        if self.eat_any(&["CHAR", "NCHAR"]) {
-            let length =
-                self.optional_tuple(Self::integer)?.pop().map_or(Length::ANY, Length::Varying);
-            self.clause("CHARACTER SET", Self::word)?;
-            return Ok(Type::Text(length, Collation::default()));
-        }
         if !self.is_at("BINARY (") && self.eat("BINARY") {
             return Ok(Type::BYTES);
         }
-        self.data_type().map(|ty| if matches!(ty, Type::Int(_)) { Type::INT } else { ty })
+        self.data_type().map(|(ty, _)| if matches!(ty, Type::Int(_)) { Type::INT } else { ty })
     }
 }
 

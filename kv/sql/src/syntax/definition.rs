@@ -1,14 +1,33 @@
 //! Grammar of schema changes.
 
-use super::ast::{Change, Definition, Position};
+use super::ast::{Change, ColumnCollation, Definition, Position};
+use super::charset::chosen;
 use super::parser::Parser;
 use crate::catalog::{Check, Column};
+use crate::datum::{Charset, Collation, Type};
 use crate::error::{Error, Result};
-use crate::value::Collation;
 
 /// Options that have no meaning here. Each is followed by a word.
-const IGNORED_OPTIONS: &[&str] =
-    &["ENGINE", "CHARACTER SET", "CHARSET", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+const IGNORED_OPTIONS: &[&str] = &["ENGINE", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+
+/// The clauses of a column that choose its collation.
+#[derive(Default)]
+struct TextClauses {
+    charset: Option<Charset>,
+    collation: Option<Collation>,
+    is_binary: bool,
+}
+
+impl TextClauses {
+    fn collation(self) -> Result<ColumnCollation> {
+        let binary = self.charset.filter(|_| self.is_binary).map(Collation::bin_of);
+        Ok(match chosen(self.charset, self.collation.or(binary))? {
+            Some(collation) => ColumnCollation::Own(collation),
+            None if self.is_binary => ColumnCollation::InheritedBinary,
+            None => ColumnCollation::Inherited,
+        })
+    }
+}
 
 impl Parser<'_> {
     pub(super) fn definition(&mut self) -> Result<Definition> {
@@ -88,13 +107,15 @@ impl Parser<'_> {
 
     /// Parses the options of a database, a table or an index.
     fn options(&mut self) -> Result<Vec<Change>> {
-        let mut changes = Vec::new();
+        let (mut changes, mut charset, mut collation) = (Vec::new(), None, None);
         loop {
             self.eat("DEFAULT");
             if self.eat_any(&["AUTO_INCREMENT =", "AUTO_INCREMENT"]) {
                 changes.push(Change::AutoIncrement(self.integer()?));
             } else if self.eat_any(&["COLLATE =", "COLLATE"]) {
-                changes.push(Change::Collation(Collation::named(&self.word()?)));
+                collation = Some(self.collation()?);
+            } else if self.eat_any(&["CHARACTER SET =", "CHARACTER SET", "CHARSET =", "CHARSET"]) {
+                charset = Some(self.charset()?);
             } else if self.eat_any(&["COMMENT =", "COMMENT"]) {
                 changes.push(Change::Comment(self.string()?));
             } else if self.eat_any(IGNORED_OPTIONS) {
@@ -103,6 +124,7 @@ impl Parser<'_> {
             } else if self.eat_any(&["KEY_BLOCK_SIZE =", "STATS_PERSISTENT =", "MAX_ROWS ="]) {
                 self.primary()?;
             } else if !self.eat_any(&["DISABLE KEYS", "ENABLE KEYS"]) {
+                changes.extend(chosen(charset, collation)?.map(Change::Collation));
                 return Ok(changes);
             }
         }
@@ -124,10 +146,19 @@ impl Parser<'_> {
             Change::DropPrimaryKey
         } else if self.eat_any(&["DROP INDEX", "DROP KEY"]) {
             Change::DropIndex(self.name()?)
-        } else if self.eat_any(&["DROP CHECK", "DROP CONSTRAINT", "DROP FOREIGN KEY"]) {
+        } else if self.eat("DROP CHECK") {
+            Change::DropCheck(self.name()?)
+        } else if self.eat("DROP FOREIGN KEY") {
+            Change::DropForeignKey(self.name()?)
+        } else if self.eat("DROP CONSTRAINT") {
             Change::DropConstraint(self.name()?)
         } else if self.eat_any(&["DROP COLUMN", "DROP"]) {
             Change::DropColumn(self.name()?)
+        } else if self.eat_any(&["CONVERT TO CHARACTER SET", "CONVERT TO CHARSET"]) {
+            Change::Convert(
+                chosen(Some(self.charset()?), self.clause("COLLATE", Self::collation)?)?
+                    .unwrap_or_default(),
+            )
         } else if self.eat("RENAME COLUMN") {
             Change::RenameColumn(self.name()?, self.after("TO", Self::name)?)
         } else if self.eat_any(&["RENAME INDEX", "RENAME KEY"]) {
@@ -169,9 +200,7 @@ impl Parser<'_> {
         } else if self.is_at("CHECK") {
             self.check(name)?
         } else if self.eat("FOREIGN KEY") {
-            self.optional_name()?;
-            self.tuple(Self::name)?;
-            self.after("REFERENCES", Self::references)?
+            return Err(foreign_key());
         } else {
             let name = self.name()?;
             return self.column(None, name);
@@ -182,13 +211,11 @@ impl Parser<'_> {
     fn column(&mut self, replaces: Option<String>, name: String) -> Result<Vec<Change>> {
         let unique = || Change::Index { name: None, columns: vec![name.clone()], is_unique: true };
         let is_auto_increment = self.is_at("SERIAL");
-        let mut column = Column {
-            name: name.clone(),
-            ty: self.data_type()?,
-            is_auto_increment,
-            ..Column::default()
-        };
-        let (mut changes, mut collation) = (Vec::from_iter(is_auto_increment.then(unique)), None);
+        let (ty, limits) = self.data_type()?;
+        let mut column =
+            Column { name: name.clone(), ty, limits, is_auto_increment, ..Column::default() };
+        let (mut changes, mut text) =
+            (Vec::from_iter(is_auto_increment.then(unique)), TextClauses::default());
         loop {
             if let Some(is_not_null) = self.choose([("NOT NULL", true), ("NULL", false)]) {
                 column.is_not_null = is_not_null;
@@ -200,12 +227,6 @@ impl Parser<'_> {
                 column.is_auto_increment = true;
             } else if self.eat("COMMENT") {
                 column.comment = self.string()?;
-            } else if self.eat("COLLATE") {
-                collation = Some(Collation::named(&self.word()?));
-            } else if self.eat("BINARY") {
-                collation = Some(Collation::Binary);
-            } else if self.eat_any(&["CHARACTER SET", "CHARSET"]) {
-                self.word()?;
             } else if self.eat_any(&["PRIMARY KEY", "KEY"]) {
                 changes.push(Change::PrimaryKey(vec![name.clone()]));
             } else if self.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
@@ -214,10 +235,10 @@ impl Parser<'_> {
                 let name = self.optional_name()?;
                 changes.push(self.check(name)?);
             } else if self.eat("REFERENCES") {
-                changes.push(self.references()?);
+                return Err(foreign_key());
             } else if self.eat_any(&["GENERATED", "AS"]) {
                 return Err(Error::unsupported("generated columns"));
-            } else {
+            } else if !self.text_clause(&mut text, &mut column.ty)? {
                 break;
             }
         }
@@ -226,8 +247,27 @@ impl Parser<'_> {
         } else {
             self.clause("AFTER", Self::name)?.map(Position::After)
         };
-        changes.insert(0, Change::Column { replaces, column, collation, position });
+        changes
+            .insert(0, Change::Column { replaces, column, collation: text.collation()?, position });
         Ok(changes)
+    }
+
+    /// Parses a clause of a column that concerns its collation, and returns whether there was one.
+    fn text_clause(&mut self, clauses: &mut TextClauses, ty: &mut Type) -> Result<bool> {
+        let is_charset = self.eat_any(&["CHARACTER SET", "CHARSET"]);
+        if !is_charset && !self.eat("COLLATE") {
+            let is_binary = self.eat("BINARY");
+            clauses.is_binary |= is_binary;
+            return Ok(is_binary);
+        }
+        match *ty {
+            Type::Text(length, _) | Type::Bytes(length) if self.eat_binary() => {
+                *ty = Type::Bytes(length)
+            }
+            _ if is_charset => clauses.charset = Some(self.charset()?),
+            _ => clauses.collation = Some(self.collation()?),
+        }
+        Ok(true)
     }
 
     fn default_value(&mut self) -> Result<String> {
@@ -241,15 +281,6 @@ impl Parser<'_> {
         self.expect("CHECK")?;
         let condition = self.parenthesized(|parser| parser.text_of(Self::expr))?;
         Ok(Change::Check(Check { name: name.unwrap_or_default(), condition }))
-    }
-
-    fn references(&mut self) -> Result<Change> {
-        self.table_name()?;
-        self.optional_tuple(Self::name)?;
-        while self.eat_any(&["ON DELETE", "ON UPDATE"]) {
-            self.eat_any(&["CASCADE", "RESTRICT", "SET NULL", "SET DEFAULT", "NO ACTION"]);
-        }
-        Ok(Change::ForeignKey)
     }
 
     /// Parses the columns of a key. Keys hold whole values, and are read in either direction.
@@ -270,4 +301,9 @@ impl Parser<'_> {
     fn optional_name(&mut self) -> Result<Option<String>> {
         self.is_at_name().then(|| self.name()).transpose()
     }
+}
+
+/// Returns the refusal of a foreign key. It also applies under `foreign_key_checks = 0`, which only postpones them.
+fn foreign_key() -> Error {
+    Error::unsupported("FOREIGN KEY; remove the constraint from the statement")
 }

@@ -3,8 +3,9 @@
 use super::ast::{Arithmetic, Comparison, Expr};
 use super::lexer::Token;
 use super::parser::Parser;
-use crate::error::Result;
-use crate::value::{Collation, Length, Type, Value};
+use crate::datum::charset::from_latin1;
+use crate::datum::{Charset, Collation, Length, Type, Value};
+use crate::error::{Result, error};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
 const BITWISE_OR: u8 = 1;
@@ -177,10 +178,8 @@ impl Parser<'_> {
                 operand = Expr::call("json_unquote", [operand]);
             }
         }
-        Ok(match self.clause("COLLATE", Self::word)? {
-            Some(name) => {
-                Expr::Cast(Box::new(operand), Type::Text(Length::ANY, Collation::named(&name)))
-            }
+        Ok(match self.clause("COLLATE", Self::collation)? {
+            Some(collation) => Expr::Collate(Box::new(operand), collation),
             None => operand,
         })
     }
@@ -222,16 +221,23 @@ impl Parser<'_> {
         let is_at_literal = matches!(self.peek(0), Token::Literal(_));
         Ok(match word {
             "null" => Expr::Literal(Value::Null),
-            "true" | "false" => Expr::literal(word == "true"),
+            "true" | "false" => Expr::Boolean(word == "true"),
             "default" => Expr::Default,
             "case" => self.case()?,
             "exists" => Expr::Exists(Box::new(self.parenthesized(Self::query)?)),
             "date" | "time" | "timestamp" if is_at_literal => {
-                Expr::call(word, [Expr::Literal(self.literal()?)])
+                Expr::Literal(temporal_literal(word, &self.literal()?)?)
             }
-            "_binary" if is_at_literal => Expr::Literal(Type::BYTES.cast(self.literal()?)),
-            "_utf8" | "_utf8mb3" | "_utf8mb4" | "_latin1" if is_at_literal => {
-                Expr::Literal(Type::TEXT.cast(self.literal()?))
+            "_binary" if is_at_literal => Expr::Introduced(Type::BYTES.cast(self.literal()?)),
+            "_latin1" if is_at_literal => {
+                Expr::Introduced(from_latin1(&self.literal()?.to_bytes()).into())
+            }
+            _ if is_at_literal
+                && let Some(charset) = word.strip_prefix('_').and_then(Charset::named) =>
+            {
+                Expr::Introduced(
+                    Type::Text(Length::ANY, Collation::default_of(charset)).cast(self.literal()?),
+                )
             }
             _ if self.is_at("(") => self.call(word)?,
             "current_timestamp" | "current_date" | "current_time" | "current_user"
@@ -261,6 +267,19 @@ impl Parser<'_> {
         self.expect("END")?;
         Ok(Expr::Case { operand, branches, otherwise })
     }
+}
+
+/// Returns the value of `DATE '...'`, `TIME '...'` or `TIMESTAMP '...'`.
+fn temporal_literal(keyword: &str, text: &Value) -> Result<Value> {
+    let ty = match keyword {
+        "time" => text.read_time().map(|it| Type::Time(it.digits)),
+        "date" => text.read_datetime().filter(|it| !it.has_time).map(|_| Type::Date),
+        _ => text.read_datetime().filter(|it| it.has_time).map(|it| Type::DateTime(it.digits)),
+    };
+    let exact = ty.map(|it| it.convert(text.clone())).filter(|(_, loss)| loss.is_none());
+    exact.map(|(value, _)| value).ok_or_else(|| {
+        error!(InvalidTime, "Incorrect {} value: '{:.128}'", keyword.to_uppercase(), text.to_text())
+    })
 }
 
 fn negate(expr: Expr, is_negated: bool) -> Expr {

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use super::ast::{Locking, TableName};
 use super::lexer::{Token, syntax_error, tokenize};
+use crate::datum::Value;
 use crate::error::{Error, Result, bail};
-use crate::value::Value;
 
 /// Budget for the depth of a tree. A link of a chain such as `a + b + c` costs 1, a nested rule [`NESTING`].
 const DEPTH_MAX: usize = 1000;
@@ -32,6 +32,8 @@ pub(super) struct Parser<'a> {
     /// Depth of the current rule, and of the deepest node that it has built. A link pushes all of them down.
     depth: usize,
     deepest: usize,
+    /// Whether the text comes from the catalog, where version 0.1.0 stored any name of a collation.
+    pub(super) is_stored: bool,
     /// Facts about the current statement: see [`Parsed`](super::Parsed).
     pub(super) parameters: usize,
     pub(super) has_tables: bool,
@@ -50,10 +52,15 @@ impl<'a> Parser<'a> {
             at: 0,
             depth: 0,
             deepest: 0,
+            is_stored: false,
             parameters: 0,
             has_tables: false,
             locking: None,
         })
+    }
+
+    pub(super) fn of_stored(text: &'a str) -> Result<Parser<'a>> {
+        Ok(Parser { is_stored: true, ..Parser::new(text.as_bytes())? })
     }
 
     /// Applies a rule that must consume all tokens.
@@ -77,12 +84,13 @@ impl<'a> Parser<'a> {
 
     /// Returns the text of the tokens that were consumed since the index `start`.
     pub(super) fn text_since(&self, start: usize) -> std::borrow::Cow<'a, str> {
+        String::from_utf8_lossy(&self.text[self.span_since(start)])
+    }
+
+    /// Returns the position in the text of the tokens that were consumed since the index `start`.
+    pub(super) fn span_since(&self, start: usize) -> Range<usize> {
         let tokens = &self.tokens[start..self.at];
-        let span = tokens
-            .first()
-            .zip(tokens.last())
-            .map_or(0..0, |(first, last)| first.1.start..last.1.end);
-        String::from_utf8_lossy(&self.text[span])
+        tokens.first().zip(tokens.last()).map_or(0..0, |(first, last)| first.1.start..last.1.end)
     }
 
     /// Applies a rule, and returns the text that it has consumed, to be parsed again later.

@@ -29,6 +29,7 @@ impl Parser<'_> {
             statement,
             parameters: take(&mut self.parameters),
             has_tables: take(&mut self.has_tables),
+            is_ascii: text.is_ascii(),
             locking: self.locking.take(),
             summary: summary.to_owned(),
         })
@@ -130,8 +131,7 @@ impl Parser<'_> {
     }
 
     fn delete(&mut self) -> Result<Data> {
-        // Without foreign keys, a delete has no error to ignore.
-        self.modifiers();
+        let ignore = self.modifiers();
         let mut targets =
             if self.is_at("FROM") { Vec::new() } else { self.list(Self::table_name)? };
         let mut from = self.after("FROM", Self::sources)?;
@@ -144,7 +144,7 @@ impl Parser<'_> {
         if targets.is_empty() && !matches!(from, Source::Table { .. }) {
             return Err(self.error());
         }
-        Ok(Data::Delete { rows: self.selection(from)?, targets })
+        Ok(Data::Delete { rows: self.selection(from)?, targets, ignore })
     }
 
     fn assignment(&mut self) -> Result<Assignment> {

@@ -2,10 +2,14 @@
 
 #![cfg(test)]
 
+mod answers;
+mod auto_increment;
+mod charsets;
 mod limits;
 mod plans;
 mod protocol;
 mod schema_change;
 mod scripts;
+mod stored;
 
 use sql_testkit::cluster;

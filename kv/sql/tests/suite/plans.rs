@@ -21,7 +21,11 @@ const COLUMNS: [(&str, &[&str], &[&str]); 7] = [
         &["1", "x'61'", "'AB'"],
     ),
     ("b", &["''", "'a'", "'A'", "x'6100'", "'ab'"], &["0", "x'ff'"]),
-    ("t", &["'1969-12-31'", "'2024-02-29'"], &["'2024-02-29 12:00:00'", "20240229", "'never'"]),
+    (
+        "t",
+        &["'1969-12-31'", "'2024-02-29'"],
+        &["'2024-02-29 12:00:00'", "20240229", "'2024-02-29 x'", "5"],
+    ),
 ];
 
 const DEFINITION: &str =
@@ -57,10 +61,10 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
             COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ")
         ),
         2 => format!(
-            "UPDATE $ x SET {name} = {} WHERE {filter} ORDER BY id LIMIT 2",
+            "UPDATE IGNORE $ x SET {name} = {} WHERE {filter} ORDER BY id LIMIT 2",
             pick(rng, &[stored])
         ),
-        3 => format!("DELETE FROM $ x WHERE {filter} ORDER BY id {direction} LIMIT 3"),
+        3 => format!("DELETE IGNORE FROM $ x WHERE {filter} ORDER BY id {direction} LIMIT 3"),
         4 => pick(rng, &[&["BEGIN", "ROLLBACK"]]).to_owned(),
         5 | 6 => format!(
             "SELECT x.id, y.id FROM $ x LEFT JOIN $ y ON x.{name} = y.{other} WHERE {filter} ORDER BY 1, 2"

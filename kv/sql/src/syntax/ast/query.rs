@@ -1,10 +1,11 @@
 //! The trees of queries and expressions.
 
 use std::cmp::Ordering;
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::TableName;
-use crate::value::{Type, Value};
+use crate::datum::{Collation, Length, Type, Value};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Query {
@@ -58,8 +59,8 @@ pub(crate) struct Select {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Item {
-    /// All columns, of one table or of all.
-    All(Option<String>),
+    /// All columns, of one table or of all; and the position of the item in the text.
+    All(Option<String>, Range<usize>),
     Named(Expr, String),
 }
 
@@ -83,7 +84,8 @@ pub(crate) enum JoinCondition {
     On(Expr),
     /// Without columns, a cross join.
     Using(Vec<String>),
-    Natural,
+    /// The positions in the text of the keyword, and of the end of the join.
+    Natural(Range<usize>, usize),
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -107,6 +109,9 @@ pub(crate) enum Locking {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Expr {
     Literal(Value),
+    Boolean(bool),
+    /// A string that names its character set, such as `_utf8mb4'a'`.
+    Introduced(Value),
     Parameter(usize),
     /// A column, possibly after its table and its database.
     Column(Vec<String>),
@@ -126,12 +131,28 @@ pub(crate) enum Expr {
         otherwise: Box<Expr>,
     },
     Cast(Box<Expr>, Type),
+    /// A cast to text; without a collation, to that of the connection.
+    CastText(Box<Expr>, Length, Option<Collation>),
+    Collate(Box<Expr>, Collation),
     /// A function, or an operator that the planner need not know.
     Call(Box<Call>),
     Subquery(Box<Query>),
     Exists(Box<Query>),
     /// `IN` and `ALL` are expressed by it, too.
     Any(Comparison, Box<Expr>, Box<Query>),
+}
+
+/// How firmly a string holds its collation when it meets another one: the inverse of MySQL's coercibility.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Strength {
+    #[default]
+    Literal,
+    /// A variable, or a column of `information_schema`.
+    System,
+    /// A column, or a cast.
+    Column,
+    /// A `COLLATE` clause.
+    Explicit,
 }
 
 impl Expr {

@@ -1,8 +1,13 @@
 //! Conversion of values to a type. `CAST` takes the nearest value; a column rejects a lossy conversion.
 
-use bigdecimal::{BigDecimal, RoundingMode, Signed};
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 
-use super::{Collation, Length, Type, Value, json, number, time};
+use bigdecimal::{BigDecimal, RoundingMode, Signed};
+use chrono::Datelike;
+
+use super::json::Json;
+use super::{Collation, Length, Type, Value, Words, notation, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
@@ -23,29 +28,30 @@ impl Type {
             Type::Text(length, collation) => to_text(value, *length, *collation),
             Type::Bytes(length) => to_bytes(&value, *length),
             Type::Enum(words) => or_fail(
-                position(words, &value).map(|at| words[at].as_str().into()),
+                position(words, &value)
+                    .map(|at| Value::Text(words[at].as_str().into(), words.collation)),
                 Kind::Truncated,
             ),
-            Type::Set(words) => or_fail(to_set(words, &value), Kind::Truncated),
-            Type::Json => {
-                let text = json::parse(&value.to_text()).ok().map(|it| json::print(&it));
-                or_fail(text.map(|it| Value::Text(it.into(), Collation::Binary)), Kind::InvalidJson)
-            }
-            Type::Date => {
-                or_fail(value.to_datetime().map(|it| Value::Date(it.date())), Kind::InvalidTime)
-            }
-            Type::DateTime(digits) | Type::Timestamp(digits) => {
-                let micros =
-                    value.to_datetime().map(|it| time::round(time::to_micros(it), *digits));
-                or_fail(
-                    micros.and_then(time::from_micros).map(|it| Value::DateTime(it, *digits)),
-                    Kind::InvalidTime,
+            Type::Set(words) => or_fail(
+                to_set(words, &value).map(|it| it.with_collation(words.collation)),
+                Kind::Truncated,
+            ),
+            Type::Json => or_fail(to_json(value), Kind::InvalidJson),
+            _ if let Value::Json(document) = &value
+                && self.is_number() =>
+            {
+                let (converted, loss) = self.convert(document.to_scalar());
+                (
+                    converted,
+                    loss.map(|it| if it == Kind::Truncated { Kind::InvalidValue } else { it }),
                 )
             }
-            Type::Time(digits) => or_fail(
-                value.to_time().map(|it| Value::Time(time::round(it, *digits), *digits)),
-                Kind::InvalidTime,
-            ),
+            Type::Date | Type::DateTime(_) | Type::Timestamp(_) | Type::Time(_) => {
+                match self.to_temporal(&value) {
+                    Some((nearest, is_lossy)) => (nearest, is_lossy.then_some(Kind::InvalidTime)),
+                    None => (Value::Null, Some(Kind::InvalidTime)),
+                }
+            }
             _ => self.to_number(&value),
         }
     }
@@ -61,8 +67,26 @@ impl Type {
         })
     }
 
+    /// Returns the nearest date or time, and whether more than fractional digits were lost.
+    fn to_temporal(&self, value: &Value) -> Option<(Value, bool)> {
+        let digits = self.scale();
+        if let Type::Time(_) = self {
+            let read = value.read_time()?;
+            let micros = read.value.signum() * time::round(read.value.abs(), digits);
+            let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
+            return Some((Value::Time(nearest, digits), read.is_truncated || nearest != micros));
+        }
+        let read = value.read_datetime()?;
+        if *self == Type::Date {
+            return Some((Value::Date(read.value.date()), read.is_truncated));
+        }
+        let micros = time::round(time::to_micros(read.value), digits);
+        let fits = matches!(self, Type::DateTime(_)) || time::TIMESTAMPS.contains(&micros);
+        Some((Value::DateTime(time::from_micros(micros)?, digits), read.is_truncated || !fits))
+    }
+
     fn to_number(&self, value: &Value) -> Converted {
-        let is_string = matches!(value, Value::Text(..) | Value::Bytes(_));
+        let is_string = value.is_string();
         if is_string && matches!(self, Type::Bit(_)) {
             let int = value
                 .to_bytes()
@@ -70,10 +94,14 @@ impl Type {
                 .fold(0_i128, |int, byte| int.saturating_mul(256) | i128::from(*byte));
             return self.to_number(&Value::Int(int));
         }
+        if let (Type::Year, Value::Date(_) | Value::DateTime(..)) = (self, value) {
+            return self.to_number(&value.to_datetime().map(|it| it.year()).into());
+        }
         let (nearest, fits) = match (self, self.range()) {
             (Type::Year, _) => match value.to_int() {
-                year @ 1..70 => (Value::Int(year + 2000), true),
-                year @ 70..100 => (Value::Int(year + 1900), true),
+                // Only the number 0 and the string '0000' are the year 0.
+                0 if is_string && value.to_text().len() != 4 => (Value::Int(2000), true),
+                year @ 1..100 => (notation::full_year(year as i64).into(), true),
                 year @ 1901..=2155 => (Value::Int(year), true),
                 year => (Value::Int(0), year == 0),
             },
@@ -102,6 +130,14 @@ impl Type {
     }
 }
 
+/// Reads a string as a document. Other types need `CAST`.
+fn to_json(value: Value) -> Option<Value> {
+    match value {
+        Value::Json(_) => Some(value),
+        other => Json::read(&other).and_then(|it| it.to_value()).ok(),
+    }
+}
+
 fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
     let rounded = value.to_decimal().with_scale_round(scale.into(), RoundingMode::HalfUp);
     if rounded.digits() <= precision.into() {
@@ -115,11 +151,14 @@ fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
 }
 
 fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
-    let is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
-    let text = match value {
+    let mut is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
+    let mut text = match value {
         Value::Text(text, _) => text,
         other => other.to_text().into(),
     };
+    if let Cow::Owned(restricted) = collation.charset().restrict(&text) {
+        (text, is_invalid) = (restricted.into(), true);
+    }
     let limit = length.limit() as usize;
     let end = match length {
         _ if text.len() <= limit => text.len(),
@@ -144,20 +183,31 @@ fn to_bytes(value: &Value, length: Length) -> Converted {
 }
 
 /// Finds a word by its text or by its 1-based number.
-fn position(words: &[String], value: &Value) -> Option<usize> {
-    if let Value::Int(number) = value {
-        return usize::try_from(number - 1).ok().filter(|at| *at < words.len());
+fn position(words: &Words, value: &Value) -> Option<usize> {
+    let numbered = |number: i128| usize::try_from(number - 1).ok().filter(|at| *at < words.len());
+    if value.is_number() {
+        return numbered(value.to_double() as i128);
     }
-    let text = value.to_text();
+    find(words, &value.to_text()).or_else(|| numbered(value.to_text().parse::<u16>().ok()?.into()))
+}
+
+fn find(words: &Words, text: &str) -> Option<usize> {
     let find = |collation: Collation| {
         words.iter().position(|it| collation.compare(it, text.trim_end()).is_eq())
     };
-    find(Collation::Binary).or_else(|| find(Collation::Insensitive))
+    find(Collation::Binary).or_else(|| find(words.collation))
 }
 
-fn to_set(words: &[String], value: &Value) -> Option<Value> {
+fn to_set(words: &Words, value: &Value) -> Option<Value> {
     let text = value.to_text();
-    let chosen = text.split_terminator(',').map(|word| position(words, &word.into()));
-    let chosen: std::collections::BTreeSet<usize> = chosen.collect::<Option<_>>()?;
+    let named = text
+        .split_terminator(',')
+        .map(|word| find(words, word))
+        .collect::<Option<BTreeSet<usize>>>();
+    let chosen = named.filter(|_| !value.is_number()).or_else(|| {
+        let mask =
+            text.parse::<u64>().ok().filter(|it| it.unbounded_shr(words.len() as u32) == 0)?;
+        Some((0..words.len().min(64)).filter(|at| mask >> at & 1 == 1).collect())
+    })?;
     Some(chosen.iter().map(|at| words[*at].as_str()).collect::<Vec<_>>().join(",").into())
 }
