@@ -6,7 +6,8 @@ use std::rc::Rc;
 use super::Planner;
 use super::collation::{self, collate, constant, strength};
 use super::operand::{
-    as_json, as_number, bounded, call, check_dates, comparable, compare, read, without_json,
+    as_json, as_number, bounded, call, check_dates, check_kinds, comparable, compare, read,
+    without_json,
 };
 use crate::datum::{Collation, Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
@@ -215,6 +216,9 @@ impl Planner<'_> {
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
         let mut operand = self.repeated(operand)?;
         let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
+        if let [single] = &operand[..] {
+            check_kinds(single, items.iter().flatten())?;
+        }
         // A COLLATE on one item applies to all of them.
         if let [single] = &mut operand[..]
             && single.ty().is_text()

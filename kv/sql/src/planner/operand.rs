@@ -139,9 +139,11 @@ pub(super) fn ranked(arguments: Vec<Expr>) -> Result<Vec<Expr>> {
         (moment, _) => moment,
     };
     let convert = |it: Expr| match it.ty() {
-        own if ty.is_moment() && (own.is_number() || own.is_time()) => Err(Error::unsupported(
-            "LEAST or GREATEST of dates and other types; convert them with CAST",
-        )),
+        own if ty.is_moment() && (own.is_number() || own.is_time() || own == Type::Json) => {
+            Err(Error::unsupported(
+                "LEAST or GREATEST of dates and other types; convert them with CAST",
+            ))
+        }
         own if ty.is_moment() && own.is_string() => Ok(read(it, Context::ComparedMoment).cast(&ty)),
         own if ty.is_text() && own.is_text() => Ok(it),
         _ => Ok(it.cast(&ty)),
@@ -149,9 +151,31 @@ pub(super) fn ranked(arguments: Vec<Expr>) -> Result<Vec<Expr>> {
     arguments.into_iter().map(convert).collect()
 }
 
+/// Fails if the operands of `BETWEEN` or `IN` are of three kinds, for which MySQL follows no single rule.
+pub(super) fn check_kinds<'a>(
+    operand: &'a Expr,
+    others: impl Iterator<Item = &'a Expr> + Clone,
+) -> Result<()> {
+    // Constants are converted to the type of a date, one by one.
+    if operand.ty().is_moment() && others.clone().all(|it| it.as_constant().is_some()) {
+        return Ok(());
+    }
+    let operands = others.chain([operand]);
+    let kinds: [fn(&Type) -> bool; 4] =
+        [Type::is_number, Type::is_string, Type::is_moment, Type::is_time];
+    if kinds.iter().filter(|is_of_kind| operands.clone().any(|it| is_of_kind(&it.ty()))).count() > 2
+    {
+        return Err(Error::unsupported(
+            "BETWEEN or IN over three kinds of types; convert them with CAST",
+        ));
+    }
+    Ok(())
+}
+
 /// Converts the three operands of `BETWEEN`, which are all compared in one way.
 pub(super) fn bounded(mut operands: [Expr; 3]) -> Result<[Expr; 3]> {
     without_json(&mut operands.each_mut());
+    check_kinds(&operands[0], operands[1..].iter())?;
     let has = |test: fn(&Type) -> bool| operands.iter().any(|it| test(&it.ty()));
     let context = match () {
         _ if !operands[0].ty().is_string() || has(Type::is_time) => return Ok(operands),
