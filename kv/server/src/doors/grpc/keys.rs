@@ -57,11 +57,12 @@ impl Keys {
         }
     }
 
-    /// Returns the bounds of a range of the user's keys.
-    pub(super) fn decode_range(self, start: &Bytes, end: &Bytes) -> (Bytes, Option<Bytes>) {
-        let start = self.decode(start).unwrap_or_default();
+    /// Returns the bounds of a range of the user's keys; `None` if one is in another keyspace. An empty bound is open.
+    pub(super) fn decode_range(self, start: &Bytes, end: &Bytes) -> Option<(Bytes, Option<Bytes>)> {
+        let start = if start.is_empty() { Bytes::new() } else { self.decode(start)? };
         // The end of a keyspace is the beginning of the next one.
-        (start, self.decode(end).filter(|end| !end.is_empty() || self.is_v2))
+        let is_open = end.is_empty() || self.is_v2 && end[..] == self.prefix().1;
+        Some((start, if is_open { None } else { Some(self.decode(end)?) }))
     }
 
     /// Returns the client's form of a user's key.
@@ -187,10 +188,16 @@ mod tests {
     fn a_range_ends_with_its_keyspace() {
         let v2 = Keys::new(Api::Txn, true);
         let (start, end) = (Bytes::from_static(b"x\0\0\0"), Bytes::from_static(b"x\0\0\x01"));
-        assert_eq!(v2.decode_range(&start, &end), (Bytes::new(), None));
+        assert_eq!(v2.decode_range(&start, &end), Some((Bytes::new(), None)));
+        let (inside, other) = (Bytes::from_static(b"x\0\0\0a"), Bytes::from_static(b"x\0\0\x01a"));
+        for (start, end) in
+            [(&other, &other), (&inside, &other), (&end, &Bytes::new()), (&"a".into(), &inside)]
+        {
+            assert_eq!(v2.decode_range(start, end), None, "{start:?} to {end:?}");
+        }
         let v1 = Keys::new(Api::Txn, false);
-        assert_eq!(v1.decode_range(&Bytes::new(), &Bytes::new()), (Bytes::new(), None));
+        assert_eq!(v1.decode_range(&Bytes::new(), &Bytes::new()), Some((Bytes::new(), None)));
         let bounds = v1.decode_range(&Bytes::from("a"), &Bytes::from("b"));
-        assert_eq!(bounds, (Bytes::from("a"), Some(Bytes::from("b"))));
+        assert_eq!(bounds, Some((Bytes::from("a"), Some(Bytes::from("b")))));
     }
 }

@@ -266,7 +266,7 @@ async fn scan(
 ) -> Result<(), Refusal> {
     // A scan in descending order begins below its start.
     let (start, end) = if order.reverse { (end, start) } else { (start, end) };
-    let (mut start, mut end) = call.range(&start, &end);
+    let (mut start, mut end) = call.range(&start, &end)?;
     let mut left = order.limit as usize;
     while left > 0 {
         let scan = |start, end| Scan {

@@ -105,8 +105,14 @@ impl Call {
         keys.iter().map(|key| self.key(key)).collect()
     }
 
-    pub(super) fn range(&self, start: &Bytes, end: &Bytes) -> (Bytes, Option<Bytes>) {
-        self.keys.decode_range(start, end)
+    pub(super) fn range(
+        &self,
+        start: &Bytes,
+        end: &Bytes,
+    ) -> Result<(Bytes, Option<Bytes>), Refusal> {
+        let reason =
+            "a bound of the range is in another keyspace than DEFAULT, which is the only one";
+        self.keys.decode_range(start, end).ok_or_else(|| Refusal::Text(reason.to_owned()))
     }
 
     /// Returns the client's form of a user's key.
@@ -179,7 +185,7 @@ impl Call {
         (start, end): (Bytes, Bytes),
         command: impl Fn(Bytes, Option<Bytes>) -> C + Send + Sync,
     ) -> Result<Response, Refusal> {
-        let (start, end) = self.range(&start, &end);
+        let (start, end) = self.range(&start, &end)?;
         let op = |start, end| Op::from(Chunk::from(vec![command(start, end).into()]));
         self.run_within(start, end, op).await.map(|(response, _)| response)
     }

@@ -1,21 +1,22 @@
 //! Transactions: the commands of `kv/txn` in the words of TiKV.
 
+mod reads;
+
 use bytes::Bytes;
 use grpc::kvrpcpb::{
-    self, BatchGetRequest, BatchGetResponse, BatchRollbackRequest, BatchRollbackResponse,
-    CheckSecondaryLocksRequest, CheckSecondaryLocksResponse, CheckTxnStatusRequest,
-    CheckTxnStatusResponse, CleanupRequest, CleanupResponse, CommitRequest, CommitResponse,
-    DeleteRangeRequest, DeleteRangeResponse, GcRequest, GcResponse, GetRequest, GetResponse,
-    KvPair, PessimisticLockRequest, PessimisticLockResponse, PessimisticRollbackRequest,
-    PessimisticRollbackResponse, PrewriteRequest, PrewriteResponse, ResolveLockRequest,
-    ResolveLockResponse, ScanLockRequest, ScanLockResponse, ScanRequest, ScanResponse,
+    self, BatchRollbackRequest, BatchRollbackResponse, CheckSecondaryLocksRequest,
+    CheckSecondaryLocksResponse, CheckTxnStatusRequest, CheckTxnStatusResponse, CleanupRequest,
+    CleanupResponse, CommitRequest, CommitResponse, DeleteRangeRequest, DeleteRangeResponse,
+    GcRequest, GcResponse, PessimisticLockRequest, PessimisticLockResponse,
+    PessimisticRollbackRequest, PessimisticRollbackResponse, PrewriteRequest, PrewriteResponse,
+    ResolveLockRequest, ResolveLockResponse, ScanLockRequest, ScanLockResponse,
     TxnHeartBeatRequest, TxnHeartBeatResponse, UnsafeDestroyRangeRequest,
     UnsafeDestroyRangeResponse,
 };
 use node::{Chunk, Command, Op, Response as NodeResponse};
 use proto::txn::{
-    self, CheckTxnStatus, CommitMode, PessimisticLock, Prewrite, Read, ReadPoint, Response,
-    SecondaryStatus, StatusAction, Timestamp, TxnStatus, Write,
+    self, CheckTxnStatus, CommitMode, PessimisticLock, Prewrite, Read, Response, SecondaryStatus,
+    StatusAction, Timestamp, TxnStatus, Write,
 };
 
 use super::keys::Api;
@@ -51,7 +52,7 @@ async fn run_to_end(
     (start, end): (Bytes, Bytes),
     write: impl Fn(Bytes, Option<Bytes>) -> Write + Send + Sync,
 ) -> Result<Option<kvrpcpb::KeyError>, Refusal> {
-    let (mut start, mut end) = call.range(&start, &end);
+    let (mut start, mut end) = call.range(&start, &end)?;
     loop {
         let op = |start, end| Op::from(Chunk::from(vec![write(start, end).into()]));
         let (response, (_, behind)) = call.run_within(start, end, op).await?;
@@ -62,109 +63,6 @@ async fn run_to_end(
             Response::Failed(errors) => return Ok(first(errors, call.form())),
             other => return Err(unexpected(other)),
         }
-    }
-}
-
-/// Returns the point of a read, with the locks that its client has resolved.
-fn read_point(context: Option<&kvrpcpb::Context>, version: u64) -> ReadPoint {
-    let mut point = ReadPoint::at(Timestamp(version));
-    if let Some(context) = context {
-        point.ignored.extend(context.resolved_locks.iter().copied().map(Timestamp));
-        point.committed.extend(context.committed_locks.iter().copied().map(Timestamp));
-    }
-    point
-}
-
-impl Handle<GetRequest> for Store {
-    type Response = GetResponse;
-
-    async fn handle(&self, request: GetRequest) -> Result<GetResponse, Refusal> {
-        let point = read_point(request.context.as_ref(), request.version);
-        let call = self.call(request.context, Api::Txn);
-        match run(&call, Read::Get { key: call.key(&request.key)?, point }).await? {
-            Response::Value(value) => Ok(GetResponse {
-                not_found: value.is_none(),
-                value: value.unwrap_or_default(),
-                ..GetResponse::default()
-            }),
-            Response::Failed(errors) => {
-                Ok(GetResponse { error: first(errors, call.form()), ..GetResponse::default() })
-            }
-            other => Err(unexpected(other)),
-        }
-    }
-}
-
-/// Returns pairs that tell of locks: clients look for them there.
-fn locked(errors: Vec<txn::KeyError>, call: &Call) -> Vec<KvPair> {
-    let errors = key_errors(errors, call.form()).into_iter();
-    errors.map(|error| KvPair { error: Some(error), ..KvPair::default() }).collect()
-}
-
-impl Handle<BatchGetRequest> for Store {
-    type Response = BatchGetResponse;
-
-    async fn handle(&self, request: BatchGetRequest) -> Result<BatchGetResponse, Refusal> {
-        let point = read_point(request.context.as_ref(), request.version);
-        let call = self.call(request.context, Api::Txn);
-        let read = Read::BatchGet { keys: call.keys(&request.keys)?, point };
-        let pairs = match run(&call, read).await? {
-            Response::Values(values) => {
-                let found = request.keys.into_iter().zip(values);
-                let pair = |(key, value): (Bytes, Option<Bytes>)| {
-                    Some(KvPair { key, value: value?, error: None })
-                };
-                found.filter_map(pair).collect()
-            }
-            Response::Failed(errors) => locked(errors, &call),
-            other => return Err(unexpected(other)),
-        };
-        Ok(BatchGetResponse { pairs, ..BatchGetResponse::default() })
-    }
-}
-
-impl Handle<ScanRequest> for Store {
-    type Response = ScanResponse;
-
-    async fn handle(&self, request: ScanRequest) -> Result<ScanResponse, Refusal> {
-        let point = read_point(request.context.as_ref(), request.version);
-        let call = self.call(request.context, Api::Txn);
-        let (reverse, keys_only) = (request.reverse, request.key_only);
-        // A scan in descending order begins below its start.
-        let (start, end) = match reverse {
-            true => (&request.end_key, &request.start_key),
-            false => (&request.start_key, &request.end_key),
-        };
-        let (mut start, mut end) = call.range(start, end);
-        let mut found = Vec::new();
-        while found.len() < request.limit as usize {
-            let limit = request.limit - found.len() as u32;
-            let scan = |start, end| {
-                let point = point.clone();
-                let read = Read::Scan { start, end, limit, reverse, keys_only, point };
-                Op::from(Chunk::from(vec![read.into()]))
-            };
-            let (response, bounds) = call.run_within(start, end, scan).await?;
-            (start, end) = bounds;
-            let next = match of_txn(response)? {
-                Response::Pairs { pairs, next } => {
-                    let pair = |(key, value)| KvPair { key: call.encode(&key), value, error: None };
-                    found.extend(pairs.into_iter().map(pair));
-                    next
-                }
-                Response::Failed(errors) => {
-                    found.extend(locked(errors, &call));
-                    break;
-                }
-                other => return Err(unexpected(other)),
-            };
-            match next {
-                None => break,
-                Some(next) if reverse => end = Some(next),
-                Some(next) => start = next,
-            }
-        }
-        Ok(ScanResponse { pairs: found, ..ScanResponse::default() })
     }
 }
 
@@ -483,7 +381,7 @@ impl Handle<ScanLockRequest> for Store {
     async fn handle(&self, request: ScanLockRequest) -> Result<ScanLockResponse, Refusal> {
         let call = self.call(request.context, Api::Txn);
         let limit = if request.limit == 0 { u32::MAX } else { request.limit };
-        let (mut start, mut end) = call.range(&request.start_key, &request.end_key);
+        let (mut start, mut end) = call.range(&request.start_key, &request.end_key)?;
         let mut response = ScanLockResponse::default();
         while response.locks.len() < limit as usize {
             let scan = |start, end| {
