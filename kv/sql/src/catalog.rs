@@ -7,6 +7,8 @@
 //!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
 //! ```
+//!
+//! `tinykv restore` knows these keys too, and the fields of a table that name it and its keys.
 
 mod table;
 mod user;
@@ -22,10 +24,13 @@ use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
 pub(crate) use table::{Check, Column, Index, IndexState, Limits, Table};
-pub(crate) use user::{Level, Password, Privilege, User};
+pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
 pub(crate) const OBJECT_PREFIX: &str = "m_object/";
+
+/// The user that a new cluster has.
+pub(crate) const ROOT: &str = "root";
 
 /// The database whose tables describe the others.
 pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
@@ -59,6 +64,8 @@ pub(crate) struct View {
     pub(crate) query: String,
     /// The user with whose privileges the query runs.
     pub(crate) definer: String,
+    #[serde(default)]
+    pub(crate) definer_id: u64,
     /// The database of the tables that the query names without one.
     pub(crate) default_database: Option<String>,
     /// The collation of its literals.
@@ -132,8 +139,14 @@ impl Catalog {
             .ok_or_else(|| error!(UnknownDatabase, "Unknown database '{name}'"))
     }
 
-    pub(crate) fn user(&self, name: &str) -> Result<&User> {
-        self.users.get(name).ok_or_else(|| error!(UserOperation, "User '{name}' does not exist"))
+    pub(crate) fn user(&self, account: &AccountName) -> Result<&User> {
+        let user = self.users.get(&account.name).filter(|it| it.is_local == account.is_local);
+        user.ok_or_else(|| error!(UserOperation, "User {account} does not exist"))
+    }
+
+    /// Returns the account of a session or a view, unless it was dropped. Another of its name is not the same.
+    pub(crate) fn same_user(&self, name: &str, id: u64) -> Option<&User> {
+        self.users.get(name).filter(|it| it.id == id)
     }
 
     /// Whether a table or a view has the name.

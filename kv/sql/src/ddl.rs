@@ -269,6 +269,7 @@ impl Ddl<'_> {
             columns,
             query: query.to_owned(),
             definer: user.name.clone(),
+            definer_id: user.id,
             default_database,
             collation: self.environment.collation,
             sources: None,

@@ -4,11 +4,13 @@ mod metrics;
 mod process;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use client::Cluster;
 use tokio::runtime::Handle;
 
+use crate::catalog::{Password, ROOT, User};
 use crate::ddl::{Editor, cleanup};
 use crate::error::Result;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
@@ -49,6 +51,7 @@ pub struct Instance {
     pub(crate) started: Instant,
     /// Raised when the server begins to stop.
     pub(crate) stopping: Interrupt,
+    is_protected: AtomicBool,
 }
 
 impl Instance {
@@ -70,9 +73,34 @@ impl Instance {
             metrics: Metrics::new(),
             started: Instant::now(),
             stopping: Interrupt::default(),
+            is_protected: AtomicBool::new(true),
         };
         instance.editor(Duration::from_secs(10), &instance.stopping).bootstrap(root_password)?;
+        let catalog = instance.store.current_catalog()?;
+        let stored = catalog.users.get(ROOT).map(|root| &root.password);
+        if !root_password.is_empty() && stored != Some(&Password::new(root_password)) {
+            log::warn!(
+                "TINYSQL_ROOT_PASSWORD is ignored, since it counts only when a cluster's first SQL server \
+                starts: set the password with ALTER USER root IDENTIFIED BY '...'"
+            );
+        }
+        if stored == Some(&None) {
+            log::warn!(
+                "root has no password: everybody on this machine can log in, and without protected mode \
+                everybody who reaches it. Set one with ALTER USER root IDENTIFIED BY '...'"
+            );
+        }
         Ok(Arc::new(instance))
+    }
+
+    /// Sets whether `root` is accepted only from the loopback interface while it has no password. That is the default.
+    pub fn set_protected_mode(&self, is_on: bool) {
+        self.is_protected.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Whether protected mode keeps a user from logging in from other machines.
+    pub(crate) fn is_kept_local(&self, user: &User) -> bool {
+        user.is_open_root() && self.is_protected.load(Ordering::Relaxed)
     }
 
     /// Deletes the keys of dropped tables and indexes, and clears the schema changes of dead servers.

@@ -56,6 +56,9 @@ struct Flags {
     /// Clients need a certificate from those authorities
     #[arg(long, requires_all = ["tls_ca", "tls_cert"])]
     tls_auth_clients: bool,
+    /// While root has no password, accept it only from the loopback interface
+    #[arg(long, value_name = "YES", default_value = "true", action = clap::ArgAction::Set, value_parser = clap::builder::BoolishValueParser::new(), hide_possible_values = true)]
+    protected_mode: bool,
     /// The user as which this server logs in to the cluster
     #[arg(long, value_name = "NAME", default_value = proto::DEFAULT_USER)]
     cluster_user: String,
@@ -157,6 +160,7 @@ async fn run(flags: &Flags) -> Result<()> {
         instance = wait_for_cluster(flags, flags.client(tls.clone())) => instance?,
         () = &mut stop => return Ok(()),
     };
+    instance.set_protected_mode(flags.protected_mode);
     let status_address = status.as_ref().map(TcpListener::local_addr).transpose()?;
     let ready = format!(
         "ready mysql={} status={}",

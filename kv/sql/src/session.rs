@@ -12,7 +12,7 @@ mod show;
 mod transaction;
 
 use std::collections::BTreeMap;
-use std::net::TcpStream;
+use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -35,8 +35,11 @@ pub(crate) use variables::VERSION;
 pub struct Session {
     pub(crate) instance: Arc<Instance>,
     pub(crate) process: Arc<Process>,
+    /// The client's address; `None` within this process.
+    peer: Option<IpAddr>,
     /// Empty before the login.
     user: String,
+    user_id: u64,
     database: Option<String>,
     pub(crate) variables: Variables,
     txn: Option<Txn>,
@@ -70,8 +73,10 @@ impl Session {
         instance.metrics.connections.inc();
         Ok(Session {
             instance: instance.clone(),
+            peer: process.peer.map(|it| it.ip()),
             process,
             user: String::new(),
+            user_id: 0,
             database: None,
             variables: Variables::default(),
             txn: None,
@@ -86,26 +91,52 @@ impl Session {
         })
     }
 
+    /// Names the machine of the client, for a transport other than the socket of [`Session::open`]. It decides which
+    /// accounts may log in.
+    pub fn set_peer(&mut self, peer: IpAddr) {
+        self.peer = Some(peer);
+    }
+
     /// Starts over as a user, who has answered `nonce` with `response`. That is empty for an empty password.
     ///
     /// # Errors
     /// Access is denied, or the cluster cannot be reached.
     pub fn log_in(&mut self, name: &str, nonce: &[u8], response: &[u8]) -> Result<()> {
+        self.log_in_to(name, nonce, response, None)
+    }
+
+    /// Logs in, and selects a database. If either fails, the session keeps its user.
+    pub(crate) fn log_in_to(
+        &mut self,
+        name: &str,
+        nonce: &[u8],
+        response: &[u8],
+        database: Option<&str>,
+    ) -> Result<()> {
         let catalog = self.instance.store.current_catalog()?;
-        let is_local = self.process.peer.is_none_or(|it| it.ip().to_canonical().is_loopback());
-        if !catalog
+        let is_local = self.peer.is_none_or(|it| it.to_canonical().is_loopback());
+        let user = catalog
             .users
             .get(name)
-            .is_some_and(|it| it.accepts(nonce, response) && (is_local || !it.is_local))
-        {
+            .filter(|it| it.accepts(nonce, response) && (is_local || !it.is_local));
+        let Some(user) = user else {
             let used = if response.is_empty() { "NO" } else { "YES" };
             bail!(
                 AccessDenied,
                 "Access denied for user '{name:.64}'@'{}' (using password: {used})",
                 self.host()
             );
+        };
+        if !is_local && self.instance.is_kept_local(user) {
+            bail!(
+                AccessDenied,
+                "Access denied: in protected mode, '{name}' may log in only from the server's machine until it has \
+                 a password. Set one there with ALTER USER, or start the server with --protected-mode no"
+            );
         }
-        (self.user, self.database) = (name.to_owned(), None);
+        database.map_or(Ok(()), |it| check_database(&catalog, user, it))?;
+        (self.user, self.user_id, self.database) =
+            (name.to_owned(), user.id, database.map(str::to_owned));
         self.reset();
         Ok(())
     }
@@ -187,9 +218,10 @@ impl Session {
     pub(crate) fn kill(&self, id: i128, is_query_only: bool) -> Result<()> {
         let process = self.instance.processes.all().into_iter().find(|it| i128::from(it.id) == id);
         let process = process.ok_or_else(|| error!(UnknownThread, "Unknown thread id: {id}"))?;
+        let catalog = self.instance.store.current_catalog()?;
+        let account = self.account(&catalog)?;
         if process.activity.lock().user != self.user {
-            self.account(&*self.instance.store.current_catalog()?)?
-                .require(Privilege::Super, &Level::Global)?;
+            account.require(Privilege::Super, &Level::Global)?;
         }
         if is_query_only {
             process.interrupt.raise(false)
@@ -316,23 +348,19 @@ impl Session {
     }
 
     fn account<'a>(&self, catalog: &'a Catalog) -> Result<&'a User> {
-        catalog.users.get(&self.user).ok_or_else(|| {
+        catalog.same_user(&self.user, self.user_id).ok_or_else(|| {
             error!(AccessDenied, "Access denied: the user '{}' does not exist", self.user)
         })
     }
 
     /// Fails unless a database exists, and the user may know that.
     fn check_database(&self, name: &str) -> Result<()> {
-        if name.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
-            return Ok(());
-        }
         let catalog = self.instance.store.current_catalog()?;
-        self.account(&catalog)?.require_any(&Level::Database(name.to_owned()))?;
-        catalog.database(name).map(drop)
+        check_database(&catalog, self.account(&catalog)?, name)
     }
 
     fn host(&self) -> String {
-        self.process.peer.map_or_else(|| "localhost".to_owned(), |it| it.ip().to_string())
+        self.peer.map_or_else(|| "localhost".to_owned(), |it| it.to_string())
     }
 
     /// Updates the entry in the process list.
@@ -345,6 +373,14 @@ impl Session {
             is_in_transaction: self.is_in_transaction(),
         };
     }
+}
+
+fn check_database(catalog: &Catalog, user: &User, name: &str) -> Result<()> {
+    if name.eq_ignore_ascii_case(INFORMATION_SCHEMA) {
+        return Ok(());
+    }
+    user.require_any(&Level::Database(name.to_owned()))?;
+    catalog.database(name).map(drop)
 }
 
 impl Drop for Session {

@@ -1,6 +1,7 @@
 //! Users with their passwords and privileges: [`User`].
 
 use std::collections::BTreeSet;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use sha1::Sha1;
@@ -9,9 +10,12 @@ use sha2::{Digest, Sha256};
 use super::Name;
 use crate::error::{Result, bail};
 
-/// An account. Its name alone identifies it.
+/// An account. There is at most one of a name, whatever its host.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct User {
+    /// Tells it from earlier and later accounts of its name; 0 for `root` and those of version 0.1.0.
+    #[serde(default)]
+    pub(crate) id: u64,
     pub(crate) name: String,
     /// Whether it may connect from loopback addresses only.
     pub(crate) is_local: bool,
@@ -19,8 +23,21 @@ pub(crate) struct User {
     pub(crate) grants: BTreeSet<(Level, Privilege)>,
 }
 
+/// An account as a statement names it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AccountName {
+    pub(crate) name: String,
+    pub(crate) is_local: bool,
+}
+
+impl fmt::Display for AccountName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "'{}'@'{}'", self.name, if self.is_local { "localhost" } else { "%" })
+    }
+}
+
 /// The double hashes with which `mysql_native_password` and `caching_sha2_password` check a login.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Password {
     sha1: Vec<u8>,
     sha256: Vec<u8>,
@@ -98,6 +115,15 @@ impl User {
             }
             _ => false,
         }
+    }
+
+    /// Whether it is the account that protected mode keeps to this machine: `root` without a password.
+    pub(crate) fn is_open_root(&self) -> bool {
+        self.name == super::ROOT && self.password.is_none()
+    }
+
+    pub(crate) fn account_name(&self) -> AccountName {
+        AccountName { name: self.name.clone(), is_local: self.is_local }
     }
 
     pub(crate) fn host(&self) -> &'static str {

@@ -2,28 +2,40 @@
 
 use super::Ddl;
 use super::draft::check_name;
-use crate::catalog::{Level, Name, Object, Privilege, User};
-use crate::error::{Result, bail};
-use crate::syntax::ast::Account;
+use crate::catalog::{AccountName, Level, Object, Privilege, User};
+use crate::error::{Error, Result, bail};
+use crate::syntax::ast::{Account, Granted};
 
 impl Ddl<'_> {
     pub(crate) fn manage(&mut self, account: &Account) -> Result<()> {
-        let own = &self.environment.user.name;
+        let own = &self.environment.user.account_name();
         if !matches!(account, Account::SetPassword(name, _) if name.as_ref().is_none_or(|it| it == own))
         {
             self.environment.user.require(Privilege::Super, &Level::Global)?;
         }
         match account {
-            Account::Create { name, is_local, password, is_optional } => {
+            Account::Create { name, password, is_optional } => {
                 self.change(*is_optional, |catalog, edit| {
-                    check_name(name)?;
-                    if catalog.users.contains_key(name) {
-                        bail!(UserOperation, "User '{name}' already exists");
+                    check_name(&name.name)?;
+                    match catalog.users.get(&name.name).map(User::account_name) {
+                        Some(other) if other == *name => {
+                            bail!(UserOperation, "User {name} already exists")
+                        }
+                        Some(other) => {
+                            return Err(Error::unsupported(&format!(
+                                "two accounts of one name; {other} exists"
+                            )));
+                        }
+                        None => {}
                     }
+                    let (AccountName { name, is_local }, password) =
+                        (name.clone(), password.clone());
+                    let id = edit.new_id();
                     edit.add(&Object::User(User {
-                        name: name.clone(),
-                        is_local: *is_local,
-                        password: password.clone(),
+                        id,
+                        name,
+                        is_local,
+                        password,
                         ..User::default()
                     }))
                 })
@@ -41,11 +53,7 @@ impl Ddl<'_> {
                     user.password.clone_from(password)
                 }),
             Account::Grant { privileges, on, user, is_revoke } => {
-                let level = match on.resolve(self.environment.database)? {
-                    Name { database, table } if table == "*" && database == "*" => Level::Global,
-                    Name { database, table } if table == "*" => Level::Database(database),
-                    name => Level::Table(name),
-                };
+                let level = self.level(on)?;
                 if *is_revoke
                     && !self
                         .environment
@@ -55,7 +63,7 @@ impl Ddl<'_> {
                         .iter()
                         .any(|(on, _)| *on == level)
                 {
-                    bail!(UserOperation, "There is no such grant defined for user '{user}'");
+                    bail!(UserOperation, "There is no such grant defined for user {user}");
                 }
                 self.update_user(user, |user| match is_revoke {
                     true => user
@@ -67,7 +75,17 @@ impl Ddl<'_> {
         }
     }
 
-    fn update_user(&mut self, name: &str, update: impl Fn(&mut User)) -> Result<()> {
+    fn level(&self, on: &Granted) -> Result<Level> {
+        Ok(match (on, self.environment.database) {
+            (Granted::All, _) => Level::Global,
+            (Granted::Database(Some(name)), _) => Level::Database(name.clone()),
+            (Granted::Database(None), Some(name)) => Level::Database(name.to_owned()),
+            (Granted::Database(None), None) => bail!(NoDatabase, "No database selected"),
+            (Granted::Table(name), current) => Level::Table(name.resolve(current)?),
+        })
+    }
+
+    fn update_user(&mut self, name: &AccountName, update: impl Fn(&mut User)) -> Result<()> {
         self.change(false, |catalog, edit| {
             let mut user = catalog.user(name)?.clone();
             update(&mut user);

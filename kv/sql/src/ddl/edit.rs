@@ -32,7 +32,8 @@ impl Editor<'_> {
             let (grants, password) =
                 (Privilege::ALL.map(|it| (Level::Global, it)).into(), Password::new(root_password));
             edit.add(&Object::User(User {
-                name: "root".to_owned(),
+                id: 0,
+                name: catalog::ROOT.to_owned(),
                 is_local: false,
                 password,
                 grants,

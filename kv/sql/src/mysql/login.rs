@@ -38,7 +38,7 @@ pub(super) fn authenticate(
     credentials: Credentials,
     nonce: Option<[u8; 20]>,
 ) -> Result<()> {
-    let Credentials { user, mut response, database, plugin } = credentials;
+    let Credentials { user, mut response, database, plugin, collation } = credentials;
     let (method, is_answered) = match plugin.as_str() {
         CACHING_SHA2_PASSWORD => (CACHING_SHA2_PASSWORD, response.len() == 32),
         other => (NATIVE_PASSWORD, other.is_empty() || other == NATIVE_PASSWORD),
@@ -49,17 +49,22 @@ pub(super) fn authenticate(
         packets.send(&response::auth_switch(method, &nonce))?;
         response = packets.receive(LOGIN_BYTES_MAX)?;
     }
-    match session.log_in(&user, &nonce, &response) {
+    // A refusal must come before the user changes, and the login resets the collation.
+    session.set_client_collation(collation)?;
+    let database = Some(database.as_str()).filter(|it| !it.is_empty());
+    match session.log_in_to(&user, &nonce, &response, database) {
         // After a switch, some clients hash the zero that ends the nonce, too.
         Err(error) if error.kind == Kind::AccessDenied && answered.is_none() => {
-            session.log_in(&user, &[&nonce[..], &[0]].concat(), &response)?
+            let nonce = [&nonce[..], &[0]].concat();
+            let again = session.log_in_to(&user, &nonce, &response, database);
+            again.map_err(|it| if it.kind == Kind::AccessDenied { error } else { it })?;
         }
         result => result?,
     }
     if response.len() == 32 {
         packets.send(response::FAST_AUTH_SUCCESS)?;
     }
-    if database.is_empty() { Ok(()) } else { session.use_database(&database) }
+    session.set_client_collation(collation)
 }
 
 fn new_nonce() -> [u8; 20] {

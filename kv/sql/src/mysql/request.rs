@@ -16,6 +16,8 @@ pub(super) struct Credentials {
     /// Empty if there is none.
     pub(super) database: String,
     pub(super) plugin: String,
+    /// The id of the collation of the connection; 0 if the client names none.
+    pub(super) collation: u16,
 }
 
 pub(super) enum Command<'a> {
@@ -46,7 +48,7 @@ pub(super) fn capabilities(payload: &[u8]) -> Result<u32> {
 /// Decodes the answer to the greeting.
 pub(super) fn credentials(payload: &[u8]) -> Result<Credentials> {
     let (mut reader, capabilities) = (Reader(payload), capabilities(payload)?);
-    reader.bytes(32)?;
+    let collation = reader.bytes(32)?[8].into();
     let (user, response) = (reader.terminated(), reader.string()?.to_vec());
     let mut optional =
         |flag: u32| if capabilities & flag == 0 { String::new() } else { reader.terminated() };
@@ -55,6 +57,7 @@ pub(super) fn credentials(payload: &[u8]) -> Result<Credentials> {
         response,
         database: optional(capability::CONNECT_WITH_DB),
         plugin: optional(capability::PLUGIN_AUTH),
+        collation,
     })
 }
 
@@ -71,8 +74,9 @@ pub(super) fn command(payload: &[u8]) -> Result<Command<'_>> {
         0x11 => {
             let (user, response, database) =
                 (reader.terminated(), reader.string()?.to_vec(), reader.terminated());
-            let plugin = reader.int(2).map(|_charset| reader.terminated()).unwrap_or_default();
-            Command::ChangeUser(Credentials { user, response, database, plugin })
+            let (collation, plugin) =
+                reader.int(2).map(|id| (id as u16, reader.terminated())).unwrap_or_default();
+            Command::ChangeUser(Credentials { user, response, database, plugin, collation })
         }
         0x16 => Command::Prepare(reader.0),
         0x17 => {

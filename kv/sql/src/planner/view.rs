@@ -11,7 +11,7 @@ use std::rc::Rc;
 use super::source::Rows;
 use super::{Environment, Planner};
 use crate::catalog::{Name, View, quote_name};
-use crate::error::{Error, Kind, Result, error};
+use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::Field;
 use crate::syntax;
 
@@ -110,8 +110,16 @@ impl<'a> Planner<'a> {
 impl<'a> Environment<'a> {
     /// Returns the environment of a view's query.
     fn within(self, view: &'a View) -> Result<Environment<'a>> {
+        let Some(user) = self.catalog.same_user(&view.definer, view.definer_id) else {
+            bail!(
+                UserOperation,
+                "The definer '{}' of view '{}' was dropped; create the view again",
+                view.definer,
+                view.name
+            );
+        };
         Ok(Environment {
-            user: self.catalog.user(&view.definer)?,
+            user,
             database: view.default_database.as_deref(),
             collation: view.collation,
             ..self

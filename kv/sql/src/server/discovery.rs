@@ -14,6 +14,8 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// A cluster that is known by its schedulers. A server outlives the stores that it has found at its start.
 pub struct Discovery {
     scheduler: Client,
+    /// The id of the cluster, whose catalog and counters the server has cached.
+    cluster: u64,
     options: client::Options,
     /// The addresses of the stores, and a client of them.
     stores: RwLock<(String, Client)>,
@@ -34,15 +36,20 @@ impl Discovery {
             return Ok(None);
         }
         let client = Client::connect(&addresses, options.clone()).await?;
-        let discovery =
-            Arc::new(Discovery { scheduler, options, stores: RwLock::new((addresses, client)) });
+        let cluster = cluster_of(&scheduler).await?;
+        let discovery = Arc::new(Discovery {
+            scheduler,
+            cluster,
+            options,
+            stores: RwLock::new((addresses, client)),
+        });
         tokio::spawn(follow(Arc::downgrade(&discovery)));
         Ok(Some(discovery))
     }
 
     async fn refresh(&self) -> Result<()> {
         let addresses = store_addresses(&self.scheduler).await?;
-        if addresses != self.stores.read().0 {
+        if addresses != self.stores.read().0 && cluster_of(&self.scheduler).await? == self.cluster {
             let client = Client::connect(&addresses, self.options.clone()).await?;
             log::info!("the stores have changed"; "addresses" => &addresses);
             *self.stores.write() = (addresses, client);
@@ -63,6 +70,13 @@ impl Cluster for Discovery {
 
     fn spawn(&self, task: Pending<'static, ()>) {
         self.scheduler.spawn(task);
+    }
+}
+
+async fn cluster_of(scheduler: &Client) -> Result<u64> {
+    match scheduler.scheduler(proto::scheduler::Request::Status).await? {
+        proto::scheduler::Response::Status(status) => Ok(status.cluster),
+        _ => Err(client::Error::Invalid("the server is no scheduler".to_owned())),
     }
 }
 

@@ -53,7 +53,9 @@ pub(super) fn grants(user: &User) -> Vec<String> {
     let lines = grants.chunk_by(|a, b| a.0 == b.0).map(|same| {
         let level = match &same[0].0 {
             Level::Global => "*.*".to_owned(),
-            Level::Database(name) => format!("{}.*", quote_name(name)),
+            Level::Database(name) => {
+                format!("{}.*", quote_name(&name.replace('\\', "\\\\").replace('%', "\\%")))
+            }
             Level::Table(name) => {
                 format!("{}.{}", quote_name(&name.database), quote_name(&name.table))
             }

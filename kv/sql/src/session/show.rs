@@ -65,13 +65,14 @@ impl Session {
                 one_row(&["Database", "Create Database"], &[name, &text])
             }
             Show::Grants(name) => {
-                let (catalog, name) = (catalog()?, name.as_ref().unwrap_or(&self.user));
-                if *name != self.user {
-                    self.account(&catalog)?.require(Privilege::Super, &Level::Global)?;
+                let catalog = catalog()?;
+                let mut user = self.account(&catalog)?;
+                if let Some(other) = name.as_ref().filter(|it| **it != user.account_name()) {
+                    user.require(Privilege::Super, &Level::Global)?;
+                    user = catalog.user(other)?;
                 }
-                let user = catalog.user(name)?;
                 let rows = describe::grants(user).into_iter().map(|it| vec![it.into()]).collect();
-                Rows::new(&[&format!("Grants for {name}@{}", user.host())], rows)
+                Rows::new(&[&format!("Grants for {}@{}", user.name, user.host())], rows)
             }
             Show::Warnings => {
                 let warnings = self.warnings.iter().map(|it| ("Warning", it));

@@ -19,7 +19,10 @@ use crate::error::{Error, Kind, Result, error};
 /// Maximum number of values that are reserved at once.
 const BATCH_MAX: i128 = 4000;
 
-/// The batches of this server, by counter.
+/// The counter for the handles of all tables without a primary key.
+const HANDLE_COUNTER: u64 = 0;
+
+/// The batches of this server, by counter; those of handles by the inverted id of their table.
 pub(super) type Batches = Mutex<HashMap<u64, Arc<Mutex<Batch>>>>;
 
 /// Values that no other server generates: from `start` to before `end`.
@@ -36,7 +39,22 @@ pub(super) struct Batch {
 impl Txn {
     /// Takes `count` consecutive values for a column of a type, and returns the first one.
     pub(crate) fn allocate(&self, counter: u64, ty: &Type, count: usize) -> Result<i128> {
-        let (batch, count) = (self.batch(counter), count as i128);
+        self.allocate_from(&self.batch(counter), counter, ty, count as i128)
+    }
+
+    /// Takes a handle for a row of a table without a primary key. Each table has a batch of its own: a restored one
+    /// comes with handles that may lie in the batches that were reserved before.
+    pub(crate) fn allocate_handle(&self, table: u64) -> Result<i128> {
+        self.allocate_from(&self.batch(!table), HANDLE_COUNTER, &Type::INT, 1)
+    }
+
+    fn allocate_from(
+        &self,
+        batch: &Mutex<Batch>,
+        counter: u64,
+        ty: &Type,
+        count: i128,
+    ) -> Result<i128> {
         let mut batch = batch.lock();
         batch.next = batch.next.max(1);
         if batch.next + count > batch.end {

@@ -6,15 +6,12 @@ use super::buffer::Entry;
 use super::txn::Txn;
 use crate::catalog::{Index, IndexState, Table};
 use crate::codec::key;
-use crate::datum::{Type, Value};
+use crate::datum::Value;
 use crate::error::{Error, Result, bail, error};
 
 /// Maximum sizes of an encoded row and of a key, in bytes.
 const ROW_BYTES_MAX: usize = 6 << 20;
 const KEY_BYTES_MAX: usize = 8 << 10;
-
-/// The counter for the handles of all tables without a primary key.
-const HANDLE_COUNTER: u64 = 0;
 
 /// A row of a table.
 #[derive(Clone, Debug)]
@@ -80,7 +77,7 @@ impl Txn {
     /// Creates a row from values, deriving or generating its key.
     pub(crate) fn new_row(&self, table: &Table, values: Vec<Value>) -> Result<Row> {
         let generate = || -> Result<Bytes> {
-            let handle = Value::Int(self.allocate(HANDLE_COUNTER, &Type::INT, 1)?);
+            let handle = Value::Int(self.allocate_handle(table.id)?);
             Ok(key::row_key(table.id, &key::of([&handle])).into())
         };
         Ok(Row { key: table.row_key(&values).map_or_else(generate, Ok)?, values })

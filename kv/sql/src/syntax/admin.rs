@@ -1,9 +1,9 @@
 //! Grammar of `SET`, `SHOW` and account management.
 
-use super::ast::{Account, Expr, Setting, Show, Subject, TableName};
+use super::ast::{Account, Expr, Granted, Setting, Show, Subject, TableName};
 use super::charset::chosen;
 use super::parser::Parser;
-use crate::catalog::{Password, Privilege};
+use crate::catalog::{AccountName, Password, Privilege};
 use crate::datum::{Charset, Collation};
 use crate::error::{Error, Result};
 
@@ -117,14 +117,11 @@ impl Parser<'_> {
 
     pub(super) fn account(&mut self) -> Result<Option<Account>> {
         Ok(Some(if self.eat("CREATE USER") {
-            let (is_optional, (name, is_local)) = (self.eat("IF NOT EXISTS"), self.user()?);
+            let (is_optional, name) = (self.eat("IF NOT EXISTS"), self.user()?);
             let password = self.clause("IDENTIFIED", Self::password)?.flatten();
-            Account::Create { name, is_local, password, is_optional }
+            Account::Create { name, password, is_optional }
         } else if self.eat("DROP USER") {
-            Account::Drop {
-                is_optional: self.eat("IF EXISTS"),
-                names: self.list(|it| Ok(it.user()?.0))?,
-            }
+            Account::Drop { is_optional: self.eat("IF EXISTS"), names: self.list(Self::user)? }
         } else if self.eat("ALTER USER") {
             Account::SetPassword(self.other_user()?, self.after("IDENTIFIED", Self::password)?)
         } else if self.eat("SET PASSWORD") {
@@ -147,39 +144,56 @@ impl Parser<'_> {
                     .ok_or_else(|| parser.error())
             })?
         };
-        let part =
-            |parser: &mut Self| if parser.eat("*") { Ok("*".to_owned()) } else { parser.name() };
+        // `None` is the wildcard, which a quoted name never is.
+        let part = |parser: &mut Self| (!parser.eat("*")).then(|| parser.name()).transpose();
         let on = match (self.after("ON", part)?, self.clause(".", part)?) {
-            (database, Some(table)) => TableName { database: Some(database), table },
-            (table, None) => TableName { database: None, table },
+            (None, Some(None)) => Granted::All,
+            (None, None) => Granted::Database(None),
+            (Some(pattern), Some(None)) => Granted::Database(Some(database_of(&pattern)?)),
+            (Some(table), None) => Granted::Table(TableName { database: None, table }),
+            (database @ Some(_), Some(Some(table))) => {
+                Granted::Table(TableName { database, table })
+            }
+            (None, Some(Some(_))) => return Err(self.error()),
         };
-        let (user, _) = self.after(if is_revoke { "FROM" } else { "TO" }, Self::user)?;
-        let is_super =
-            privileges.contains(&Privilege::Super) && on.database.as_deref() == Some("*");
+        let user = self.after(if is_revoke { "FROM" } else { "TO" }, Self::user)?;
+        let is_super = privileges.contains(&Privilege::Super) && matches!(on, Granted::All);
         if self.eat("WITH GRANT OPTION") && !is_super {
             return Err(Error::unsupported("WITH GRANT OPTION; SUPER ON *.* permits granting"));
         }
         Ok(Account::Grant { privileges, on, user, is_revoke })
     }
 
-    /// Returns the name of an account, and whether it is limited to this machine.
-    fn user(&mut self) -> Result<(String, bool)> {
+    fn user(&mut self) -> Result<AccountName> {
         let name = self.word()?;
         match self.clause("@", Self::word)?.as_deref() {
-            None | Some("%") => Ok((name, false)),
-            Some("localhost" | "127.0.0.1" | "::1") => Ok((name, true)),
+            None | Some("%") => Ok(AccountName { name, is_local: false }),
+            Some("localhost" | "127.0.0.1" | "::1") => Ok(AccountName { name, is_local: true }),
             Some(_) => Err(Error::unsupported("hosts other than '%' and 'localhost'")),
         }
     }
 
     /// Returns the name of an account; `None` for the current one.
-    fn other_user(&mut self) -> Result<Option<String>> {
+    fn other_user(&mut self) -> Result<Option<AccountName>> {
         let is_current = self.eat_any(&["CURRENT_USER ( )", "CURRENT_USER", "USER ( )"]);
-        Ok(if is_current { None } else { Some(self.user()?.0) })
+        Ok(if is_current { None } else { Some(self.user()?) })
     }
 
     fn password(&mut self) -> Result<Option<Password>> {
         self.clause("WITH", Self::word)?;
         Ok(Password::new(&self.after("BY", Self::string)?))
     }
+}
+
+/// Returns the database that the pattern of a grant names. As with MySQL's `partial_revokes`, `_` stands for itself.
+fn database_of(pattern: &str) -> Result<String> {
+    let (mut name, mut letters) = (String::new(), pattern.chars());
+    while let Some(letter) = letters.next() {
+        name.push(match letter {
+            '\\' => letters.next().unwrap_or(letter),
+            '%' => return Err(Error::unsupported("wildcards in GRANT; name each database")),
+            _ => letter,
+        });
+    }
+    Ok(name)
 }

@@ -2,7 +2,7 @@
 
 mod query;
 
-use crate::catalog::{Check, Column, Name, Password, Privilege};
+use crate::catalog::{AccountName, Check, Column, Name, Password, Privilege};
 use crate::datum::Collation;
 use crate::error::{Result, bail};
 
@@ -183,24 +183,31 @@ pub(crate) enum Position {
 #[derive(Debug)]
 pub(crate) enum Account {
     Create {
-        name: String,
-        is_local: bool,
+        name: AccountName,
         password: Option<Password>,
         is_optional: bool,
     },
     Drop {
-        names: Vec<String>,
+        names: Vec<AccountName>,
         is_optional: bool,
     },
     /// Without a name, of the current user.
-    SetPassword(Option<String>, Option<Password>),
-    /// `on` may have `*` for both parts.
+    SetPassword(Option<AccountName>, Option<Password>),
     Grant {
         privileges: Vec<Privilege>,
-        on: TableName,
-        user: String,
+        on: Granted,
+        user: AccountName,
         is_revoke: bool,
     },
+}
+
+/// The objects of a `GRANT`.
+#[derive(Debug)]
+pub(crate) enum Granted {
+    All,
+    /// Without a name, the current database.
+    Database(Option<String>),
+    Table(TableName),
 }
 
 /// A statement that begins or ends a transaction, or a part of one.
@@ -228,7 +235,7 @@ pub(crate) enum Show {
     List { subject: Subject, is_full: bool, like: Option<String>, filter: Option<String> },
     CreateTable(TableName),
     CreateDatabase(String),
-    Grants(Option<String>),
+    Grants(Option<AccountName>),
     Warnings,
 }
 

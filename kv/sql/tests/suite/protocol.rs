@@ -154,6 +154,27 @@ fn only_the_right_password_for_this_nonce_is_accepted() {
 }
 
 #[test]
+fn root_without_a_password_logs_in_from_this_machine_only() {
+    let server = server();
+    let mut session = connect(&server);
+    session.set_peer([192, 0, 2, 1].into());
+    assert!(session.log_in("root", &[], &[]).unwrap_err().message.contains("protected mode"));
+    server.set_protected_mode(false);
+    session.log_in("root", &[], &[]).unwrap();
+}
+
+#[test]
+fn a_change_of_user_that_fails_changes_nothing() {
+    let server = server();
+    execute(&mut connect(&server), "CREATE USER app").unwrap();
+    // The second packet of the change answers the challenge.
+    let commands: [&[u8]; 3] = [b"\x11app\0\0test\0", b"", b"\x03CREATE TABLE by_root (a INT)"];
+    let errors: Vec<_> =
+        answers(&server, &conversation(&commands)).iter().map(|it| error_number(it)).collect();
+    assert_eq!(errors, [None, None, Some(1044), None]);
+}
+
+#[test]
 fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
     let (instance, (stop, stopped)) = (server(), tokio::sync::oneshot::channel::<()>());
     let listener = RUNTIME.block_on(tokio::net::TcpListener::bind("127.0.0.1:0")).unwrap();

@@ -1,6 +1,5 @@
 //! A cluster in memory for SQL sessions.
 
-#![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 #![allow(missing_docs, reason = "only tests use it")]
 
 pub mod cluster;
