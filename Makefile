@@ -201,6 +201,7 @@ test-sql-interop: target/interop-sql/node_modules/mysql2 ## run mysql, mysqldump
 	  { echo 'install the drivers: python3 -m pip install pymysql mysql-connector-python sqlalchemy'; exit 1; }
 	$(CARGO) build --bins --examples
 	NODE_PATH=target/interop-sql/node_modules $(SQL_PYTHON) kv/sql/tests/interop/clients.py $(ARGS)
+	$(SQL_PYTHON) kv/sql/tests/interop/test_restore.py
 
 target/interop-sql/node_modules/mysql2:
 	npm install --no-fund --no-audit --prefix target/interop-sql mysql2@3

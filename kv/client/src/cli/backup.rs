@@ -3,6 +3,7 @@
 mod recover;
 mod remote;
 mod restore;
+mod tables;
 mod verify;
 
 use std::num::NonZeroUsize;

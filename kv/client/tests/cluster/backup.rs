@@ -54,6 +54,31 @@ pub(crate) fn transactions_go_on_after_the_loss_of_the_scheduler() {
     assert_eq!(running.client("txn get alice"), "1");
 }
 
+pub(crate) fn a_restore_takes_a_prefix_and_mixes_no_sql_data() {
+    let programs = Programs::new();
+    let (running, path) = (programs.start(" --nodes 1"), backups(&programs));
+    let write = |value: u64| {
+        for command in ["set a:1", "set b:1", "txn put a:2", "txn put m_version"] {
+            running.client(&format!("{command} {value}"));
+        }
+    };
+    let read = || {
+        ["get a:1", "get b:1", "txn get a:2", "txn get m_version"]
+            .map(|it| running.client(it))
+            .join(" ")
+    };
+    write(5);
+    running.client(&format!("backup {path}"));
+    write(6);
+    assert!(running.client_fails(&format!("restore {path} --overwrite")).contains("--database"));
+    assert!(running.client_fails(&format!("restore {path} --prefix a:")).contains("--overwrite"));
+    assert_eq!(read(), "6 6 6 6");
+    running.client(&format!("restore {path} --prefix a: --overwrite"));
+    assert_eq!(read(), "5 6 5 6");
+    running.client(&format!("restore {path} --prefix= --overwrite"));
+    assert_eq!(read(), "5 5 5 6");
+}
+
 pub(crate) fn a_leaderless_backup_keeps_siblings() {
     let (old, new) = (Programs::new(), Programs::new());
     let (running, path) = (old.start(" --mode leaderless"), backups(&old));

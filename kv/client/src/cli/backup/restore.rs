@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use backup::{Consistency, Records, Space, Value};
+use backup::{Consistency, Key, Manifest, Records, Repository, Space, Value};
 use bytes::Bytes;
 use engine::Cf;
 use serde_json::json;
@@ -13,8 +13,9 @@ use tinykv_client::{Client, CommitProtocol, Error, Level, Pair, Seen, TxnOptions
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use super::tables::{self, Tables};
 use super::{Folder, now_ms, remote, with_progress};
-use crate::cli::output::Output;
+use crate::cli::output::{Output, complain};
 use crate::cli::{Global, block_on, table};
 
 /// Maximum bytes of a batch of several pairs.
@@ -33,21 +34,34 @@ const RETRY: Duration = Duration::from_millis(100);
 /// Writes a backup to an empty store or cluster, of any size and engine
 ///
 /// The backup is verified first. Keys expire when they would have, and those that already have are left
-/// out. Keep clients away until it is done.
+/// out. Keep clients away until it is done. A database or a table can be restored into a cluster that is in
+/// use: it appears whole, at one moment.
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
   tinykv restore --path backups
-  tinykv restore --path backups --number 3")]
+  tinykv restore --path backups --number 3
+  tinykv restore --path backups --prefix session:
+  tinykv restore --path backups --database shop --table orders --overwrite")]
 pub(crate) struct Restore {
     #[command(flatten)]
     folder: Folder,
     /// The backup [default: the newest]
     #[arg(long)]
     number: Option<u64>,
-    /// Accept a target that has keys, as after an interrupted restore; those not in the backup stay
+    /// Accept a target that has keys, as after an interrupted restore; those not in the backup stay. With
+    /// --database, replace tables of the same names
     #[arg(long)]
     overwrite: bool,
+    /// Only the keys that begin with this, and no SQL data
+    #[arg(long, conflicts_with = "database")]
+    prefix: Option<String>,
+    /// Only the tables and views of this SQL database
+    #[arg(long, value_name = "NAME")]
+    database: Option<String>,
+    /// Only this table of the database
+    #[arg(long, value_name = "NAME", requires = "database")]
+    table: Option<String>,
 }
 
 /// A write that may be repeated.
@@ -70,43 +84,121 @@ impl Restore {
     pub(in crate::cli) fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
         let (repository, number) = (self.folder.repository(), self.folder.choose(self.number)?);
         let manifest = repository.verify(number)?;
-        let (target, first) = remote::with_image(global, |image| {
-            Ok((image.consistency(), image.records().next().transpose()?))
+        let (restored, expired) = match &self.database {
+            Some(database) => {
+                ensure!(
+                    manifest.consistency == Consistency::Moment,
+                    "this backup is not of one moment, so its tables may not be whole: restore it into an empty \
+                     cluster, and run CHECK TABLE there"
+                );
+                let tables = Tables::find(
+                    repository.records(number)?,
+                    database,
+                    self.table.as_deref(),
+                    self.overwrite,
+                )?;
+                block_on(load_tables(global, tables, repository.records(number)?))?
+            }
+            None => {
+                self.check_target(global, &repository, &manifest)?;
+                block_on(self.load_keys(global, repository.records(number)?))?
+            }
+        };
+        let row = json!({ "number": number, "restored": restored, "expired": expired });
+        table::print(&mut out, &row, &["number", "restored", "expired"], false)?;
+        Ok(ExitCode::SUCCESS)
+    }
+
+    /// Leaves out the keys that are not asked for.
+    fn chosen<'a>(&'a self, records: Records<'a>) -> Records<'a> {
+        let Some(prefix) = &self.prefix else { return records };
+        let is_chosen =
+            |key: &Key| key.user_key().starts_with(prefix.as_bytes()) && !tables::is_sql(key);
+        Box::new(
+            records.filter(move |record| record.as_ref().map_or(true, |(key, _)| is_chosen(key))),
+        )
+    }
+
+    fn check_target(
+        &self,
+        global: &Global,
+        repository: &Repository,
+        manifest: &Manifest,
+    ) -> anyhow::Result<()> {
+        let may_mix = self.prefix.is_none() && manifest.totals.txn > 0;
+        let (target, has_keys, mixes) = remote::with_image(global, |image| {
+            let has_keys = self.chosen(image.records()).next().transpose()?.is_some();
+            let mixes = has_keys
+                && may_mix
+                && tables::would_mix(repository.records(manifest.number)?, image.records())?;
+            Ok((image.consistency(), has_keys, mixes))
         })?;
         ensure!(
             (target == Consistency::PerKey) == (manifest.consistency == Consistency::PerKey),
             "a backup of a leaderless cluster fits only a leaderless cluster, and no other backup does"
         );
         ensure!(
-            first.is_none() || self.overwrite,
+            !mixes,
+            "{} has other SQL data, and a mix of both would be corrupt. Nothing was written. Restore into an empty \
+             cluster, or restore parts: tables with --database, other keys with --prefix ''",
+            global.addr
+        );
+        ensure!(
+            !has_keys || self.overwrite,
             "{} has keys already: restore into an empty store or cluster, or pass --overwrite",
             global.addr
         );
-        let expired = block_on(async {
-            let client = global.connect().await?;
-            if manifest.totals.txn > 0 {
-                let needs =
-                    "the backup has keys of transactions, which need a cluster with a scheduler";
-                client.timestamp().await.context(needs)?;
-            }
-            let (bytes, tasks) = (Arc::new(Semaphore::new(FLIGHT_BYTES)), JoinSet::new());
-            let flight = Flight { client, timeout: global.options().timeout, bytes, tasks };
-            let loaded = flight.load(with_progress(repository.records(number)?)).await;
-            loaded.context("the restore is incomplete; repeat it with --overwrite")
-        })?;
-        let row = json!({ "number": number, "restored": manifest.totals.keys() - expired, "expired": expired });
-        table::print(&mut out, &row, &["number", "restored", "expired"], false)?;
-        Ok(ExitCode::SUCCESS)
+        if manifest.totals.txn > 0
+            && self
+                .chosen(repository.records(manifest.number)?)
+                .flatten()
+                .any(|(key, _)| key.space == Space::Txn)
+        {
+            let needs =
+                "the backup has keys of transactions, which need a cluster with a scheduler";
+            block_on(async { global.connect().await?.timestamp().await.context(needs) })?;
+        }
+        Ok(())
+    }
+
+    async fn load_keys(&self, global: &Global, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
+        let flight = Flight::new(global.connect().await?, global);
+        let loaded = flight.load(with_progress(self.chosen(records))).await;
+        loaded.context("the restore is incomplete; repeat it with --overwrite")
     }
 }
 
+async fn load_tables(
+    global: &Global,
+    mut tables: Tables,
+    records: Records<'_>,
+) -> anyhow::Result<(u64, u64)> {
+    let client = global.connect().await?;
+    tables.reserve(&client).await?;
+    let moved = records.filter_map(|record| {
+        record.map(|(key, value)| Some((tables.moved(&key)?, value))).transpose()
+    });
+    let loaded = Flight::new(client.clone(), global).load(with_progress(Box::new(moved))).await;
+    if loaded.is_err() && tables.abandon(&client).await.is_err() {
+        complain("the rows that were written take space, and belong to no table");
+    }
+    let counts = loaded.context("no table was changed; repeat the restore")?;
+    tables.publish(&client).await.map(|()| counts)
+}
+
 impl Flight {
-    /// Writes all records. Returns the number of those that had expired.
-    async fn load(mut self, records: Records<'_>) -> anyhow::Result<u64> {
+    fn new(client: Client, global: &Global) -> Flight {
+        let (bytes, tasks) = (Arc::new(Semaphore::new(FLIGHT_BYTES)), JoinSet::new());
+        Flight { client, timeout: global.options().timeout, bytes, tasks }
+    }
+
+    /// Writes all records. Returns the numbers of those that were written and of those that had expired.
+    async fn load(mut self, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
         let (mut space, mut batch, mut batch_bytes) = (Space::Default, Vec::new(), 0);
-        let mut expired = 0;
+        let (mut all, mut expired) = (0, 0);
         for record in records {
             let (key, value) = record?;
+            all += 1;
             match value {
                 Value::Plain(value) => {
                     let bytes = key.bytes.len() + value.len() + PAIR_BYTES;
@@ -132,7 +224,7 @@ impl Flight {
         while let Some(result) = self.tasks.join_next().await {
             result??;
         }
-        Ok(expired)
+        Ok((all - expired, expired))
     }
 
     /// Starts a write once its `bytes` fit the in-flight limit. Fails if an earlier write has failed.
