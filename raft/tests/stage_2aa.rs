@@ -233,7 +233,9 @@ fn timeouts_rarely_collide(candidates: bool) {
             .collect();
         let terms: Vec<Term> = nodes.iter().map(Node::term).collect();
         let mut timed_out = 0;
+        let mut ticks = 0..1000;
         while timed_out == 0 {
+            assert!(ticks.next().is_some(), "no node ever campaigns");
             nodes.iter_mut().for_each(Node::tick);
             timed_out =
                 nodes.iter().zip(&terms).filter(|(node, term)| node.term() > **term).count();
@@ -312,7 +314,9 @@ fn a_candidate_that_was_cut_off_follows_the_leader() {
     cluster.campaign(2);
     cluster.campaign(1);
     assert_eq!(cluster.roles(), [Leader, Follower, Follower]);
+    let mut rounds = 0..1000;
     while cluster.role(3) != Candidate {
+        assert!(rounds.next().is_some(), "node 3 never campaigns");
         cluster.ticks(3, 1);
     }
     cluster.recover();
@@ -331,7 +335,9 @@ fn a_disruptive_follower_deposes_the_leader() {
     cluster.campaign(1);
     assert_eq!((cluster.role(1), cluster.term(1)), (Leader, 3));
     cluster.isolate(3);
+    let mut rounds = 0..1000;
     while cluster.role(3) != Candidate {
+        assert!(rounds.next().is_some(), "node 3 never campaigns");
         cluster.ticks(3, 1);
     }
     assert_eq!(cluster.term(3), 4);

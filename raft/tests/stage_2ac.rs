@@ -17,7 +17,9 @@ fn work(member: &mut Member, ready: &Ready) -> Vec<Bytes> {
 /// Works until nothing is ready.
 fn finish(member: &mut Member) -> Vec<Bytes> {
     let mut applied = Vec::new();
+    let mut rounds = 0..1000;
     while member.node.has_ready() {
+        assert!(rounds.next().is_some(), "there is always something ready");
         let ready = member.node.ready();
         applied.extend(work(member, &ready));
     }

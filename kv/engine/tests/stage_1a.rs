@@ -452,6 +452,7 @@ fn reads_go_on_during_merges() {
     set(&engine, "key", "0");
     let (stop, reads) = (AtomicBool::new(false), AtomicBool::new(false));
     thread::scope(|scope| {
+        let _stop = testkit::SetOnDrop(&stop);
         let reader = scope.spawn(|| {
             let mut newest = 0;
             while !stop.load(Ordering::Acquire) {
@@ -470,6 +471,5 @@ fn reads_go_on_during_merges() {
                 engine.merge().unwrap();
             }
         }
-        stop.store(true, Ordering::Release);
     });
 }

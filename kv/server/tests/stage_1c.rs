@@ -255,6 +255,7 @@ fn readers_see_whole_values_during_writes_and_merges() {
     (0..KEYS as u64).for_each(|n| set(&mut writer, n));
     let is_over = AtomicBool::new(false);
     thread::scope(|scope| {
+        let _over = testkit::SetOnDrop(&is_over);
         for reader in 0..3 {
             let is_over = &is_over;
             scope.spawn(move || {
@@ -281,13 +282,13 @@ fn readers_see_whole_values_during_writes_and_merges() {
         };
         let merges = || http::metric(status, &format!("tinykv_engine_extra{{name=\"{name}\"}}"));
         let mut n = KEYS as u64;
-        while merges() < enough {
+        testkit::wait_until("the engine has merged often enough", || {
             for _ in 0..200 {
                 set(&mut writer, n);
                 n += 1;
             }
-        }
-        is_over.store(true, Ordering::SeqCst);
+            merges() >= enough
+        });
     });
 }
 

@@ -176,7 +176,9 @@ fn reads_do_not_go_back() {
         world.cut(&[3], &[1, 2]);
         let tag = world.request(1, get("k", Level::Quorum));
         let mut found = None;
+        let mut rounds = 0..100_000;
         while found.is_none() {
+            assert!(rounds.next().is_some(), "the read is never answered");
             world.pass(MILLI / 2);
             found = world.outcome(tag);
         }
@@ -283,7 +285,9 @@ fn a_power_loss_costs_no_acknowledged_write() {
             let value = n.to_string();
             let tag = world.request(1 + n % 3, put("k", &value, Level::Quorum));
             let mut outcome = None;
+            let mut rounds = 0..100_000;
             while outcome.is_none() {
+                assert!(rounds.next().is_some(), "the write is never answered");
                 world.pass(MILLI / 2);
                 outcome = world.outcome(tag);
             }
@@ -309,7 +313,9 @@ fn an_empty_replica_does_not_count() {
         world.network.heal();
         world.pass(5 * SECOND);
         world.lose_disk(3);
+        let mut rounds = 0..100_000;
         while world.store(3).state().ring.replicas.is_empty() {
+            assert!(rounds.next().is_some(), "store 3 never learns the ring");
             world.pass(MILLI);
         }
         let tags: Vec<u64> =

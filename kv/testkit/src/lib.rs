@@ -5,6 +5,7 @@
 //! `tests/support`.
 
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time after which a wait fails. Far more than any event needs on a busy machine.
@@ -82,6 +83,17 @@ impl<'a> Wait<'a> {
         assert!(self.began.elapsed() < self.limit, "waited {:?} for: {}", self.limit, self.what);
         std::thread::park_timeout(self.pause);
         self.pause = PAUSE_MAX.min(2 * self.pause);
+    }
+}
+
+/// Sets a flag when it is dropped, also by a panic. A scope whose threads run until a flag is set waits for them
+/// forever otherwise, and the failure of its test is never shown.
+#[derive(Debug)]
+pub struct SetOnDrop<'a>(pub &'a AtomicBool);
+
+impl Drop for SetOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::SeqCst);
     }
 }
 

@@ -178,7 +178,9 @@ fn a_segment_is_durable_before_the_next_one_is() {
     // Segments get no footers now, whose sync would hide a missing one.
     fs.inject(Fault::sticky(FsOp::Len, Failure::Io));
     let mut next = 2;
+    let mut rounds = 0..10_000;
     while wal.metrics().segments < 2 {
+        assert!(rounds.next().is_some(), "the log never begins a second segment");
         let mut batch = LogBatch::new();
         batch.append(GroupId(1), &entries(next..next + 4, 1)).unwrap();
         wal.write(batch, Durability::Deferred).unwrap();
@@ -271,7 +273,9 @@ fn purge_frees_what_nobody_needs_and_names_who_blocks_it() {
     append(&mut wal, 1, &entries(1..11, 1));
     append(&mut wal, 2, &entries(1..3, 1));
     let mut next = 1;
+    let mut rounds = 0..10_000;
     while wal.metrics().log_bytes <= 96 << 10 {
+        assert!(rounds.next().is_some(), "the log does not grow");
         append(&mut wal, 3, &entries(next..next + 5, 1));
         next += 5;
     }

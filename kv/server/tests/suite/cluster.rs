@@ -140,6 +140,7 @@ fn pipelines_keep_their_order_while_leaders_change() {
     let rest = others(cluster.leader(&[1]));
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let _done = testkit::SetOnDrop(&done);
         for id in &rest {
             let (mut client, done) = (cluster.client(*id), &done);
             scope.spawn(move || {
@@ -170,7 +171,6 @@ fn pipelines_keep_their_order_while_leaders_change() {
                 wait.pause();
             }
         }
-        done.store(true, Ordering::SeqCst);
     });
 }
 

@@ -92,7 +92,7 @@ fn a_store_ends_with_the_process_that_started_it() {
     assert_eq!(client.run("SET key 1"), "OK");
     parent.kill();
     assert_eq!(client.receive(), None);
-    wait_until("the listener is closed", || !TcpStream::connect(&address).is_ok());
+    wait_until("the listener is closed", || TcpStream::connect(&address).is_err());
 }
 
 #[test]

@@ -178,7 +178,9 @@ fn a_store_that_lost_its_disk_is_replaced_while_clients_write() {
 fn large_values_reach_all_stores() {
     const LEN: usize = 8 << 20;
     let flags = ["--request-timeout=60s", "--raft-election-ticks=40", "--raft-log-entries=2"];
-    let mut cluster = Cluster::start(3, &flags);
+    let mut cluster = Cluster::prepare(3, &flags, std::collections::BTreeMap::new());
+    cluster.has_large_entries = true;
+    (1..=3).for_each(|id| cluster.start_store(id));
     (1..=3).for_each(|id| cluster.wait_ready(id));
     let elections = |cluster: &Cluster| -> f64 {
         (1..=3).map(|id| cluster.metric(id, "tinykv_raft_elections_won_total")).sum()

@@ -1,6 +1,5 @@
 //! Scripted and seeded worlds, for the suites of the stages and of the simulator.
 
-#![expect(clippy::unwrap_used, reason = "a helper that fails fails its test")]
 #![allow(missing_docs, reason = "only tests use it")]
 
 pub mod cluster;

@@ -87,6 +87,12 @@ fn send<T: Serialize + DeserializeOwned + PartialEq + Debug>(message: &T) -> T {
     arrived
 }
 
+impl Default for Store {
+    fn default() -> Store {
+        Store::new()
+    }
+}
+
 impl Store {
     pub fn new() -> Store {
         Store { engine: Memory::new(), max_read_ts: Some(ts(0)) }

@@ -121,8 +121,12 @@ impl Client {
             }
             let failed = matches!(end, Kind::Fail { .. });
             self.recorder.end(self.process, call, end, op.is_read());
-            // Back off after a failure, to avoid a busy loop.
-            let pause = if failed { 100..300 } else { 1..6 };
+            // Back off after a failure, to avoid a busy loop. The short form shares the machine with other tests.
+            let pause = match (failed, super::env("MINUTES", 0)) {
+                (true, _) => 100..300,
+                (false, 0) => 1..30,
+                (false, _) => 1..6,
+            };
             sleep(Duration::from_millis(self.random.random_range(pause))).await;
         }
     }

@@ -16,6 +16,8 @@ use super::wall_clock::WallClock;
 pub(crate) struct Cluster {
     folder: tempfile::TempDir,
     is_of_schedulers: bool,
+    /// Whether the logs of the stores have files of the default size, which entries of several MiB need.
+    pub(crate) has_large_entries: bool,
     flags: Vec<String>,
     /// Flags of single stores, which win over those of all.
     own_flags: BTreeMap<u64, Vec<String>>,
@@ -60,6 +62,7 @@ impl Cluster {
         Cluster {
             folder: tempfile::tempdir().unwrap(),
             is_of_schedulers: false,
+            has_large_entries: false,
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
             own_flags: BTreeMap::new(),
             proxies,
@@ -168,6 +171,9 @@ impl Cluster {
             true => scheduler_command(&self.path(id), &flags),
             false => command(&self.path(id), &flags),
         };
+        if self.has_large_entries {
+            command.env_remove("TINYKV_WAL_SEGMENT_SIZE");
+        }
         if let Some(clock) = self.clocks.get(&id) {
             clock.give_to(&mut command);
         }

@@ -66,6 +66,8 @@ impl Timestamps {
 /// Asks again and again. A timestamp must be later than all that were answered before it was asked for.
 async fn call(client: Client, shared: Arc<Shared>) {
     loop {
+        // The servers need the cores.
+        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
         let (begun, before) = (Instant::now(), shared.latest.load(Ordering::SeqCst));
         // Without a leader there is none.
         let Ok(timestamp) = client.timestamp().await else { continue };
