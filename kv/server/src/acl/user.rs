@@ -114,6 +114,10 @@ impl User {
         Ok(self)
     }
 
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.is_enabled
+    }
+
     /// Returns its flags and the rules of its quota.
     pub(crate) fn flags(&self) -> Vec<String> {
         let state = if self.is_enabled { "on" } else { "off" };

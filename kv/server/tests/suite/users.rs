@@ -90,6 +90,22 @@ fn a_change_of_a_user_applies_to_open_connections_and_queued_commands() {
     assert_eq!(app.receive(), None);
 }
 
+#[tokio::test]
+async fn a_user_who_is_turned_off_loses_the_open_connections() {
+    let (server, _folder) = start();
+    let native = connect(&server, Some("app")).await.unwrap();
+    native.raw().put("app:1", "v").await.unwrap();
+    let mut root = login(&server, "root");
+    root.expect("ACL SETUSER app off", "OK");
+    let mut wait = testkit::Wait::new("the connection is closed");
+    while native.raw().get("app:1").await.is_ok() {
+        wait.pause();
+    }
+    // Who turns the own user off can still undo it.
+    root.expect("ACL SETUSER root off", "OK");
+    root.expect("ACL SETUSER root on", "OK");
+}
+
 #[test]
 fn saved_users_survive_a_restart_and_an_invalid_file_changes_nothing() {
     let (server, folder) = start();

@@ -26,6 +26,7 @@ pub(super) fn acl(session: &mut Session<'_>, command: &Command, out: &mut Writer
         b"load" => {
             users.load().map_err(Problem::of)?;
             disconnect(session, |user| user != DEFAULT_USER);
+            disconnect_if_off(session, DEFAULT_USER);
             out.ok();
         }
         b"log" => list_denials(session, command, out)?,
@@ -37,6 +38,7 @@ pub(super) fn acl(session: &mut Session<'_>, command: &Command, out: &mut Writer
             let invalid = Problem::Text("ERR Usernames can't contain spaces or null characters");
             let name = Users::parse_name(&command[2]).ok_or(invalid)?;
             users.set(name, &command.iter().skip(3).collect::<Vec<_>>()).map_err(Problem::of)?;
+            disconnect_if_off(session, name);
             out.ok();
         }
         b"users" => write_texts(&users.names(), out),
@@ -79,6 +81,19 @@ fn delete_users(
 fn disconnect(session: &mut Session<'_>, selects: impl Fn(&str) -> bool) {
     for connection in session.context.connections.list() {
         if selects(&connection.names.lock().user) {
+            session.close(&connection);
+        }
+    }
+}
+
+/// Closes the connections of a user who is off. That of this session stays, so that it can undo a mistake.
+fn disconnect_if_off(session: &mut Session<'_>, name: &str) {
+    if session.context.users.get(name).is_some_and(|user| user.is_enabled()) {
+        return;
+    }
+    for connection in session.context.connections.list() {
+        let is_own = std::ptr::eq(&*connection, &*session.connection);
+        if !is_own && connection.names.lock().user == name {
             session.close(&connection);
         }
     }
