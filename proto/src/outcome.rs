@@ -317,14 +317,12 @@ impl EngineFailure {
 /// may be requested again.
 #[must_use]
 pub fn each(outcome: Outcome, len: usize) -> Vec<Result<Response, RequestError>> {
-    match outcome {
-        Ok(responses) => {
-            let mut each: Vec<_> = responses.into_iter().map(Ok).collect();
-            let again = || Err(RequestError::Busy("too much is asked for at once".to_owned()));
-            each.resize_with(len.max(each.len()), again);
-            each
-        }
+    let mut each = match outcome {
+        Ok(responses) => responses.into_iter().map(Ok).collect(),
         Err(RequestError::Partial(each)) => each,
         Err(error) => vec![Err(error); len],
-    }
+    };
+    let again = || Err(RequestError::Busy("too much is asked for at once".to_owned()));
+    each.resize_with(len.max(each.len()), again);
+    each
 }

@@ -31,11 +31,13 @@ mod damage;
 mod directory;
 mod growth;
 mod jobs;
+mod locate;
 mod lock_queue;
 mod members;
 mod messages;
 mod outbox;
 mod output;
+mod pending_holds;
 pub(crate) mod raft_log;
 mod readiness;
 mod reads;
@@ -44,10 +46,13 @@ mod route;
 mod scheduling;
 mod split;
 mod stores;
+mod timestamps;
+mod watching;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use engine::{Engine, View};
 use mark::mark;
 use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
@@ -63,10 +68,13 @@ use self::growth::Growth;
 use self::jobs::{Job, JobState, JobWork, Jobs, Origin, Waiter};
 use self::lock_queue::LockQueue;
 use self::outbox::Question;
+use self::pending_holds::PendingHolds;
 use self::room::{MEASURE_TICKS, Reaction, Room};
 use self::route::Parked;
 use self::scheduling::Scheduling;
 use self::stores::Stores;
+use self::timestamps::Issued;
+use self::watching::Watching;
 use crate::pins::Pins;
 use crate::raw::codec::encode_sweep;
 use crate::raw::command::{Chunk, Command};
@@ -139,8 +147,8 @@ pub struct Raft<R> {
     waiters: BTreeMap<RegionId, Vec<Waiter>>,
     /// Jobs and readers that wait for a leader.
     parked: Parked,
-    /// Jobs whose region is unknown.
-    unlocated: Vec<u64>,
+    /// Jobs with a key whose region is unknown.
+    unlocated: Vec<(u64, Bytes)>,
     /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does
     /// not hear.
     relays: BTreeMap<RegionId, StoreId>,
@@ -153,6 +161,9 @@ pub struct Raft<R> {
     questions: BTreeMap<u64, Question>,
     commit_ts: CommitTimestamps,
     locks: LockQueue,
+    holds: PendingHolds,
+    watching: Watching,
+    issued: Issued,
     room: Room,
     growth: Growth,
     scheduling: Scheduling,
@@ -263,6 +274,9 @@ impl<R> Raft<R> {
             questions: BTreeMap::new(),
             commit_ts: CommitTimestamps::default(),
             locks: LockQueue::default(),
+            holds: PendingHolds::default(),
+            watching: Watching::default(),
+            issued: Issued::default(),
             pins: Pins::default(),
             paused_until: 0,
             view: None,
@@ -340,7 +354,7 @@ impl<R> Raft<R> {
             deadline: self.ticks + u64::from(deadline_ticks.max(1)),
             state: JobState::Waiting,
         });
-        self.queue.push_back(number);
+        self.queue_if_issued(number);
     }
 
     pub(crate) fn tick(&mut self) {
@@ -363,6 +377,7 @@ impl<R> Raft<R> {
         self.check_scheduler();
         self.send_locate();
         self.unpark_all();
+        self.unblock_watched();
     }
 
     /// Begins a measurement of the disk.
@@ -559,6 +574,7 @@ impl<R> Raft<R> {
             || !self.out.is_empty()
             || self.store.has_ready()
             || self.locks.is_due()
+            || self.issued.is_wanted() && self.scheduling.is_idle()
             || !self.waiting.is_empty() && self.is_reader_due()
     }
 
@@ -574,6 +590,7 @@ impl<R> Raft<R> {
         self.check_locks();
         self.unpark_won();
         self.route();
+        self.request_timestamp(false);
         let ready = self.store.ready();
         self.take(ready);
         self.view = None;

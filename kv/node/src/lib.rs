@@ -55,6 +55,7 @@ pub use raw::measure::{MeasureTask, Measured, RegionLimits};
 pub use raw::scan::Scan;
 pub use raw::sweep::{Due, SWEEP_KEYS_MAX, SweepTask};
 pub use raw::walk::{Cursor, Walk, end_of_prefix};
+pub use raw::watch::Watch;
 pub use read_task::{ReadDone, ReadResult, ReadTask};
 pub use ready::{EngineWrite, LogWrite, Notice, Ready, Report, RoomReport, Work};
 pub use request::{Op, Request};

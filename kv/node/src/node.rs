@@ -181,6 +181,14 @@ impl<R> Node<R> {
         }
     }
 
+    /// Has a store with a scheduler refuse requests with timestamps that the scheduler has not issued. Its driver must
+    /// then answer the store's requests for timestamps.
+    pub fn bound_timestamps(&mut self) {
+        if let Node::Raft(raft) = self {
+            raft.bound_timestamps();
+        }
+    }
+
     /// Returns the counters of requests to the leaders of regions; zeros in a mode without regions.
     #[must_use]
     pub fn asks(&self) -> Asks {

@@ -5,7 +5,7 @@
 //!
 //! - [`command`]: what can be asked, as data; [`codec`]: the same as bytes, of [`fields`].
 //! - [`read`], [`scan`], [`walk`]: reading. [`write`](mod@write), [`edit`]: writing, through an [`overlay`].
-//! - [`hold`]: atomic chunks whose keys are in several regions.
+//! - [`hold`]: atomic chunks whose keys are in several regions. [`watch`]: keys that must not be written meanwhile.
 //! - [`span`]: which keys a command touches. [`sweep`]: removing what has expired.
 //! - [`machine`]: the commands as the state machine of regions. [`measure`]: how large a region is.
 
@@ -26,4 +26,5 @@ pub(crate) mod scan;
 pub(crate) mod span;
 pub(crate) mod sweep;
 pub(crate) mod walk;
+pub(crate) mod watch;
 pub(crate) mod write;

@@ -6,6 +6,7 @@
 //! ```
 
 mod eviction;
+mod watching;
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -58,6 +59,7 @@ pub struct Solo<R> {
     sweep_is_due: bool,
     backups: Arc<Backups>,
     eviction: Eviction,
+    watching: watching::Watching,
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -97,6 +99,7 @@ impl<R> Solo<R> {
             sweep_is_due: false,
             backups: Arc::default(),
             eviction: Eviction::default(),
+            watching: watching::Watching::default(),
             halted: None,
             out: Ready::default(),
         })
@@ -170,7 +173,7 @@ impl<R> Solo<R> {
     pub(crate) fn ready(&mut self) -> Ready<R> {
         if self.writing.is_none() {
             match self.queue.is_empty() {
-                false if self.make_room() => self.begin_group(),
+                false if self.make_room() => self.begin_watched_group(),
                 true if self.sweep_is_due => self.begin_sweep(),
                 _ => {}
             }

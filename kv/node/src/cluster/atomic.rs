@@ -6,7 +6,7 @@
 //! ```text
 //!   Take, region by region ──> execute ──> Decide ──> Settle, all other keys ──> answer ──> Settle, the first key
 //!        │                        │           └── no: another store took the chunk for abandoned
-//!        └── no                   └── nothing changes
+//!        └── no                   └── nothing changes: Decide only confirms that the holds still stand
 //!            └────────────────────────┴──> the keys are free again, and the client is answered
 //! ```
 //!
@@ -24,10 +24,11 @@ use proto::peer::RegionId;
 
 use super::Raft;
 use super::jobs::{JobWork, Origin};
-use crate::raw::command::{Chunk, Write};
+use crate::raw::command::Chunk;
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Change, Hold, HoldAction, HoldId, HoldStep, Key, decode_changes};
 use crate::raw::span::for_keys;
+use crate::raw::watch::guards;
 use chunk::Phase;
 
 pub(super) use chunk::AtomicChunk;
@@ -60,7 +61,9 @@ impl<R> Raft<R> {
         let (Some(first), Some(keys)) = (first, keys) else { return self.decide(number) };
         let Some(atomic) = self.atomic(number) else { return };
         atomic.phase = Phase::Taking(keys.clone());
-        self.begin_step(number, HoldAction::Take { first, keys });
+        let watched = guards(&atomic.chunk).filter(|(key, _)| keys.binary_search(key).is_ok());
+        let watched = watched.map(|(key, stamp)| (key.clone(), stamp)).collect();
+        self.begin_step(number, HoldAction::Take { first, keys, watched });
     }
 
     /// Executes the commands on the values of the held keys, and has the region of the first key decide on the
@@ -68,19 +71,21 @@ impl<R> Raft<R> {
     fn decide(&mut self, number: u64) {
         let (now, ahead_ms) = (self.now, self.ahead_ms);
         let Some(atomic) = self.atomic(number) else { return };
-        let (responses, changes) = match atomic.execute(now, ahead_ms) {
+        let (responses, mut changes) = match atomic.execute(now, ahead_ms) {
             Ok(executed) => executed,
             Err(error) => {
                 let failure = crate::engine_failure(&error);
                 return self.give_up(number, Err(RequestError::Engine(failure)));
             }
         };
+        let Some(first) = changes.first().map(|change| change.key.clone()) else { return };
         if changes.iter().all(|change| change.value.is_none()) {
             mark!("an atomic chunk over several regions changes nothing");
-            return self.give_up(number, Ok(responses));
+            changes.truncate(1);
+            atomic.phase = Phase::Confirming(responses);
+        } else {
+            atomic.phase = Phase::Deciding { changes: changes.clone(), responses };
         }
-        let Some(first) = changes.first().map(|change| change.key.clone()) else { return };
-        atomic.phase = Phase::Deciding { changes: changes.clone(), responses };
         self.begin_step(number, HoldAction::Decide { first, changes });
     }
 
@@ -122,7 +127,19 @@ impl<R> Raft<R> {
         let is_divided = outcome == Ok(vec![Response::Failed(Failure::SeveralRegions)]);
         let response = outcome.map(|mut responses| responses.pop());
         match (&mut atomic.phase, response) {
-            (Phase::Taking(_), _) if is_divided => self.take_next(number),
+            (Phase::Taking(keys), _) if is_divided => {
+                let first = keys.first().map(|(_, key)| encode_key(key)).unwrap_or_default();
+                self.forget_if_remote(&first);
+                self.take_next(number);
+            }
+            // A watched key was written.
+            (Phase::Taking(_), Ok(Some(aborted @ Response::Changed(false)))) => {
+                self.give_up(number, Ok(vec![aborted]));
+            }
+            (Phase::Confirming(responses), Ok(Some(Response::Changed(true)))) => {
+                let responses = std::mem::take(responses);
+                self.give_up(number, Ok(responses));
+            }
             (Phase::Taking(keys), Ok(Some(Response::Held { time, values }))) => {
                 let keys = std::mem::take(keys).into_iter();
                 atomic.keys.extend(keys.zip(values).map(|(key, value)| (key, Some((time, value)))));
@@ -229,6 +246,16 @@ impl<R> Raft<R> {
         }
     }
 
+    /// Forgets the region of a key if it is on other stores, after it has turned out to be stale. This store would not
+    /// learn of its split otherwise.
+    fn forget_if_remote(&mut self, key: &[u8]) {
+        if let Some(id) =
+            self.directory.region_of(key).map(|it| it.id).filter(|id| !self.has_region(*id))
+        {
+            self.directory.forget(id);
+        }
+    }
+
     fn atomic(&mut self, number: u64) -> Option<&mut AtomicChunk> {
         match &mut self.jobs.get_mut(number)?.work {
             JobWork::Atomic(atomic) => Some(atomic),
@@ -258,6 +285,6 @@ impl<R> Raft<R> {
 }
 
 fn step(id: HoldId, action: HoldAction) -> JobWork {
-    let step = Write::Hold(Box::new(HoldStep { id, action }));
+    let step = HoldStep { id, action };
     JobWork::Commands { chunk: Chunk::from(vec![step.into()]).into(), encoded: None }
 }

@@ -88,7 +88,7 @@ impl CommitTimestamps {
 
 impl<R> Raft<R> {
     /// Returns the present leadership of a region; `None` if this store does not lead it.
-    fn leadership(&self, region: RegionId) -> Option<Leadership> {
+    pub(super) fn leadership(&self, region: RegionId) -> Option<Leadership> {
         let term = self.store.leading_term(region)?;
         Some((region, term, self.store.region(region)?.epoch.version))
     }

@@ -47,6 +47,23 @@ impl Directory {
         self.leader(id).map(|peer| peer.store)
     }
 
+    /// Returns the regions in the order of their keys.
+    pub(crate) fn regions(&self) -> impl Iterator<Item = &Region> {
+        self.by_start.values().filter_map(|id| self.region(*id))
+    }
+
+    /// Returns the regions that begin after a key, in order.
+    pub(crate) fn behind(&self, key: &Bytes) -> impl Iterator<Item = &Region> {
+        let later = self.by_start.range::<Bytes, _>((Bound::Excluded(key), Bound::Unbounded));
+        later.filter_map(|(_, id)| self.region(*id))
+    }
+
+    /// Returns the first key of each range that no known region has.
+    pub(crate) fn gaps(&self) -> impl Iterator<Item = Bytes> {
+        let ends = self.regions().map(|region| &region.end).filter(|end| !end.is_empty()).cloned();
+        std::iter::once(Bytes::new()).chain(ends).filter(|key| !self.by_start.contains_key(key))
+    }
+
     /// Whether there is exactly one region.
     pub(crate) fn is_single(&self) -> bool {
         self.regions.len() == 1
@@ -184,6 +201,8 @@ mod tests {
         assert_eq!(cover(range("a", "d"), Direction::Backward, 9), [2, 1]);
         assert_eq!(cover(range("f", "z"), Direction::Forward, 9), [0; 0]);
         assert_eq!(directory.region_of(b"f"), None);
+        assert_eq!(directory.gaps().collect::<Vec<_>>(), ["f"]);
+        assert_eq!(ids(&directory.behind(&Bytes::from("b")).collect::<Vec<_>>()), [3, 5]);
     }
 
     #[test]

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use engine::Cf;
 use mark::mark;
 use proto::outcome::{Outcome, RequestError, Response};
-use proto::peer::{Peer, Region, RegionError, RegionId, StoreId};
+use proto::peer::{Peer, RegionError, RegionId, StoreId};
 use proto::store::{Operation, StoreMessage};
 
 use super::Raft;
@@ -14,9 +13,6 @@ use super::jobs::{Job, JobState, JobWork, Origin, WholeOf};
 use super::outbox::{Question, Subject};
 use crate::raw::codec::{decode_chunk, decode_scan};
 use crate::read_task::ScanProgress;
-
-/// Maximum number of keys in a `Locate` message, and of regions in its answer.
-const LOCATE_MAX: usize = 64;
 
 impl<R> Raft<R> {
     /// Handles a message from another store.
@@ -147,7 +143,7 @@ impl<R> Raft<R> {
 
     /// Records the leader of a remote region, as reported by another store. A stale report may name this store, which
     /// has lost its peer; it is ignored, so that the lookup is retried.
-    fn told_leader(&mut self, region: RegionId, leader: Peer) -> bool {
+    pub(super) fn told_leader(&mut self, region: RegionId, leader: Peer) -> bool {
         leader.store != self.store.id() && self.directory.set_leader(region, Some(leader))
     }
 
@@ -281,78 +277,6 @@ impl<R> Raft<R> {
             }
         }
     }
-
-    /// Asks all stores where the keys live of what waits for that, and who leads regions that are
-    /// not here, or whose leader this store does not reach.
-    pub(super) fn send_locate(&mut self) {
-        let jobs = self.unlocated.iter().filter_map(|number| self.jobs.get(*number));
-        let leaderless = self.parked.keys().filter(|id| match self.has_region(**id) {
-            true => self.is_cut_off(**id),
-            false => self.directory.leader(**id).is_none(),
-        });
-        let regions = leaderless.filter_map(|id| self.directory.region(*id));
-        let mut keys: Vec<Bytes> = jobs
-            .filter_map(first_key)
-            .chain(regions.map(|region| region.start.clone()))
-            .take(LOCATE_MAX)
-            .collect();
-        keys.sort_unstable();
-        keys.dedup();
-        if keys.is_empty() {
-            return;
-        }
-        for store in self.stores.connected() {
-            self.out.messages.push((store, StoreMessage::Locate { keys: keys.clone() }));
-        }
-    }
-
-    /// Responds with the known regions of the keys, if any. A store names a leader only if it has a peer of the region
-    /// and hears from that leader; otherwise two stores could keep passing each other a stale one.
-    fn locate_requested(&mut self, from: StoreId, keys: &[Bytes]) {
-        let mut regions: Vec<(Region, Option<Peer>)> = Vec::new();
-        for key in keys.iter().take(LOCATE_MAX) {
-            let Some(region) = self.directory.region_of(key) else { continue };
-            if regions.iter().all(|(known, _)| known.id != region.id) {
-                // The other store has a request for it, and perhaps misses the leader.
-                self.store.wake(region.id);
-                let leader =
-                    self.directory.leader(region.id).filter(|_| self.has_region(region.id));
-                let leader = leader.filter(|it| !self.seems_lost(region.id, it.store));
-                regions.push((region.clone(), leader));
-            }
-        }
-        if !regions.is_empty() {
-            self.out.messages.push((from, StoreMessage::Located { regions }));
-        }
-    }
-
-    /// Records remote regions, and relays to the leaders of local ones.
-    fn located(&mut self, from: StoreId, regions: Vec<(Region, Option<Peer>)>) {
-        let mut is_news = false;
-        for (region, leader) in regions.into_iter().take(LOCATE_MAX) {
-            let id = region.id;
-            if self.has_region(id) {
-                if leader.is_some() && self.is_cut_off(id) {
-                    mark!("a store reaches a leader through another store");
-                    self.relays.insert(id, from);
-                    is_news = true;
-                }
-                continue;
-            }
-            // The regions of this store result from what was committed; what a message says does not.
-            if self.store.overlaps(&region) {
-                continue;
-            }
-            is_news |= self.directory.learn(region);
-            if let Some(leader) = leader {
-                is_news |= self.told_leader(id, leader);
-            }
-        }
-        if is_news {
-            mark!("a store learns where keys live");
-            self.unpark_all();
-        }
-    }
 }
 
 /// Decodes an operation into the work of a job; `None` if this build does not understand it.
@@ -369,18 +293,4 @@ fn work_of(operation: Operation, entry_bytes_max: usize) -> Option<JobWork> {
         },
         Operation::Count(cf) => JobWork::Count(Cf::from_number(cf)?),
     })
-}
-
-/// Returns the first key, as the engine stores it, that a job touches.
-fn first_key<R>(job: &Job<R>) -> Option<Bytes> {
-    match &job.work {
-        JobWork::Commands { chunk, .. } => {
-            let span = crate::raw::span::span_of(chunk.commands.iter(), &Region::default());
-            Some(span.first)
-        }
-        JobWork::Scan { progress, .. } => progress.rest.as_ref().map(|rest| rest.range().start),
-        JobWork::Count(_) => Some(crate::raw::format::encode_range(b"", None).start),
-        JobWork::Locate(key) => Some(key.clone()),
-        _ => None,
-    }
 }

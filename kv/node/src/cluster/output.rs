@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use mark::mark;
-use proto::outcome::{Outcome, RequestError, Response, Time};
+use proto::outcome::{Effect, Outcome, RequestError, Response, Time};
 use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raftstore::{Alarm, Answer, PermittedRead};
@@ -12,12 +12,14 @@ use super::Raft;
 use super::jobs::{Job, JobState, JobWork, Origin, WholeOf};
 use super::outbox::fitting;
 use crate::raw::machine::RawMachine;
+use crate::raw::span::span_of;
 use crate::ready::{LogWrite, Notice};
 
 /// Instruction for the operator of a store that must stop.
-pub const HOW_TO_REPLACE: &str = "To replace a store of a cluster with a scheduler, start it with an empty \
-     folder. Without a scheduler, remove it from its regions first (`tinykv admin remove-peer`), and start it \
-     with a new --store-id and --join";
+pub const HOW_TO_REPLACE: &str = "Replace a store only while each of its regions has a majority on other stores; \
+     otherwise this folder may hold the only copy, and `tinykv recover` needs it. Move the folder aside, and do not \
+     delete it. With a scheduler, start the store with an empty folder. Without one, remove it from its regions \
+     first (`tinykv admin remove-peer`), and start it with a new --store-id and --join";
 
 impl<R> Raft<R> {
     /// Handles a portion of the raft store's output.
@@ -112,6 +114,7 @@ impl<R> Raft<R> {
         self.leadership_changed(region);
         self.led_ranges = None;
         self.release_reads(region, false);
+        self.note_inherited(region);
         self.growth.leads(region, self.store.is_leader(region));
         self.scheduling.changed(region);
         let leader = self.store.leading_peer(region);
@@ -140,6 +143,7 @@ impl<R> Raft<R> {
             }
             return;
         }
+        self.unblock_watched();
         self.prewrite_ended(tag, !matches!(result, Err(RegionError::Undetermined { .. })));
         let Some(job) = self.jobs.get_mut(tag) else { return };
         let error = match result {
@@ -149,7 +153,8 @@ impl<R> Raft<R> {
                 let chunk = Arc::clone(chunk);
                 return self.wait_for_hold(tag, &chunk);
             }
-            Ok(responses) => {
+            Ok(mut responses) => {
+                self.watch_applied(tag, &mut responses);
                 if let Some(responses) = self.wait_for_lock(tag, responses) {
                     self.finish(tag, Ok(responses));
                 }
@@ -180,16 +185,15 @@ impl<R> Raft<R> {
     fn route_again(&mut self, number: u64) {
         let Some(job) = self.jobs.get_mut(number) else { return };
         job.state = JobState::Waiting;
-        let region = match &job.work {
+        let key = match &job.work {
             JobWork::Commands { chunk, .. } => {
-                let span = crate::raw::span::span_of(chunk.commands.iter(), &Default::default());
-                self.directory.region_of(&span.first).map(|region| region.id)
+                span_of(chunk.commands.iter(), &Region::default()).first
             }
-            _ => None,
+            _ => return,
         };
-        match region {
-            Some(region) => self.park(region, number),
-            None => self.park_unlocated(number),
+        match self.directory.region_of(&key) {
+            Some(region) => self.park(region.id, number),
+            None => self.park_unlocated(number, key),
         }
     }
 
@@ -197,6 +201,14 @@ impl<R> Raft<R> {
     pub(super) fn finish(&mut self, number: u64, outcome: Outcome) {
         let Some(job) = self.jobs.remove(number) else { return };
         self.locks.remove(number);
+        let is_undetermined = job.state == JobState::Proposed
+            && outcome.as_ref().is_err_and(|it| it.effect() == Effect::Unknown);
+        match &job.work {
+            JobWork::Commands { chunk, .. } if is_undetermined => {
+                self.watch_finished(number, Some(chunk))
+            }
+            _ => self.watch_finished(number, None),
+        }
         match (job.origin, job.work) {
             (Origin::Client(reply), _) => self.out.answers.push((reply, outcome)),
             (Origin::Part { whole, place }, _) => self.part_done(whole, place, outcome),

@@ -1,7 +1,8 @@
 //! Whether a store can serve its clients, as far as it knows without asking.
 //!
 //! Regions that hibernate are not woken for it. So a leader is taken for one only while there is a
-//! connection to it, and to a majority of the region's stores.
+//! connection to it, and to a majority of the region's stores. Who leads a region on other stores is looked up only for a
+//! request, so there the majority alone counts.
 
 use engine::Direction;
 use proto::peer::{Region, StoreId};
@@ -27,15 +28,24 @@ impl<R> Raft<R> {
 
     /// Returns the reason why requests for a region would fail.
     fn unreachable(&self, region: &Region) -> Option<String> {
-        let is_here = |store: StoreId| store == self.store.id() || self.stores.is_connected(store);
-        let Some(leader) = self.directory.leading_store(region.id) else {
-            return Some(format!("region {} has no leader", region.id));
-        };
-        let voters = || region.peers.iter().filter(|peer| !peer.learner);
-        let connected = voters().filter(|peer| is_here(peer.store)).count();
-        if is_here(leader) && connected > voters().count() / 2 {
-            return None;
+        let no_majority = || format!("region {} has no majority of connected stores", region.id);
+        match self.directory.leading_store(region.id) {
+            _ if !self.has_region(region.id) => {}
+            None => return Some(format!("region {} has no leader", region.id)),
+            Some(leader) if !self.reaches(leader) => return Some(no_majority()),
+            Some(_) => {}
         }
-        Some(format!("region {} has no majority of connected stores", region.id))
+        (!self.has_connected_majority(region)).then(no_majority)
+    }
+
+    /// Whether this store reaches a majority of a region's voters.
+    pub(super) fn has_connected_majority(&self, region: &Region) -> bool {
+        let voters = || region.peers.iter().filter(|peer| !peer.learner);
+        let connected = voters().filter(|peer| self.reaches(peer.store)).count();
+        connected > voters().count() / 2
+    }
+
+    fn reaches(&self, store: StoreId) -> bool {
+        store == self.store.id() || self.stores.is_connected(store)
     }
 }

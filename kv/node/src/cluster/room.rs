@@ -258,13 +258,18 @@ pub(super) enum WriteDecision {
 /// Whether a chunk takes no lasting space.
 fn frees_room(chunk: &Chunk) -> bool {
     chunk.commands.iter().all(|command| {
-        matches!(
-            command,
+        match command {
             Command::Read(_)
-                | Command::Write(
-                    Write::Delete { .. } | Write::GetDelete { .. } | Write::DeleteRange { .. }
-                )
-        )
+            | Command::Write(
+                Write::Delete { .. }
+                | Write::GetDelete { .. }
+                | Write::DeleteRange { .. }
+                | Write::Expect { .. },
+            ) => true,
+            // Reads and removals over several regions take these steps.
+            Command::Write(Write::Hold(step)) => !step.adds_data(),
+            Command::Write(_) => false,
+        }
     })
 }
 

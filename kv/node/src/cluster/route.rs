@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use engine::{Direction, Range};
 use mark::mark;
 use proto::admin::Response as AdminResponse;
 use proto::outcome::{RequestError, Response};
@@ -17,10 +19,11 @@ use super::Raft;
 use super::jobs::{Job, JobState, JobWork, Origin, Waiter, WholeOf, ticks_left};
 use super::outbox::{Forward, Outbox};
 use super::room::WriteDecision;
-use super::split::{Place, Split, Target, place};
+use super::split::{Place, Split, Target, Unplaced, place};
 use crate::raw::codec::{encode_chunk, encode_scan, encode_writes};
 use crate::raw::command::{Chunk, Command};
 use crate::raw::span::span_of;
+use crate::raw::watch::{involves_watches, without_watches};
 
 /// Minimum of [`Raft::silence_ticks`].
 const SILENCE_TICKS_MIN: u32 = 3;
@@ -96,7 +99,7 @@ impl<R> Raft<R> {
             Ok(Place::One(target)) => self.route_to(number, chunk, target, outbox),
             Ok(Place::Several(split)) => self.split(number, split),
             Ok(Place::Atomic(chunk)) => self.begin_atomic(number, chunk),
-            Err(_) => self.park_unlocated(number),
+            Err(Unplaced(key)) => self.park_unlocated(number, key),
         }
     }
 
@@ -192,7 +195,7 @@ impl<R> Raft<R> {
     /// Answers which region contains a key of the engine, once that is known.
     fn route_locate(&mut self, number: u64, key: &[u8]) {
         let Some(region) = self.directory.region_of(key) else {
-            return self.park_unlocated(number);
+            return self.park_unlocated(number, Bytes::copy_from_slice(key));
         };
         let leader = self.directory.leader(region.id).map(|peer| RegionLeader {
             store: peer.store.0,
@@ -298,14 +301,14 @@ impl<R> Raft<R> {
         self.relayed_by(number) == Some(false)
     }
 
-    /// Whether a job is a part of commands that this store has divided. It is forwarded even if the whole was: other
-    /// parts may be executed already, so the whole cannot be sent back. It is smaller with each hop, so this ends.
+    /// Whether a job is a part or a step of commands that this store has divided. It is forwarded even if the whole was:
+    /// other parts may be executed already, so the whole cannot be sent back. It is smaller with each hop, so this ends.
     fn is_split_part(&self, number: u64) -> bool {
         let Some(Job { origin: Origin::Part { whole, .. }, .. }) = self.jobs.get(number) else {
             return false;
         };
         let work = self.jobs.get(*whole).map(|job| &job.work);
-        matches!(work, Some(JobWork::Whole { of: WholeOf::Split(_), .. }))
+        matches!(work, Some(JobWork::Whole { of: WholeOf::Split(_), .. } | JobWork::Atomic(_)))
     }
 
     /// Returns whether the store that forwarded a job cannot reach the leader itself; `None` if the job is
@@ -363,7 +366,11 @@ impl<R> Raft<R> {
             return self.park(target.region, number);
         }
         match self.room.admits(target.region, chunk, self.ticks) {
-            WriteDecision::Admit => self.propose(number, chunk, target),
+            WriteDecision::Admit => {
+                if self.passes_watches(number, chunk, target.region) {
+                    self.propose(number, chunk, target);
+                }
+            }
             WriteDecision::Wait => {
                 mark!("a write waits while a store with room is asked to lead");
                 self.park(target.region, number);
@@ -381,10 +388,14 @@ impl<R> Raft<R> {
         let ticks = self.ticks;
         // Times of day refer to the wall clock of this store, whatever the region's time is.
         let ahead_ms = self.region_ahead_ms(target.region);
+        let plain = involves_watches(chunk).then(|| Arc::new(without_watches(chunk)));
+        let chunk = plain.as_ref().unwrap_or(chunk);
+        let whole = self.with_reads_in_log(chunk, target.region);
+        let chunk = whole.as_ref().unwrap_or(chunk);
         let stamped = self.with_max_read_ts(number, chunk, target.region);
         let chunk = stamped.as_ref().unwrap_or(chunk);
         let converted = chunk.later(ahead_ms).map(Arc::new);
-        let is_changed = stamped.is_some() || converted.is_some();
+        let is_changed = plain.is_some() || stamped.is_some() || converted.is_some();
         let Some(job) = self.jobs.get_mut(number) else { return };
         job.state = JobState::Proposed;
         let deadline_ticks = ticks_left(job.deadline, ticks);
@@ -462,7 +473,10 @@ impl<R> Raft<R> {
         let regions: Vec<_> = regions.into_iter().map(|it| (it.id, it.epoch, it.clone())).collect();
         let local: Vec<_> = regions.iter().take_while(|(id, ..)| is_local(*id)).collect();
         if local.is_empty() {
-            let Some((id, ..)) = regions.first() else { return self.park_unlocated(number) };
+            let Some((id, ..)) = regions.first() else {
+                let key = self.first_unknown(&rest.range(), rest.direction);
+                return self.park_unlocated(number, key);
+            };
             let id = *id;
             self.store.wake(id);
             if is_from_store {
@@ -488,6 +502,15 @@ impl<R> Raft<R> {
         self.begin_scan(number, parts, barriers, rest);
     }
 
+    /// Returns the key to look up for a scan whose first region is unknown. Backward, that region has no key that is
+    /// known to be in it, so the last gap in the range is filled from its beginning.
+    fn first_unknown(&self, range: &Range, direction: Direction) -> Bytes {
+        let gaps =
+            self.directory.gaps().take_while(|key| range.end.as_ref().is_none_or(|end| key < end));
+        let last = (direction == Direction::Backward).then(|| gaps.last()).flatten();
+        last.unwrap_or_default().max(range.start.clone())
+    }
+
     /// Handles a page of a scan that another store has read.
     pub(super) fn scanned_elsewhere(&mut self, number: u64, pairs: Pairs, has_more: bool) {
         let Some(job) = self.jobs.get_mut(number) else { return };
@@ -511,10 +534,10 @@ impl<R> Raft<R> {
         self.parked.entry(region).or_default().jobs.push(number);
     }
 
-    /// Parks a job until the region of its keys is known.
-    pub(super) fn park_unlocated(&mut self, number: u64) {
+    /// Parks a job until the region of `key`, one of its keys in the engine's form, is known.
+    pub(super) fn park_unlocated(&mut self, number: u64, key: Bytes) {
         mark!("a request waits since its region is unknown");
-        self.unlocated.push(number);
+        self.unlocated.push((number, key));
     }
 
     /// Queues again what is parked for a region.
@@ -541,7 +564,7 @@ impl<R> Raft<R> {
     pub(super) fn unpark_all(&mut self) {
         let regions: Vec<RegionId> = self.parked.keys().copied().collect();
         regions.into_iter().for_each(|region| self.unpark(region));
-        self.queue.extend(std::mem::take(&mut self.unlocated));
+        self.queue.extend(self.unlocated.drain(..).map(|(number, _)| number));
     }
 }
 
@@ -556,4 +579,4 @@ fn check_read(region: &Region, epoch: Epoch, keys: &KeySpan) -> Result<(), Regio
     }
 }
 
-type Pairs = Vec<(bytes::Bytes, bytes::Bytes)>;
+type Pairs = Vec<(Bytes, Bytes)>;

@@ -18,6 +18,7 @@ use raftstore::PeerChange;
 
 use super::Raft;
 use super::commit_ts::Leadership;
+use super::timestamps::Unchecked;
 
 /// Maximum number of ticks between two heartbeats.
 const HEARTBEAT_TICKS: u64 = 20;
@@ -35,6 +36,8 @@ pub(super) struct Scheduling {
     is_on: bool,
     /// The request in flight.
     sent: Option<Sent>,
+    /// Whether the last request that ended was for a timestamp.
+    sent_timestamp_last: bool,
     /// Tick of the last heartbeat.
     last: u64,
     /// Led regions to report.
@@ -50,8 +53,8 @@ pub(super) struct Scheduling {
 enum Sent {
     /// A heartbeat with the reports of these regions.
     Heartbeat(Vec<RegionId>),
-    /// A request for a timestamp that is later than all reads before these leaderships.
-    Timestamp(Vec<Leadership>),
+    /// A request for a timestamp that is later than all reads before these leaderships, and than those of these jobs.
+    Timestamp(Vec<Leadership>, Vec<Unchecked>),
     /// The wait of a job for the lock of a key.
     Wait(u64, Bytes),
 }
@@ -59,6 +62,11 @@ enum Sent {
 impl Scheduling {
     pub(super) fn new(is_on: bool) -> Scheduling {
         Scheduling { is_on, ..Scheduling::default() }
+    }
+
+    /// Whether a request can be sent to the scheduler now.
+    pub(super) fn is_idle(&self) -> bool {
+        self.is_on && self.sent.is_none()
     }
 
     /// Records that a region is to be reported, if it is led.
@@ -72,9 +80,14 @@ impl Scheduling {
 impl<R> Raft<R> {
     /// Sends the most urgent request that is due, if none is in flight.
     pub(super) fn check_scheduler(&mut self) {
-        self.request_timestamp();
+        self.issued.retry();
+        // Under load there is always a job that waits for a timestamp, so the others take turns with it.
+        if !self.scheduling.sent_timestamp_last {
+            self.request_timestamp(true);
+        }
         self.check_heartbeat();
         self.report_wait();
+        self.request_timestamp(true);
     }
 
     /// Sends a heartbeat if it is due, or a region has changed; at most one a tick.
@@ -119,12 +132,13 @@ impl<R> Raft<R> {
         self.out.scheduler = Some(Request::Heartbeat(Box::new(heartbeat)));
     }
 
-    /// Requests a timestamp if the leader of a region needs one to choose commit timestamps.
-    fn request_timestamp(&mut self) {
-        if self.scheduling.is_on && self.scheduling.sent.is_none() {
-            let wanted = self.commit_ts.take_wanted();
-            if !wanted.is_empty() {
-                self.scheduling.sent = Some(Sent::Timestamp(wanted));
+    /// Requests a timestamp if jobs wait for one, or, with `for_leaders`, if the leader of a region needs one to choose
+    /// commit timestamps.
+    pub(super) fn request_timestamp(&mut self, for_leaders: bool) {
+        if self.scheduling.is_idle() && (for_leaders || self.issued.is_wanted()) {
+            let (wanted, jobs) = (self.commit_ts.take_wanted(), self.issued.take_waiting());
+            if !wanted.is_empty() || !jobs.is_empty() {
+                self.scheduling.sent = Some(Sent::Timestamp(wanted, jobs));
                 self.out.scheduler = Some(Request::Timestamps { count: 1 });
             }
         }
@@ -168,17 +182,21 @@ impl<R> Raft<R> {
     pub(super) fn scheduler_answered(&mut self, response: Option<Response>) {
         // The next request follows at once. After a failure it waits for a tick.
         let is_reached = response.is_some();
+        self.scheduling.sent_timestamp_last =
+            matches!(self.scheduling.sent, Some(Sent::Timestamp(..)));
         match (self.scheduling.sent.take(), response) {
             (Some(Sent::Heartbeat(_)), Some(Response::Heard(heard))) => self.heard(*heard),
             (Some(Sent::Heartbeat(lost)), _) => self.scheduling.changed.extend(lost),
-            (Some(Sent::Timestamp(since)), Some(Response::Timestamps { first, .. })) => {
+            (Some(Sent::Timestamp(since, jobs)), Some(Response::Timestamps { first, .. })) => {
                 self.commit_ts.learn(first, since);
+                self.timestamp_issued(Some(first), jobs);
             }
+            (Some(Sent::Timestamp(_, jobs)), _) => self.timestamp_issued(None, jobs),
             (Some(Sent::Wait(number, key)), Some(Response::Deadlock(cycle))) => {
                 self.deadlocked(number, key, cycle);
             }
-            // A lost one is sent again with the next commit, or the next wait.
-            (Some(Sent::Timestamp(_) | Sent::Wait(..)) | None, _) => {}
+            // A lost one is sent again with the next wait.
+            (Some(Sent::Wait(..)) | None, _) => {}
         }
         if is_reached {
             self.check_scheduler();

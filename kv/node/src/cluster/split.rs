@@ -1,15 +1,15 @@
 //! Chunks whose keys are in several regions: [`Split`].
 //!
 //! ```text
-//!   GET a, MGET a z, DEL b y            chunk
-//!   region 1: GET a, MGET a, DEL b      its parts, each in the order of the chunk
-//!   region 2: MGET z, DEL y
-//!   value, values in order, sum         the joined responses
+//!   GET a, SET z, count a..z            chunk
+//!   region 1: GET a, count a..m         its parts, each in the order of the chunk
+//!   region 2: SET z, count m..z
+//!   value, done, sum                    the joined responses
 //! ```
 //!
 //! Each part is executed atomically by its region, and the parts of one chunk independently of each
-//! other. So a divided command is not atomic. A command that promises to be, such as a put of many
-//! keys or a move of a key, and an atomic chunk are executed by [`super::atomic`] instead.
+//! other. So a command on a range is not atomic. A command that names keys of several regions, and an atomic chunk,
+//! are executed by [`super::atomic`] instead.
 
 mod txn;
 
@@ -19,11 +19,12 @@ use std::ops::Bound;
 use bytes::Bytes;
 use mark::mark;
 use proto::outcome::{Effect, Failure, Outcome, RequestError, Response, each};
-use proto::peer::{Epoch, Region, RegionError, RegionId};
+use proto::peer::{Epoch, Region, RegionId};
 use raftstore::KeySpan;
 
 use crate::raw::command::{Chunk, Command, Read, Write};
 use crate::raw::format::{decode_key, encode_key, encode_range};
+use crate::raw::hold::{HoldAction, HoldStep};
 use crate::raw::scan::Page;
 use crate::raw::span::{for_keys, names_all_keys, span_of};
 use crate::raw::walk::{Lowest, Walk};
@@ -51,6 +52,10 @@ pub(crate) enum Place {
     Atomic(Chunk),
 }
 
+/// A key of the engine whose region is unknown.
+#[derive(Debug)]
+pub(crate) struct Unplaced(pub(crate) Bytes);
+
 /// A chunk divided by regions.
 #[derive(Debug, Default)]
 pub(crate) struct Split {
@@ -72,10 +77,8 @@ type At = (usize, usize);
 enum Join {
     /// The response of this command.
     Same(At),
-    /// The values of each, put at these indexes of `count` values.
-    Values { of: Vec<(At, Vec<usize>)>, count: usize },
-    /// The sum of the counts; `writes` if the command changes keys.
-    Sum { of: Vec<At>, writes: bool },
+    /// The sum of the counts.
+    Sum(Vec<At>),
     /// Done once all are done.
     All(Vec<At>),
     /// The lowest of the levels at which an iteration may begin.
@@ -98,14 +101,12 @@ impl Target {
 /// Determines the regions of a chunk's keys. `region_of` returns the region of an engine's key.
 ///
 /// # Errors
-/// `RegionNotFound` if the region of a key is unknown.
+/// The first key whose region is unknown.
 pub(crate) fn place<'a>(
     chunk: &Chunk,
     region_of: impl Fn(&[u8]) -> Option<&'a Region>,
-) -> Result<Place, RegionError> {
-    let find = |key: &[u8]| {
-        region_of(key).ok_or(RegionError::RegionNotFound { region: RegionId::default() })
-    };
+) -> Result<Place, Unplaced> {
+    let find = |key: &[u8]| region_of(key).ok_or_else(|| Unplaced(Bytes::copy_from_slice(key)));
     // A chunk that touches no key can go to any region.
     let keys = span_of(chunk.commands.iter(), &Region::default());
     let region = find(&keys.first)?;
@@ -146,33 +147,17 @@ impl Split {
     fn add<'a>(
         &mut self,
         command: &Command,
-        find: &impl Fn(&[u8]) -> Result<&'a Region, RegionError>,
-    ) -> Result<Option<Join>, RegionError> {
+        find: &impl Fn(&[u8]) -> Result<&'a Region, Unplaced>,
+    ) -> Result<Option<Join>, Unplaced> {
         let home = |key: &Bytes| Ok(find(&encode_key(key))?.id);
         Ok(Some(match command {
-            Command::Read(Read::GetMany { cf, keys }) => {
-                let (groups, count) = (by_region(keys, |key| home(key))?, keys.len());
-                let part = |keys| Read::GetMany { cf: *cf, keys }.into();
-                let of = groups
-                    .into_iter()
-                    .map(|(region, places)| (self.put(region, part(pick(keys, &places))), places));
-                Join::Values { of: of.collect(), count }
-            }
-            Command::Read(Read::Exists { cf, keys }) => {
-                let part = |keys| Read::Exists { cf: *cf, keys }.into();
-                Join::Sum { of: self.put_each(keys, home, part)?, writes: false }
-            }
-            Command::Write(Write::Delete { cf, keys }) => {
-                let part = |keys| Write::Delete { cf: *cf, keys }.into();
-                Join::Sum { of: self.put_each(keys, home, part)?, writes: true }
-            }
             Command::Write(Write::DeleteRange { cf, start, end }) => {
                 let part = |start, end| Write::DeleteRange { cf: *cf, start, end }.into();
                 Join::All(self.put_range((start, end.as_ref()), find, part)?)
             }
             Command::Read(Read::CountRange { cf, start, end }) => {
                 let part = |start, end| Read::CountRange { cf: *cf, start, end }.into();
-                Join::Sum { of: self.put_range((start, end.as_ref()), find, part)?, writes: false }
+                Join::Sum(self.put_range((start, end.as_ref()), find, part)?)
             }
             Command::Read(Read::BeginWalk { cf, start, end }) => {
                 let part = |start, end| Read::BeginWalk { cf: *cf, start, end }.into();
@@ -186,6 +171,20 @@ impl Split {
             Command::Read(Read::Txn(read)) => self.add_txn(command, &read.target(), find)?,
             Command::Write(Write::Txn(step)) => {
                 self.add_txn(command, &step.write.target(), find)?
+            }
+            // Holds end one by one, so a region that has split meanwhile is no obstacle.
+            Command::Write(Write::Hold(step))
+                if let HoldAction::Settle { changes } = &step.action =>
+            {
+                let groups = by_region(changes, |change| home(&change.key.1))?.into_iter();
+                let parts = groups.map(|(region, places)| {
+                    let changes = places.iter().map(|place| changes[*place].clone()).collect();
+                    self.put(
+                        region,
+                        HoldStep { id: step.id, action: HoldAction::Settle { changes } }.into(),
+                    )
+                });
+                Join::All(parts.collect())
             }
             // A store counts all its keys, and not those of a region.
             Command::Read(Read::Size { .. }) => Join::Refused(Failure::SeveralRegions),
@@ -218,24 +217,13 @@ impl Split {
         (part, commands.len() - 1)
     }
 
-    /// Adds a command on keys to the parts of their regions.
-    fn put_each(
-        &mut self,
-        keys: &[Bytes],
-        home: impl Fn(&Bytes) -> Result<RegionId, RegionError>,
-        part: impl Fn(Vec<Bytes>) -> Command,
-    ) -> Result<Vec<At>, RegionError> {
-        let groups = by_region(keys, home)?.into_iter();
-        Ok(groups.map(|(region, places)| self.put(region, part(pick(keys, &places)))).collect())
-    }
-
     /// Adds a command on a range to the parts of its regions.
     fn put_range<'a>(
         &mut self,
         (start, end): (&Bytes, Option<&Bytes>),
-        find: &impl Fn(&[u8]) -> Result<&'a Region, RegionError>,
+        find: &impl Fn(&[u8]) -> Result<&'a Region, Unplaced>,
         part: impl Fn(Bytes, Option<Bytes>) -> Command,
-    ) -> Result<Vec<At>, RegionError> {
+    ) -> Result<Vec<At>, Unplaced> {
         let range = encode_range(start, end.map(|end| &end[..]));
         let (mut of, mut from) = (Vec::new(), range.start);
         loop {
@@ -286,22 +274,10 @@ impl Join {
             Join::Same(one) => at(one).clone(),
             Join::Refused(failure) => Ok(Response::Failed(failure.clone())),
             Join::Txn(join) => join.of(parts),
-            Join::Values { of, count } => {
-                let mut values = vec![None; *count];
-                for (one, places) in of {
-                    match at(one).clone()? {
-                        Response::Values(some) => {
-                            places.iter().zip(some).for_each(|(place, it)| values[*place] = it);
-                        }
-                        other => return Ok(other),
-                    }
-                }
-                Ok(Response::Values(values))
-            }
-            Join::Sum { of, writes } => {
+            Join::Sum(of) => {
                 let all: Vec<_> = of.iter().map(at).collect();
                 let mut sum = 0;
-                for one in unfailed(&all, *writes)? {
+                for one in unfailed(&all, false)? {
                     match one {
                         Response::Count(count) => sum += count,
                         other => return Ok(other.clone()),
@@ -366,17 +342,13 @@ fn unfailed<'a>(all: &[&'a Told], writes: bool) -> Result<Vec<&'a Response>, Req
 /// Returns the indexes of items by region.
 fn by_region<T>(
     items: &[T],
-    home: impl Fn(&T) -> Result<RegionId, RegionError>,
-) -> Result<BTreeMap<RegionId, Vec<usize>>, RegionError> {
+    home: impl Fn(&T) -> Result<RegionId, Unplaced>,
+) -> Result<BTreeMap<RegionId, Vec<usize>>, Unplaced> {
     let mut groups: BTreeMap<RegionId, Vec<usize>> = BTreeMap::new();
     for (place, item) in items.iter().enumerate() {
         groups.entry(home(item)?).or_default().push(place);
     }
     Ok(groups)
-}
-
-fn pick(keys: &[Bytes], places: &[usize]) -> Vec<Bytes> {
-    places.iter().map(|place| keys[*place].clone()).collect()
 }
 
 #[cfg(test)]
@@ -409,6 +381,8 @@ mod tests {
         let keys: Vec<Bytes> = (0..4).map(|_| key()).collect();
         let one = keys[0].clone();
         let value = Bytes::from_static(b"1");
+        // Mostly of one region, since a command on keys of several ends the chunk.
+        let keys = if random(4) == 0 { keys } else { vec![one.clone(), one.clone()] };
         match random(10) {
             0 => Read::Get { cf, key: one }.into(),
             1 => Read::GetMany { cf, keys }.into(),
@@ -417,7 +391,7 @@ mod tests {
             5 => Write::Add { cf, key: one, delta: 3 }.into(),
             6 => Write::Delete { cf, keys }.into(),
             7 => {
-                let end = (random(4) > 0).then(|| keys[1].clone());
+                let end = (random(4) > 0).then(|| Bytes::from(vec![b'a' + random(8) as u8]));
                 Write::DeleteRange { cf, start: one, end }.into()
             }
             8 => {
@@ -462,7 +436,7 @@ mod tests {
             };
             let commands: Vec<Command> = (0..12).map(|_| command(&mut random)).collect();
             let place = place(&Chunk::from(commands.clone()), region_of);
-            // A multi-key put is executed separately, and ends the preceding chunk.
+            // A command on keys of several regions is executed separately, and ends the preceding chunk.
             whole += usize::from(matches!(place, Ok(Place::Atomic(_))));
             let Ok(Place::Several(mut split)) = place else { continue };
             split_apart += 1;
@@ -492,24 +466,39 @@ mod tests {
     fn what_is_done_in_part_is_told_apart_from_what_is_not_done() {
         let regions = regions();
         let region_of = |key: &[u8]| regions.iter().find(|it| it.contains(key));
-        let keys: Vec<Bytes> = ["a", "z"].map(Bytes::from).to_vec();
         let cf = Cf::Default;
-        let delete: Command = Write::Delete { cf, keys: keys.clone() }.into();
-        let read: Command = Read::GetMany { cf, keys }.into();
-        let Ok(Place::Several(split)) = place(&Chunk::from(vec![delete, read]), region_of) else {
+        let (start, end) = (Bytes::from("a"), Some(Bytes::from("d")));
+        let delete: Command = Write::DeleteRange { cf, start, end }.into();
+        let Ok(Place::Several(split)) = place(&Chunk::from(vec![delete]), region_of) else {
             panic!("there are two regions");
         };
-        let done = vec![Ok(Response::Count(1)), Ok(Response::Values(vec![None]))];
-        let failed: Vec<Told> = vec![Err(RequestError::NoLeader); 2];
-        let lost: Vec<Told> = vec![Err(RequestError::Undetermined("lost".to_owned())); 2];
+        let done = vec![Ok(Response::Done)];
+        let failed: Vec<Told> = vec![Err(RequestError::NoLeader)];
+        let lost: Vec<Told> = vec![Err(RequestError::Undetermined("lost".to_owned()))];
         let effects = |parts: [&Vec<Told>; 2]| -> Vec<Option<Effect>> {
             let joined = split.join(&parts.map(Clone::clone));
             joined.iter().map(|it| it.as_ref().err().map(RequestError::effect)).collect()
         };
-        assert_eq!(effects([&done, &failed]), [Some(Effect::Unknown), Some(Effect::None)]);
-        assert_eq!(effects([&failed, &failed]), [Some(Effect::None), Some(Effect::None)]);
-        assert_eq!(effects([&failed, &lost])[0], Some(Effect::Unknown), "the second may be gone");
-        let expected = [Ok(Response::Count(2)), Ok(Response::Values(vec![None, None]))];
-        assert_eq!(split.join(&[done.clone(), done]), expected);
+        assert_eq!(effects([&done, &failed]), [Some(Effect::Unknown)]);
+        assert_eq!(effects([&failed, &failed]), [Some(Effect::None)]);
+        assert_eq!(effects([&failed, &lost]), [Some(Effect::Unknown)], "the second may be gone");
+        assert_eq!(split.join(&[done.clone(), done]), [Ok(Response::Done)]);
+    }
+
+    #[test]
+    fn a_command_on_keys_of_several_regions_is_atomic() {
+        let regions = regions();
+        let (cf, keys) = (Cf::Default, ["a", "z"].map(Bytes::from).to_vec());
+        let commands: [Command; 3] = [
+            Read::GetMany { cf, keys: keys.clone() }.into(),
+            Read::Exists { cf, keys: keys.clone() }.into(),
+            Write::Delete { cf, keys }.into(),
+        ];
+        for command in commands {
+            let place = place(&Chunk::from(vec![command]), |key| {
+                regions.iter().find(|it| it.contains(key))
+            });
+            assert!(matches!(place, Ok(Place::Atomic(_))));
+        }
     }
 }

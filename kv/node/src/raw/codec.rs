@@ -493,6 +493,7 @@ mod tests {
         let change = |value| Change { key: (cf, key()), value };
         let changes = || vec![change(None), change(Some(value()))];
         let id = HoldId { store: StoreId(3), job: 1 << 40 };
+        let stamp = HoldId { store: proto::peer::StoreId(2), job: 9 };
         let step = |action| Write::Hold(Box::new(HoldStep { id, action })).into();
         vec![
             Read::Get { cf, key: key() }.into(),
@@ -534,7 +535,18 @@ mod tests {
             Write::SetRange { cf, key: key(), offset: 5, part: value() }.into(),
             Write::SetBit { cf, key: key(), offset: 1 << 40, bit: true }.into(),
             Write::CopyKey { cf, from: key(), to: value(), replaces: false, moves: true }.into(),
-            step(HoldAction::Take { first: (cf, key()), keys: vec![(cf, key()), (cf, value())] }),
+            step(HoldAction::Take {
+                first: (cf, key()),
+                keys: vec![(cf, key()), (cf, value())],
+                watched: vec![],
+            }),
+            step(HoldAction::Take {
+                first: (cf, key()),
+                keys: vec![(cf, key())],
+                watched: vec![((cf, key()), stamp)],
+            }),
+            step(HoldAction::Watch { key: (cf, key()) }),
+            step(HoldAction::Unwritten { key: (cf, key()), stamp }),
             step(HoldAction::Decide { first: (cf, key()), changes: changes() }),
             step(HoldAction::Settle { changes: changes() }),
             step(HoldAction::Resolve { first: (cf, key()) }),

@@ -262,7 +262,7 @@ pub enum Write {
         /// Condition on its value.
         condition: Condition,
     },
-    /// Takes a step of an atomic chunk whose keys are in several regions. No client sends it.
+    /// Takes a step of an atomic chunk whose keys are in several regions, or of a [`Watch`](crate::Watch).
     Hold(Box<HoldStep>),
     /// Takes a step of a transaction. Answered by `Txn`.
     Txn(Box<::txn::Command>),
@@ -484,6 +484,12 @@ impl From<Read> for Command {
 impl From<Write> for Command {
     fn from(write: Write) -> Command {
         Command::Write(write)
+    }
+}
+
+impl From<HoldStep> for Command {
+    fn from(step: HoldStep) -> Command {
+        Write::Hold(Box::new(step)).into()
     }
 }
 

@@ -21,7 +21,7 @@ use proto::outcome::Time;
 use proto::peer::StoreId;
 
 use super::fields::{put_bytes, put_count, take_bytes};
-use super::format::{decode_key, encode_key, split_held};
+use super::format::{absent_value, decode_key, encode_key, split_held};
 
 /// A user's key with its column family.
 pub(crate) type Key = (Cf, Bytes);
@@ -37,7 +37,7 @@ pub(crate) struct HoldId {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hold {
     /// Time of the region at which it is taken for abandoned. It comes first in the encoding.
-    until: Time,
+    pub(crate) until: Time,
     pub(crate) id: HoldId,
     /// The key that is held first, and whose hold tells what was decided.
     pub(crate) first: Key,
@@ -62,8 +62,9 @@ pub struct HoldStep {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HoldAction {
-    /// Holds keys. Answered by `Held`. It is not executed while another chunk holds one of them.
-    Take { first: Key, keys: Vec<Key> },
+    /// Holds keys. Answered by `Held`, or by `Changed(false)` if one of the `watched` ones was written. It is not
+    /// executed while another chunk holds one of them.
+    Take { first: Key, keys: Vec<Key>, watched: Vec<(Key, Stamp)> },
     /// Decides the chunk, if its first key is still held for it. Answered by `Changed`.
     Decide { first: Key, changes: Vec<Change> },
     /// Ends the holds of keys that are still held for the chunk. Answered by `Done`.
@@ -71,7 +72,14 @@ pub(crate) enum HoldAction {
     /// Returns the changes of a chunk if it is decided, and otherwise prevents that it will be. Answered by
     /// `Value`.
     Resolve { first: Key },
+    /// Begins to watch a key: see [`super::watch`]. Neither this step nor the next ever enters a log.
+    Watch { key: Key },
+    /// Ends an atomic chunk if a watched key was written. Answered by `Changed`: whether the chunk goes on.
+    Unwritten { key: Key, stamp: Stamp },
 }
+
+/// Proof that a key is being watched: the store that watches it, and a number that this store uses once.
+pub(crate) type Stamp = HoldId;
 
 impl HoldStep {
     /// Returns the keys that it names.
@@ -79,11 +87,21 @@ impl HoldStep {
         let (keys, changes, first) = match &self.action {
             HoldAction::Take { keys, .. } => (&keys[..], &[][..], None),
             HoldAction::Settle { changes } => (&[][..], &changes[..], None),
-            HoldAction::Decide { first, .. } | HoldAction::Resolve { first } => {
-                (&[][..], &[][..], Some(first))
-            }
+            HoldAction::Decide { first: key, .. }
+            | HoldAction::Resolve { first: key }
+            | HoldAction::Watch { key }
+            | HoldAction::Unwritten { key, .. } => (&[][..], &[][..], Some(key)),
         };
         keys.iter().chain(changes.iter().map(|it| &it.key)).chain(first)
+    }
+
+    /// Whether it gives a key a new value; ending a hold or removing a key does not count.
+    pub(crate) fn adds_data(&self) -> bool {
+        let (HoldAction::Decide { changes, .. } | HoldAction::Settle { changes }) = &self.action
+        else {
+            return false;
+        };
+        changes.iter().filter_map(|change| change.value.as_ref()).any(|it| *it != absent_value())
     }
 
     /// Bytes of keys and values in it.
@@ -93,7 +111,7 @@ impl HoldStep {
             HoldAction::Settle { changes } => {
                 changes.iter().filter_map(|it| it.value.as_ref()).map(Bytes::len).sum()
             }
-            HoldAction::Take { .. } | HoldAction::Resolve { .. } => 0,
+            _ => 0,
         };
         self.keys().map(|(_, key)| key.len()).sum::<usize>() + changes
     }
@@ -166,11 +184,19 @@ impl Hold {
 pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
     put_id(out, step.id);
     match &step.action {
-        HoldAction::Take { first, keys } => {
-            out.put_u8(0);
+        HoldAction::Take { first, keys, watched } => {
+            // With watched keys it is only forwarded, so a log has the form that every release knows.
+            out.put_u8(if watched.is_empty() { 0 } else { 6 });
             put_key(out, first);
             put_count(out, keys.len());
             keys.iter().for_each(|key| put_key(out, key));
+            if !watched.is_empty() {
+                put_count(out, watched.len());
+            }
+            for (key, stamp) in watched {
+                put_key(out, key);
+                put_id(out, *stamp);
+            }
         }
         HoldAction::Decide { first, changes } => {
             out.put_u8(1);
@@ -185,20 +211,33 @@ pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
             out.put_u8(3);
             put_key(out, first);
         }
+        HoldAction::Watch { key } => {
+            out.put_u8(4);
+            put_key(out, key);
+        }
+        HoldAction::Unwritten { key, stamp } => {
+            out.put_u8(5);
+            put_key(out, key);
+            put_id(out, *stamp);
+        }
     }
 }
 
 pub(super) fn take_step(rest: &mut Bytes) -> Option<HoldStep> {
     let id = take_id(rest)?;
     let action = match rest.try_get_u8().ok()? {
-        0 => {
+        kind @ (0 | 6) => {
             let (first, count) = (take_key(rest)?, rest.try_get_u32().ok()?);
             let keys = (0..count).map(|_| take_key(rest)).collect::<Option<_>>()?;
-            HoldAction::Take { first, keys }
+            let count = if kind == 0 { 0 } else { rest.try_get_u32().ok()? };
+            let watched = (0..count).map(|_| Some((take_key(rest)?, take_id(rest)?)));
+            HoldAction::Take { first, keys, watched: watched.collect::<Option<_>>()? }
         }
         1 => HoldAction::Decide { first: take_key(rest)?, changes: take_changes(rest)? },
         2 => HoldAction::Settle { changes: take_changes(rest)? },
         3 => HoldAction::Resolve { first: take_key(rest)? },
+        4 => HoldAction::Watch { key: take_key(rest)? },
+        5 => HoldAction::Unwritten { key: take_key(rest)?, stamp: take_id(rest)? },
         _ => return None,
     };
     Some(HoldStep { id, action })
@@ -215,12 +254,12 @@ pub(crate) fn decode_changes(mut bytes: Bytes) -> Option<Vec<Change>> {
     take_changes(&mut bytes)
 }
 
-fn put_id(out: &mut BytesMut, id: HoldId) {
+pub(super) fn put_id(out: &mut BytesMut, id: HoldId) {
     out.put_u64(id.store.0);
     out.put_u64(id.job);
 }
 
-fn take_id(rest: &mut Bytes) -> Option<HoldId> {
+pub(super) fn take_id(rest: &mut Bytes) -> Option<HoldId> {
     let store = StoreId(rest.try_get_u64().ok()?);
     Some(HoldId { store, job: rest.try_get_u64().ok()? })
 }

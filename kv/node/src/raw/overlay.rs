@@ -87,6 +87,11 @@ impl Source for Overlay<'_> {
 }
 
 impl Overlay<'_> {
+    /// Whether the batch sets or removes a key.
+    pub(crate) fn is_written(&self, cf: Cf, key: &[u8]) -> bool {
+        self.index().get(cf, key).is_some()
+    }
+
     /// Returns the index of all writes of the batch.
     fn index(&self) -> Arc<Index> {
         let mut index = self.index.borrow_mut();

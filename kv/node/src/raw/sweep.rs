@@ -101,7 +101,8 @@ impl SweepTask {
                 break;
             }
             let hold = self.view.get(cf, &key)?.as_ref().and_then(hold_of);
-            match hold {
+            // The entry may be left from an earlier hold of the key, if its region has been away meanwhile.
+            match hold.filter(|hold| hold.until == until) {
                 Some(hold) if self.region_of(&key).is_some() => {
                     due.abandoned.push(((cf, decode_key(&key)), hold));
                 }

@@ -204,6 +204,7 @@ fn grows(command: &Command) -> bool {
             | Write::SetExpiry { .. }
             | Write::GetSetExpiry { .. }
             | Write::Expect { .. }
+            | Write::Hold(_)
             | Write::CopyKey { moves: true, .. }
     )
 }

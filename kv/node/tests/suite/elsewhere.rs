@@ -5,6 +5,7 @@ use engine::Cf;
 use proto::outcome::Outcome;
 use proto::peer::{Epoch, LeaderHint, Peer, Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
+use tinykv_node::format::encode_key;
 use tinykv_node::{
     Chunk, ClusterOptions, Command, Expiry, Node, Op, Read, Report, Request, RequestError,
     Response, Write,
@@ -120,6 +121,18 @@ fn it_asks_where_keys_live_and_forwards() {
     store.hears(2, done(id, Response::Value(None)));
     store.hears(2, done(id, Response::Value(None)));
     assert_eq!(store.answers, [("read", Ok(vec![Response::Value(None)]))]);
+}
+
+#[test]
+fn it_asks_for_the_key_whose_region_it_lacks() {
+    let mut store = Store::open(0);
+    let StoreMessage::Located { mut regions } = located(Some(1)) else { unreachable!() };
+    regions[0].0.end = encode_key(b"m");
+    store.hears(1, StoreMessage::Located { regions });
+    store.asks("read", Read::GetMany { cf: Cf::Default, keys: vec!["a".into(), "z".into()] });
+    store.tick();
+    let asks = |message: &StoreMessage| matches!(message, StoreMessage::Locate { keys } if keys.contains(&encode_key(b"z")));
+    assert!(store.messages.iter().any(|(_, message)| asks(message)), "{:?}", store.messages);
 }
 
 #[test]

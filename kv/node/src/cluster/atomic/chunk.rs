@@ -36,6 +36,8 @@ pub(super) enum Phase {
         changes: Vec<Change>,
         responses: Vec<Response>,
     },
+    /// The chunk changes nothing. Its responses are of one moment if its holds still stand, which the first key tells.
+    Confirming(Vec<Response>),
     /// The chunk is decided. So many regions have still to answer.
     Settling {
         left: usize,
@@ -82,7 +84,8 @@ impl AtomicChunk {
         for (key, at, _) in held {
             let engine_key = encode_key(&key.1);
             let value = writer.overlay.get(key.0, &engine_key)?;
-            let is_changed = value != engine.get(key.0, &engine_key)?;
+            // Also with the value that it had, since it may be watched.
+            let is_changed = writer.overlay.is_written(key.0, &engine_key);
             let value = value.map(|value| later(&value, ahead(at, time))).transpose()?;
             let value = is_changed.then(|| value.unwrap_or_else(absent_value));
             changes.push(Change { key: key.clone(), value });

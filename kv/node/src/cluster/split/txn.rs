@@ -5,10 +5,10 @@
 
 use bytes::Bytes;
 use proto::outcome::Response;
-use proto::peer::{Region, RegionError};
+use proto::peer::Region;
 use proto::txn::{self, Target, keys};
 
-use super::{At, Join, Split, Told, by_region, unfailed};
+use super::{At, Join, Split, Told, Unplaced, by_region, unfailed};
 use crate::raw::command::{Command, Read, Write};
 
 /// Maximum number of regions in which one request destroys a range.
@@ -29,8 +29,8 @@ impl Split {
         &mut self,
         command: &Command,
         target: &Target<'_>,
-        find: &impl Fn(&[u8]) -> Result<&'a Region, RegionError>,
-    ) -> Result<Join, RegionError> {
+        find: &impl Fn(&[u8]) -> Result<&'a Region, Unplaced>,
+    ) -> Result<Join, Unplaced> {
         let join = match target {
             Target::Keys(all) => {
                 let groups = by_region(all, |key| Ok(find(&keys::encode_key(key))?.id))?;
@@ -59,8 +59,8 @@ impl Split {
         &mut self,
         command: &Command,
         (start, end): (&Bytes, Option<&Bytes>),
-        find: &impl Fn(&[u8]) -> Result<&'a Region, RegionError>,
-    ) -> Result<TxnJoin, RegionError> {
+        find: &impl Fn(&[u8]) -> Result<&'a Region, Unplaced>,
+    ) -> Result<TxnJoin, Unplaced> {
         let (descends, parts_max) = match command {
             Command::Read(Read::Txn(read)) => {
                 (matches!(**read, txn::Read::Scan { reverse: true, .. }), 1)

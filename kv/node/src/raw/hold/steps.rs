@@ -24,7 +24,9 @@ impl Writer<'_> {
     pub(crate) fn take_step(&mut self, step: &HoldStep) -> Result<Response> {
         let HoldStep { id, action } = step;
         match action {
-            HoldAction::Take { first, keys } => {
+            // The store that watches a key has checked them before.
+            HoldAction::Watch { .. } | HoldAction::Unwritten { .. } => Ok(Response::Changed(true)),
+            HoldAction::Take { first, keys, .. } => {
                 let mut values = Vec::with_capacity(keys.len());
                 for (cf, key) in keys {
                     let key = key_of(key)?;
@@ -187,7 +189,7 @@ mod tests {
         let mut step = |job, action| {
             writer.take_step(&HoldStep { id: HoldId { store: StoreId(1), job }, action }).unwrap()
         };
-        step(2, HoldAction::Take { first: key(), keys: vec![key()] });
+        step(2, HoldAction::Take { first: key(), keys: vec![key()], watched: Vec::new() });
         assert_eq!(step(1, decide()), Response::Changed(false));
         step(1, HoldAction::Resolve { first: key() });
         step(1, HoldAction::Settle { changes: vec![Change { key: key(), value: None }] });

@@ -5,11 +5,12 @@
 //! the server are executed when their turn to be answered comes. As in redis, a command that fails does
 //! not prevent the execution of the others.
 //!
-//! `WATCH` keeps the values of keys, and `EXEC` executes nothing unless they are the same. Unlike in redis, a key
-//! that was changed and changed back does not count, nor does a change of its expiry.
+//! After `WATCH`, `EXEC` executes nothing if a watched key was written, removed or has expired: see [`Watch`].
 
 use bytes::{Bytes, BytesMut};
-use node::{Chunk, Condition, Op, Read, Response, Write};
+use node::{
+    Chunk, Command as NodeCommand, Condition, Op, Read, RequestError, Response, Watch, Write,
+};
 use proto::resp::{Command, Writer};
 
 use super::args::rest;
@@ -18,6 +19,9 @@ use super::queued::Transaction;
 use super::render::{Render, write_error};
 use super::session::Session;
 use super::spec::{Answer, CF, Step};
+
+/// Maximum number of keys in one request to watch.
+const WATCH_KEYS_MAX: usize = 64;
 
 pub(super) fn multi(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> Answer {
     if session.transaction.is_some() {
@@ -60,30 +64,75 @@ pub(super) fn unwatch(session: &mut Session<'_>, _: &Command, out: &mut Writer<'
     Ok(Step::Replied)
 }
 
-/// Remembers the present values of keys. Returns whether that succeeded.
+/// Begins to watch keys. Returns whether that succeeded.
 pub(super) async fn run_watch(
     session: &mut Session<'_>,
     keys: Vec<Bytes>,
     output: &mut BytesMut,
 ) -> bool {
     session.complete(output).await;
-    let read = Read::GetMany { cf: CF, keys: keys.clone() };
-    let outcome = session.execute(Op::from(Chunk::from(vec![read.into()]))).await;
-    let values = match outcome.map(|mut responses| responses.pop()) {
-        Ok(Some(Response::Values(values))) => values,
-        Ok(response) => {
-            let response = response.unwrap_or(Response::Done);
-            return session.answer(Render::Plain, &response, output);
+    let conditions = match watch_writes(session, &keys).await {
+        Err(error) if is_refused(&error) => watch_values(session, keys).await,
+        conditions => conditions,
+    };
+    match conditions {
+        Ok(Ok(conditions)) => {
+            // Those with a stamp come first.
+            session.watched.extend(conditions);
+            session
+                .watched
+                .sort_by_key(|it| matches!(it, NodeCommand::Write(Write::Expect { .. })));
+            Writer::new(output, session.version).ok();
+            true
         }
+        Ok(Err(failure)) => session.answer(Render::Plain, &failure, output),
         Err(error) => {
             write_error(&error, &mut Writer::new(output, session.version));
-            return false;
+            false
         }
+    }
+}
+
+/// The conditions for `EXEC`, or the response that tells of a failure.
+type Conditions = Result<Result<Vec<NodeCommand>, Response>, RequestError>;
+
+async fn watch_writes(session: &mut Session<'_>, keys: &[Bytes]) -> Conditions {
+    let mut conditions = Vec::with_capacity(2 * keys.len());
+    while let keys @ [_, ..] = &keys[conditions.len() / 2..] {
+        let commands =
+            keys.iter().take(WATCH_KEYS_MAX).flat_map(|key| Watch::begin(CF, key.clone()));
+        let responses =
+            session.execute(Op::from(Chunk::from(commands.collect::<Vec<_>>()))).await?;
+        // Only the first commands may have been executed.
+        for (key, responses) in keys.iter().zip(responses.chunks(2)) {
+            match Watch::begun(CF, key.clone(), responses) {
+                Some(watch) => conditions.extend(watch.conditions()),
+                None if matches!(responses, [Response::Value(_)]) => {}
+                None => return Ok(Err(responses[responses.len() - 1].clone())),
+            }
+        }
+    }
+    Ok(Ok(conditions))
+}
+
+/// Whether a leader does not know how to watch a key, as one of release d10279d during an upgrade.
+fn is_refused(error: &RequestError) -> bool {
+    match error {
+        RequestError::Partial(each) => each.iter().any(|it| it.as_ref().is_err_and(is_refused)),
+        error => matches!(error, RequestError::Refused(_)),
+    }
+}
+
+/// Watches keys as such a leader does: by their values.
+async fn watch_values(session: &mut Session<'_>, keys: Vec<Bytes>) -> Conditions {
+    let read = Read::GetMany { cf: CF, keys: keys.clone() };
+    let values = match session.execute(Op::from(Chunk::from(vec![read.into()]))).await?.pop() {
+        Some(Response::Values(values)) => values,
+        other => return Ok(Err(other.unwrap_or(Response::Done))),
     };
-    session.watched.extend(keys.into_iter().zip(values).map(|(key, value)| {
+    let expect = |(key, value): (Bytes, Option<Bytes>)| {
         let condition = value.map_or(Condition::Absent, Condition::Equals);
         Write::Expect { cf: CF, key, condition }.into()
-    }));
-    Writer::new(output, session.version).ok();
-    true
+    };
+    Ok(Ok(keys.into_iter().zip(values).map(expect).collect()))
 }
