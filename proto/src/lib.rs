@@ -28,6 +28,7 @@ mod credentials;
 pub mod dynamo;
 pub mod error;
 pub mod frame;
+pub mod greeting;
 pub mod keys;
 pub mod message;
 pub mod outcome;

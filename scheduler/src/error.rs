@@ -19,8 +19,10 @@ pub enum Error {
     },
     /// The folder of the store belongs to another cluster.
     #[error(
-        "the store belongs to cluster {theirs} and the scheduler to cluster {ours}: correct the \
-         scheduler's address, or start the store with an empty folder"
+        "the store belongs to cluster {theirs} and the scheduler to {}: correct the scheduler's address. If the \
+         scheduler has lost its folder, keep those of the stores, which have the data: start the scheduler on a \
+         new folder, and run `tinykv admin recover-scheduler`",
+        if *ours == 0 { "none".to_owned() } else { format!("cluster {ours}") }
     )]
     WrongCluster {
         /// The cluster of the store.
@@ -30,14 +32,18 @@ pub enum Error {
     },
     /// No store has this id. A store that is told so does not belong to the cluster any more.
     #[error(
-        "store {store} is not in the cluster: look up its id, or start it with an empty folder"
+        "store {store} is not in the cluster: `tinykv admin stores` lists those that are. If the scheduler has lost \
+         its folder, keep the store's, and run `tinykv admin recover-scheduler` with the ids of all stores"
     )]
     UnknownStore {
         /// The id.
         store: StoreId,
     },
     /// The store was drained, and its id is not used again.
-    #[error("store {store} was removed from the cluster: start it with an empty folder")]
+    #[error(
+        "store {store} was removed from the cluster, and its regions are on other stores: to join again, start it \
+         with an empty folder"
+    )]
     RemovedStore {
         /// The store.
         store: StoreId,
@@ -98,7 +104,9 @@ pub enum DecodeError {
         known: u32,
     },
     /// It is damaged.
-    #[error("the scheduler's state is damaged: restore the store that holds it from a replica")]
+    #[error(
+        "the scheduler's state is damaged: start the schedulers on new folders, and run `tinykv admin recover-scheduler`"
+    )]
     Damaged(#[source] rmp_serde::decode::Error),
     /// It can be read, but its numbers cannot be right.
     #[error("the scheduler's state is damaged: {what} is {number}")]

@@ -110,6 +110,10 @@ impl Leadership {
         }
     }
 
+    pub(crate) fn cluster(&self) -> u64 {
+        self.saving.state().cluster
+    }
+
     pub(crate) fn set_time(&mut self, now: Time) {
         self.timestamps.set_time(now);
     }
@@ -185,6 +189,14 @@ impl Leadership {
                 Ok(Response::SafePoints(points))
             }
             Request::HoldSafePoint(wanted) => {
+                // The next timestamp is above both. A later safe point would give up versions that are yet to be read.
+                let bound = self.timestamps.last().max(self.timestamps.now());
+                if wanted.ttl_ms > 0 && wanted.safe_point > bound {
+                    return Err(Error::invalid(format!(
+                        "the safe point {} is in the future: the scheduler is at {bound}",
+                        wanted.safe_point
+                    )));
+                }
                 let points = self.safe_points.hold(wanted, &mut self.saving, self.now_ms)?;
                 Ok(Response::SafePoints(points))
             }

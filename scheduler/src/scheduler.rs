@@ -77,6 +77,13 @@ impl Scheduler {
         self.leadership.is_some()
     }
 
+    /// Returns the id of the cluster while this scheduler leads: 0 until a store has registered. A shell must give out
+    /// no timestamps until then, since the folder may be an empty replacement for that of a running cluster.
+    #[must_use]
+    pub fn cluster(&self) -> Option<u64> {
+        self.leadership.as_ref().map(|leadership| leadership.cluster())
+    }
+
     /// Sets the time of the wall clock, which timestamps follow. It may jump in both directions.
     pub fn set_time(&mut self, now: Time) {
         self.now = now;

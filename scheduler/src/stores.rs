@@ -13,7 +13,7 @@ pub(crate) struct Store {
     /// When its last heartbeat came, if there was one.
     pub(crate) heard_ms: Option<u64>,
     /// When it was registered, or this leadership began.
-    since_ms: u64,
+    pub(crate) since_ms: u64,
     pub(crate) disk_bytes: u64,
     pub(crate) free_bytes: u64,
     pub(crate) is_short: bool,

@@ -1,7 +1,7 @@
 //! The client: routing, retries and timeouts.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -43,6 +43,8 @@ struct Inner {
     /// A client of the scheduler, connected on first use.
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
+    /// The cluster of the first store that it met; shared with the client of the scheduler.
+    cluster: Arc<OnceLock<u64>>,
 }
 
 /// How a request is sent.
@@ -89,21 +91,27 @@ impl Client {
         address: impl Into<String>,
         options: Options,
     ) -> Result<Client> {
-        Client::open(Arc::new(connector), &address.into(), options).await
+        Client::open(Arc::new(connector), &address.into(), options, Arc::default()).await
     }
 
     /// Connects to other servers, in the same way as this client.
     pub(crate) async fn beside(&self, address: &str) -> Result<Client> {
-        let Inner { connector, options, .. } = &*self.inner;
-        Box::pin(Client::open(Arc::clone(connector), address, options.clone())).await
+        let Inner { connector, options, cluster, .. } = &*self.inner;
+        Box::pin(Client::open(Arc::clone(connector), address, options.clone(), Arc::clone(cluster)))
+            .await
     }
 
-    async fn open(connector: Arc<dyn Connect>, address: &str, options: Options) -> Result<Client> {
+    async fn open(
+        connector: Arc<dyn Connect>,
+        address: &str,
+        options: Options,
+        cluster: Arc<OnceLock<u64>>,
+    ) -> Result<Client> {
         options.validate()?;
         let servers = Servers::new(address, &options)?;
         let (regions, scheduler) = (Regions::default(), OnceCell::new());
         let timestamps = Timestamps::default();
-        let inner = Inner { connector, servers, options, regions, scheduler, timestamps };
+        let inner = Inner { connector, servers, options, regions, scheduler, timestamps, cluster };
         let mut result = Ok(());
         for _ in 0..inner.servers.len() {
             let server = inner.servers.current();
@@ -347,6 +355,10 @@ impl Client {
     ) -> Result<Answer> {
         let connection = self.inner.connection(server).await?;
         *stage = Stage::Waiting(None);
+        if let Message::Request(Request::Scheduler(scheduler::Request::Timestamps { .. })) = message
+        {
+            self.inner.check_cluster(&connection, &server.address).await?;
+        }
         let slot = connection.slot().await;
         *stage = Stage::Sent(Arc::clone(server));
         let call = slot.call(message);
@@ -369,7 +381,40 @@ impl Client {
 impl Inner {
     /// A connection to a server.
     async fn connection(&self, server: &Server) -> Result<Arc<Connection>> {
-        server.channel().connection(&*self.connector, &server.address, &self.options).await
+        let connection =
+            server.channel().connection(&*self.connector, &server.address, &self.options).await?;
+        if let Some(cluster) = connection.cluster.get() {
+            self.cluster.get_or_init(|| *cluster);
+        }
+        Ok(connection)
+    }
+
+    /// Refuses the scheduler of another cluster: with its timestamps, reads would miss commits.
+    async fn check_cluster(&self, connection: &Connection, address: &str) -> Result<()> {
+        if connection.cluster.get().is_none() {
+            let status = Message::Request(Request::Scheduler(scheduler::Request::Status));
+            let timeout = self.options.attempt_timeout;
+            let silent = |_| Error::Unfinished { cause: Cause::Deadline { timeout } };
+            let answer = tokio::time::timeout(timeout, connection.slot().await.call(&status))
+                .await
+                .map_err(silent)?;
+            let answer = answer.map_err(|failure| error(failure, address, false))?;
+            if let Response::Scheduler(scheduler::Response::Status(status)) = answer.response
+                && status.cluster != 0
+            {
+                connection.cluster.get_or_init(|| status.cluster);
+            }
+        }
+        let theirs = connection.cluster.get().copied();
+        let ours =
+            theirs.map_or(self.cluster.get(), |theirs| Some(self.cluster.get_or_init(|| theirs)));
+        match ours {
+            Some(ours) if theirs != Some(*ours) => Err(Error::Invalid(format!(
+                "the scheduler at {address} is not that of cluster {ours}. If it has lost its folder, run `tinykv admin \
+                 recover-scheduler`; if the cluster was replaced, start this program again"
+            ))),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -12,13 +12,13 @@
 
 use std::collections::HashMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
-use proto::{Hello, Message, Response};
+use proto::{Hello, Message, Response, greeting};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
@@ -87,6 +87,8 @@ struct State {
 pub(crate) struct Connection {
     /// Whether the server is a store of a cluster, which locates regions.
     pub(crate) has_regions: bool,
+    /// The cluster of the server: a store names it in its greeting, and a scheduler is asked.
+    pub(crate) cluster: OnceLock<u64>,
     shared: Arc<Shared>,
     /// Limits the number of requests in flight.
     slots: Semaphore,
@@ -105,10 +107,11 @@ impl Connection {
     pub(crate) async fn open(mut stream: Stream, options: &Options) -> Result<Connection, Failure> {
         let mut input = BytesMut::with_capacity(READ_BYTES);
         let lost = |cause| Failure::Lost { sent: false, cause };
-        let hello = greet(&mut stream, &mut input, options).await.map_err(|end| match end {
-            Cause::Server(error) => Failure::Refused(error),
-            cause => lost(cause),
-        })?;
+        let (hello, cluster) =
+            greet(&mut stream, &mut input, options).await.map_err(|end| match end {
+                Cause::Server(error) => Failure::Refused(error),
+                cause => lost(cause),
+            })?;
         let shared = Arc::new(Shared {
             state: Mutex::new(State {
                 in_flight: HashMap::new(),
@@ -125,7 +128,8 @@ impl Connection {
         let decoder = FrameDecoder::joining(options.sizes());
         let task = tokio::spawn(drive(shared.clone(), stream, decoder, input, options.keepalive));
         let (has_regions, slots) = (hello.has_regions, Semaphore::new(options.in_flight_max));
-        Ok(Connection { has_regions, shared, slots, task })
+        let cluster = cluster.map(OnceLock::from).unwrap_or_default();
+        Ok(Connection { has_regions, cluster, shared, slots, task })
     }
 
     /// Whether requests are still accepted.
@@ -255,12 +259,12 @@ impl Drop for EndGuard {
     }
 }
 
-/// Says hello and waits for the server's hello.
+/// Says hello and waits for the server's hello, and the cluster that it names.
 async fn greet(
     stream: &mut Stream,
     input: &mut BytesMut,
     options: &Options,
-) -> Result<Hello, Cause> {
+) -> Result<(Hello, Option<u64>), Cause> {
     let hello = Message::Hello(Hello {
         agent: concat!("tinykv-client ", env!("CARGO_PKG_VERSION")).to_owned(),
         frame_bytes_max: options.frame_bytes_max as u64,
@@ -276,7 +280,7 @@ async fn greet(
     loop {
         if let Some(frame) = decoder.decode(input).map_err(Cause::protocol)? {
             return match Message::decode(&frame).map_err(Cause::protocol)? {
-                Message::Hello(hello) => Ok(hello),
+                Message::Hello(hello) => Ok((hello, greeting::cluster_of(&frame))),
                 Message::Error(error) => Err(Cause::Server(error)),
                 other => {
                     Err(Cause::protocol(format!("a {} frame instead of a hello", other.kind())))

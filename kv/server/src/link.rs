@@ -24,6 +24,8 @@ pub(crate) struct Link {
     place: usize,
     /// Certificates and credentials.
     options: client::Options,
+    /// The cluster whose scheduler it must be; 0 for any.
+    cluster: u64,
     connection: Option<Connection>,
 }
 
@@ -48,7 +50,12 @@ pub(crate) enum LinkError {
 
 impl Link {
     pub(crate) fn new(addresses: Vec<String>, options: client::Options) -> Link {
-        Link { addresses, named: None, place: 0, options, connection: None }
+        Link { addresses, named: None, place: 0, options, cluster: 0, connection: None }
+    }
+
+    /// Refuses schedulers of other clusters. A scheduler keeps its cluster, so each connection is checked once.
+    pub(crate) fn of_cluster(self, cluster: u64) -> Link {
+        Link { cluster, ..self }
     }
 
     /// Sends a request, to each scheduler in turn until one answers that leads.
@@ -104,6 +111,9 @@ impl Link {
                 {
                     return Ok(refusal);
                 }
+                if let Some(refusal) = connection.check_cluster(self.cluster).await? {
+                    return Ok(refusal);
+                }
                 connection
             }
         };
@@ -120,6 +130,20 @@ impl Connection {
         }
         let (input, decoder) = (BytesMut::new(), FrameDecoder::new(FRAME_BYTES_MAX));
         Ok(Connection { socket, input, decoder, next_id: 0 })
+    }
+
+    /// Returns the answer to give up with if the scheduler does not lead this cluster.
+    async fn check_cluster(&mut self, theirs: u64) -> io::Result<Option<Message>> {
+        if theirs == 0 {
+            return Ok(None);
+        }
+        Ok(match self.call(&Message::Request(proto::Request::Scheduler(Request::Status))).await? {
+            Message::Response(proto::Response::Scheduler(Response::Status(status))) => {
+                let wrong = scheduler::Error::WrongCluster { theirs, ours: status.cluster };
+                (status.cluster != theirs).then(|| Message::Error(wrong.into()))
+            }
+            other => Some(other),
+        })
     }
 
     async fn call(&mut self, message: &Message) -> io::Result<Message> {

@@ -51,8 +51,8 @@ impl Policy for Stores {
         if hello.layout != self.layout && hello.layout != 0 && self.layout != 0 {
             return Err(
                 "the stores began with other regions or members than this one: compare --cluster and \
-                 --split-keys, and begin anew with an empty folder where they were wrong (with \
-                 --join, if the others are a cluster already)"
+                 --split-keys. Both sides log this, and either may hold data: back it up before you start the store \
+                 whose flags were wrong on a new --path (with --join, if the others are a cluster already)"
                     .to_owned(),
             );
         }

@@ -42,8 +42,8 @@ const SIGXFSZ: i32 = 25;
 const AFTER_HALT: &str = "The store stopped: the state of its disk is unknown. Acknowledged writes are on \
      the disk, unless the disk lost them, and on the other stores of a cluster. \
      Look at the disk (free space, limits, dmesg), and unless the reason says otherwise start the \
-     store again: it recovers from what the disk has. A store of a cluster whose disk is lost comes \
-     back as a new store, with an empty folder.";
+     store again: it recovers from what the disk has. If its disk is lost, and its regions have a \
+     majority on other stores, it can come back as a new store on a new disk.";
 
 /// Reason why a server ends.
 enum End {
@@ -159,7 +159,7 @@ fn advice(error: &StartError, is_clustered: bool, path: &Path) -> String {
     match error {
         StartError::Engine(engine::Error::Corrupt { .. }) | StartError::Raft(_) if is_clustered => {
             format!(
-                "If nothing is wrong with the configuration: the other stores have the data too. \
+                "If nothing is wrong with the configuration: other stores may have the data too. \
                  {HOW_TO_REPLACE}"
             )
         }

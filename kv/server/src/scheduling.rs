@@ -46,6 +46,10 @@ const RETRY: Duration = Duration::from_millis(50);
 /// Maximum time for which a request waits for a leader. Clients of PD time out after 2 s.
 const LEADER_WAIT: Duration = Duration::from_millis(1500);
 
+/// Why a scheduler with an empty folder gives out no timestamps: they could be below those of the lost one.
+const NO_CLUSTER: &str = "this scheduler has no cluster yet: start a store, or, if it replaces a lost scheduler, run \
+     `tinykv admin recover-scheduler`";
+
 /// One of the schedulers of a cluster.
 #[derive(Debug)]
 pub(crate) struct Member {
@@ -254,6 +258,9 @@ impl Host {
     }
 
     fn request(&mut self, (request, reply): Call) {
+        if matches!(request, Request::Timestamps { .. }) && self.scheduler.cluster() == Some(0) {
+            return reply.answer(Err(RequestError::Busy(NO_CLUSTER.to_owned())));
+        }
         self.next_tag += 1;
         self.replies.insert(self.next_tag, reply);
         self.scheduler.request(self.next_tag, request);

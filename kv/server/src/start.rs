@@ -86,16 +86,15 @@ impl Server {
         config.tls.open(role, config.is_clustered())?;
         // Folder errors are reported before address errors.
         let control = Control::start(&config.status_addr, config.tls.status());
-        let (parts, doors) = match config.is_clustered() {
+        let (parts, doors, mut control) = match config.is_clustered() {
             true => {
-                let doors = Doors::listen(&config)?;
-                let status = control.as_ref().ok().and_then(Control::address);
-                (base.cluster(&mut config, &doors, status)?, doors)
+                // A store that cannot listen must not register.
+                let (doors, control) = (Doors::listen(&config)?, control?);
+                (base.cluster(&mut config, &doors, control.address())?, doors, control)
             }
             // The folder is opened before clients can connect.
-            false => (base.solo(&config)?, Doors::listen(&config)?),
+            false => (base.solo(&config)?, Doors::listen(&config)?, control?),
         };
-        let mut control = control?;
         let mut addresses = Addresses {
             native: doors.native_address(),
             resp: doors.resp_address(),
@@ -243,16 +242,10 @@ impl Base {
         } else if config.is_scheduled() {
             let peer = scheduled::peer_address(config, listener.local_addr()?)?;
             let resp = doors.resp_address();
-            let at = Listening { peer: peer.clone(), native, resp, status };
-            let registered = scheduled::register(config, at)?;
-            config.cluster_id = registered.cluster;
-            config.store_id = registered.store.0;
-            config.cluster.0.insert(config.store_id, peer);
-            let is_alone = registered.stores.is_empty();
-            let first = registered.first.into_iter().collect();
-            open::open(config, Beginning { first, is_alone }, native)?
+            let at = Listening { peer, native, resp, status };
+            scheduled::open(config, at)?
         } else {
-            open::open(config, Beginning::of(config), native)?
+            open::open(config, open::open_engine(config)?, Beginning::of(config), native)?
         };
         raise_version(config)?;
         let engine = Arc::clone(&opened.engine);

@@ -1,4 +1,7 @@
 //! Registration of stores, and the foundation of a cluster by the first one.
+//!
+//! The founder is offered the first region, opens its folder, and accepts by registering again with its id. Only then
+//! does it create the region. An offer that is not accepted in time goes to a new store that is still waiting.
 
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Registered, Registration, Response};
@@ -12,6 +15,9 @@ use crate::state::{Phase, StoreRecord};
 
 /// Largest number of stores, tombstones among them: the state of all is one value.
 const STORES_MAX: usize = 10_000;
+
+/// Time for which the first region is kept for a store that has not accepted it.
+const OFFER_MS: u64 = 10_000;
 
 /// Store ids that a recovery skips: stores remember the disks of others that were removed.
 const STORES_SKIPPED: u64 = 1000;
@@ -36,13 +42,22 @@ impl Leadership {
             return Err(Error::WrongCluster { theirs: cluster, ours });
         }
         let record = StoreRecord { nonce, addresses, labels, ..StoreRecord::default() };
+        let is_waiting =
+            store == StoreId(0) && self.saving.state().stores.values().any(|it| it.nonce == nonce);
+        let has_id = store != StoreId(0);
         let store = match store {
             StoreId(0) => self.join(record)?,
             known => self.return_as(known, record)?,
         };
         let state = self.saving.state();
-        if !state.is_founded && state.founding.is_none() {
+        if !state.is_founded
+            && (state.founding.is_none() || is_waiting && self.has_offer_lapsed(store))
+        {
             self.found(store);
+        }
+        if has_id && self.founder() == Some(store) {
+            // A store that has its id needs no nonce, so the lack of one records that it has accepted.
+            self.saving.change().stores.entry(store).and_modify(|record| record.nonce = 0);
         }
         let state = self.saving.state();
         let first = state.founding.clone().filter(|region| region.peer_on(store).is_some());
@@ -66,7 +81,8 @@ impl Leadership {
         }
         if state.cluster != 0 {
             return Err(Error::invalid(format!(
-                "this scheduler has cluster {} already: recover with one that starts on an empty folder",
+                "this scheduler has cluster {} already: if that is not the one to keep, start the scheduler on a \
+                 new folder, and recover before any new store registers",
                 state.cluster
             )));
         }
@@ -126,6 +142,20 @@ impl Leadership {
         Ok(store)
     }
 
+    fn founder(&self) -> Option<StoreId> {
+        Some(self.saving.state().founding.as_ref()?.peers.first()?.store)
+    }
+
+    /// Whether another store than `store` was offered the first region, and has not accepted it in time.
+    fn has_offer_lapsed(&self, store: StoreId) -> bool {
+        self.founder().filter(|founder| *founder != store).is_some_and(|founder| {
+            let is_accepted =
+                self.saving.state().stores.get(&founder).is_some_and(|it| it.nonce == 0);
+            let known = self.stores.get(founder);
+            !is_accepted && known.heard_ms.is_none() && self.now_ms - known.since_ms >= OFFER_MS
+        })
+    }
+
     /// Has a store found the cluster: it creates the first region, which holds all keys.
     fn found(&mut self, store: StoreId) {
         let (id, _) = self.ids.take(2, &mut self.saving);
@@ -136,6 +166,10 @@ impl Leadership {
             ..Region::default()
         };
         let cluster = self.rng.random_range(1..=u64::MAX);
+        if self.founder().is_some() {
+            // Its time to accept begins now.
+            self.stores.join(store, self.now_ms);
+        }
         let state = self.saving.change();
         state.founding = Some(region);
         if state.cluster == 0 {

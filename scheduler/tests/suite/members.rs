@@ -194,3 +194,28 @@ fn a_new_scheduler_adopts_a_cluster_and_gives_out_nothing_twice() {
     assert_eq!((third.cluster, third.first), (first.cluster, None));
     assert!(third.store > second.store);
 }
+
+#[test]
+fn the_first_region_goes_to_another_store_only_if_its_founder_has_not_accepted_it() {
+    for accepts in [false, true] {
+        let mut shell = Shell::new(Options::default(), 1);
+        let founder = shell.register(1, &[]);
+        assert_eq!((founder.first.is_some(), shell.register(2, &[]).first), (true, None));
+        let addresses = Addresses { peer: "founder:1".to_owned(), ..Addresses::default() };
+        let (cluster, store) = (founder.cluster, founder.store);
+        let accept = |shell: &mut Shell| {
+            let again = Registration {
+                cluster,
+                store,
+                addresses: addresses.clone(),
+                ..Registration::default()
+            };
+            matches!(shell.ask(Request::Register(again)), Ok(Response::Registered(it)) if it.first.is_some())
+        };
+        assert!(!accepts || accept(&mut shell));
+        assert_eq!(shell.register(2, &[]).first, None, "it is too early");
+        shell.scheduler.tick(10_000);
+        assert_eq!(shell.register(2, &[]).first.is_some(), !accepts);
+        assert_eq!(accept(&mut shell), accepts);
+    }
+}

@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
-use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer};
+use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer, greeting};
 
 use crate::config::Config;
 use crate::doors::context::Context;
@@ -57,7 +57,7 @@ pub(crate) async fn serve(
                     let answer = receive(&frame, &stream, &mut flight, context, &mut limits);
                     if let Some(answer) = answer {
                         flight.count(&answer);
-                        answer::write(&answer, id, limits, &mut output);
+                        write_at_once(&answer, id, &context.config, limits, &mut output);
                     }
                 }
                 Ok(None) => break,
@@ -108,6 +108,24 @@ pub(crate) async fn serve(
                 may_read = more?;
             }
         }
+    }
+}
+
+/// Appends an answer that needed no work of the store.
+fn write_at_once(
+    answer: &Message,
+    id: u64,
+    config: &Config,
+    limits: SizeLimits,
+    output: &mut BytesMut,
+) {
+    match answer {
+        Message::Hello(hello) if config.is_scheduled() => {
+            answer::write_with(id, limits, output, |out| {
+                greeting::encode(hello, config.cluster_id, id, limits, out)
+            });
+        }
+        _ => answer::write(answer, id, limits, output),
     }
 }
 

@@ -1,7 +1,6 @@
 //! Opening of a cluster store's folder: the engine in `engine/`, the log in `wal/`.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,11 +15,11 @@ use raftstore::{Applier, LogEntry, Store};
 use wal::{Durability, SharedWal, TailPolicy};
 
 use super::backend;
-use crate::HOW_TO_REPLACE;
 use crate::config::{Config, EngineKind, Join, Size};
 use crate::error::StartError;
 use crate::peer::Disks;
 use crate::service::Reply;
+use crate::{HOW_TO_REPLACE, small_file};
 
 /// Interval between progress messages of a long start.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
@@ -47,28 +46,24 @@ pub(crate) struct Opened {
 }
 
 /// How a store begins.
-pub(crate) struct Beginning {
-    /// Regions that a new store founds.
-    pub(crate) first: Vec<Region>,
+pub(crate) struct Beginning<'a> {
+    /// Returns the regions that a new store founds. It is called when nothing else can fail.
+    pub(crate) first: Box<dyn FnOnce() -> Result<Vec<Region>, StartError> + 'a>,
     /// Whether there is no other store that could have what this one has lost.
     pub(crate) is_alone: bool,
 }
 
-impl Beginning {
+impl Beginning<'_> {
     /// Returns the beginning of a store whose cluster is in the configuration: the first regions, the same
     /// on all members, unless it joins an existing cluster.
-    pub(crate) fn of(config: &Config) -> Beginning {
+    pub(crate) fn of(config: &Config) -> Beginning<'static> {
         let first = if config.join == Join::No { first_regions(config) } else { Vec::new() };
-        Beginning { first, is_alone: config.cluster.0.len() == 1 }
+        Beginning { first: Box::new(|| Ok(first)), is_alone: config.cluster.0.len() == 1 }
     }
 }
 
-/// Opens the folder of a store.
-pub(crate) fn open(
-    config: &Config,
-    beginning: Beginning,
-    native: Option<SocketAddr>,
-) -> Result<Opened, StartError> {
+/// Checks the folder of a store, creates it if it is new, and opens the engine, which locks it.
+pub(crate) fn open_engine(config: &Config) -> Result<Arc<dyn Engine>, StartError> {
     if config.engine == EngineKind::Memory {
         let reason = "the engine `memory` forgets what the log takes for applied";
         return Err(StartError::Cluster { reason: format!("{reason}: use another --engine") });
@@ -77,12 +72,21 @@ pub(crate) fn open(
         let reason = "the folder belongs to a store that stands alone: choose another --path";
         return Err(StartError::Cluster { reason: reason.to_owned() });
     }
-    std::fs::create_dir_all(&config.path)
+    segment_bytes()?;
+    small_file::create_folder(&config.path)
         .map_err(|source| StartError::Folder { folder: config.path.clone(), source })?;
+    Ok(backend::open(&Config { path: config.path.join("engine"), ..config.clone() })?)
+}
+
+/// Opens the rest of the folder of a store.
+pub(crate) fn open(
+    config: &Config,
+    engine: Arc<dyn Engine>,
+    beginning: Beginning<'_>,
+    native: Option<SocketAddr>,
+) -> Result<Opened, StartError> {
     let disks = Disks::open(config.store_id, &config.path)
         .map_err(|source| StartError::Disks { folder: config.path.clone(), source })?;
-    let folder = |name: &str| -> PathBuf { config.path.join(name) };
-    let engine = backend::open(&Config { path: folder("engine"), ..config.clone() })?;
     let options = wal::Options {
         store_id: config.store_id,
         seed: rand::random(),
@@ -101,8 +105,8 @@ pub(crate) fn open(
     let disk_bytes = backend::disk_bytes(&config.path);
     let options = options.for_disk(disk_bytes);
     let batch_bytes_max = options.batch_bytes_max();
-    let (wal, report) =
-        SharedWal::open(wal::RealFs::shared(), &folder("wal"), options).map_err(from_wal)?;
+    let (wal, report) = SharedWal::open(wal::RealFs::shared(), &config.path.join("wal"), options)
+        .map_err(from_wal)?;
     log::info!("the log is read"; "segments" => report.segments, "blocks" => report.blocks,
         "damaged" => report.faulty.len(), "ms" => report.took.as_millis() as u64);
     // The log records its owner before other stores are met.
@@ -119,7 +123,7 @@ pub(crate) fn open(
     let options = options_of(config).for_disk(batch_bytes_max, disk_bytes);
     let mut store = Store::open(options, wal.reader(), &report, engine.as_ref(), write)?;
     if store.is_new() {
-        for region in beginning.first {
+        for region in (beginning.first)()? {
             store.bootstrap(region)?;
         }
     }
@@ -140,7 +144,8 @@ pub(crate) fn open(
         }),
         schedulers: config.scheduler.0.clone(),
     };
-    let node = Node::raft(store, Arc::clone(&engine), options);
+    let mut node = Node::raft(store, Arc::clone(&engine), options);
+    node.bound_timestamps();
     Ok(Opened { node, raft: Some((wal, applier)), engine, disks, layout })
 }
 

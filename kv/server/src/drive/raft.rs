@@ -99,7 +99,8 @@ impl Cluster {
         let (tasks, mut tasks_out) = mpsc::unbounded_channel();
         let (writes, mut writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
-        let link = Link::new(config.scheduler.0.clone(), config.client_options());
+        let link = Link::new(config.scheduler.0.clone(), config.client_options())
+            .of_cluster(config.cluster_id);
         let report = scheduled::report(link, scheduler_out, Arc::clone(&inbox), Arc::clone(&peers));
         let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;

@@ -15,7 +15,7 @@ use proto::store::StoreMessage;
 use tokio::sync::mpsc;
 
 use super::inbox::{Event, Inbox};
-use super::open::native_address;
+use super::open::{self, Beginning, Opened, native_address};
 use crate::config::Config;
 use crate::error::StartError;
 use crate::link::{Link, LinkError};
@@ -23,6 +23,11 @@ use crate::small_file;
 
 /// The file with the numbers of the cluster and of the store: `CLUSTER STORE`.
 const FILE: &str = "CLUSTER";
+
+/// Why a folder with a log and without [`FILE`] is refused.
+const NO_FILE: &str = "the folder has data and no file CLUSTER. If it is of a cluster with fixed members, use --cluster \
+     or another --path. If the file was lost, write the numbers of the cluster and of the store in it, as `tinykv \
+     admin status` and `tinykv admin stores` show them";
 
 /// Delay between attempts to reach a scheduler.
 const RETRY: Duration = Duration::from_millis(200);
@@ -39,14 +44,50 @@ pub(crate) struct Listening {
     pub(crate) status: Option<SocketAddr>,
 }
 
-/// Registers a store, and waits for a scheduler as long as there is none.
-pub(crate) fn register(config: &Config, at: Listening) -> Result<Registered, StartError> {
-    let folder = |source| StartError::Folder { folder: config.path.clone(), source };
-    fs::create_dir_all(&config.path).map_err(folder)?;
-    let (cluster, store) = load(&config.path).map_err(folder)?.unwrap_or_default();
+/// Opens the folder of a store and registers it, which completes the configuration. It waits for a scheduler as long as
+/// there is none. Whatever can be checked is checked first, so that a start that fails leaves no store behind.
+pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartError> {
+    let path = config.path.clone();
+    let folder = |source| StartError::Folder { folder: path.clone(), source };
+    let (known, is_new) = (load(&path).map_err(folder)?, !path.join("wal").exists());
+    if known.is_none() && !is_new {
+        return Err(StartError::Cluster { reason: NO_FILE.to_owned() });
+    }
+    let native = at.native;
+    let registration = registration(config, at, known.unwrap_or_default())?;
+    let engine = open::open_engine(config)?;
+    let mut registrar = Registrar::new(config)?;
+    let mut registered = registrar.register(&registration)?;
+    let (cluster, store) = (registered.cluster, registered.store);
+    if known != Some((cluster, store.0)) {
+        small_file::replace(&path, FILE, &format!("{cluster} {}\n", store.0)).map_err(folder)?;
+    }
+    log::info!("the scheduler knows this store"; "cluster" => cluster, "store" => store.0,
+        "others" => registered.stores.len());
+    // Until there is a first region, this store may have to found it in the place of one that never came up.
+    while is_new && registered.first.is_none() && !registrar.has_regions()? {
+        registered = registrar.register(&registration)?;
+    }
+    (config.cluster_id, config.store_id) = (cluster, store.0);
+    config.cluster.0.insert(store.0, registration.addresses.peer.clone());
+    let is_alone = registered.stores.is_empty();
+    let first = Box::new(move || match registered.first {
+        Some(_) => Ok(Vec::from_iter(
+            registrar.register(&Registration { cluster, store, ..registration })?.first,
+        )),
+        None => Ok(Vec::new()),
+    });
+    open::open(config, engine, Beginning { first, is_alone }, native)
+}
+
+fn registration(
+    config: &Config,
+    at: Listening,
+    (cluster, store): (u64, u64),
+) -> Result<Registration, StartError> {
     let reached =
         |address: Option<SocketAddr>| address.map(|at| reached_at(config, at)).transpose();
-    let registration = Registration {
+    Ok(Registration {
         cluster,
         store: StoreId(store),
         nonce: rand::random(),
@@ -57,16 +98,7 @@ pub(crate) fn register(config: &Config, at: Listening) -> Result<Registered, Sta
             status: reached(at.status)?,
         },
         labels: config.labels.0.clone(),
-    };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let registered = runtime.block_on(wait(config, registration))?;
-    if (registered.cluster, registered.store.0) != (cluster, store) {
-        let numbers = format!("{} {}\n", registered.cluster, registered.store.0);
-        small_file::replace(&config.path, FILE, &numbers).map_err(folder)?;
-    }
-    log::info!("the scheduler knows this store"; "cluster" => registered.cluster,
-        "store" => registered.store.0, "others" => registered.stores.len());
-    Ok(registered)
+    })
 }
 
 /// Returns where other stores reach the listener for them.
@@ -91,24 +123,72 @@ fn reached_at(config: &Config, address: SocketAddr) -> Result<String, StartError
     }
 }
 
-async fn wait(config: &Config, registration: Registration) -> Result<Registered, StartError> {
-    let mut link = Link::new(config.scheduler.0.clone(), config.client_options());
-    let mut told: Option<Instant> = None;
-    loop {
-        let reason = match link.call(Request::Register(registration.clone())).await {
-            Ok(Response::Registered(registered)) => return Ok(registered),
-            Ok(_) => "an answer to another request".to_owned(),
-            Err(error @ LinkError::Refused(_)) => {
-                return Err(StartError::Cluster { reason: error.to_string() });
-            }
-            Err(LinkError::Unreached(reason)) => reason,
-        };
-        if told.is_none_or(|told| told.elapsed() >= TELL_EVERY) {
-            told = Some(Instant::now());
-            log::warn!("waiting for the scheduler: start tinyscheduler-server, or correct --scheduler";
-                "scheduler" => config.scheduler.to_string(), "error" => reason);
+/// The way to the scheduler while a store starts.
+struct Registrar {
+    runtime: tokio::runtime::Runtime,
+    link: Link,
+    addresses: String,
+    /// When the log said last what the store waits for.
+    told: Option<Instant>,
+}
+
+impl Registrar {
+    fn new(config: &Config) -> io::Result<Registrar> {
+        Ok(Registrar {
+            runtime: tokio::runtime::Builder::new_current_thread().enable_all().build()?,
+            link: Link::new(config.scheduler.0.clone(), config.client_options()),
+            addresses: config.scheduler.to_string(),
+            told: None,
+        })
+    }
+
+    fn register(&mut self, registration: &Registration) -> Result<Registered, StartError> {
+        match self.call(&Request::Register(registration.clone()))? {
+            Response::Registered(registered) => Ok(registered),
+            _ => Err(StartError::Cluster {
+                reason: "the scheduler answers another request".to_owned(),
+            }),
         }
-        tokio::time::sleep(RETRY).await;
+    }
+
+    /// Whether the scheduler knows a region. If not, this pauses.
+    fn has_regions(&mut self) -> Result<bool, StartError> {
+        if !matches!(self.call(&Request::Status)?, Response::Status(status) if status.regions == 0)
+        {
+            return Ok(true);
+        }
+        if self.told.get_or_insert_with(Instant::now).elapsed() >= TELL_EVERY {
+            self.told = Some(Instant::now());
+            log::warn!(
+                "waiting for a region: start the other stores. If the first store was lost before it \
+                served anything, `tinykv admin drain` it"
+            );
+        }
+        self.pause(RETRY / 4);
+        Ok(false)
+    }
+
+    /// Repeats a request until a scheduler answers or refuses it.
+    fn call(&mut self, request: &Request) -> Result<Response, StartError> {
+        loop {
+            let reason = match self.runtime.block_on(self.link.call(request.clone())) {
+                Ok(response) => return Ok(response),
+                Err(error @ LinkError::Refused(_)) => {
+                    return Err(StartError::Cluster { reason: error.to_string() });
+                }
+                Err(LinkError::Unreached(reason)) => reason,
+            };
+            if self.told.is_none_or(|told| told.elapsed() >= TELL_EVERY) {
+                self.told = Some(Instant::now());
+                log::warn!("waiting for the scheduler: start tinyscheduler-server, or correct --scheduler";
+                    "scheduler" => &self.addresses, "error" => reason);
+            }
+            self.pause(RETRY);
+        }
+    }
+
+    fn pause(&self, time: Duration) {
+        self.runtime.block_on(async { tokio::time::sleep(time).await });
     }
 }
 
@@ -135,16 +215,17 @@ pub(super) async fn report(
     inbox: Arc<Inbox>,
     peers: Arc<Peers<StoreMessage>>,
 ) {
-    let mut is_reached = true;
+    // Whether the last request failed, and if so whether it was refused.
+    let mut last = None;
     while let Some(request) = requests.recv().await {
         let response = link.call(request).await;
-        if response.is_ok() != is_reached {
-            is_reached = response.is_ok();
+        let failure = response.as_ref().err().map(|error| matches!(error, LinkError::Refused(_)));
+        if std::mem::replace(&mut last, failure) != failure {
             match &response {
                 Ok(_) => log::info!("the scheduler is reached again"),
                 Err(error) => {
-                    log::warn!("the scheduler is not reached: nothing is moved, and clients \
-                    are served as before"; "error" => error.to_string())
+                    log::warn!("the scheduler is not reached: nothing is moved, transactions wait, and other \
+                    requests are served as before"; "error" => error.to_string())
                 }
             }
         }

@@ -10,6 +10,7 @@ mod fail_stop;
 mod failover;
 mod faults;
 mod first_release;
+mod founding;
 mod full_disk;
 mod health;
 mod kill;
@@ -31,5 +32,6 @@ mod snapshots;
 mod strangers;
 mod tls;
 mod users;
+mod watch;
 
 mod support;

@@ -161,9 +161,10 @@ impl Placement {
         let held = self.ask(Request::HoldSafePoint(held)).await;
         match held {
             Ok(Response::SafePoints(points)) => Ok(points),
-            // It is below what holds already, which the client is told.
             Err(status) if status.code() == tonic::Code::InvalidArgument => {
-                self.safe_points().await
+                // If it is below what holds already, the client is told that instead.
+                let points = self.safe_points().await?;
+                if safe_point < points.safe_point { Ok(points) } else { Err(status) }
             }
             Ok(other) => Err(unexpected(&other)),
             Err(status) => Err(status),
@@ -226,6 +227,16 @@ fn before(key: &Bytes) -> Bytes {
         }
     }
     before.into()
+}
+
+/// Refuses a client of another cluster, whose data may be ahead of this scheduler's timestamps.
+fn check_cluster(theirs: Option<&pdpb::RequestHeader>, ours: u64) -> Result<(), Status> {
+    match theirs.map_or(0, |header| header.cluster_id) {
+        theirs if theirs == 0 || theirs == ours => Ok(()),
+        theirs => Err(Status::failed_precondition(format!(
+            "mismatch cluster id, need {ours} but got {theirs}"
+        ))),
+    }
 }
 
 /// Allocates timestamps with the same physical part, as clients expect, and returns the last one.
@@ -312,9 +323,14 @@ impl Pd for Placement {
         let activity = Arc::clone(&self.activity);
         tokio::spawn(async move {
             // One after the other: each must be answered in its turn.
-            while let Ok(Some(TsoRequest { count, .. })) = requests.message().await {
+            while let Ok(Some(TsoRequest { count, header: theirs, .. })) = requests.message().await
+            {
                 let _in_flight = activity.begin();
-                let response = timestamps(&context, count).await.map(|last| TsoResponse {
+                let last = match check_cluster(theirs.as_ref(), header.cluster_id) {
+                    Ok(()) => timestamps(&context, count).await,
+                    Err(refusal) => Err(refusal),
+                };
+                let response = last.map(|last| TsoResponse {
                     header: Some(header.clone()),
                     count,
                     timestamp: Some(pdpb::Timestamp {

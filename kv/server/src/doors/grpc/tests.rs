@@ -217,6 +217,9 @@ async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
         assert!(first > last && first.1 >= 0, "{last:?}, {count} of them, {timestamp:?}");
         last = (timestamp.physical, timestamp.logical);
     }
+    let mut call = client.begin("pdpb.PD/Tso").await;
+    call.send(&TsoRequest { header: Some(RequestHeader { cluster_id: cluster_id ^ 2 }), count: 1 });
+    assert_eq!(call.receive::<TsoResponse>().await, Err(Code::FailedPrecondition));
     // More timestamps than have the same physical part.
     for count in [0, 1 << 18, u32::MAX] {
         let mut call = client.begin("pdpb.PD/Tso").await;

@@ -114,6 +114,114 @@ fn a_read_goes_past_locks_that_its_client_has_resolved() {
     });
 }
 
+/// Locks keys for a transaction, and commits them at `commit_version` unless that is 0.
+async fn write(store: &Client, keys: &[&'static str], start_version: u64, commit_version: u64) {
+    let keys: Vec<Bytes> = keys.iter().map(|key| Bytes::from(*key)).collect();
+    let put = |key: &Bytes| kvrpcpb::Mutation {
+        key: key.clone(),
+        value: "v".into(),
+        ..Default::default()
+    };
+    let (mutations, primary_lock) = (keys.iter().map(put).collect(), keys[0].clone());
+    let prewrite = kvrpcpb::PrewriteRequest {
+        mutations,
+        primary_lock,
+        start_version,
+        lock_ttl: 3000,
+        ..Default::default()
+    };
+    store.call::<()>("tikvpb.Tikv/KvPrewrite", &prewrite).await.unwrap();
+    if commit_version > 0 {
+        let commit =
+            kvrpcpb::CommitRequest { keys, start_version, commit_version, ..Default::default() };
+        store.call::<()>("tikvpb.Tikv/KvCommit", &commit).await.unwrap();
+    }
+}
+
+/// Returns the keys of pairs, those that are locked in capitals.
+fn letters(pairs: &[kvrpcpb::KvPair]) -> String {
+    let letter = |pair: &kvrpcpb::KvPair| match &pair.error {
+        Some(error) => error.locked.as_ref().unwrap().key[0].to_ascii_uppercase() as char,
+        None => pair.key[0] as char,
+    };
+    pairs.iter().map(letter).collect()
+}
+
+#[test]
+fn reads_beside_locks_have_all_pairs_with_the_locks_in_their_places() {
+    with_cluster(async |_, store| {
+        write(&store, &["a", "b", "c", "e", "f", "g"], 10, 11).await;
+        write(&store, &["b", "d", "g"], 12, 0).await;
+        for (reverse, limit, expected) in [
+            (false, 100, "aBcDefG"),
+            (false, 3, "aBc"),
+            (false, 2, "aB"),
+            (true, 100, "GfeDcBa"),
+            (true, 5, "GfeDc"),
+        ] {
+            let scan = kvrpcpb::ScanRequest { version: 20, limit, reverse, ..Default::default() };
+            let found: kvrpcpb::ScanResponse =
+                store.call("tikvpb.Tikv/KvScan", &scan).await.unwrap();
+            assert_eq!(letters(&found.pairs), expected);
+        }
+        let keys = ["e", "b", "x", "a"].map(Bytes::from).to_vec();
+        let get = kvrpcpb::BatchGetRequest { keys, version: 20, ..Default::default() };
+        let found: kvrpcpb::BatchGetResponse =
+            store.call("tikvpb.Tikv/KvBatchGet", &get).await.unwrap();
+        assert_eq!(letters(&found.pairs), "eBa");
+    });
+}
+
+#[test]
+fn timestamps_in_the_future_are_refused() {
+    const FUTURE: u64 = 1 << 62;
+    with_cluster(async |pd, store| {
+        let get = kvrpcpb::GetRequest { context: None, key: "k".into(), version: FUTURE };
+        let read: kvrpcpb::GetResponse = store.call("tikvpb.Tikv/KvGet", &get).await.unwrap();
+        assert!(read.error.unwrap().abort.contains("in the future"));
+        write(&store, &["k"], 10, 0).await;
+        let keys = vec!["k".into()];
+        let commit = kvrpcpb::CommitRequest {
+            keys,
+            start_version: 10,
+            commit_version: FUTURE,
+            ..Default::default()
+        };
+        let committed: kvrpcpb::CommitResponse =
+            store.call("tikvpb.Tikv/KvCommit", &commit).await.unwrap();
+        assert!(committed.error.unwrap().abort.contains("in the future"));
+        let request = pdpb::UpdateGcSafePointRequest { header: None, safe_point: FUTURE };
+        assert_eq!(
+            pd.call::<()>("pdpb.PD/UpdateGCSafePoint", &request).await,
+            Err(tonic::Code::InvalidArgument)
+        );
+    });
+}
+
+#[test]
+fn a_range_of_another_keyspace_is_an_error() {
+    with_cluster(async |_, store| {
+        let put =
+            kvrpcpb::RawPutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
+        store.call::<()>("tikvpb.Tikv/RawPut", &put).await.unwrap();
+        let context = Some(kvrpcpb::Context {
+            api_version: kvrpcpb::ApiVersion::V2.into(),
+            ..Default::default()
+        });
+        let (start_key, end_key) = ("r\0\0\x01a".into(), "r\0\0\x01b".into());
+        let delete =
+            kvrpcpb::RawDeleteRangeRequest { context, start_key, end_key, ..Default::default() };
+        let deleted: kvrpcpb::RawDeleteRangeResponse =
+            store.call("tikvpb.Tikv/RawDeleteRange", &delete).await.unwrap();
+        assert!(deleted.error.contains("another keyspace"), "{deleted:?}");
+        let get = kvrpcpb::RawGetRequest { key: "k".into(), ..Default::default() };
+        assert_eq!(
+            store.call::<kvrpcpb::RawGetResponse>("tikvpb.Tikv/RawGet", &get).await.unwrap().value,
+            "v"
+        );
+    });
+}
+
 #[test]
 fn a_deadlock_has_a_victim() {
     with_cluster(async |_, store| {

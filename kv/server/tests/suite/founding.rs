@@ -1,0 +1,92 @@
+//! The first start of a store, and a scheduler that has lost its folder.
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use client::{Client, Options};
+use proto::scheduler::{Addresses, Registration, Request, Response};
+use testkit::wait_until;
+
+use crate::support::cluster::Cluster;
+use crate::support::program::{Program, complaint};
+use crate::support::resp::Resp;
+
+/// Starts a scheduler without stores. Returns it with the flag that names it.
+fn scheduler() -> (Cluster, String) {
+    let cluster = Cluster::start_scheduled(1, 0, &[]);
+    let flag = format!("--scheduler={}", cluster.schedulers.as_ref().unwrap().natives());
+    (cluster, flag)
+}
+
+async fn ask(flag: &str, request: Request) -> Response {
+    let address = flag.trim_start_matches("--scheduler=");
+    let options = Options { retries: u32::MAX, ..Options::default() };
+    Client::connect(address, options).await.unwrap().scheduler(request).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_start_that_fails_leaves_no_store_behind() {
+    let ((_cluster, flag), folder) = (scheduler(), tempfile::tempdir().unwrap());
+    let (alone, new) = (folder.path().join("alone"), folder.path().join("new"));
+    drop(Program::start(&alone, &[]));
+    let taken = TcpListener::bind("127.0.0.1:0").unwrap();
+    let status = format!("--status-addr={}", taken.local_addr().unwrap());
+    for (path, wrong) in [(&alone, "--threads=1"), (&new, "--engine=memory"), (&new, &status)] {
+        let line = complaint(path, &[&flag, "--peer-addr=127.0.0.1:0", wrong]);
+        assert!(line.starts_with("tinykv-server: "), "{line}");
+        assert_eq!(ask(&flag, Request::Stores).await, Response::Stores(Vec::new()), "{line}");
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_whose_founder_never_came_up_is_founded_by_the_next_store() {
+    let ((_cluster, flag), folder) = (scheduler(), tempfile::tempdir().unwrap());
+    let addresses = Addresses { peer: "127.0.0.1:1".to_owned(), ..Addresses::default() };
+    ask(&flag, Request::Register(Registration { nonce: 1, addresses, ..Registration::default() }))
+        .await;
+    let store = Program::start(folder.path(), &[&flag, "--peer-addr=127.0.0.1:0"]);
+    let mut client = Resp::connect(store.resp());
+    wait_until("a write is accepted", || client.run("SET a 1") == "OK");
+}
+
+#[test]
+fn a_new_folder_is_private() {
+    fn check(path: &Path) {
+        let metadata = fs::metadata(path).unwrap();
+        assert_eq!(metadata.permissions().mode() & 0o077, 0, "{}", path.display());
+        if metadata.is_dir() {
+            fs::read_dir(path).unwrap().for_each(|entry| check(&entry.unwrap().path()));
+        }
+    }
+    let mut cluster = Cluster::start_scheduled(1, 1, &["--engine=bitcask"]);
+    cluster.wait_ready(1);
+    cluster.kill(1);
+    check(&cluster.path(1));
+}
+
+#[tokio::test]
+async fn a_scheduler_that_lost_its_folder_serves_nobody_of_the_old_cluster() {
+    let mut cluster = Cluster::start_scheduled(1, 1, &[]);
+    cluster.wait_ready(1);
+    let client = Client::connect(cluster.natives(), Options::default()).await.unwrap();
+    client.timestamp().await.unwrap();
+    let schedulers = cluster.schedulers.as_mut().unwrap();
+    schedulers.kill(1);
+    schedulers.wipe(1);
+    schedulers.start_store(1);
+    let flag = format!("--scheduler={}", schedulers.natives());
+    ask(&flag, Request::Status).await;
+    let refusal = client.timestamp().await.unwrap_err().to_string();
+    assert!(refusal.contains("recover-scheduler"), "{refusal}");
+    wait_until("the store names the remedy", || {
+        fs::read_to_string(cluster.log_file(1)).unwrap().contains("recover-scheduler")
+    });
+
+    // Nor after a new store has founded another cluster there.
+    let folder = tempfile::tempdir().unwrap();
+    let _stranger = Program::start(folder.path(), &[&flag, "--peer-addr=127.0.0.1:0"]);
+    let new = Client::connect(cluster.natives(), Options::default()).await.unwrap();
+    assert!(client.timestamp().await.is_err() && new.timestamp().await.is_err());
+}
