@@ -16,7 +16,7 @@ use crate::scenario::Clients;
 const EXPIRING: [&str; 2] = ["k1t", "t0"];
 
 /// Keys that are read and set together, whether they are in one region or not.
-const TOGETHER: [&str; 2] = ["m0", "m1"];
+pub(crate) const TOGETHER: [&str; 2] = ["m0", "m1"];
 
 /// No other key is behind it.
 const BEFORE_TOGETHER: &str = "m";
@@ -94,10 +94,9 @@ impl Client {
             return self.draw_ask(clients, now);
         }
         if clients.many > 0 && self.rng.random_range(0..100) < clients.many {
-            return Ask::Commands {
-                commands: vec![Command::One(self.draw_many())],
-                is_atomic: true,
-            };
+            // Alone it is atomic, whether the client asks for that or not.
+            let commands = vec![Command::One(self.draw_many())];
+            return Ask::Commands { commands, is_atomic: self.values.is_multiple_of(2) };
         }
         Ask::one(self.draw_op(clients, now))
     }
@@ -175,8 +174,18 @@ impl Client {
                 let count = self.rng.random_range(1..5);
                 let commands: Vec<Command> =
                     (0..count).map(|_| self.draw_command(clients, now)).collect();
+                // A command on keys of several regions would end any other chunk, whose rest a door sends again.
                 let is_together = commands.iter().any(Command::is_together);
-                let is_atomic = self.rng.random_range(0..8) == 0 || is_together;
+                let has_many = commands.iter().any(|it| {
+                    matches!(
+                        it,
+                        Command::One(Op::GetMany { .. })
+                            | Command::ExistsMany { .. }
+                            | Command::DeleteMany { .. }
+                    )
+                });
+                let is_atomic =
+                    self.rng.random_range(0..8) == 0 || is_together || has_many && count > 1;
                 Ask::Commands { commands, is_atomic }
             }
             7 | 8 => Ask::Scan(self.draw_scan(clients)),

@@ -145,6 +145,17 @@ pub trait Process: Sized {
     /// If the data cannot be read.
     fn peek(&self, key: &str) -> Result<Option<String>, String>;
 
+    /// Returns why the program does not report itself as ready; `None` if it does.
+    fn unready(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns the marks that a run of this scenario must not leave, such as those of repairs where nothing fails.
+    #[must_use]
+    fn forbidden_marks(_scenario: &Scenario) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Returns the local log of each group, for assessing damage.
     fn logs(&self) -> Vec<Log> {
         Vec::new()

@@ -25,6 +25,7 @@ mod settings;
 mod shuffle;
 mod suspect;
 mod watch;
+mod wide;
 
 use std::collections::BTreeMap;
 
@@ -84,7 +85,7 @@ pub struct Store {
     has_scheduler: bool,
     is_round_due: bool,
     /// The number of regions that the cluster began with.
-    regions_count: u64,
+    bounds: Vec<&'static str>,
     /// Calls that name a region.
     named: BTreeMap<u64, Named>,
     /// Requests of operators so far.
@@ -133,12 +134,15 @@ impl Store {
             has_scheduler: settings::region_limits(features).is_some() && !has_shuffle
                 || settings::transactions(features) > 0,
             is_round_due: false,
-            regions_count: feature(features, "regions", 1),
+            bounds: regions::bounds(features),
             named: BTreeMap::new(),
             operations: 0,
             probed: BTreeMap::new(),
             rng: stream(setup.seed, "store", name),
         };
+        if store.shuffle.is_none() {
+            store.node.bound_timestamps();
+        }
         for state in store.states()? {
             store.watch.starts_at(state.group, state.applied);
         }
@@ -210,11 +214,20 @@ impl Process for Store {
     }
 
     fn adapt(scenario: &mut Scenario) {
+        wide::adapt(scenario);
         settings::adapt(scenario);
     }
 
+    fn forbidden_marks(scenario: &Scenario) -> &'static [&'static str] {
+        wide::forbidden_marks(scenario)
+    }
+
+    fn unready(&self) -> Option<String> {
+        self.node.status()?.unready
+    }
+
     fn group(features: &Features, key: &str) -> u64 {
-        regions::of(key, feature(features, "regions", 1))
+        regions::of(key, &regions::bounds(features))
     }
 
     fn transactions(features: &Features) -> u64 {

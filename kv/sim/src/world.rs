@@ -106,6 +106,8 @@ struct World<'a, P: Process> {
     peace: bool,
     /// Clients make no new calls but those at the end.
     closing: bool,
+    /// The requests that the pinned client has still to make then, the next one last.
+    last_asks: Vec<Ask>,
     /// Guarantees may break: a store has forgotten what it promised, or messages are forged.
     forgives: bool,
     /// Alarms that were forgiven, and why programs stopped.
@@ -136,13 +138,16 @@ pub fn run<P: Process>(scenario: &Scenario, keeps_trace: bool) -> Report {
     world.stats.virtual_micros = world.queue.now();
     let programs = world.stores.values().filter_map(|it| it.program.as_ref());
     world.stats.log_entries = programs.map(Process::log_entries).max().unwrap_or(0);
+    let marks = marks::end();
+    let forbidden = P::forbidden_marks(scenario).iter().find(|name| marks.contains(**name));
+    let needless = |name| Failure::NotLive { what: format!("nothing has failed, and yet {name}") };
     Report {
-        failure,
+        failure: failure.or(forbidden.map(needless)),
         trace_hash: world.trace.hash(),
         stats: world.stats,
         history: world.history,
         trace: world.trace,
-        marks: marks::end(),
+        marks,
     }
 }
 
@@ -191,6 +196,7 @@ impl<'a, P: Process> World<'a, P> {
             parts: 0,
             peace: false,
             closing: false,
+            last_asks: Vec::new(),
             forgives: false,
             complaints: Vec::new(),
             network_faults: 0,

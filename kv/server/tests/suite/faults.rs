@@ -80,10 +80,12 @@ fn clients_see_one_store_whatever_happens_to_it() {
     run(Cluster::start_behind_doors(3, &[FLAGS]), &Phase::FIXED);
 }
 
-/// A few keys fill a region, so that regions split all the time, and one of four stores has no copy.
+/// A few keys fill a region, so that regions split all the time, and some stores have no copy: one of four, or in the
+/// long form two of five.
 #[test]
 fn clients_see_one_store_while_its_regions_split_and_move() {
-    run(Cluster::start_scheduled(3, 4, &[FLAGS, "--region-keys=3"]), &Phase::SCHEDULED);
+    let stores = if env("MINUTES", 0) == 0 { 4 } else { 5 };
+    run(Cluster::start_scheduled(3, stores, &[FLAGS, "--region-keys=3"]), &Phase::SCHEDULED);
 }
 
 /// Starts clients, has things go wrong, and judges what the clients saw.
@@ -130,11 +132,30 @@ fn run(cluster: Cluster, phases: &[(Side, Phase)]) {
     stores.iter().for_each(|id| run.cluster.wait_ready(*id));
     let doors = runtime.block_on(load.stop());
     runtime.block_on(load::read_all(&recorder, &doors));
+    stores.iter().for_each(|id| ask_everything(&run.cluster, *id));
     let history = recorder.take();
     let logs = run.cluster.stores.keys().map(|id| run.cluster.log_file(*id)).collect();
     println!("seed {seed}: {} faults", run.faults);
     failover::report("deaths of the leader of the schedulers: timestamps", run.scheduler_gaps);
     judge::judge(history, &run.deaths, seed, logs);
+}
+
+/// Demands that a store serves each kind of command on keys all over the cluster, and reports itself as ready.
+fn ask_everything(cluster: &Cluster, store: u64) {
+    let mut client = cluster.client(store);
+    for command in [
+        "MSET a 1 z 1",
+        "MGET a g1k1 z",
+        "EXISTS a g2k1 z",
+        "RENAME a y",
+        "DEL y z",
+        "DBSIZE",
+        "SCAN 0 COUNT 1000",
+    ] {
+        let answer = client.run(command);
+        assert!(!answer.starts_with("(error)"), "store {store}, {command}: {answer}");
+    }
+    cluster.wait_ready(store);
 }
 
 /// Waits until every region has all its copies: the first one begins on a single store.

@@ -11,15 +11,21 @@ use crate::ask::{Ask, Command};
 use crate::process::Features;
 use crate::random::mix;
 
-/// Where the second region begins, and the third.
-const BOUNDS: [&str; 2] = ["k1", "k2"];
+/// Returns the keys at which the initial regions begin, but for the first.
+pub(super) fn bounds(features: &Features) -> Vec<&'static str> {
+    super::wide::bounds(features)
+        .into_iter()
+        .take(feature(features, "regions", 1_usize) - 1)
+        .collect()
+}
 
 /// Returns the initial regions and their peers for a cluster of `stores` stores.
 pub(super) fn first(stores: u64, features: &Features) -> Vec<Region> {
     let count = feature(features, "regions", 1);
+    let bounds = bounds(features);
     let bound = |place: u64| -> Bytes {
         let inner = place > 0 && place < count;
-        let bound = inner.then(|| BOUNDS.get(usize::try_from(place - 1).ok()?)).flatten();
+        let bound = inner.then(|| bounds.get(usize::try_from(place - 1).ok()?)).flatten();
         bound.map(|bound| encode_key(bound.as_bytes())).unwrap_or_default()
     };
     let peers = |place: u64| -> Vec<u64> {
@@ -42,10 +48,9 @@ pub(super) fn first(stores: u64, features: &Features) -> Vec<Region> {
         .collect()
 }
 
-/// Returns which of the `count` initial regions holds a key.
-pub(super) fn of(key: &str, count: u64) -> u64 {
-    let before = BOUNDS.iter().filter(|bound| **bound <= key).count() as u64;
-    (before + 1).min(count)
+/// Returns which of the initial regions holds a key.
+pub(super) fn of(key: &str, bounds: &[&str]) -> u64 {
+    bounds.iter().filter(|bound| **bound <= key).count() as u64 + 1
 }
 
 /// A region that a client names, and what it may be told.
@@ -71,7 +76,7 @@ impl Store {
         let store = self.regions()?;
         let Some(region) = store.region_of(&encode_key(key.as_bytes())) else {
             // Another store has it.
-            let id = RegionId(of(key, self.regions_count));
+            let id = RegionId(of(key, &self.bounds));
             let named = Named { id, epoch: Epoch::FIRST, wrong: None };
             return (choice < 6).then_some(named);
         };

@@ -9,6 +9,9 @@ use std::collections::BTreeMap;
 use rand::RngExt;
 
 use super::{Event, World};
+use crate::ask::{Ask, Command, Scan};
+use crate::client::TOGETHER;
+use crate::history::Op;
 use crate::network::Place;
 use crate::outcome::Failure;
 use crate::process::{Process, State};
@@ -53,23 +56,38 @@ impl<P: Process> World<'_, P> {
         self.ask_each(end)
     }
 
-    /// Demands that each store serves, wherever keys live and whoever leads.
+    /// Demands that each store serves every kind of request and reports itself as ready, wherever keys live and whoever leads.
     fn ask_each(&mut self, end: Micros) -> Result<(), Failure> {
         let Some(client) = self.clients.keys().next().copied() else { return Ok(()) };
         let keys: Vec<String> =
             (0..self.scenario.clients.keys).map(|key| format!("k{key}")).collect();
         let running: Vec<Place> = if P::has_links() { self.running() } else { Vec::new() };
-        let end = end.max(self.queue.now() + self.scenario.patience / 2);
         for store in running {
+            let end = end.max(self.queue.now() + self.scenario.patience / 2);
             if let Some(it) = self.clients.get_mut(&client) {
                 (it.pinned, it.left) = (Some(store), keys.clone());
             }
+            if P::has_asks() {
+                self.last_asks = every_kind(&keys, store);
+            }
             self.queue.add(0, Event::Client { client });
             let done = |world: &World<'_, P>| {
-                world.clients.values().all(|it| it.left.is_empty() && it.waits.is_none())
+                world.last_asks.is_empty()
+                    && world.clients.values().all(|it| it.left.is_empty() && it.waits.is_none())
             };
             if !self.run_until(end, done)? {
-                self.be_patient(end + 1, end, &format!("store {store} serves all keys"))?;
+                let next = self.last_asks.last().map(Ask::short).unwrap_or_default();
+                self.be_patient(
+                    end + 1,
+                    end,
+                    &format!("store {store} serves all keys, and `{next}`"),
+                )?;
+            }
+            let mut until = self.queue.now();
+            while let Some(why) = self.stores[&store].program.as_ref().and_then(P::unready) {
+                self.be_patient(until, end, &format!("store {store} is ready ({why})"))?;
+                until += SECOND / 4;
+                self.run_until(until, |_| false)?;
             }
         }
         Ok(())
@@ -169,4 +187,31 @@ impl<P: Process> World<'_, P> {
         }
         None
     }
+}
+
+/// Returns a request of each kind on all keys, and so on all regions.
+fn every_kind(keys: &[String], store: Place) -> Vec<Ask> {
+    let alone = |command| Ask::Commands { commands: vec![command], is_atomic: false };
+    let scan = |is_backward| {
+        Ask::Scan(Scan {
+            start: String::new(),
+            end: None,
+            is_backward,
+            keys_only: false,
+            limit: 100,
+        })
+    };
+    let pairs = TOGETHER.map(|key| (key.to_owned(), format!("last.{store}"))).to_vec();
+    let read = |key: &String| Command::One(Op::Get { key: key.clone() });
+    vec![
+        alone(Command::DeleteRange { start: String::new(), end: Some("l".to_owned()) }),
+        alone(Command::DeleteMany { keys: keys.to_vec() }),
+        Ask::one(Op::PutMany { pairs }),
+        Ask::Count,
+        scan(true),
+        scan(false),
+        Ask::Commands { commands: keys.iter().map(read).collect(), is_atomic: true },
+        alone(Command::ExistsMany { keys: keys.to_vec() }),
+        Ask::one(Op::GetMany { keys: TOGETHER.map(str::to_owned).to_vec() }),
+    ]
 }

@@ -3,7 +3,7 @@
 use rand::RngExt;
 
 use super::{Asked, Event, World};
-use crate::ask::{Ask, Reply};
+use crate::ask::{Ask, Reply, Told};
 use crate::history::{Kind, Op};
 use crate::invariants::Broken;
 use crate::marks::mark;
@@ -71,7 +71,10 @@ impl<P: Process> World<'_, P> {
         let (now, scenario) = (self.queue.now(), self.scenario);
         let Some(it) = self.clients.get_mut(&client) else { return };
         let ask = match (self.closing, it.left.last()) {
-            (true, None) => return,
+            (true, None) => match self.last_asks.last().filter(|_| it.pinned.is_some()) {
+                Some(ask) => ask.clone(),
+                None => return,
+            },
             (true, Some(key)) => Ask::one(Op::Get { key: key.clone() }),
             (false, _) => it.draw(&scenario.clients, now),
         };
@@ -189,8 +192,12 @@ impl<P: Process> World<'_, P> {
             }
             reply => {
                 it.prefers(store);
-                if self.closing && ends.iter().all(|end| matches!(end, Kind::Ok { .. })) {
-                    it.left.pop();
+                let is_served = match &reply {
+                    Reply::Each(each) => each.iter().all(|told| matches!(told, Told::Answer(_))),
+                    _ => true,
+                };
+                if self.closing && is_served && it.left.pop().is_none() {
+                    self.last_asks.pop();
                 }
                 self.stats.answered += 1;
                 format!("is told {reply:?}")

@@ -20,6 +20,7 @@ mod members;
 mod merge;
 mod regions;
 mod room;
+mod wide;
 mod world;
 
 use sim_testkit::{cluster, stages};
