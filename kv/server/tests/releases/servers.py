@@ -38,8 +38,8 @@ def wait_until(what: str, is_so: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
-def redis_client(member: int = 1, **login: str) -> redis.Redis:
-    return redis.Redis("127.0.0.1", port(member, RESP), protocol=2, **login)
+def redis_client(member: int = 1, username: str | None = None, password: str | None = None) -> redis.Redis:
+    return redis.Redis("127.0.0.1", port(member, RESP), protocol=2, username=username, password=password)
 
 
 class Servers:

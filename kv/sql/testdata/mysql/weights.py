@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
 """weights.py PORT FOLDER: writes the tables of src/datum/weights from WEIGHT_STRING of a local MySQL 8.4."""
 import sys
+from collections.abc import Iterator
 
 import pymysql
+
+Levels = list[list[int]]
 
 UCA = "the Default Unicode Collation Element Table {}, (c) Unicode, Inc., under the Unicode License"
 TABLES = {
@@ -17,12 +20,12 @@ QUERY = """WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE
     WHERE code NOT BETWEEN 0xd800 + 0 AND 0xdfff + 0 ORDER BY code"""
 
 
-def characters(name):
+def characters(name: str) -> Iterator[tuple[int, Levels]]:
     """Yields each code point with its weights: a list for each level."""
     for plane in range(17):
         cursor.execute(QUERY.format(name), (plane,))
         for code, digits in cursor.fetchall():
-            levels = [[]]
+            levels: Levels = [[]]
             for weight in (int(digits[at : at + 4], 16) for at in range(0, len(digits), 4)):
                 if weight == 0 and name == "0900_as_cs":
                     levels.append([])
@@ -31,20 +34,20 @@ def characters(name):
             yield code, levels
 
 
-def advanced(levels, distance):
+def advanced(levels: Levels, distance: int) -> Levels:
     return [levels[0][:-1] + [weight + distance for weight in levels[0][-1:]], *levels[1:]]
 
 
 cursor = pymysql.connect(host="127.0.0.1", port=int(sys.argv[1]), user="root").cursor()
 for name, origin in TABLES.items():
-    runs = []
+    runs: list[tuple[int, list[int], Levels]] = []
     for code, levels in characters(name):
         if runs:
             first, steps, base = runs[-1]
             if fitting := [step for step in steps if advanced(base, step * (code - first)) == levels]:
-                runs[-1][1] = fitting
+                runs[-1] = (first, fitting, base)
                 continue
-        runs.append([code, [0, 1], levels])
+        runs.append((code, [0, 1], levels))
     with open(f"{sys.argv[2]}/{name}.txt", "w") as file:
         file.write(f"# @{'generated'} by testdata/mysql/weights.py. Stored keys contain these weights: never change them.\n")
         file.write(f"# The weights of utf8mb4_{name}: {origin}.\n")
