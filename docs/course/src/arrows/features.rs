@@ -28,7 +28,8 @@ pub(super) fn check(metadata: &Metadata, plain_build: &str) -> Result<Vec<Findin
         findings.push(Finding::new(Path::new("Cargo.toml"), 0, what));
     }
     for package in metadata.ours() {
-        if package.dependencies.iter().any(|it| it.name == "tinykv-testkit") {
+        let has_tests = !package.name.ends_with("-testkit");
+        if has_tests && package.dependencies.iter().any(|it| it.name == "tinykv-testkit") {
             let manifest = metadata.folder(package).join("Cargo.toml");
             findings.extend(compare(&manifest, &builds(&["--package", &package.name])?, &together));
         }

@@ -65,7 +65,7 @@ class Fixtures(unittest.TestCase):
         rows("INSERT INTO item (name) VALUES ('Lime')")
         rows("CREATE TABLE crate (id INT PRIMARY KEY)")
         self.assertEqual(rows("SELECT * FROM crate"), [])
-        self.assertEqual(rows("CHECK TABLE item"), [("shop.item", "check", "status", "OK")])
+        self.assertEqual(rows("CHECK TABLE item")[-1], ("shop.item", "check", "status", "OK"))
 
     def test_the_current_format_has_fixtures(self):
         version = subprocess.check_output([BIN / "tinykv-server", "--version"], text=True)

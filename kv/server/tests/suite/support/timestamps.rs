@@ -65,9 +65,11 @@ impl Timestamps {
 
 /// Asks again and again. A timestamp must be later than all that were answered before it was asked for.
 async fn call(client: Client, shared: Arc<Shared>) {
+    // A steady rate, since the servers need the cores.
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(5));
+    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
-        // The servers need the cores.
-        tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+        pace.tick().await;
         let (begun, before) = (Instant::now(), shared.latest.load(Ordering::SeqCst));
         // Without a leader there is none.
         let Ok(timestamp) = client.timestamp().await else { continue };
