@@ -114,7 +114,7 @@ test-releases: ## open the data of each release, and look for its flags, keys, r
 	$(PYTHON) -B -m unittest discover --verbose --start-directory kv/server/tests/releases $(ARGS)
 
 test-package: ## package every crate that ships, and build it from its package
-	$(CARGO) package --locked --workspace --exclude '*testkit' --exclude tinykv-bench --exclude tinykv-course $(ARGS)
+	$(CARGO) package --locked $(ARGS)
 
 test-install: ## install the last commit with cargo and as a Debian package, and run both outside the checkout
 	CARGO='$(CARGO)' .ci/installed
