@@ -25,7 +25,9 @@ pub enum Error {
         wanted: String,
     },
     /// The stored state of a region is inconsistent: files were lost or mixed.
-    #[error("region {region}: {reason}; restore the folder, or remove the store from the cluster")]
+    #[error(
+        "region {region}: {reason}; if a part of the folder was moved, put it back, but never an old copy"
+    )]
     Inconsistent {
         /// The region.
         region: RegionId,

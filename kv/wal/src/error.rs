@@ -122,8 +122,8 @@ pub enum Error {
     },
     /// Durable blocks are so damaged that their contents cannot be identified.
     #[error(
-        "blocks {first} to {last} were durable and are lost beyond naming; restore the folder \
-         from a copy, or give up what was in them with `tinykv wal repair --accept-loss`"
+        "blocks {first} to {last} were durable and are lost beyond naming; fetch the data \
+         from a replica, or give up what was in them with `tinykv wal repair --accept-loss`"
     )]
     Lost {
         /// The first lost block.
@@ -147,7 +147,7 @@ pub enum Error {
     },
     /// Two files claim to be the same segment.
     #[error(
-        "two files are segment {seq}: {} and {}; remove the wrong one",
+        "two files are segment {seq}: {} and {}; move the wrong one aside",
         first.display(), second.display()
     )]
     DuplicateSegment {

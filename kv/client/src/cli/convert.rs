@@ -49,7 +49,7 @@ impl Convert {
         let folder = folder.canonicalize()?;
         let other = self.out.clone().unwrap_or_else(|| folder.with_added_extension("old"));
         let other = std::path::absolute(other)?;
-        ensure!(!other.exists(), "{} exists: remove it first", other.display());
+        ensure!(!other.exists(), "{} exists: move it aside first", other.display());
         let parent = other.parent().context("the root folder cannot be converted")?;
 
         // The old engine stays open, and so locked, while it is copied.

@@ -131,7 +131,9 @@ fn lost(mut out: Output, path: &Path, first: Lsn, last: Lsn) -> anyhow::Result<E
         let them = if first == last { "it" } else { "them" };
         out.line(&format!("lost: {}; nothing says what was in {them}", range(first, last)))?;
         out.line(&format!("{path}: DAMAGED; the log does not open"))?;
-        out.line("Restore the folder from a copy. If there is none, see what is lost with:")?;
+        out.line(
+            "A store of a cluster is replaced, never started from a copy. See what is lost with:",
+        )?;
         out.line(&format!("  tinykv wal repair --path {path}"))?;
     }
     out.flush()?;

@@ -26,7 +26,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// Message for a store that has met others and has no log.
 const LOST_LOG: &str = "it has met other stores (DISKS) and its log (wal) is empty: it has forgotten \
-     what it promised them. Restore the folder, or replace the store";
+     what it promised them. If the log was moved, put it back, but never an old copy";
 
 /// Election timeouts without a request after which a region hibernates.
 const HIBERNATE_ELECTIONS: usize = 5;
