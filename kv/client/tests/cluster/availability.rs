@@ -114,7 +114,14 @@ impl Written {
 async fn write(ring: Ring, client: u64, calls: Arc<Calls>) -> Written {
     let mut written = Written::default();
     let mut load = calls.load.subscribe();
+    // The short form shares the machine with other tests.
+    let is_long = std::env::var_os("MINUTES").is_some();
+    let mut pace = tokio::time::interval(Duration::from_millis(30));
+    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     for number in 0.. {
+        if !is_long {
+            pace.tick().await;
+        }
         if *load.wait_for(|it| *it != Load::Pause).await.unwrap() == Load::Stop {
             break;
         }

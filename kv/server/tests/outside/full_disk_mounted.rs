@@ -66,6 +66,7 @@ fn is_short(cluster: &Cluster, id: u64) -> bool {
 fn a_full_disk_of_one_store_is_noticed_by_no_client_and_loses_nothing() {
     let flags = ["--request-timeout=60s", "--disk-reserve=0", "--raft-election-ticks=40"];
     let mut cluster = Cluster::prepare(3, &flags, BTreeMap::new());
+    cluster.has_large_entries = true;
     let disk = Disk::mount(&cluster.path(1), "288m");
     (1..=3).for_each(|id| cluster.start_store(id));
     cluster.wait_ready(1);
@@ -121,6 +122,7 @@ fn a_full_disk_of_one_store_is_noticed_by_no_client_and_loses_nothing() {
 #[test]
 fn a_value_that_only_large_disks_take_ends_no_store() {
     let mut cluster = Cluster::prepare(3, &["--request-timeout=60s"], BTreeMap::new());
+    cluster.has_large_entries = true;
     let _disk = Disk::mount(&cluster.path(1), "288m");
     (1..=3).for_each(|id| cluster.start_store(id));
     (1..=3).for_each(|id| cluster.wait_ready(id));

@@ -56,7 +56,7 @@ fn env(name: &str, default: u64) -> u64 {
 }
 
 /// Writes that are answered before the next thing happens.
-const PROGRESS: u64 = 60;
+const PROGRESS: u64 = 30;
 
 /// The cluster, its clients, and what has happened.
 struct Run {

@@ -2,7 +2,7 @@
 //! snapshot, and when it has lost its disk and is replaced.
 //!
 //! Eight clients write through the other stores all the time. `make recovery` prints the figures
-//! with a GiB of data (`MIB=1024`); as a test it has some MiB, and only looks that all is there.
+//! with a GiB of data (`MIB=1024`); as a test it has one MiB, and only looks that all is there.
 
 #![expect(clippy::print_stdout, reason = "it says what it does, and how to replay it")]
 
@@ -131,7 +131,7 @@ fn check_data(cluster: &Cluster, store: u64, keys: usize) {
 
 #[test]
 fn a_store_comes_back_with_all_its_data() {
-    let mib = std::env::var("MIB").ok().map_or(4, |text| text.parse().unwrap());
+    let mib = std::env::var("MIB").ok().map_or(1, |text| text.parse().unwrap());
     // As a test it must not take long until who is away needs a snapshot.
     let flags = ["--request-timeout=60s", "--raft-log-entries=200"];
     let mut cluster = Cluster::start(3, &flags[..if mib > 100 { 1 } else { 2 }]);

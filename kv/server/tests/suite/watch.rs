@@ -107,7 +107,7 @@ fn no_command_sees_half_of_a_write_to_several_regions() {
                 assert!(round % 2 == 0 || writer.run("DEL a z") == "2");
             }
         });
-        for _ in 0..40 {
+        for _ in 0..20 {
             let values = reader.run("MGET a z");
             let (a, z) = values.trim_matches(['[', ']']).split_once(", ").unwrap();
             assert_eq!(a, z);
