@@ -92,9 +92,13 @@ fn many_threads() {
         for group in 1..=3 {
             let (wal, trace) = (wal.clone(), trace.clone());
             scope.spawn(move || {
-                for index in 1..=100 {
+                for index in 1..=100_u64 {
                     let lsn = wal.write(batch(group, index), Durability::Synced).unwrap();
                     trace.answer(lsn);
+                    // On a busy machine, the thread that only purges may hardly run.
+                    if index.is_multiple_of(5) {
+                        wal.purge().unwrap();
+                    }
                 }
             });
         }
