@@ -181,7 +181,7 @@ impl<R> Node<R> {
         }
     }
 
-    /// Has a store with a scheduler refuse requests with timestamps that the scheduler has not issued. Its driver must
+    /// Turns on the check that refuses timestamps which the scheduler has not issued. The driver must
     /// then answer the store's requests for timestamps.
     pub fn bound_timestamps(&mut self) {
         if let Node::Raft(raft) = self {

@@ -1,4 +1,4 @@
-//! What the tests of all crates share: waiting for real processes, with pauses and a deadline.
+//! Shared test helpers that wait for real processes, with pauses and a deadline.
 //!
 //! A test that polls without a pause takes a core from the servers that it waits for, and one without a deadline
 //! hangs instead of failing. Support that knows a crate's types is a package of its own, in that crate's

@@ -12,7 +12,7 @@ use crate::raw::command::{Chunk, Command, Write};
 /// Ticks after its proposal by which a step is taken to be applied or lost: the life of a hold.
 const STEP_TICKS: u64 = 200;
 
-/// What a leader knows of holds that its engine does not show yet.
+/// Tracks whether a leader's log may contain holds that are not applied yet.
 #[derive(Debug, Default)]
 pub(super) struct PendingHolds {
     /// Tick until which a step that this store proposed may be in flight.

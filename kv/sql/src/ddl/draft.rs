@@ -122,7 +122,7 @@ impl Draft {
         column
     }
 
-    /// Gives all text the collation of the table.
+    /// Converts all text columns to the table's collation.
     fn convert_columns(&mut self) {
         for Column { ty, .. } in &mut self.table.columns {
             let converted = ty.clone().with_collation(self.table.collation);

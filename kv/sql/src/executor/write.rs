@@ -166,7 +166,7 @@ impl Executor<'_> {
         Some(Row { key: key.clone(), values: self.slots[source.columns()].to_vec() })
     }
 
-    /// Gives new rows their ids and keys, and prefetches the claims of the first batch.
+    /// Assigns ids and keys to new rows, and prefetches the claims of the first batch.
     ///
     /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
     /// so, the ids are generated again.

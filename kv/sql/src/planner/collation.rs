@@ -79,7 +79,7 @@ pub(super) fn derived<'a>(
     })
 }
 
-/// Gives operands that are compared their common collation. A binary literal yields to a column, too.
+/// Converts compared operands to their common collation. A column's collation also wins over a binary literal.
 pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
     let Some((collation, strongest)) = common(&*operands, true)? else { return Ok(()) };
     for operand in operands {

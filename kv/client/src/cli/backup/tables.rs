@@ -154,7 +154,7 @@ impl Tables {
         Ok(())
     }
 
-    /// Has the SQL servers delete the rows that were written, after a failure before [`Tables::publish`].
+    /// Marks the written rows as garbage for the SQL servers to delete, after a failure before [`Tables::publish`].
     pub(super) async fn abandon(&self, client: &Client) -> Result<()> {
         let discard = async |txn: &mut Transaction| {
             self.ids
