@@ -197,11 +197,7 @@ impl Repository {
 
     /// Creates the folder and its missing parents durably.
     fn create(&self) -> Result<()> {
-        let is_missing = |path: &&Path| matches!(self.fs.exists(path), Ok(false));
-        let missing: Vec<&Path> = self.path.ancestors().take_while(is_missing).collect();
-        self.fs.create_dir_all(&self.path).map_err(Error::io(&self.path))?;
-        let mut parents = missing.into_iter().filter_map(Path::parent);
-        parents.try_for_each(|parent| self.fs.sync_dir(parent).map_err(Error::io(parent)))
+        wal::create_dir_durably(&*self.fs, &self.path).map_err(Error::io(&self.path))
     }
 
     fn sync(&self) -> Result<()> {

@@ -105,6 +105,28 @@ pub trait Fs: Debug + Send + Sync + 'static {
     }
 }
 
+/// Creates a folder and its missing parents, and makes their names durable.
+///
+/// The parent is synced even if the folder exists: the run that created it may have crashed before syncing.
+///
+/// # Errors
+/// Those of the file system. If the folder exists, its parent need not be readable.
+pub fn create_dir_durably(fs: &dyn Fs, dir: &Path) -> io::Result<()> {
+    let mut parents = Vec::new();
+    for parent in dir.ancestors().skip(1) {
+        parents.push(parent);
+        if fs.exists(parent)? {
+            break;
+        }
+    }
+    let existed = parents.len() == 1 && fs.exists(dir)?;
+    fs.create_dir_all(dir)?;
+    parents.into_iter().rev().try_for_each(|parent| match fs.sync_dir(parent) {
+        Err(error) if existed && error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
+    })
+}
+
 /// An open file. All methods take `&self`: readers and a writer may share the handle.
 pub trait File: Debug + Send + Sync + 'static {
     /// Reads at most `buf.len()` bytes at `offset`; 0 at or after the end of the file.

@@ -58,7 +58,7 @@ mod wal;
 
 pub use fs::{
     Choose, CrashPoint, CrashStates, Damage, DirLock, DiskRoom, Enumerate, ErrFs, Failure, Fault,
-    File, Fs, FsOp, MemFs, OpenMode, RealFs, Seeded, is_exhausted,
+    File, Fs, FsOp, MemFs, OpenMode, RealFs, Seeded, create_dir_durably, is_exhausted,
 };
 
 pub use appender::Durability;

@@ -136,7 +136,8 @@ pub(crate) fn open(
     given_up: &[(Lsn, Lsn)],
 ) -> Result<(Appender, RecoveryReport)> {
     options.validate()?;
-    create_dir(&*fs, path).map_err(Error::io(format!("create {}", path.display())))?;
+    crate::fs::create_dir_durably(&*fs, path)
+        .map_err(Error::io(format!("create {}", path.display())))?;
     let lock = lock(&*fs, path)?;
     let dir = Dir { fs, path: path.to_owned() };
     let (ids, temporary) = dir.list()?;
@@ -145,23 +146,6 @@ pub(crate) fn open(
     unneeded.extend(recovered.leftovers.iter().map(|id| id.name()));
     dir.remove(&unneeded)?;
     assemble(dir, options, recovered, &ids, lock)
-}
-
-/// Creates a folder and its parents durably: the name of a new folder is in its parent.
-fn create_dir(fs: &dyn Fs, path: &Path) -> std::io::Result<()> {
-    let mut new = Vec::new();
-    for folder in path.ancestors().skip(1) {
-        if folder == Path::new("") || fs.exists(folder)? {
-            break;
-        }
-        new.push(folder);
-    }
-    fs.create_dir_all(path)?;
-    for folder in [path].iter().chain(&new) {
-        // Sync even if it existed: the run that created it may have crashed before syncing.
-        fs.sync_dir(folder.parent().unwrap_or(Path::new("")))?;
-    }
-    Ok(())
 }
 
 /// Takes the folder's lock.

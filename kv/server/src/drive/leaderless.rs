@@ -48,7 +48,7 @@ pub(crate) fn open(config: &mut Config, listener: SocketAddr) -> Result<Opened, 
             "the folder belongs to a store of another --mode: choose another --path",
         ));
     }
-    crate::small_file::create_folder(&config.path)
+    wal::create_dir_durably(&wal::RealFs, &config.path)
         .map_err(|source| StartError::Folder { folder: config.path.clone(), source })?;
     let on_disks = |source| StartError::Disks { folder: config.path.clone(), source };
     if config.store_id == 0 {

@@ -12,14 +12,14 @@ use parking_lot::Mutex;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use raft::ReadMode;
 use raftstore::{Applier, LogEntry, Store};
-use wal::{Durability, SharedWal, TailPolicy};
+use wal::{Durability, RealFs, SharedWal, TailPolicy};
 
 use super::backend;
+use crate::HOW_TO_REPLACE;
 use crate::config::{Config, EngineKind, Join, Size};
 use crate::error::StartError;
 use crate::peer::Disks;
 use crate::service::Reply;
-use crate::{HOW_TO_REPLACE, small_file};
 
 /// Interval between progress messages of a long start.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
@@ -73,7 +73,7 @@ pub(crate) fn open_engine(config: &Config) -> Result<Arc<dyn Engine>, StartError
         return Err(StartError::Cluster { reason: reason.to_owned() });
     }
     segment_bytes()?;
-    small_file::create_folder(&config.path)
+    wal::create_dir_durably(&RealFs, &config.path)
         .map_err(|source| StartError::Folder { folder: config.path.clone(), source })?;
     Ok(backend::open(&Config { path: config.path.join("engine"), ..config.clone() })?)
 }
@@ -105,8 +105,8 @@ pub(crate) fn open(
     let disk_bytes = backend::disk_bytes(&config.path);
     let options = options.for_disk(disk_bytes);
     let batch_bytes_max = options.batch_bytes_max();
-    let (wal, report) = SharedWal::open(wal::RealFs::shared(), &config.path.join("wal"), options)
-        .map_err(from_wal)?;
+    let (wal, report) =
+        SharedWal::open(RealFs::shared(), &config.path.join("wal"), options).map_err(from_wal)?;
     log::info!("the log is read"; "segments" => report.segments, "blocks" => report.blocks,
         "damaged" => report.faulty.len(), "ms" => report.took.as_millis() as u64);
     // The log records its owner before other stores are met.

@@ -1,16 +1,18 @@
 //! The first start of a store, and a scheduler that has lost its folder.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
 use client::{Client, Options};
 use proto::scheduler::{Addresses, Registration, Request, Response};
 use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
-use crate::support::program::{Program, complaint};
+use crate::support::program::{Program, command, complaint};
 use crate::support::resp::Resp;
 
 /// Starts a scheduler without stores. Returns it with the flag that names it.
@@ -49,6 +51,42 @@ async fn a_cluster_whose_founder_never_came_up_is_founded_by_the_next_store() {
     let store = Program::start(folder.path(), &[&flag, "--peer-addr=127.0.0.1:0"]);
     let mut client = Resp::connect(store.resp());
     wait_until("a write is accepted", || client.run("SET a 1") == "OK");
+}
+
+#[test]
+fn the_name_of_a_new_folder_is_synced_in_every_mode() {
+    let (_cluster, scheduler) = scheduler();
+    let fixed = ["--store-id=1", "--cluster=1=127.0.0.1:0"];
+    let leaderless = ["--mode=leaderless", "--store-id=1", "--peer-addr=127.0.0.1:0"];
+    for flags in [&[][..], &fixed, &leaderless, &[&scheduler, "--peer-addr=127.0.0.1:0"]] {
+        let folder = tempfile::tempdir().unwrap();
+        let parent = folder.path().canonicalize().unwrap();
+        let synced = files_synced_until_ready(&command(&parent.join("a/b"), flags));
+        for parent in [parent.join("a"), parent] {
+            let name = format!("<{}>", parent.display());
+            assert!(synced.contains(&name), "{flags:?}: no sync of {name} in\n{synced}");
+        }
+    }
+}
+
+/// Starts a server under strace, and returns the calls of `fsync` before it is ready, with the paths of their files.
+fn files_synced_until_ready(server: &Command) -> String {
+    let variables = server.get_envs().filter_map(|(name, value)| Some((name, value?)));
+    // With `-D` the server is the child of this process, and strace ends with it.
+    let mut child = Command::new("strace")
+        .args(["-D", "-f", "-y", "--seccomp-bpf", "-e", "trace=fsync"])
+        .arg(server.get_program())
+        .args(server.get_args())
+        .envs(variables)
+        .stdout(Stdio::null())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("strace is installed");
+    let lines = BufReader::new(child.stderr.take().unwrap()).lines().map_while(Result::ok);
+    let before: Vec<String> = lines.take_while(|line| !line.contains("ready native=")).collect();
+    child.kill().unwrap();
+    child.wait().unwrap();
+    before.join("\n")
 }
 
 #[test]
