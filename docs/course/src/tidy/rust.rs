@@ -62,6 +62,10 @@ pub(super) fn check(file: &Path, text: &str) -> Vec<Finding> {
         let what = format!("a function of {count} lines of code, {FUNCTION_LINES_MAX} may be");
         findings.push(Finding::new(file, line, what + "; give a part of it a name"));
     }
+    if is_test(file) {
+        let what = "this thread outlives a panic of the test, which then hangs; stop it with `testkit::SetOnDrop`";
+        findings.extend(unguarded_loops(text).map(|line| Finding::new(file, line, what)));
+    }
     for (number, line) in text.lines().enumerate() {
         let at = |what: &str| Finding::new(file, number + 1, what);
         let exports = line.trim_start().starts_with("pub") && line.contains(" use ");
@@ -82,6 +86,22 @@ pub(super) fn check(file: &Path, text: &str) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Finds the lines at which a scoped thread runs until a flag is set, in functions that do not set one on a panic. In a
+/// learner's tree any call may panic, at a stub.
+fn unguarded_loops(text: &str) -> impl Iterator<Item = usize> {
+    let (mut is_scoped, mut is_guarded) = (false, false);
+    text.lines().enumerate().filter_map(move |(number, line)| {
+        let code = line.trim_start();
+        if code.starts_with("#[test]") || line == "}" {
+            (is_scoped, is_guarded) = (false, false);
+        }
+        is_scoped |= code.contains("thread::scope(");
+        is_guarded |= code.contains("SetOnDrop(");
+        let waits = code.starts_with("while !") && code.contains(".load(");
+        (waits && is_scoped && !is_guarded).then_some(number + 1)
+    })
 }
 
 /// Finds the functions that are too long: where each begins, and how many lines of code it has. As

@@ -163,3 +163,16 @@ fn a_version_of_ones_own() {
     one(&findings("[dev-dependencies]\nx = { path = \"y\" }\n"), "kv/a/Cargo.toml", "`x`");
     assert_eq!(findings("[dependencies]\nserde.workspace = true\n"), []);
 }
+
+#[test]
+fn a_thread_that_a_panic_of_its_test_would_not_stop() {
+    let check = |guard: &str| {
+        let sample = format!(
+            "//! A suite.\nfn test() {{\n    thread::scope(|scope| {{\n{guard}\n        scope.spawn(|| {{\n\
+             \x20while !stop.load(Relaxed) {{}}\n        }});\n        stub();\n    }});\n}}\n"
+        );
+        rust::check(Path::new("kv/tests/stage_1a.rs"), &sample)
+    };
+    one(&check(""), "kv/tests/stage_1a.rs:6", "SetOnDrop");
+    assert_eq!(check("let _stop = testkit::SetOnDrop(&stop);"), []);
+}

@@ -163,6 +163,7 @@ fn readers_beside_a_writer_see_all_that_was_published() {
     let published = AtomicU64::new(0);
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
+        let _done = testkit::SetOnDrop(&done);
         for reader in 0..2_u64 {
             let (table, published, done) = (&table, &published, &done);
             scope.spawn(move || {
