@@ -122,7 +122,21 @@ fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, String> {
         let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
         seeds.extend(corpus::parse(&text)?.iter().map(|kept| kept.seed));
     }
-    Ok(seeds.into_iter().collect())
+    seeds.retain(|seed| arguments.only.is_empty() || has_features(*seed, &arguments.only));
+    match seeds.is_empty() {
+        true => Err("no seed is left to run".to_owned()),
+        false => Ok(seeds.into_iter().collect()),
+    }
+}
+
+/// Whether the scenario of a seed has all these features. The number of stores counts as one.
+fn has_features(seed: u64, wanted: &[(String, Option<u64>)]) -> bool {
+    let mut scenario = Scenario::draw::<Store>(seed);
+    scenario.features.insert("stores".to_owned(), scenario.stores);
+    wanted.iter().all(|(name, value)| {
+        let drawn = scenario.features.get(name).copied().unwrap_or(0);
+        value.map_or(drawn != 0, |value| value == drawn)
+    })
 }
 
 /// Prints the marks that no seed hit and, with `--marks`, hit counts for the rest. Returns the number of missed marks.

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! tinykv-sim --seeds 10000              a campaign: seeds 0 to 9999
+//! tinykv-sim --only stores=5,wide       only the seeds whose scenario has these features
 //! tinykv-sim --seed 42                  one seed again
 //! tinykv-sim --scenario FILE            a scenario from a failure bundle again
 //! tinykv-sim --choose-corpus FILE       few of many seeds that leave all marks
@@ -23,6 +24,8 @@ struct Arguments {
     /// Number of seeds, starting at `first`.
     seeds: u64,
     first: u64,
+    /// Features that the scenario of a seed must have, each with its value; `None` means any but 0.
+    only: Vec<(String, Option<u64>)>,
     /// One seed, to be looked at.
     seed: Option<u64>,
     scenario: Option<String>,
@@ -38,7 +41,7 @@ struct Arguments {
     corpus: Option<String>,
 }
 
-const USAGE: &str = "usage: tinykv-sim [--seeds N] [--first SEED] [--jobs N] [--marks] [--all]
+const USAGE: &str = "usage: tinykv-sim [--seeds N] [--first SEED] [--jobs N] [--marks] [--all] [--only FEATURE[=N],...]
        tinykv-sim --seed SEED | --scenario FILE
        tinykv-sim check HISTORY [STEPS]
        tinykv-sim --choose-corpus FILE [--seeds N]
@@ -82,6 +85,7 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
     let mut arguments = Arguments {
         seeds: 1000,
         first: 0,
+        only: Vec::new(),
         seed: None,
         scenario: None,
         jobs: std::thread::available_parallelism().map_or(1, usize::from),
@@ -97,6 +101,9 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
             "--choose-corpus" => arguments.corpus = Some(words.next()?),
             "--seeds" => arguments.seeds = words.next()?.parse().ok()?,
             "--first" => arguments.first = words.next()?.parse().ok()?,
+            "--only" => {
+                arguments.only = words.next()?.split(',').map(feature).collect::<Option<_>>()?
+            }
             "--seed" => arguments.seed = Some(words.next()?.parse().ok()?),
             "--jobs" => arguments.jobs = words.next()?.parse().ok().filter(|jobs| *jobs > 0)?,
             "--scenario" => arguments.scenario = Some(words.next()?),
@@ -105,4 +112,12 @@ fn parse(mut words: impl Iterator<Item = String>) -> Option<Arguments> {
         }
     }
     Some(arguments)
+}
+
+/// Parses `NAME` or `NAME=VALUE`.
+fn feature(text: &str) -> Option<(String, Option<u64>)> {
+    match text.split_once('=') {
+        Some((name, value)) => Some((name.to_owned(), Some(value.parse().ok()?))),
+        None => Some((text.to_owned(), None)),
+    }
 }
