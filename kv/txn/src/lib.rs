@@ -19,9 +19,8 @@
 //!
 //! - The leader wraps a [`Write`](proto::txn::Write) in a command, and answers with the response once the
 //!   entry is applied. [`Write::target`](proto::txn::Write::target) has the keys, which must be in the region.
-//! - A command that changes nothing needs no entry: if [`execute`] returns an empty batch on a view that is
-//!   valid for a linearizable read, the response holds, as that of a read. Most conflicts and questions for a
-//!   status end there.
+//! - If [`execute`] returns an empty batch on a view that is valid for a linearizable read, the response holds
+//!   like that of a read. A leader may use this to answer conflicts without an entry; `kv/node` proposes them all.
 //! - Garbage is collected up to a safe point of the scheduler. Reads and transactions that began before it must
 //!   be refused by the caller, which knows the safe point of the region.
 //! - A region may be split only at keys that [`proto::txn::keys::split_key`] returns.
