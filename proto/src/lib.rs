@@ -6,8 +6,8 @@
 //!   request id, so that a connection can be pipelined and answered out of order.
 //!   [`region`], [`refusal`]: regions that clients name, and the errors that they get for that.
 //! - [`resp`]: the protocol of Redis, versions 2 and 3.
-//! - [`peer_frame`]: frames between stores, with a checksum; [`store`]: the messages in them;
-//!   [`peer`]: messages between peers of a region, and region errors.
+//! - [`peer_frame`]: frames between stores, with a checksum; [`packet`]: their contents;
+//!   [`store`], [`link`]: messages between stores; [`peer`]: messages between peers of a region, and region errors.
 //! - [`ring`]: the API of a leaderless cluster; [`dynamo`]: messages between its stores.
 //! - [`scheduler`]: what stores report to the scheduler, and what it has them do.
 //! - [`keys`]: keys of clients, and those of engines and regions.
@@ -30,8 +30,10 @@ pub mod error;
 pub mod frame;
 pub mod greeting;
 pub mod keys;
+pub mod link;
 pub mod message;
 pub mod outcome;
+pub mod packet;
 pub mod peer;
 pub mod peer_frame;
 pub mod raw;

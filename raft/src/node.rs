@@ -123,11 +123,7 @@ impl<S: Storage> Node<S> {
     /// Advances time by one tick.
     pub fn tick(&mut self) {
         self.input().tick();
-        // Most groups are idle most of the time, and a tick of those should touch little memory.
-        if self.buffers_used && self.writing.is_empty() {
-            self.buffers_used = false;
-            self.release_buffers();
-        }
+        self.release_buffers();
     }
 
     /// Accounts for ticks that a hibernating group skipped: leases and their promises expire as if the
@@ -135,10 +131,23 @@ impl<S: Storage> Node<S> {
     /// timeout to be heard.
     pub fn skip_ticks(&mut self, ticks: u32) {
         self.input().skip_ticks(ticks);
+        self.release_buffers();
+    }
+
+    /// Sends a round of heartbeats now, if this node leads.
+    pub fn heartbeat(&mut self) {
+        let raft = self.input();
+        if let Role::Leader(leader) = &mut raft.role {
+            leader.broadcast_heartbeat(&mut raft.state);
+        }
     }
 
     /// Frees empty proposal buffers. There may be many groups, and few of them see a proposal between two ticks.
     fn release_buffers(&mut self) {
+        if !self.buffers_used || !self.writing.is_empty() {
+            return;
+        }
+        self.buffers_used = false;
         self.writing = VecDeque::new();
         let state = &mut self.raft.state;
         if state.promises.is_empty() {
@@ -503,6 +512,18 @@ impl<S: Storage> Node<S> {
     /// Returns the commit index.
     pub fn committed(&self) -> Index {
         self.raft.state.log.committed()
+    }
+
+    /// Returns the commit index of a leader once it covers all that earlier leaders committed: the read index, for a
+    /// caller that confirms the leadership itself. `None` before that, and on other nodes.
+    pub fn leader_commit(&self) -> Option<Index> {
+        Some(self.committed())
+            .filter(|it| self.raft.role.leader().is_some_and(|leader| *it >= leader.opened))
+    }
+
+    /// Returns the target of the leadership transfer in progress.
+    pub fn transferee(&self) -> Option<NodeId> {
+        self.raft.role.leader()?.transferee
     }
 
     /// Returns the applied index.

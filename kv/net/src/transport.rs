@@ -27,6 +27,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use proto::packet::Packet;
 use proto::store::StoreMessage;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -63,6 +64,16 @@ impl Payload for Bytes {
 impl Payload for StoreMessage {
     fn encode(&self, out: &mut BytesMut) {
         StoreMessage::encode(self, out);
+    }
+
+    fn bytes(&self) -> usize {
+        self.size_bytes()
+    }
+}
+
+impl Payload for Packet {
+    fn encode(&self, out: &mut BytesMut) {
+        Packet::encode(self, out);
     }
 
     fn bytes(&self) -> usize {

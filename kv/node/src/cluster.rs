@@ -376,6 +376,9 @@ impl<R> Raft<R> {
         self.check_commits();
         self.check_scheduler();
         self.send_locate();
+        for region in self.parked.keys().chain(self.waiting.keys()) {
+            self.store.doubt_leader(*region);
+        }
         self.unpark_all();
         self.unblock_watched();
     }

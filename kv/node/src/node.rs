@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engine::{Durability, Engine};
+use proto::link::LinkMessage;
 use proto::outcome::{Response, Time};
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
@@ -112,6 +113,30 @@ impl<R> Node<R> {
             Node::Solo(_) => {}
             Node::Raft(raft) => raft.step(from, message),
             Node::Dynamo(leaderless) => leaderless.step(from, message),
+        }
+    }
+
+    /// Reports whether a store, to which a connection was just made, has announced
+    /// [links](proto::link). A driver that calls this must do so for every connection, and carry the messages of
+    /// [`Node::link_messages`]. Without links, each region has its own heartbeats.
+    pub fn announced(&mut self, store: StoreId, has_links: bool) {
+        if let Node::Raft(raft) = self {
+            raft.announced(store, has_links);
+        }
+    }
+
+    /// Handles a link message from another store.
+    pub fn step_link(&mut self, from: StoreId, message: LinkMessage) {
+        if let Node::Raft(raft) = self {
+            raft.step_link(from, message);
+        }
+    }
+
+    /// Takes the link messages to send. Call it after each [`Node::ready`]. They may be lost without a report.
+    pub fn link_messages(&mut self) -> Vec<(StoreId, LinkMessage)> {
+        match self {
+            Node::Raft(raft) => raft.store_mut().link_messages(),
+            Node::Solo(_) | Node::Dynamo(_) => Vec::new(),
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::{NodeId, Term};
+use raft::{Index, NodeId, Term};
 
 /// State of a peer with regard to hibernation; `store/hibernate.rs` describes the protocol.
 #[derive(Debug, Default)]
@@ -17,6 +17,12 @@ pub(crate) struct Hibernation {
     pub(crate) offer: Option<Offer>,
     /// Offer of the leader to this follower that is not answered yet.
     pub(crate) offered: Option<(NodeId, Term, u64)>,
+    /// Last index of the log at the previous tick.
+    pub(crate) last_at_tick: Index,
+    /// Ticks that it was awake since a message from the leader itself.
+    pub(crate) unheard_ticks: u32,
+    /// Whether the link to the leader's store no longer shows that the leader leads.
+    pub(crate) is_in_doubt: bool,
 }
 
 /// Offer of a leader to hibernate.

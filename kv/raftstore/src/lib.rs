@@ -24,7 +24,8 @@
 //!
 //! The leader can have the data of all peers compared: [`Store::compare_peers`].
 //!
-//! A region of which nothing is asked hibernates: [`Store::tick`] visits only the others.
+//! A region of which nothing is asked hibernates: [`Store::tick`] visits only the others. With
+//! [`Store::open_links`], heartbeats and the confirmation of reads go by pair of stores instead of by region.
 //!
 //! # Durable state
 //!
@@ -54,6 +55,7 @@ mod envelope;
 mod error;
 pub mod format;
 mod hibernation;
+mod links;
 mod machine;
 mod merge;
 mod open;
@@ -63,6 +65,7 @@ mod reads;
 mod ready;
 mod repair;
 mod replay;
+mod rounds;
 mod snapshot;
 mod split;
 mod status;

@@ -19,7 +19,8 @@ use crate::envelope::{COMMAND_OVERHEAD_BYTES, Envelope};
 use crate::format::{MergeState, SnapshotMeta};
 use crate::hibernation::Hibernation;
 use crate::proposals::{Failed, Proposals, QueuedCommand, Tag};
-use crate::reads::Reads;
+use crate::reads::{ReadRequest, Reads};
+use crate::ready::PermittedRead;
 use crate::repair::Repair;
 use crate::snapshot::{Incoming, Outgoing, Source};
 use crate::storage::PeerStorage;
@@ -249,8 +250,12 @@ impl<L> Peer<L> {
 
     /// Whether it has nothing to do until something is asked of it: it may hibernate.
     pub(crate) fn is_quiet(&self, config: &Config) -> bool {
+        self.node.is_settled() && !self.has_own_work(config)
+    }
+
+    /// Whether it has work on this store, whatever the other peers need.
+    pub(crate) fn has_own_work(&self, config: &Config) -> bool {
         let is_whole = self.is_initialised()
-            && self.node.is_settled()
             && self.applied.index == self.node.last().index
             && self.node.storage().damaged().is_empty();
         let waits = self.proposals.len() > 0
@@ -266,16 +271,28 @@ impl<L> Peer<L> {
             || self.installing.is_some()
             || self.repair.is_some() && self.region.peers.len() > 1;
         let has_long_log = self.compact.is_some() || self.compaction_due(config).is_some();
-        is_whole && !waits && !has_snapshot && !has_long_log
+        !is_whole || waits || has_snapshot || has_long_log
     }
 
     /// Ends hibernation at tick `now`, and voids offers. Returns whether it hibernated.
     pub(crate) fn wake(&mut self, now: u64) -> bool {
-        let ticks = self.hibernation.end(now);
-        if let Some(ticks) = ticks {
-            self.node.skip_ticks(ticks);
-        }
-        ticks.is_some()
+        self.wake_late(now, 0)
+    }
+
+    /// Wakes it as if that had happened `missed_ticks` ago, or when it began to hibernate.
+    pub(crate) fn wake_late(&mut self, now: u64, missed_ticks: u32) -> bool {
+        let Some(ticks) = self.hibernation.end(now) else { return false };
+        let missed_ticks = missed_ticks.min(ticks);
+        self.node.skip_ticks(ticks - missed_ticks);
+        (0..missed_ticks).for_each(|_| self.node.tick());
+        self.silent_ticks = self.silent_ticks.saturating_add(missed_ticks);
+        true
+    }
+
+    /// Permits a read whose read index is applied, unless the region's range has changed since it began.
+    pub(crate) fn permit(&self, read: ReadRequest) -> Result<PermittedRead, RegionError> {
+        self.check_epoch(read.epoch)?;
+        Ok(PermittedRead { tag: read.tag.tag, time: read.time.max(self.clock.last_executed()) })
     }
 
     /// Drops the source for new snapshots; transfers in flight continue.

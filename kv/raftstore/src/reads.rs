@@ -49,6 +49,17 @@ impl Reads {
         !self.gathered.is_empty()
     }
 
+    /// Whether reads wait for the raft group to confirm them.
+    pub(crate) fn is_asking(&self) -> bool {
+        self.has_gathered() || !self.asked.is_empty()
+    }
+
+    /// Adds a read whose read index is confirmed already.
+    pub(crate) fn await_index(&mut self, index: Index, read: ReadRequest) {
+        self.len += 1;
+        self.confirmed.push((index, vec![read]));
+    }
+
     /// Whether the gathered reads ask for a read index now: if they are at least as many as those whose
     /// request is in flight, as with [`crate::proposals::Proposals::is_batch`]. One that comes alone
     /// never waits.

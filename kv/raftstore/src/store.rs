@@ -2,15 +2,18 @@
 
 mod admin;
 mod compact;
+mod confirm;
 mod consistency;
 mod deliver;
 mod feedback;
 mod gone;
 mod hibernate;
+mod link;
 mod merge;
 mod output;
 mod repair;
 mod split;
+mod tick;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -25,12 +28,13 @@ use wal::{LogBatch, WalReader};
 use crate::config::Config;
 use crate::entry::LogEntry;
 use crate::format::LocalState;
+use crate::links::Links;
 use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::proposals::{Failed, QueuedCommand, Tag};
 use crate::reads::ReadRequest;
 use crate::ready::{Alarm, Answer, Ready};
-use crate::snapshot::TickResult;
+use crate::rounds::Rounds;
 use crate::status::{Metrics, RegionStatus};
 use crate::task::Task;
 use split::Early;
@@ -121,6 +125,10 @@ pub struct Store<M: StateMachine> {
     /// Removed regions whose data the applier is removing.
     pub(crate) destroying: BTreeSet<RegionId>,
     pub(crate) addresses: BTreeMap<StoreId, String>,
+    links: Links,
+    rounds: Rounds,
+    /// Regions whose proposals wait for the end of the log write with this number.
+    paced: (Vec<RegionId>, u64),
 
     /// Regions that may have output.
     pub(crate) dirty: BTreeSet<RegionId>,
@@ -184,6 +192,9 @@ impl<M: StateMachine> Store<M> {
             early: BTreeMap::new(),
             destroying: BTreeSet::new(),
             addresses: BTreeMap::new(),
+            links: Links::default(),
+            rounds: Rounds::default(),
+            paced: (Vec::new(), 0),
             dirty: BTreeSet::new(),
             out: Ready::default(),
             batch: LogBatch::new(),
@@ -206,62 +217,6 @@ impl<M: StateMachine> Store<M> {
         self.now = self.now.max(now);
     }
 
-    /// Advances the logical clock by one tick. Regions that hibernate are not visited.
-    pub fn tick(&mut self) {
-        self.tick += 1;
-        let now = self.tick;
-        let config = &self.config;
-        let (mut failed, mut changes) = (Vec::new(), Vec::new());
-        let (mut resend, mut stale, mut damaged) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut merging, mut comparing) = (Vec::new(), Vec::new());
-        for id in &self.active {
-            let Some(peer) = self.peers.get_mut(id) else { continue };
-            peer.node.tick();
-            peer.tick_joint(config);
-            let idle_ticks = &mut peer.hibernation.idle_ticks;
-            *idle_ticks = idle_ticks.saturating_add(1);
-            if peer.is_stale(config.stale_ticks) {
-                stale.push(*id);
-            }
-            peer.proposals.expire(now, &mut failed);
-            peer.reads.expire(now, &mut failed);
-            self.metrics.entries_proposed += peer.propose_gathered(config, self.now, &mut failed);
-            if let Some((_, tag)) = peer.change.take_if(|(_, tag)| tag.deadline <= now) {
-                changes.push(tag.tag);
-            }
-            tick_snapshots(*id, peer, config, &mut resend, &mut self.metrics, &mut self.out);
-            if peer.repair.is_some() {
-                damaged.push(*id);
-            }
-            if peer.comparison.as_ref().is_some_and(|it| !it.is_over) {
-                comparing.push(*id);
-            }
-            merging.extend(peer.merge.source().map(|source| (*id, source.clone())));
-            let is_idle = peer.hibernation.idle_ticks >= config.hibernate_ticks;
-            let has_reads = peer.reads.has_gathered();
-            if peer.node.has_ready() || has_reads || is_idle && peer.node.is_leader() {
-                self.dirty.insert(*id);
-            }
-        }
-        self.fail(failed);
-        for tag in changes {
-            let reason = "it was not confirmed within its time".to_owned();
-            let result = Err(RegionError::Undetermined { reason });
-            self.out.changes.push(Answer { tag, result });
-        }
-        self.out.messages.extend(resend);
-        stale.into_iter().for_each(|region| self.ask_whether_member(region));
-        damaged.into_iter().for_each(|region| self.tick_repair(region));
-        comparing.into_iter().for_each(|region| self.tick_comparison(region));
-        merging.into_iter().for_each(|(target, source)| self.advance_merge(target, &source));
-        if now.is_multiple_of(u64::from(self.config.compact_ticks)) {
-            let active: Vec<RegionId> = self.active.iter().copied().collect();
-            self.plan_compaction(active);
-        }
-        self.check_hibernating();
-        self.expire_early();
-    }
-
     /// Has the applier remove the stale ones of these derived keys; see [`StateMachine::collect`].
     pub fn collect_stale(&mut self, derived: Vec<Bytes>) {
         self.out.tasks.push(Task::Collect(derived));
@@ -279,7 +234,7 @@ impl<M: StateMachine> Store<M> {
                 let tag = Tag { tag, deadline };
                 peer.proposals.gather(QueuedCommand { tag, epoch, command, local });
                 self.metrics.commands += 1;
-                self.dirty.insert(region);
+                self.pace(region);
             }
         }
     }
@@ -294,22 +249,20 @@ impl<M: StateMachine> Store<M> {
         keys: &KeySpan,
         deadline_ticks: u32,
     ) {
-        let (now, limit) = (self.tick, self.config.reads_max);
-        self.wake(region);
-        let checked = self.check(region, epoch, keys);
-        let gathered = checked.and_then(|peer| {
-            if peer.reads.len() >= limit {
-                return Err(RegionError::ServerIsBusy { reason: "too many reads wait".to_owned() });
-            }
-            let tag = Tag { tag, deadline: now + u64::from(deadline_ticks) + 1 };
-            peer.reads.gather(ReadRequest { tag, epoch, time: 0 });
-            Ok(())
+        let (limit, in_rounds) = (self.config.reads_max, self.rounds.len());
+        let checked = self.check(region, epoch, keys).and_then(|peer| {
+            let busy = || RegionError::ServerIsBusy { reason: "too many reads wait".to_owned() };
+            (peer.reads.len() + in_rounds < limit).then_some(()).ok_or_else(busy)
         });
-        match gathered {
-            Ok(()) => {
-                self.dirty.insert(region);
+        let tag = Tag { tag, deadline: self.tick + u64::from(deadline_ticks) + 1 };
+        let request = ReadRequest { tag, epoch, time: 0 };
+        match checked {
+            Ok(()) if self.confirms_by_links() => self.rounds.gather(region, request),
+            Ok(()) => self.read_in_group(region, request),
+            Err(error) => {
+                self.wake(region);
+                self.fail(vec![(tag.tag, error)]);
             }
-            Err(error) => self.fail(vec![(tag, error)]),
         }
     }
 
@@ -572,62 +525,5 @@ impl<M: StateMachine> Store<M> {
 
     fn alarm(&mut self, region: RegionId, message: impl Into<String>) {
         self.out.alarms.push(Alarm { region, message: message.into(), must_stop: false });
-    }
-}
-
-/// Advances the clocks of a region's snapshots.
-fn tick_snapshots<M: StateMachine>(
-    region: RegionId,
-    peer: &mut Peer<M::Local>,
-    config: &Config,
-    resend: &mut Vec<PeerMessage>,
-    metrics: &mut Metrics,
-    out: &mut Ready<M>,
-) {
-    let give_up = config.snapshot_ticks;
-    if let Some((_, idle)) = &mut peer.source {
-        *idle = if peer.outgoing.is_empty() { *idle + 1 } else { 0 };
-        if *idle > give_up {
-            // A view keeps old data in the engine.
-            mark!("a view that nobody wants is dropped");
-            peer.drop_source();
-        }
-    }
-    let mut given_up = Vec::new();
-    let (me, epoch) = (peer.me, peer.region.epoch);
-    for (to, outgoing) in &mut peer.outgoing {
-        match outgoing.tick(config.resend_ticks, give_up) {
-            TickResult::Wait => {}
-            TickResult::GiveUp => given_up.push(*to),
-            TickResult::Resend(chunks) => {
-                mark!("chunks are sent again");
-                let to = peer.region.peer(*to).or_else(|| peer.strangers.get(to).copied());
-                resend.extend(to.into_iter().flat_map(|to| {
-                    chunks.iter().cloned().map(move |chunk| PeerMessage {
-                        region,
-                        from: me,
-                        to,
-                        epoch,
-                        time: 0,
-                        body: proto::peer::PeerBody::Chunk(chunk),
-                    })
-                }));
-            }
-        }
-    }
-    for to in given_up {
-        mark!("a snapshot is given up by its sender");
-        metrics.snapshots_given_up += 1;
-        peer.outgoing.remove(&to);
-        peer.node.report_snapshot(to, false);
-    }
-    if let Some(incoming) = &mut peer.incoming {
-        incoming.silent_ticks += 1;
-        if incoming.silent_ticks > give_up {
-            mark!("a snapshot is given up by its receiver");
-            let snapshot = incoming.snapshot;
-            peer.incoming = None;
-            out.tasks.push(Task::Unstage { region, snapshot });
-        }
     }
 }

@@ -116,6 +116,15 @@ pub struct Applied<R> {
     pub(crate) changes: Vec<Changed>,
 }
 
+impl<R> Applied<R> {
+    /// Whether an entry changed the members or the range of the region, or tried to. Other peers may be waiting for
+    /// this store to notice.
+    #[must_use]
+    pub fn changes_region(&self) -> bool {
+        !self.changes.is_empty()
+    }
+}
+
 /// Result of an entry that changes its region.
 #[derive(Debug)]
 pub(crate) struct Changed {

@@ -3,9 +3,12 @@
 
 mod disks;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use net::transport::{PeersOptions, Policy};
+use parking_lot::Mutex;
+use proto::link;
 use proto::peer_frame::PeerHello;
 use tokio::net::TcpStream;
 
@@ -14,18 +17,27 @@ pub(crate) use disks::Disks;
 use crate::config::Config;
 use crate::descriptors::{self, Peer};
 
+/// The stores that announced links when this one last connected to them.
+pub(crate) type Announced = Arc<Mutex<BTreeSet<u64>>>;
+
 #[derive(Debug)]
 struct Stores {
+    announced: Announced,
     disks: Disks,
     /// Hash of the regions with which this store began; 0 if it is not compared.
     layout: u64,
 }
 
 /// Returns the options for the connections of a store.
-pub(crate) fn options(config: &Config, disks: Disks, layout: u64) -> PeersOptions {
+pub(crate) fn options(
+    config: &Config,
+    disks: Disks,
+    layout: u64,
+    announced: Announced,
+) -> PeersOptions {
     PeersOptions {
         tls: config.tls.opened(),
-        policy: Arc::new(Stores { disks, layout }),
+        policy: Arc::new(Stores { announced, disks, layout }),
         noun: "store",
         advice: "compare --cluster, --cluster-id and --store-id",
         // Snapshots must not delay other messages.
@@ -36,7 +48,7 @@ pub(crate) fn options(config: &Config, disks: Disks, layout: u64) -> PeersOption
 
 impl Policy for Stores {
     fn introduce(&self, hello: &mut PeerHello) {
-        hello.agent = concat!("tinykv-server ", env!("CARGO_PKG_VERSION")).to_owned();
+        hello.agent = format!("tinykv-server {} {}", env!("CARGO_PKG_VERSION"), link::ANNOUNCEMENT);
         (hello.disk, hello.layout) = (self.disks.own(), self.layout);
     }
 
@@ -60,6 +72,10 @@ impl Policy for Stores {
     }
 
     fn answered(&self, hello: &PeerHello, is_member: bool) -> Result<(), String> {
+        match link::is_announced(&hello.agent) {
+            true => self.announced.lock().insert(hello.from),
+            false => self.announced.lock().remove(&hello.from),
+        };
         self.disks.answered(hello.from, hello.disk, is_member)
     }
 

@@ -45,6 +45,10 @@ pub const PRODUCT: &[&str] = &[
     "entries of an earlier term wait for one of this term",
     "leadership is handed over",
     // raftstore
+    "a claim to lead is refused",
+    "a follower asks its leader for a heartbeat",
+    "a link wakes a region",
+    "a round of reads is not answered",
     "a change of a region is overtaken",
     "a chunk comes again after the last one",
     "a chunk comes whose beginning is not known",

@@ -79,6 +79,8 @@ pub struct Store {
     output: Output<Message>,
     /// Clients name the region that they want.
     has_routes: bool,
+    /// The stores that have links, one bit for each.
+    linked: u64,
     /// Several inputs come before the next round.
     has_rounds: bool,
     /// Its scheduler may lead: regions are split and moved, or transactions need timestamps.
@@ -130,6 +132,7 @@ impl Store {
             shuffle: Shuffle::new(setup, stream(setup.seed, "shuffle", name)),
             output: Output { notes, ..Output::default() },
             has_routes: feature(features, "routes", 0u64) == 1,
+            linked: feature(features, "links", 0),
             has_rounds: feature(features, "rounds", 0u64) == 1,
             has_scheduler: settings::region_limits(features).is_some() && !has_shuffle
                 || settings::transactions(features) > 0,
@@ -270,6 +273,7 @@ impl Process for Store {
                 self.suspicions.received(&message);
                 self.node.step(StoreId(from), message);
             }
+            Message::Link(message) => self.node.step_link(StoreId(from), message),
             Message::ToScheduler(number, request) => self.serve_store(from, number, *request),
             Message::FromScheduler(number, response) => self.hear(number, response),
         }
@@ -300,6 +304,10 @@ impl Process for Store {
         self.suspicions.connected(store);
         let (native, peer) = (Some(disk::native(store)), disk::peer(store));
         self.node.report(Report::Connected { store: StoreId(store), native, peer });
+        let has_links = |store: u64| self.linked >> store & 1 == 1;
+        if self.regions().is_some_and(|own| has_links(own.id().0)) {
+            self.node.announced(StoreId(store), has_links(store));
+        }
     }
 
     fn disconnected(&mut self, store: Place, clock: Shown) {
@@ -315,13 +323,13 @@ impl Process for Store {
                 self.node.report(Report::Unsent(StoreId(to), vec![message]));
             }
             Message::ToScheduler(number, _) => self.hear(number, None),
-            Message::FromScheduler(..) => {}
+            Message::Link(_) | Message::FromScheduler(..) => {}
         }
     }
 
     fn may_repeat(message: &Message) -> bool {
         // A connection never duplicates messages, and only raft tolerates duplicates.
-        matches!(message, Message::Store(StoreMessage::Peer(_)))
+        matches!(message, Message::Store(StoreMessage::Peer(_)) | Message::Link(_))
     }
 
     fn work(&mut self, lane: Lane, clock: Shown) {
@@ -400,6 +408,7 @@ impl Process for Store {
     fn describe(message: &Message) -> String {
         match message {
             Message::Store(message) => watch::describe(message),
+            Message::Link(message) => watch::describe_link(message),
             Message::ToScheduler(number, request) => match &**request {
                 ToScheduler::Heartbeat(heartbeat) => {
                     format!("heartbeat {number}: {} regions", heartbeat.reports.len())
@@ -419,6 +428,7 @@ impl Process for Store {
     fn digest(message: &Message) -> u64 {
         match message {
             Message::Store(message) => watch::digest(message),
+            Message::Link(message) => watch::digest_link(message),
             other => mix_bytes(3, format!("{other:?}").as_bytes()),
         }
     }

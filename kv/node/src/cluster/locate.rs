@@ -55,7 +55,7 @@ impl<R> Raft<R> {
             }
         }
         // The other store may have a request for them, and miss their leaders.
-        regions.iter().for_each(|region| self.store.wake(region.id));
+        regions.iter().for_each(|region| self.store.doubt_leader(region.id));
         for region in
             keys.first().into_iter().flat_map(|key| self.directory.behind(key)).take(LOCATE_MAX)
         {

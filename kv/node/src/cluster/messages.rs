@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use engine::Cf;
 use mark::mark;
+use proto::link::LinkMessage;
 use proto::outcome::{Outcome, RequestError, Response};
 use proto::peer::{Peer, RegionError, RegionId, StoreId};
 use proto::store::{Operation, StoreMessage};
@@ -29,6 +30,7 @@ impl<R> Raft<R> {
                 }
             }
             StoreMessage::ReadIndex { id, ticks, regions } => {
+                self.store.hurry_commits(from);
                 self.read_index_requested((from, id), ticks, regions);
             }
             StoreMessage::ReadIndexes { id, indexes } => {
@@ -41,6 +43,16 @@ impl<R> Raft<R> {
             // It is of another kind of cluster.
             StoreMessage::Dynamo(_) => {}
         }
+    }
+
+    pub(crate) fn announced(&mut self, store: StoreId, has_links: bool) {
+        self.store.open_links(self.options.life);
+        self.store.connected(store, has_links);
+    }
+
+    pub(crate) fn step_link(&mut self, from: StoreId, message: LinkMessage) {
+        self.stores.heard(from, self.ticks);
+        self.store.step_link(from, message);
     }
 
     /// Removes the question that a store answers, and returns its subject.

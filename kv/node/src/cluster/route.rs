@@ -178,7 +178,7 @@ impl<R> Raft<R> {
     fn led_here(&mut self, id: RegionId) -> Result<&Region, RegionError> {
         if self.store.region(id).is_some() && !self.store.is_leader(id) {
             mark!("a client names a region that another store leads");
-            self.store.wake(id);
+            self.store.doubt_leader(id);
             return Err(self.not_leader(id));
         }
         self.store.region(id).ok_or_else(|| {

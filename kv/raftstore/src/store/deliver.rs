@@ -93,8 +93,13 @@ impl<M: StateMachine> Store<M> {
             mark!("a region is woken by a message");
             self.active.insert(region);
         }
+        let is_asleep = peer.hibernation.since.is_some();
+        if misses_leader(&message.body) {
+            self.leader_missed(region);
+        }
+        let peer = self.peers.get_mut(&region)?;
         match message.body {
-            PeerBody::Raft(_) if peer.hibernation.since.is_some() => Some(()),
+            PeerBody::Raft(_) if is_asleep => Some(()),
             PeerBody::Raft(raft) => self.step_raft(region, (from, message.time), raft),
             PeerBody::Chunk(chunk) => self.take_chunk(region, message.from, &chunk),
             PeerBody::ChunkAck { snapshot, next } => self.chunk_acked(region, from, snapshot, next),
@@ -124,7 +129,7 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Passes a message to the raft group, with its sender and the time of the region that it tells.
-    fn step_raft(
+    pub(super) fn step_raft(
         &mut self,
         region: RegionId,
         (from, time): (NodeId, u64),
@@ -154,6 +159,7 @@ impl<M: StateMachine> Store<M> {
         }
         if is_leaders && result.is_ok() && term == peer.node.term() {
             peer.silent_ticks = 0;
+            (peer.hibernation.unheard_ticks, peer.hibernation.is_in_doubt) = (0, false);
         }
         match result {
             Ok(()) => Some(()),
@@ -428,6 +434,19 @@ impl<M: StateMachine> Store<M> {
         let Some(peer) = self.peers.get(&region) else { return };
         let (from, epoch) = (peer.me, peer.region.epoch);
         self.out.messages.push(PeerMessage { region, from, to, epoch, time: 0, body });
+    }
+}
+
+/// Whether the sender of a message does not hear a leader.
+fn misses_leader(body: &PeerBody) -> bool {
+    match body {
+        PeerBody::Raft(raft) => {
+            matches!(
+                raft.body,
+                Body::RequestPreVote { .. } | Body::RequestVote { transfer: false, .. }
+            )
+        }
+        body => matches!(body, PeerBody::WakeUp),
     }
 }
 

@@ -186,7 +186,7 @@ impl<M: StateMachine> Store<M> {
         if self.is_abandoned(region) {
             self.ask_whether_member(region);
         }
-        self.wake(region);
+        self.doubt_leader(region);
     }
 
     /// Whether a peer has not heard a leader for an election timeout.

@@ -1,5 +1,7 @@
 //! Hibernation: an idle region costs nothing.
 //!
+//! Peers whose stores are linked hibernate each on its own: see `link.rs`. Others agree on it:
+//!
 //! ```text
 //!  leader, idle for `hibernate_ticks`                    follower
 //!    heartbeats
@@ -56,7 +58,7 @@ impl<M: StateMachine> Store<M> {
             return;
         }
         self.active.insert(region);
-        if !peer.node.is_leader() {
+        if !peer.node.is_leader() && peer.linked_leader(&self.links).is_none() {
             mark!("a follower that hibernated wakes the others");
             self.out.messages.extend(to_others(peer, &PeerBody::WakeUp));
         }
@@ -66,6 +68,14 @@ impl<M: StateMachine> Store<M> {
     #[must_use]
     pub fn hibernates(&self, region: RegionId) -> bool {
         self.peers.get(&region).is_some_and(|peer| peer.hibernation.since.is_some())
+    }
+
+    /// Reacts to a peer that misses the leader: a leader answers, and a follower needs to hear it too.
+    pub(super) fn leader_missed(&mut self, region: RegionId) {
+        let Some(peer) = self.peers.get_mut(&region).filter(|_| self.links.is_on()) else { return };
+        peer.hibernation.is_in_doubt = true;
+        peer.node.heartbeat();
+        self.dirty.insert(region);
     }
 
     /// Begins hibernation of a region here.
@@ -157,11 +167,15 @@ impl<M: StateMachine> Store<M> {
 
     /// Reports that a store is lost, or the connection to it. Regions that hibernate and need it wake.
     pub fn store_lost(&mut self, store: StoreId) {
+        self.links.disconnected(store);
         let mut needed = Vec::new();
         for (id, peer) in &mut self.peers {
             let Some(other) = peer.region.peer_on(store) else { continue };
             peer.node.report_unreachable(other.id);
-            if peer.node.is_leader() || peer.node.leader() == Some(other.id) {
+            let follows = peer.node.leader() == Some(other.id);
+            // The store may be back soon, without remembering that it led.
+            peer.hibernation.is_in_doubt |= follows;
+            if follows || peer.node.is_leader() && !peer.has_linked_quorum(&self.links) {
                 needed.push(*id);
             }
         }
@@ -197,13 +211,13 @@ impl<M: StateMachine> Store<M> {
 }
 
 /// Returns a message of a peer without a receiver.
-fn from_peer<L>(peer: &Peer<L>, body: PeerBody) -> PeerMessage {
+pub(super) fn from_peer<L>(peer: &Peer<L>, body: PeerBody) -> PeerMessage {
     let (region, from, epoch) = (peer.region.id, peer.me, peer.region.epoch);
     PeerMessage { region, from, to: from, epoch, time: 0, body }
 }
 
 /// Addresses a message to all other peers.
-fn to_others<L>(peer: &Peer<L>, body: &PeerBody) -> Vec<PeerMessage> {
+pub(super) fn to_others<L>(peer: &Peer<L>, body: &PeerBody) -> Vec<PeerMessage> {
     let others = peer.region.peers.iter().filter(|it| it.id != peer.me.id);
     others.map(|to| PeerMessage { to: *to, ..from_peer(peer, body.clone()) }).collect()
 }

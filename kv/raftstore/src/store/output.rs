@@ -4,12 +4,13 @@ use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionError, RegionId};
 use raft::{Body, Entries, Entry, HardState, Index, Message};
 
+use super::hibernate::to_others;
 use super::{Portion, Store, Write};
 use crate::entry::LogEntry;
 use crate::format;
 use crate::machine::StateMachine;
 use crate::peer::{Installing, Peer};
-use crate::ready::{PermittedRead, Ready};
+use crate::ready::Ready;
 use crate::snapshot::Outgoing;
 use crate::task::Task;
 
@@ -21,10 +22,36 @@ impl<M: StateMachine> Store<M> {
             || !self.out.is_empty()
             || !self.batch.is_empty()
             || !self.portions.is_empty() && self.writes.is_empty()
+            || self.rounds.is_due()
+            || self.is_pacing_over()
+            || self.links.has_messages(self.tick)
+    }
+
+    /// Whether the log write has ended for which proposals wait.
+    fn is_pacing_over(&self) -> bool {
+        let (regions, number) = &self.paced;
+        !regions.is_empty() && self.writes.front().is_none_or(|write| write.number > *number)
+    }
+
+    /// Schedules the proposals of a region. While the log is being written they wait, since they could not become durable
+    /// before that ends. Those of all regions then share one batch, and one frame for each store.
+    pub(super) fn pace(&mut self, region: RegionId) {
+        let (regions, number) = &mut self.paced;
+        match self.writes.front().filter(|_| self.links.is_on()) {
+            Some(write) if regions.is_empty() => (*regions, *number) = (vec![region], write.number),
+            Some(_) => regions.push(region),
+            None => drop(self.dirty.insert(region)),
+        }
     }
 
     /// Returns the accumulated work.
     pub fn ready(&mut self) -> Ready<M> {
+        if self.rounds.is_due() {
+            self.begin_round();
+        }
+        if self.is_pacing_over() {
+            self.dirty.extend(self.paced.0.drain(..));
+        }
         loop {
             while !self.is_batch_full() {
                 let Some(region) = self.dirty.pop_first() else { break };
@@ -187,6 +214,10 @@ impl<M: StateMachine> Store<M> {
             self.metrics.elections_won += 1;
             peer.silent_ticks = 0;
         }
+        if is_changed && !leads && peer.node.leader().is_none() && self.links.is_on() {
+            // Its followers would go on taking the link for a sign of their leader.
+            self.out.messages.extend(to_others(peer, &PeerBody::WakeUp));
+        }
         if is_changed {
             peer.hibernation.idle_ticks = 0;
             let mut failed = Vec::new();
@@ -275,7 +306,9 @@ impl<M: StateMachine> Store<M> {
         }
         if let Some(message) = addressed(peer, message, self.now) {
             peer.hibernation.sent += 1;
-            self.out.messages.push(message);
+            if !self.defers(peer, &message) {
+                self.out.messages.push(message);
+            }
         }
     }
 
@@ -331,11 +364,10 @@ impl<M: StateMachine> Store<M> {
         }
         let mut failed = Vec::new();
         for read in peer.reads.due(peer.applied.index) {
-            match peer.check_epoch(read.epoch) {
-                Ok(()) => {
+            match peer.permit(read) {
+                Ok(permitted) => {
                     self.metrics.reads += 1;
-                    let time = read.time.max(peer.clock.last_executed());
-                    self.out.reads.push(PermittedRead { tag: read.tag.tag, time });
+                    self.out.reads.push(permitted);
                 }
                 Err(error) => failed.push((read.tag.tag, error)),
             }

@@ -34,7 +34,8 @@ pub(super) fn run(
                 let took = started.elapsed().as_micros();
                 metrics.apply_us.observe(u64::try_from(took).unwrap_or(u64::MAX));
                 let bytes = std::mem::take(&mut bytes);
-                let is_plain = done.iter().all(|it| matches!(it, Done::Applied(_)));
+                let is_plain =
+                    done.iter().all(|it| matches!(it, Done::Applied(it) if !it.changes_region()));
                 let done = Report::Applied(done);
                 match is_plain {
                     true => inbox.push_applied(done, bytes),

@@ -11,10 +11,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use net::transport::{Deliver, Incoming};
 use node::{Asks, ClusterStatus, ReadResult, Report, Request};
 use parking_lot::Mutex;
+use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
 use tokio::sync::{Notify, oneshot};
 
+use crate::peer::Announced;
 use crate::service::{Driver, Reply, Round};
 
 /// Maximum bytes of queued messages from other stores; more are dropped.
@@ -25,7 +27,9 @@ pub(super) enum Event {
     /// Requests of clients.
     Requests(Vec<Request<Reply>>),
     /// Messages of another store.
-    Messages(StoreId, Vec<StoreMessage>),
+    Messages(StoreId, Vec<Packet>),
+    /// A store that was just connected has announced links, or has not.
+    Announced(StoreId, bool),
     /// Report to the node.
     Report(Report<Reply>),
     /// The log write of this number and all earlier ones, of `bytes`, have the requested durability.
@@ -111,8 +115,8 @@ impl Inbox {
     }
 
     /// Queues messages of another store, within the limit.
-    pub(super) fn push_messages(&self, from: StoreId, messages: Vec<StoreMessage>) {
-        let bytes: usize = messages.iter().map(StoreMessage::size_bytes).sum();
+    pub(super) fn push_messages(&self, from: StoreId, messages: Vec<Packet>) {
+        let bytes: usize = messages.iter().map(Packet::size_bytes).sum();
         {
             let mut state = self.state.lock();
             if state.message_bytes >= MESSAGE_BYTES_MAX {
@@ -150,14 +154,14 @@ impl Driver for Inbox {
 }
 
 /// Returns the handler of the connections' events, which queues them.
-pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
+pub(super) fn deliver(inbox: &Arc<Inbox>, announced: Announced) -> Deliver {
     let inbox = Arc::clone(inbox);
     // Stores whose unreadable messages were reported since they last connected.
     let reported = Mutex::new(BTreeSet::new());
     Arc::new(move |incoming| match incoming {
         Incoming::Messages { from, messages } => {
             let decode = |bytes: &bytes::Bytes| {
-                let decoded = StoreMessage::decode(bytes);
+                let decoded = Packet::decode(bytes);
                 decoded
                     .inspect_err(|error| {
                         if reported.lock().insert(from) {
@@ -168,8 +172,9 @@ pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
                     .ok()
             };
             // A store speaks only for its own peers.
-            let is_own = |message: &StoreMessage| match message {
-                StoreMessage::Peer(message) => message.from.store.0 == from,
+            let is_own = |packet: &Packet| match packet {
+                Packet::Store(StoreMessage::Peer(message)) => message.from.store.0 == from,
+                Packet::Peers(messages) => messages.iter().all(|it| it.from.store.0 == from),
                 _ => true,
             };
             let messages = messages.iter().filter_map(decode).filter(is_own).collect();
@@ -179,6 +184,7 @@ pub(super) fn deliver(inbox: &Arc<Inbox>) -> Deliver {
             reported.lock().remove(&node);
             let store = StoreId(node);
             inbox.push(Event::Report(Report::Connected { store, native, peer: address }));
+            inbox.push(Event::Announced(store, announced.lock().contains(&node)));
         }
         // A store takes none.
         Incoming::Call { .. } => {}

@@ -131,7 +131,8 @@ fn options(config: &Config, address: String, start: Start) -> Options {
 
 /// Returns the id of the store at an address, once that answers.
 fn wait_for_member(config: &Config, address: &str) -> Result<u64, StartError> {
-    let options = peer::options(config, Disks::forgetful(config.store_id), 0);
+    let options =
+        peer::options(config, Disks::forgetful(config.store_id), 0, peer::Announced::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut told: Option<Instant> = None;

@@ -16,6 +16,7 @@
 
 mod notices;
 mod round;
+mod sender;
 
 use std::io;
 use std::net::{SocketAddr, TcpListener};
@@ -25,8 +26,8 @@ use std::time::Duration;
 
 use net::transport::Peers;
 use parking_lot::Mutex;
+use proto::packet::Packet;
 use proto::peer::StoreId;
-use proto::store::StoreMessage;
 use tokio::runtime::Builder;
 use tokio::sync::{mpsc, oneshot};
 
@@ -56,7 +57,7 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 /// The running threads of a store of a cluster.
 pub(crate) struct Cluster {
     inbox: Arc<Inbox>,
-    pub(crate) peers: Arc<Peers<StoreMessage>>,
+    pub(crate) peers: Arc<Peers<Packet>>,
     pub(crate) metrics: Arc<ClusterMetrics>,
     store_id: StoreId,
     request_timeout: Duration,
@@ -90,12 +91,14 @@ impl Cluster {
         let metrics = Arc::new(ClusterMetrics::default());
         let Opened { node, raft, engine, disks, layout } = opened;
         let (wal, applier) = raft.unzip();
-        let mut options = peer::options(config, disks, layout);
+        let announced = peer::Announced::default();
+        let mut options = peer::options(config, disks, layout, Arc::clone(&announced));
         options.native = native_address(config, native).unwrap_or_default();
         // All readable sockets are read before the node is called, so that one round handles the
         // messages of all of them.
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let peers = Arc::new(Peers::start(runtime.handle(), listener, options, deliver(&inbox))?);
+        let deliver = deliver(&inbox, announced);
+        let peers = Arc::new(Peers::start(runtime.handle(), listener, options, deliver)?);
         let (tasks, mut tasks_out) = mpsc::unbounded_channel();
         let (writes, mut writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();

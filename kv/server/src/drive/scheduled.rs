@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use net::transport::Peers;
 use node::Report;
+use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::scheduler::{Addresses, Registered, Registration, Request, Response};
-use proto::store::StoreMessage;
 use tokio::sync::mpsc;
 
 use super::inbox::{Event, Inbox};
@@ -213,7 +213,7 @@ pub(super) async fn report(
     mut link: Link,
     mut requests: mpsc::UnboundedReceiver<Request>,
     inbox: Arc<Inbox>,
-    peers: Arc<Peers<StoreMessage>>,
+    peers: Arc<Peers<Packet>>,
 ) {
     // Whether the last request failed, and if so whether it was refused.
     let mut last = None;

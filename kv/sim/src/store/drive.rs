@@ -8,7 +8,7 @@ use raftstore::ChunkTask;
 use rand::RngExt;
 use wal::{Durability, GroupId};
 
-use super::{Store, convert};
+use super::{Message, Store, convert};
 use crate::process::Lane;
 
 /// One of this many pieces of work is followed by preparing the log or a merge of the engine.
@@ -64,6 +64,8 @@ impl Store {
             self.output.alarms.extend(self.suspicions.sends(&message));
             self.output.messages.push((to.0, message.into()));
         }
+        let linked = self.node.link_messages().into_iter();
+        self.output.messages.extend(linked.map(|(to, message)| (to.0, Message::Link(message))));
         if let Some(log) = ready.log {
             self.queues.logs.push_back(log);
             self.output.work.push(Lane::Log);

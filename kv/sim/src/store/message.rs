@@ -1,5 +1,6 @@
 //! Messages between simulated stores: [`Message`].
 
+use proto::link::LinkMessage;
 use proto::scheduler::{Request, Response};
 use proto::store::StoreMessage;
 
@@ -8,6 +9,8 @@ use proto::store::StoreMessage;
 pub enum Message {
     /// From node to node.
     Store(StoreMessage),
+    /// From raft store to raft store, about all their regions.
+    Link(LinkMessage),
     /// A request to the scheduler, with its number.
     ToScheduler(u64, Box<Request>),
     /// The answer to the request of this number; `None` if the scheduler there does not lead.

@@ -64,6 +64,10 @@ const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 /// Ticks between two comparisons of the peers of a region: none in most runs.
 const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 
+/// The stores that have links, one bit for each: all in most runs, or some, as during a rolling update, or none.
+const LINKS: [u64; 8] = [ALL, ALL, ALL, ALL, ALL, 0b10_0110, 0b01_1100, 0];
+const ALL: u64 = 0xffff;
+
 /// The largest command that is replicated, without transactions.
 const ENTRY_BYTES_MAX: usize = 2 << 10;
 
@@ -101,6 +105,8 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     scenario.features.insert("transactions".to_owned(), count);
     let choice = stream(scenario.seed, "comparisons", 0).random_range(0..COMPARISON_TICKS.len());
     scenario.features.insert("comparison_ticks".to_owned(), COMPARISON_TICKS[choice]);
+    let choice = stream(scenario.seed, "links", 0).random_range(0..LINKS.len());
+    scenario.features.insert("links".to_owned(), LINKS[choice]);
     if feature(&scenario.features, "lease", 0u64) == 1 {
         // A lease is counted in ticks: it holds only where all clocks run alike.
         scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Pause { .. }));

@@ -6,6 +6,8 @@ use bytes::{Bytes, BytesMut};
 use engine::{Cf, Direction, Engine, View};
 use node::RawMachine;
 use node::format::{RAW_CFS, index_entry};
+use proto::link::LinkMessage;
+use proto::packet::Packet;
 use proto::peer::{PeerBody, PeerMessage, Region, RegionId};
 use proto::store::StoreMessage;
 use proto::txn::keys::decode_key;
@@ -267,4 +269,30 @@ fn digest_whole(message: &PeerMessage) -> u64 {
     let mut bytes = BytesMut::new();
     StoreMessage::Peer(message.clone()).encode(&mut bytes);
     mix_bytes(0, &bytes)
+}
+
+/// A link message in few words.
+pub(super) fn describe_link(message: &LinkMessage) -> String {
+    match message {
+        LinkMessage::Heartbeat { hears, commits } => {
+            let commits =
+                commits.iter().map(|(it, index)| format!(", r{} commit {index}", it.region));
+            let deaf = if *hears { "" } else { ", does not hear" };
+            format!("link heartbeat{deaf}{}", commits.collect::<String>())
+        }
+        LinkMessage::Confirm { round, claims } => {
+            format!("confirm round {}: {} regions", *round as u32, claims.len())
+        }
+        LinkMessage::Confirmed { round, refused } => {
+            format!("round {} confirmed, but for {refused:?}", *round as u32)
+        }
+        other => format!("{other:?}"),
+    }
+}
+
+/// A number that tells link messages apart.
+pub(super) fn digest_link(message: &LinkMessage) -> u64 {
+    let mut bytes = BytesMut::new();
+    Packet::Link(message.clone()).encode(&mut bytes);
+    mix_bytes(10, &bytes)
 }

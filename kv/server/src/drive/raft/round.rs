@@ -4,7 +4,7 @@
 //!  events ──> request, step, report ──> ticks that are due ──> ready ──> process
 //! ```
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,16 +12,16 @@ use std::time::{Duration, Instant};
 use engine::Engine;
 use net::transport::Peers;
 use node::{EngineWrite, LogWrite, Node, Notice, RawMachine, Ready, Report, RoomReport, Work};
-use proto::dynamo::Message;
-use proto::peer::{PeerBody, StoreId};
+use proto::packet::Packet;
+use proto::peer::StoreId;
 use proto::scheduler;
 use proto::store::StoreMessage;
-use raft::Body;
 use raftstore::{ChunkTask, LogEntry, Task};
 use tokio::sync::mpsc;
 use wal::{DiskRoom, Durability, Fs, RealFs, SharedWal};
 
 use super::notices;
+use super::sender::Sender;
 use crate::clock::{Clock, running};
 use crate::drive::apply::Tasks;
 use crate::drive::inbox::{Event, Inbox, Inspection};
@@ -52,7 +52,7 @@ pub(super) struct Parts {
     /// Durability of log writes: whether a write waits for the disk.
     pub(super) durability: Durability,
     pub(super) inbox: Arc<Inbox>,
-    pub(super) peers: Arc<Peers<StoreMessage>>,
+    pub(super) peers: Arc<Peers<Packet>>,
     pub(super) tasks: mpsc::UnboundedSender<Tasks>,
     /// Batches of a leaderless store.
     pub(super) writes: mpsc::UnboundedSender<EngineWrite>,
@@ -83,6 +83,7 @@ pub(super) struct RaftThread {
     /// When the next tick is due, by [`running`]: ticks in which the machine was suspended count.
     next_tick: Duration,
     answers: Answers,
+    sender: Sender,
     /// Bytes queued for the log.
     log_bytes: u64,
     /// Bytes queued for the applier.
@@ -100,6 +101,7 @@ impl RaftThread {
     pub(super) fn new(parts: Parts) -> RaftThread {
         RaftThread {
             next_tick: running() + parts.tick,
+            sender: Sender::new(Arc::clone(&parts.peers)),
             parts,
             answers: Answers::default(),
             log_bytes: 0,
@@ -159,8 +161,12 @@ impl RaftThread {
         let node = &mut self.parts.node;
         match event {
             Event::Requests(requests) => requests.into_iter().for_each(|it| node.request(it)),
-            Event::Messages(from, messages) => {
-                messages.into_iter().for_each(|message| node.step(from, message));
+            Event::Messages(from, packets) => {
+                packets.into_iter().for_each(|packet| step(node, from, packet));
+            }
+            Event::Announced(store, has_links) => {
+                self.sender.announced(store, has_links);
+                node.announced(store, has_links);
             }
             Event::Report(report) => node.report(report),
             Event::Persisted { number, bytes } => {
@@ -246,7 +252,9 @@ impl RaftThread {
 
     fn process(&mut self, ready: Ready<Reply>) {
         let Ready { messages, log, tasks, retry_tasks, chunks, reads, answers, work, .. } = ready;
-        self.send(messages);
+        for (to, unsent) in self.sender.send(messages, self.parts.node.link_messages()) {
+            self.parts.node.report(Report::Unsent(to, unsent));
+        }
         if let Some(log) = log {
             self.write(log);
         }
@@ -316,24 +324,6 @@ impl RaftThread {
         // If the pool is full, the read is dropped, and the other store's request times out.
         if self.parts.pool.spawn(Box::new(job)).is_err() {
             log::warn!("a read for another store is not done: the pool is full");
-        }
-    }
-
-    /// Sends messages; snapshot chunks have a dedicated connection, and heartbeats use whichever is free.
-    fn send(&mut self, messages: Vec<(StoreId, StoreMessage)>) {
-        let mut lots: BTreeMap<(StoreId, Lot), Vec<StoreMessage>> = BTreeMap::new();
-        for (to, message) in messages {
-            lots.entry((to, lot_of(&message))).or_default().push(message);
-        }
-        for ((to, lot), messages) in lots {
-            let unsent = match lot {
-                Lot::Urgent => self.parts.peers.send_urgent(to.0, messages),
-                Lot::Normal => self.parts.peers.send(to.0, messages),
-                Lot::Bulk => self.parts.peers.send_bulk(to.0, messages),
-            };
-            if !unsent.is_empty() {
-                self.parts.node.report(Report::Unsent(to, unsent));
-            }
         }
     }
 
@@ -440,34 +430,14 @@ impl RaftThread {
     }
 }
 
-/// Messages that leave together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Lot {
-    /// Heartbeats, votes, and probes of failure detectors.
-    Urgent,
-    Normal,
-    /// Snapshots, and pages of a partition.
-    Bulk,
-}
-
-fn lot_of(message: &StoreMessage) -> Lot {
-    let message = match message {
-        StoreMessage::Peer(message) => message,
-        StoreMessage::Dynamo(Message::Ping { .. } | Message::Ack { .. }) => return Lot::Urgent,
-        StoreMessage::Dynamo(Message::Page { .. }) => return Lot::Bulk,
-        _ => return Lot::Normal,
-    };
-    match &message.body {
-        PeerBody::Chunk(_) => Lot::Bulk,
-        PeerBody::Raft(raft) => match &raft.body {
-            Body::Heartbeat { .. }
-            | Body::HeartbeatResponse { .. }
-            | Body::RequestPreVote { .. }
-            | Body::PreVoteResponse(_)
-            | Body::RequestVote { .. }
-            | Body::VoteResponse(_) => Lot::Urgent,
-            _ => Lot::Normal,
-        },
-        _ => Lot::Normal,
+/// Passes the messages of a packet to the node.
+fn step(node: &mut Node<Reply>, from: StoreId, packet: Packet) {
+    match packet {
+        Packet::Store(message) => node.step(from, message),
+        Packet::Link(message) => node.step_link(from, message),
+        Packet::Peers(messages) => {
+            messages.into_iter().for_each(|message| node.step(from, StoreMessage::Peer(message)));
+        }
+        _ => {}
     }
 }

@@ -1,0 +1,235 @@
+//! Regions whose heartbeats a link stands in for.
+//!
+//! A peer is *covered* while the links show what its heartbeats would:
+//!
+//! | peer | covered while |
+//! |---|---|
+//! | leader | a quorum is on links that are up, and each follower there has all entries from before the last tick |
+//! | follower | the link to its leader's store is up, nothing puts that leader in doubt, and no commit index is overdue |
+//!
+//! The raft group of a covered peer is not ticked, so it sends no heartbeats and waits for none. Once it has no other work
+//! either, the peer hibernates, without the offers of `hibernate.rs`. A tick thus costs nothing for a region that was
+//! not used since the last one.
+//!
+//! Any other peer runs plain raft. A follower that misses heartbeats although the link is up sends `WakeUp`, and a
+//! leader answers that, and every request for votes, with heartbeats. If none comes, the usual election follows.
+//!
+//! | event | effect |
+//! |---|---|
+//! | a link goes down | followers of that store wake, and so do leaders that have lost their quorum |
+//! | a link comes up | leaders wake if their follower there lags; after a long outage they all send a heartbeat |
+//! | a leader steps down | it sends `WakeUp`, which puts it in doubt |
+//! | a request for votes, or [`Store::doubt_leader`] | the leader is in doubt until it is heard |
+//!
+//! Leases stay safe, since every skipped tick is counted (`raft::Node::skip_ticks`), and none twice.
+
+use mark::mark;
+use proto::link::{Commit, Follower, LinkMessage};
+use proto::peer::{PeerBody, PeerMessage, RegionId, StoreId};
+use raft::quorum::VoteResult;
+use raft::{Body, Index, Message, NodeId, ProgressState, RoleKind};
+
+use super::Store;
+use crate::config::Config;
+use crate::format::MergeState;
+use crate::links::{LinkChange, LinkState, Links};
+use crate::machine::StateMachine;
+use crate::peer::Peer;
+
+impl<M: StateMachine> Store<M> {
+    /// Turns links on. The driver must then report connections by [`Store::connected`] and [`Store::store_lost`], and
+    /// carry the messages of [`Store::link_messages`]. `life` must differ in each life of the store.
+    pub fn open_links(&mut self, life: u32) {
+        if !self.links.is_on() {
+            self.links.open(&self.config);
+            self.rounds.begin_life(life);
+        }
+    }
+
+    /// Reports a connection to a store, and whether that store has announced links.
+    pub fn connected(&mut self, store: StoreId, is_announced: bool) {
+        let is_new = self.links.state(store) == LinkState::Down;
+        self.links.connected(store, is_announced);
+        if is_new && self.links.state(store) == LinkState::Absent {
+            self.link_changed(store, LinkChange::Up { may_have_forgotten: true });
+        }
+    }
+
+    /// Takes the link messages to send. Call it after each [`Store::ready`].
+    pub fn link_messages(&mut self) -> Vec<(StoreId, LinkMessage)> {
+        self.links.take(self.tick)
+    }
+
+    /// Handles a link message of another store. A stale or invalid one changes nothing.
+    pub fn step_link(&mut self, from: StoreId, message: LinkMessage) {
+        match message {
+            LinkMessage::Heartbeat { hears, commits } => {
+                if let Some(change) = self.links.heard(from, hears, self.tick) {
+                    self.link_changed(from, change);
+                }
+                commits.into_iter().for_each(|commit| self.take_commit(from, commit));
+            }
+            LinkMessage::Confirm { round, claims } => self.answer_claims(from, round, &claims),
+            LinkMessage::Confirmed { round, refused } => {
+                self.claims_answered(from, round, &refused)
+            }
+            _ => self.metrics.messages_refused += 1,
+        }
+    }
+
+    /// Reports that readers on a store wait for their regions to be applied, so that commit indexes are not deferred.
+    pub fn hurry_commits(&mut self, store: StoreId) {
+        self.links.hurry(store, self.tick);
+    }
+
+    /// Reports that a request is stuck on a region that this store follows. The follower then needs to hear from the
+    /// leader itself, and not only from its store.
+    pub fn doubt_leader(&mut self, region: RegionId) {
+        self.wake(region);
+        if let Some(peer) = self.peers.get_mut(&region) {
+            peer.hibernation.is_in_doubt = true;
+        }
+    }
+
+    /// Defers a message that only tells a commit index. Returns whether it does.
+    pub(super) fn defers(&mut self, peer: &Peer<M::Local>, message: &PeerMessage) -> bool {
+        let PeerBody::Raft(Message { body, to, term, .. }) = &message.body else { return false };
+        match body {
+            // Followers must apply a split or a change of members before they can take part in what follows.
+            Body::Commit { index } if peer.change.is_none() && peer.merge == MergeState::None => {
+                let follower = Follower::new(message.region, *to, *term);
+                self.links.defer_commit(message.to.store, (follower, *index))
+            }
+            Body::Append { .. } | Body::Commit { .. } => {
+                self.links.commit_told(message.to.store, message.region);
+                false
+            }
+            _ => false,
+        }
+    }
+
+    fn take_commit(&mut self, from: StoreId, (follower, index): Commit) {
+        let Some(peer) = self.peers.get_mut(&follower.region) else { return };
+        let Some(leader) = peer.follows(from, follower) else { return };
+        if index > peer.node.committed() {
+            if peer.wake(self.tick) {
+                self.active.insert(follower.region);
+            }
+            let (to, term, body) = (follower.peer, follower.term, Body::Commit { index });
+            self.step_raft(follower.region, (leader, 0), Message { from: leader, to, term, body });
+        }
+    }
+
+    /// Reacts to a link that has come up or gone down. This visits every region.
+    pub(super) fn link_changed(&mut self, store: StoreId, change: LinkChange) {
+        for (id, peer) in &mut self.peers {
+            let Some(other) = peer.region.peer_on(store) else { continue };
+            let leads = peer.node.is_leader();
+            let (must_wake, missed_ticks) = match change {
+                LinkChange::Up { may_have_forgotten } => {
+                    let last = peer.node.last().index;
+                    (leads && (may_have_forgotten || !peer.has_replicated(other.id, last)), 0)
+                }
+                LinkChange::Down { .. } if leads => (!peer.has_linked_quorum(&self.links), 0),
+                LinkChange::Down { silent_ticks } => {
+                    (peer.node.leader() == Some(other.id), silent_ticks)
+                }
+            };
+            if !must_wake {
+                continue;
+            }
+            mark!("a link wakes a region");
+            peer.wake_late(self.tick, missed_ticks);
+            if matches!(change, LinkChange::Up { .. }) {
+                peer.node.heartbeat();
+            }
+            self.active.insert(*id);
+            self.dirty.insert(*id);
+        }
+    }
+}
+
+impl<L> Peer<L> {
+    /// Advances the raft group by a tick unless the peer is covered. Returns whether it is.
+    pub(super) fn tick_unless_covered(&mut self, links: &Links, config: &Config) -> bool {
+        let last = self.node.last().index;
+        let due = std::mem::replace(&mut self.hibernation.last_at_tick, last);
+        let is_covered = links.is_on()
+            && self.merge == MergeState::None
+            && self.node.storage().damaged().is_empty()
+            && match self.node.role() {
+                RoleKind::Leader => self.is_covered_leader(links, due),
+                RoleKind::Follower => self.is_covered_follower(links, config),
+                RoleKind::PreCandidate | RoleKind::Candidate => false,
+            };
+        match is_covered {
+            true => self.node.skip_ticks(1),
+            false => self.node.tick(),
+        }
+        is_covered
+    }
+
+    fn is_covered_leader(&self, links: &Links, due: Index) -> bool {
+        self.node.transferee().is_none()
+            && !self.node.membership().voters.is_joint()
+            && !self.reads.is_asking()
+            && self.has_linked_quorum(links)
+            && self.have_linked_followers(links, due)
+    }
+
+    fn is_covered_follower(&self, links: &Links, config: &Config) -> bool {
+        let is_committed = self.node.committed() == self.node.last().index;
+        // A commit index takes a round trip, and then waits for the next heartbeat of the link.
+        let is_overdue =
+            !is_committed && self.hibernation.unheard_ticks > 2 * config.heartbeat_ticks;
+        !self.hibernation.is_in_doubt && !is_overdue && self.linked_leader(links).is_some()
+    }
+
+    /// Whether a covered peer may hibernate.
+    pub(super) fn may_rest(&self, links: &Links, config: &Config) -> bool {
+        !self.node.has_ready()
+            && !self.has_own_work(config)
+            && (!self.node.is_leader() || self.have_linked_followers(links, self.node.last().index))
+    }
+
+    /// Returns the leader, if it is another peer and the link to its store is up.
+    pub(super) fn linked_leader(&self, links: &Links) -> Option<proto::peer::Peer> {
+        let leader = self.region.peer(self.node.leader()?)?;
+        (leader.id != self.me.id && links.is_up(leader.store)).then_some(leader)
+    }
+
+    /// Whether this peer and those on links that are up form a quorum.
+    pub(super) fn has_linked_quorum(&self, links: &Links) -> bool {
+        self.is_quorum(|store| links.is_up(store))
+    }
+
+    /// Whether this peer and those on certain stores form a quorum.
+    pub(super) fn is_quorum(&self, counts: impl Fn(StoreId) -> bool) -> bool {
+        let counts =
+            |id| id == self.me.id || self.region.peer(id).is_some_and(|it| counts(it.store));
+        self.node.membership().voters.vote_result(|id| Some(counts(id))) == VoteResult::Won
+    }
+
+    /// Whether all followers have the entries up to an index, except those whose link is down.
+    fn have_linked_followers(&self, links: &Links, index: Index) -> bool {
+        self.region.peers.iter().filter(|it| it.id != self.me.id).all(|it| {
+            match links.state(it.store) {
+                LinkState::Up => self.has_replicated(it.id, index),
+                LinkState::Down => true,
+                LinkState::Absent => false,
+            }
+        })
+    }
+
+    fn has_replicated(&self, follower: NodeId, index: Index) -> bool {
+        let progress = self.node.progress().iter().find(|it| it.id == follower);
+        progress.is_some_and(|it| it.state == ProgressState::Replicate && it.matched >= index)
+    }
+
+    /// Returns the id of the leader if this peer is the addressed follower, and follows a peer on that store.
+    pub(super) fn follows(&self, store: StoreId, follower: Follower) -> Option<NodeId> {
+        let leader = self.find(self.node.leader()?)?;
+        let is_addressed = (self.me.id, self.node.term()) == (follower.peer, follower.term);
+        (is_addressed && leader.store == store && leader.id != self.me.id).then_some(leader.id)
+    }
+}
