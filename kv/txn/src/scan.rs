@@ -3,7 +3,7 @@
 use std::iter::Peekable;
 
 use bytes::{Bytes, BytesMut};
-use engine::{Cf, Direction, Pairs};
+use engine::{Cf, Direction, Entries, Pairs, Range, View};
 use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response};
 
 use crate::error::{Error, Result};
@@ -16,11 +16,54 @@ use crate::visibility::{Meeting, locked_value, meet};
 /// Bytes of keys and values after which a part of a scan ends.
 const PART_BYTES: usize = 4 << 20;
 
+/// Maximum number of records in the first window of a scan.
+const WINDOW_RECORDS: u32 = 1024;
+
 /// A pass over the keys of a range that have a lock or a record.
 struct Cursor<'a> {
+    /// The locks of the present window.
     locks: Peekable<Pairs<'a>>,
     records: Peekable<Pairs<'a>>,
     direction: Direction,
+    windows: Windows<'a>,
+}
+
+/// Divides a range into windows with a bounded number of records, in which locks are looked for one after the other.
+///
+/// Every commit removes a lock, and an engine steps over removed keys until it has compacted them. Looking for the next
+/// lock in the whole range would thus cost each page of a scan as much as all recent commits ahead of it.
+struct Windows<'a> {
+    view: &'a dyn View,
+    /// The keys of the records after the present window.
+    ahead: Entries<'a>,
+    /// The range after the present window; `None` if that is the last.
+    rest: Option<Range>,
+    /// Number of records in the next window.
+    records: usize,
+}
+
+impl<'a> Windows<'a> {
+    /// Returns the locks of the next window; `None` after the last.
+    fn next(&mut self, direction: Direction) -> engine::Result<Option<Pairs<'a>>> {
+        let Some(mut window) = self.rest.take() else { return Ok(None) };
+        // A record that cannot be read fails the scan once it gets there.
+        if let Some(Ok(key)) = self.ahead.nth(self.records) {
+            let bound = split_version(&key)?.0;
+            let before = Range { start: window.start.clone(), end: Some(bound.clone()) };
+            let after = Range { start: bound, end: window.end };
+            (window, self.rest) = match direction {
+                Direction::Forward => (before, Some(after)),
+                Direction::Backward => (after, Some(before)),
+            };
+        }
+        self.records = self.records.saturating_mul(2);
+        Ok(Some(self.view.iter(Cf::Lock, window, direction)))
+    }
+
+    /// Whether the lock of an encoded key, or of one before it, would be in a later window.
+    fn lacks(&self, key: Option<&Bytes>) -> bool {
+        self.rest.as_ref().is_some_and(|rest| key.is_none_or(|key| rest.contains(key)))
+    }
 }
 
 /// Lock and newest visible record of a key.
@@ -30,17 +73,37 @@ struct Found {
     record: Option<Record>,
 }
 
-impl Cursor<'_> {
+impl<'a> Cursor<'a> {
+    /// Begins a pass over a range of encoded keys, of which about `limit` will be taken.
+    fn new(view: &'a dyn View, range: Range, direction: Direction, limit: u32) -> Cursor<'a> {
+        let records = view.iter(Cf::Write, range.clone(), direction).peekable();
+        let ahead = view.keys(Cf::Write, range.clone(), direction);
+        let windows = Windows {
+            view,
+            ahead,
+            rest: Some(range),
+            records: 1 + limit.min(WINDOW_RECORDS) as usize,
+        };
+        let none: Pairs<'a> = Box::new(std::iter::empty());
+        Cursor { locks: none.peekable(), records, direction, windows }
+    }
+
     /// Returns the encoded key that comes next.
     fn peek(&mut self) -> engine::Result<Option<Bytes>> {
-        let lock = match self.locks.peek() {
-            Some(Ok((key, _))) => Some(key.clone()),
-            Some(Err(_)) => return self.locks.next().transpose().map(|_| None),
-            None => None,
-        };
         let record = match self.records.peek() {
             Some(Ok((key, _))) => Some(split_version(key)?.0),
             Some(Err(_)) => return self.records.next().transpose().map(|_| None),
+            None => None,
+        };
+        while self.locks.peek().is_none()
+            && self.windows.lacks(record.as_ref())
+            && let Some(locks) = self.windows.next(self.direction)?
+        {
+            self.locks = locks.peekable();
+        }
+        let lock = match self.locks.peek() {
+            Some(Ok((key, _))) => Some(key.clone()),
+            Some(Err(_)) => return self.locks.next().transpose().map(|_| None),
             None => None,
         };
         Ok(match (lock, record) {
@@ -84,12 +147,7 @@ pub(crate) fn scan(reader: Reader<'_>, read: &Read) -> Result<Response> {
         unreachable!("the caller has matched it")
     };
     let direction = if *reverse { Direction::Backward } else { Direction::Forward };
-    let range = range_of(start, end.as_deref());
-    let mut cursor = Cursor {
-        locks: reader.view.iter(Cf::Lock, range.clone(), direction).peekable(),
-        records: reader.view.iter(Cf::Write, range, direction).peekable(),
-        direction,
-    };
+    let mut cursor = Cursor::new(reader.view, range_of(start, end.as_deref()), direction, *limit);
     let (mut pairs, mut locks, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, None);
     while let Some(encoded) = cursor.peek()? {
         let key = user_key(&encoded)?;

@@ -6,5 +6,6 @@ mod garbage;
 mod model;
 mod one_phase;
 mod pessimistic;
+mod scan;
 
 use txn_testkit::store;
