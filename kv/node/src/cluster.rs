@@ -1,103 +1,76 @@
 //! A store of a cluster: [`Raft`], the mode in which regions are replicated by raft.
 //!
 //! ```text
-//!  request ──> job ──> route ──┬── leader here, write     raft store: propose ──> applied ──┐
-//!                 ^            ├── leader here, read      raft store: confirm ──> view ─────┤
-//!                 │            ├── leader there           Forward, ReadIndex ───────────────┼──> answer
-//!                 └── parked <─┴── no leader, or sent back                                  │
-//!                              several regions: one job for each part, joined ──────────────┘
+//!  requests, messages ──> Router ── writes, readers ──> Shard ──> log, applier, peers
+//!                           ^  <──────── events ───────   ^
+//!                           └──────── Maintenance ────────┘ <──> scheduler
 //! ```
 //!
-//! - [`directory`]: where keys live. [`jobs`]: the requests in flight.
-//! - [`route`], [`split`], [`atomic`]: where a request goes. [`outbox`], [`messages`]: other stores.
-//! - [`reads`]: read indexes and views. [`commit_ts`]: commits whose timestamp a region chooses.
-//! - [`members`]: the admin API. [`backup`]: its part for backups. [`room`]: a full disk.
-//! - [`scheduling`]: reports to the scheduler, and its steps. [`growth`]: splits of large regions.
-//! - [`consistency`]: comparison of a region's peers. [`damage`]: data that this store cannot read.
-//! - [`readiness`]: whether clients can be served.
-//! - [`output`]: output of the raft store, and completion of requests.
+//! | part | owns | never |
+//! |---|---|---|
+//! | [`router`] | a request from the door to its answer: its regions, parts, retries and deadline | proposes or reads |
+//! | [`shard`] | the regions: raft groups, proposals, read indexes, queues of locks, watches | routes |
+//! | [`maintenance`] | policies that run on timers | holds a request |
+//! | [`admin`] | the admin API and backups | |
+//!
+//! Each has private state. A request is a [`job`] that moves between them. `Raft` only passes inputs to the parts, and
+//! their events to each other.
 //!
 //! Invariants: every request is answered once; a write whose effect is unknown is answered so; a
 //! read is served from a view that was taken after its read index was confirmed and applied; a
 //! request that another store forwarded is forwarded again only if that store asked for it, since it cannot
 //! reach the leader, and then once.
 
-mod atomic;
+mod admin;
+mod announcer;
 mod backup;
-mod commit_ts;
-mod confirmed;
-mod consistency;
-mod damage;
 mod directory;
-mod growth;
-mod jobs;
-mod locate;
-mod lock_queue;
+mod heat;
+mod job;
+mod maintenance;
 mod members;
-mod messages;
-mod outbox;
-mod output;
-mod pending_holds;
 pub(crate) mod raft_log;
-mod readiness;
-mod reads;
 mod room;
-mod route;
-mod scheduling;
+mod router;
+mod shard;
 mod split;
 mod stores;
-mod timestamps;
-mod watching;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use engine::{Engine, View};
+use engine::Engine;
 use mark::mark;
+use proto::admin::Request as AdminRequest;
+use proto::link::LinkMessage;
 use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
-use proto::peer::{Region, RegionId, StoreId};
-use proto::store::ReadIndex;
-use raftstore::{KeySpan, Metrics, Proposal, RegionStatus, Store};
+use proto::peer::StoreId;
+use proto::store::StoreMessage;
+use raftstore::{Alarm, Answer, Done, Metrics, RegionStatus, Store};
 
-use self::commit_ts::CommitTimestamps;
-use self::confirmed::ConfirmedReads;
-use self::consistency::Turns;
-use self::directory::Directory;
-use self::growth::Growth;
-use self::jobs::{Job, JobState, JobWork, Jobs, Origin, Waiter};
-use self::lock_queue::LockQueue;
-use self::outbox::Question;
-use self::pending_holds::PendingHolds;
-use self::room::{MEASURE_TICKS, Reaction, Room};
-use self::route::Parked;
-use self::scheduling::Scheduling;
-use self::stores::Stores;
-use self::timestamps::Issued;
-use self::watching::Watching;
-use crate::pins::Pins;
-use crate::raw::codec::encode_sweep;
+use self::admin::Admin;
+use self::announcer::Announcer;
+use self::job::{Job, Now, Work};
+use self::maintenance::{Maintenance, Parts, damage};
+use self::members::{led_regions, transfer_away};
+use self::router::{Admission, Router};
+use self::shard::Shard;
 use crate::raw::command::{Chunk, Command};
-use crate::raw::format::CLUSTER_VALUE_BYTES_MAX;
+use crate::raw::format::{CLUSTER_VALUE_BYTES_MAX, KEY_BYTES_MAX, encode_key};
 use crate::raw::machine::RawMachine;
 use crate::raw::measure::RegionLimits;
-use crate::raw::sweep::{Due, LedRange, SweepTask};
 use crate::read_task::ScanProgress;
-use crate::ready::{Notice, Ready, Report, Work};
+use crate::ready::{LogWrite, Notice, Ready, Report};
 use crate::request::{Op, Request, no_ring};
 
-pub use self::members::describe;
-pub use self::output::HOW_TO_REPLACE;
+pub use self::admin::describe;
 pub use self::room::disk_reserve;
 
-/// Maximum number of ticks between two purges of the log.
-const PURGE_TICKS: u64 = 200;
-
-/// Ticks between two searches for expired keys.
-const SWEEP_TICKS: u64 = 10;
-
-/// Ticks until a proposed removal of expired keys is given up.
-const SWEEP_DEADLINE_TICKS: u32 = 100;
+/// Instruction for the operator of a store that must stop.
+pub const HOW_TO_REPLACE: &str = "Replace a store only while each of its regions has a majority on other stores; \
+     otherwise this folder may hold the only copy, and `tinykv recover` needs it. Move the folder aside, and do not \
+     delete it. With a scheduler, start the store with an empty folder. Without one, remove it from its regions \
+     first (`tinykv admin remove-peer`), and start it with a new --store-id and --join";
 
 /// Options of a store of a cluster.
 #[derive(Clone, Debug, Default)]
@@ -127,64 +100,16 @@ pub struct ClusterOptions {
 /// A store of a cluster.
 #[derive(Debug)]
 pub struct Raft<R> {
-    store: Store<RawMachine>,
-    engine: Arc<dyn Engine>,
-    options: ClusterOptions,
-    now: Time,
-    /// By how much `now` is ahead of the wall clock.
-    ahead_ms: i64,
-    ticks: u64,
-    directory: Directory,
-    stores: Stores,
-    /// Stores that have, or had, peers of regions that are here.
-    members: BTreeSet<StoreId>,
-    /// The regions that are here, as of their last [`Notice::Region`].
-    announced: BTreeMap<RegionId, Region>,
-    jobs: Jobs<R>,
-    /// Jobs to route.
-    queue: VecDeque<u64>,
-    /// Readers to route.
-    waiters: BTreeMap<RegionId, Vec<Waiter>>,
-    /// Jobs and readers that wait for a leader.
-    parked: Parked,
-    /// Jobs with a key whose region is unknown.
-    unlocated: Vec<(u64, Bytes)>,
-    /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does
-    /// not hear.
-    relays: BTreeMap<RegionId, StoreId>,
-    /// Readers whose read index the raft store is to confirm, by tag.
-    confirming: BTreeMap<u64, (RegionId, Vec<Waiter>)>,
-    /// Readers with a confirmed read index that is not applied here yet.
-    waiting: BTreeMap<RegionId, Vec<(ReadIndex, Vec<Waiter>)>>,
-    confirmed: ConfirmedReads,
-    /// Questions to other stores in flight.
-    questions: BTreeMap<u64, Question>,
-    commit_ts: CommitTimestamps,
-    locks: LockQueue,
-    holds: PendingHolds,
-    watching: Watching,
-    issued: Issued,
-    room: Room,
-    growth: Growth,
-    scheduling: Scheduling,
-    turns: Turns,
-    pins: Pins,
-    /// Tick until which writes wait for a backup.
-    paused_until: u64,
-    /// The view of this round, once it was needed, and whether keys are held in it.
-    view: Option<Arc<dyn View>>,
-    may_hold: bool,
-    /// Log purges of the raft store that were seen, and whether one runs.
-    compactions: u64,
-    is_purging: bool,
-    is_sweeping: bool,
-    /// Whether the last search for expired keys left some, and the removals that it proposed.
-    has_more_expired: bool,
-    removals: Vec<u64>,
-    /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
-    led_ranges: Option<Arc<[LedRange]>>,
-    counts: Counts,
-    asks: Asks,
+    router: Router<R>,
+    shard: Shard<R>,
+    maintenance: Maintenance,
+    admin: Admin<R>,
+    announcer: Announcer,
+    /// See [`ClusterOptions::life`].
+    life: u32,
+    has_scheduler: bool,
+    now: Now,
+    /// Reason why the store has stopped.
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -240,380 +165,314 @@ impl<R> Raft<R> {
         engine: Arc<dyn Engine>,
         options: ClusterOptions,
     ) -> Raft<R> {
-        let mut directory = Directory::default();
-        for region in store.regions().filter_map(|id| store.region(id)) {
-            directory.learn(region.clone());
-        }
-        let first: Vec<RegionId> = store.regions().collect();
-        let announced =
-            first.iter().filter_map(|id| Some((*id, store.region(*id)?.clone()))).collect();
-        let mut raft = Raft {
-            directory,
-            stores: Stores::new(options.members.clone()),
-            members: BTreeSet::new(),
-            announced,
-            room: Room::new(options.reserve_bytes, options.election_ticks),
-            growth: Growth::new(options.scheduled),
-            scheduling: Scheduling::new(options.scheduled.is_some()),
-            turns: Turns::new(options.comparison_ticks),
-            store,
-            engine,
-            jobs: Jobs::new(options.life),
-            options,
-            now: Time::default(),
-            ahead_ms: 0,
-            ticks: 0,
-            queue: VecDeque::new(),
-            waiters: BTreeMap::new(),
-            parked: Parked::new(),
-            confirmed: ConfirmedReads::default(),
-            unlocated: Vec::new(),
-            relays: BTreeMap::new(),
-            confirming: BTreeMap::new(),
-            waiting: BTreeMap::new(),
-            questions: BTreeMap::new(),
-            commit_ts: CommitTimestamps::default(),
-            locks: LockQueue::default(),
-            holds: PendingHolds::default(),
-            watching: Watching::default(),
-            issued: Issued::default(),
-            pins: Pins::default(),
-            paused_until: 0,
-            view: None,
-            may_hold: false,
-            compactions: 0,
-            is_purging: false,
-            is_sweeping: false,
-            has_more_expired: false,
-            removals: Vec::new(),
-            led_ranges: None,
-            counts: Counts::default(),
-            asks: Asks::default(),
+        let mut out = Ready::default();
+        Raft {
+            announcer: Announcer::new(&store, &mut out.notices),
+            router: Router::new(&store, Arc::clone(&engine), &options),
+            shard: Shard::new(store, Arc::clone(&engine), options.life),
+            maintenance: Maintenance::new(&engine, &options),
+            life: options.life,
+            has_scheduler: options.scheduled.is_some(),
+            admin: Admin::new(options, engine),
+            now: Now::default(),
             halted: None,
-            out: Ready::default(),
-        };
-        first.into_iter().for_each(|region| raft.meet_members(region));
-        raft
+            out,
+        }
     }
 
     /// Returns the raft store.
     #[must_use]
     pub fn store(&self) -> &Store<RawMachine> {
-        &self.store
+        self.shard.regions()
     }
 
-    pub(crate) fn asks(&self) -> Asks {
-        self.asks
+    /// The regions, to be steered by a test or a person.
+    pub fn store_mut(&mut self) -> &mut Store<RawMachine> {
+        self.shard.regions_mut()
     }
 
     /// How short of room the disk is.
     #[must_use]
     pub fn shortage(&self) -> Option<Shortage> {
-        self.room.shortage()
+        self.maintenance.room().shortage()
     }
 
-    /// The regions, to be steered by a test or a person.
-    pub fn store_mut(&mut self) -> &mut Store<RawMachine> {
-        &mut self.store
+    // Inputs.
+
+    pub(crate) fn set_time(&mut self, time: Time) {
+        self.set_now(Now { time: self.now.time.max(time), ..self.now });
     }
 
-    pub(crate) fn set_time(&mut self, now: Time) {
-        self.now = self.now.max(now);
-        self.store.set_time(self.now.0);
+    pub(crate) fn set_ahead(&mut self, ahead_ms: i64) {
+        self.set_now(Now { ahead_ms, ..self.now });
     }
 
-    pub(crate) fn set_ahead(&mut self, ms: i64) {
-        self.ahead_ms = ms;
+    fn set_now(&mut self, now: Now) {
+        self.now = now;
+        self.router.set_now(now);
+        self.shard.set_now(now);
+    }
+
+    pub(crate) fn bound_timestamps(&mut self) {
+        if self.has_scheduler {
+            self.router.bound_timestamps();
+        }
     }
 
     pub(crate) fn request(&mut self, request: Request<R>) {
-        let Request { op, region, may_redirect, deadline_ticks, reply } = request;
-        if self.halted.is_some() {
-            return self.out.answers.push((reply, Err(RequestError::Stopped)));
-        }
+        let Request { op, region: named, may_redirect, deadline_ticks, reply } = request;
         let work = match op {
-            Op::Admin(request) => return self.administer(request, deadline_ticks, reply),
+            _ if self.halted.is_some() => Err(Err(RequestError::Stopped)),
             Op::Commands(chunk) => match too_long(&chunk) {
-                Some(failure) => {
-                    let outcome = Ok(vec![Response::Failed(failure)]);
-                    return self.out.answers.push((reply, outcome));
-                }
-                None => JobWork::commands(chunk, None, self.store.entry_bytes_max()),
+                Some(failure) => Err(Ok(vec![Response::Failed(failure)])),
+                None => Ok(Work::commands(chunk, None, self.store().entry_bytes_max())),
             },
-            Op::Scan(scan) => {
-                JobWork::Scan { progress: ScanProgress::new(scan), regions_max: 1, behind: None }
+            Op::Scan(scan) => Ok(Work::scan(ScanProgress::new(scan))),
+            Op::Count(cf) => Ok(Work::Count(cf)),
+            Op::Ring(_) => Err(Err(no_ring())),
+            Op::Admin(AdminRequest::Locate { key }) if key.len() > KEY_BYTES_MAX => {
+                let too_long = Failure::KeyTooLong { bytes: key.len(), limit: KEY_BYTES_MAX };
+                Err(Err(RequestError::Refused(too_long.to_string())))
             }
-            Op::Count(cf) => JobWork::Count(cf),
-            Op::Ring(_) => return self.out.answers.push((reply, Err(no_ring()))),
+            Op::Admin(AdminRequest::Locate { key }) => Ok(Work::Locate(encode_key(&key))),
+            Op::Admin(request) => return self.administer(request, reply),
         };
-        let number = self.jobs.add(Job {
-            work,
-            origin: Origin::Client(reply),
-            named: region,
-            may_redirect,
-            deadline: self.ticks + u64::from(deadline_ticks.max(1)),
-            state: JobState::Waiting,
-        });
-        self.queue_if_issued(number);
+        match work {
+            Ok(work) => self.router.request(
+                work,
+                reply,
+                |job| Job { named, may_redirect, ..job },
+                deadline_ticks,
+            ),
+            Err(outcome) => self.out.answers.push((reply, outcome)),
+        }
+    }
+
+    fn administer(&mut self, request: AdminRequest, reply: R) {
+        let was_paused = self.is_paused();
+        self.admin.request(
+            (&mut self.shard, self.router.stores(), self.now),
+            request,
+            reply,
+            &mut self.out,
+        );
+        if was_paused && !self.is_paused() {
+            self.router.unpark_all();
+        }
+    }
+
+    pub(crate) fn step(&mut self, from: StoreId, message: StoreMessage) {
+        self.router.step(&mut self.shard, from, message);
+    }
+
+    pub(crate) fn step_link(&mut self, from: StoreId, message: LinkMessage) {
+        self.router.heard(from);
+        self.store_mut().step_link(from, message);
+    }
+
+    pub(crate) fn announced(&mut self, store: StoreId, has_links: bool) {
+        self.shard.regions_mut().open_links(self.life);
+        self.shard.regions_mut().connected(store, has_links);
     }
 
     pub(crate) fn tick(&mut self) {
-        self.ticks += 1;
-        self.store.tick();
+        self.set_now(Now { ticks: self.now.ticks + 1, ..self.now });
+        self.store_mut().tick();
         if self.halted.is_some() {
             return;
         }
-        self.pins.expire(self.now);
-        self.confirmed.expire(self.ticks);
-        self.end_lock_waits();
-        self.expire();
-        self.check_room();
-        self.check_damage();
-        self.check_log();
-        self.check_expired_keys();
-        self.check_growth();
-        self.check_consistency();
-        self.check_commits();
-        self.check_scheduler();
-        self.send_locate();
-        for region in self.parked.keys().chain(self.waiting.keys()) {
-            self.store.doubt_leader(*region);
-        }
-        self.unpark_all();
-        self.unblock_watched();
-    }
-
-    /// Begins a measurement of the disk.
-    pub(super) fn measure_room(&mut self) {
-        let proposed = self.jobs.select(|job| job.state == JobState::Proposed).into_iter();
-        let bytes = proposed.filter_map(|number| match &self.jobs.get(number)?.work {
-            JobWork::Commands { chunk, .. } => Some(chunk.bytes() as u64),
-            _ => None,
-        });
-        self.room.measures(bytes.sum());
-        self.out.work.push(Work::MeasureRoom);
-    }
-
-    /// Measures the disk periodically, and reacts to a shortage of space.
-    fn check_room(&mut self) {
-        if self.ticks.is_multiple_of(MEASURE_TICKS) || self.room.is_overbooked() {
-            self.measure_room();
-        }
-        if self.room.is_retry_due(self.ticks) {
-            self.out.retry_tasks = true;
-        }
-        self.react_to_room();
-        if self.room.shortage().is_some() {
-            self.lead_elsewhere();
-        }
-    }
-
-    /// Begins or ends a period of shortage as the last measurement demands.
-    fn react_to_room(&mut self) {
-        match self.room.decide(self.ticks) {
-            Some(Reaction::EnterShortage(shortage)) => {
-                mark!("the disk lacks room");
-                self.out.notices.push(Notice::RoomShort(shortage));
-            }
-            Some(Reaction::GiveUpWrites) => self.give_up_writes(),
-            Some(Reaction::LeaveShortage) => {
-                mark!("there is room on the disk again");
-                self.out.notices.push(Notice::RoomAgain);
-            }
-            None => {}
-        }
-    }
-
-    /// Transfers leadership of the led regions whose transfer is due.
-    fn lead_elsewhere(&mut self) {
-        for (place, region) in self.led_regions().into_iter().enumerate() {
-            let Some(turn) = self.room.next_turn(region, self.ticks) else { continue };
-            if turn > 0 {
-                mark!("a store without room asks another one to lead");
-            }
-            let is_started = self.transfer_away(region, place + turn);
-            self.room.transferred(region, turn, is_started, self.ticks);
-        }
-    }
-
-    /// Starts a purge of the log periodically and after each compaction.
-    fn check_log(&mut self) {
-        let compactions = self.store.compactions();
-        let is_due = compactions != self.compactions || self.ticks.is_multiple_of(PURGE_TICKS);
-        if is_due && !self.is_purging {
-            self.compactions = compactions;
-            self.is_purging = true;
-            self.out.work.push(Work::Purge);
-        }
-    }
-
-    /// Starts a search for expired keys: periodically, and at once if the last one left some. While
-    /// its removals are not applied, as on a full disk, a search would find the same keys again.
-    fn check_expired_keys(&mut self) {
-        let jobs = &self.jobs;
-        self.removals.retain(|number| jobs.get(*number).is_some());
-        let is_due = self.has_more_expired || self.ticks.is_multiple_of(SWEEP_TICKS);
-        let is_full = self.room.shortage() == Some(Shortage::Full);
-        if is_due && !is_full && !self.is_sweeping && self.removals.is_empty() {
-            self.start_sweep();
-        }
-    }
-
-    fn start_sweep(&mut self) {
-        let led = self.led_ranges.take().unwrap_or_else(|| self.find_led_ranges());
-        self.led_ranges = Some(Arc::clone(&led));
-        // Half of an entry leaves room for the last one found, and for the envelope.
-        let bytes_max = self.store.entry_bytes_max() / 2;
-        match self.engine.view() {
-            Ok(view) => {
-                self.is_sweeping = true;
-                self.has_more_expired = false;
-                // The region whose time is the earliest decides: no key is removed too early.
-                let times = led.iter().map(|(_, _, region)| self.store.time(*region));
-                let now = Time(times.min().unwrap_or(self.now.0));
-                self.out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max }));
-            }
-            Err(error) => self.out.notices.push(Notice::SweepFailed(error.to_string())),
-        }
-    }
-
-    fn find_led_ranges(&self) -> Arc<[LedRange]> {
-        let led = self.led_regions().into_iter().filter_map(|region| self.store.region(region));
-        let mut led: Vec<_> = led.map(|it| (it.start.clone(), it.end.clone(), it.id)).collect();
-        led.sort_unstable();
-        led.into()
-    }
-
-    /// Proposes the removal of expired keys, and removes stale entries of the expiry index.
-    fn swept(&mut self, result: engine::Result<Due>) {
-        self.is_sweeping = false;
-        let due = match result {
-            Ok(due) => due,
-            Err(error) => return self.out.notices.push(Notice::SweepFailed(error.to_string())),
-        };
-        self.resolve_abandoned(due.abandoned);
-        if !due.stale.is_empty() {
-            mark!("stale entries of expired keys are removed");
-            self.store.collect_stale(due.stale);
-        }
-        for (region, entries) in due.expired {
-            if self.is_paused() {
-                // The next search finds them again.
-                break;
-            }
-            mark!("expired keys are removed");
-            let Some(known) = self.store.region(region) else { continue };
-            let (epoch, keys) = (known.epoch, KeySpan::none_in(known));
-            let command = encode_sweep(&entries);
-            let deadline = self.ticks + u64::from(SWEEP_DEADLINE_TICKS);
-            let tag = self.jobs.add(Job {
-                work: JobWork::Index(Vec::new()),
-                origin: Origin::Own,
-                named: Some((region, epoch)),
-                may_redirect: false,
-                deadline,
-                state: JobState::Proposed,
-            });
-            let (local, deadline_ticks) = (None, SWEEP_DEADLINE_TICKS);
-            let proposal = Proposal { tag, region, epoch, keys, command, local, deadline_ticks };
-            self.store.propose(proposal);
-            self.removals.push(tag);
-        }
-        if due.has_more {
-            self.has_more_expired = true;
-        }
+        self.admin.backups().tick(self.now);
+        self.shard.tick();
+        self.router.tick(self.shard.regions_mut());
+        self.maintain(Maintenance::tick);
     }
 
     pub(crate) fn report(&mut self, report: Report<R>) {
         match report {
-            Report::Persisted(number) => self.store.persisted(number),
+            Report::Persisted(number) => self.store_mut().persisted(number),
             Report::Applied(done) => {
-                self.room.progressed();
-                if !done.is_empty() {
-                    self.locks.applied();
+                self.maintenance.room_mut().progressed();
+                for done in &done {
+                    if let Done::Applied(applied) = done {
+                        self.maintenance.applied(applied.region, applied.written());
+                    }
                 }
-                self.store.applied(done);
+                self.shard.applied(done);
             }
             Report::ApplyStalled => {
                 mark!("the applier finds the disk full");
-                self.room.stalled(self.ticks);
+                self.maintenance.room_mut().stalled(self.now.ticks);
             }
-            Report::ChunkRead(read) => self.store.chunk_read(read),
+            Report::ChunkRead(read) => self.store_mut().chunk_read(read),
             Report::Purged(blocking) => {
-                self.is_purging = false;
-                self.store.free_log(&blocking);
+                self.maintenance.purged(self.shard.regions_mut(), &blocking)
             }
-            Report::Room(report) => {
-                self.room.measured(report);
-                self.react_to_room();
+            Report::Room(report) => self.maintain(|it, parts| it.room_measured(parts, report)),
+            Report::Unreadable(keys) => damage::found_unreadable(self.store_mut(), keys),
+            Report::Sound => self.store_mut().found_sound(),
+            Report::Swept(due) => {
+                let is_paused = self.is_paused();
+                self.maintain(|it, parts| it.swept(parts, due, is_paused));
             }
-            Report::Unreadable(keys) => self.found_unreadable(keys),
-            Report::Sound => self.store.found_sound(),
-            Report::Swept(due) => self.swept(due),
-            Report::Measured(measured) => self.measured(measured),
-            Report::Scheduler(response) => self.scheduler_answered(response),
-            Report::Read(result) => self.reported(result),
+            Report::Measured(measured) => self.maintain(|it, parts| it.measured(parts, measured)),
+            Report::Scheduler(response) => {
+                self.maintain(|it, parts| it.scheduler_answered(parts, response))
+            }
+            Report::Read(result) => self.router.reported(self.shard.regions_mut(), result),
             Report::Connected { store, native, peer } => {
                 if let Some(native) = &native {
-                    self.store.set_address(store, native.clone());
+                    self.store_mut().set_address(store, native.clone());
                 }
-                self.stores.connected_to(store, peer, native);
+                self.router.connected(store, peer, native);
             }
-            Report::Disconnected(store) => self.disconnected(store),
-            Report::Unsent(to, messages) => self.unsent(to, messages),
+            Report::Disconnected(store) => {
+                self.store_mut().store_lost(store);
+                self.router.disconnected(store);
+            }
+            Report::Unsent(to, messages) => {
+                messages
+                    .iter()
+                    .for_each(|message| self.router.unsent(&mut self.shard, to, message));
+            }
             Report::Failed(reason) => self.halt(reason),
             // Only a stand-alone store writes batches itself.
             Report::Written(..) => {}
         }
     }
 
+    /// Transfers leadership of all regions that this store leads, to connected voters in turn.
+    /// Returns the number of transfers that were started.
+    pub(crate) fn hand_over(&mut self) -> usize {
+        let (regions, stores) = (self.shard.regions_mut(), self.router.stores());
+        let led = led_regions(regions).into_iter().zip(0..);
+        led.filter(|turn| transfer_away(regions, stores, *turn, &mut self.out.notices)).count()
+    }
+
+    /// Stops the store: completes all jobs with an error, and transfers leadership. Messages are
+    /// still sent, since none of them depends on a write that is not durable.
+    fn halt(&mut self, reason: String) {
+        if self.halted.is_some() {
+            return;
+        }
+        mark!("a store of a cluster stops");
+        self.hand_over();
+        self.halted = Some(reason.clone());
+        self.out.stop = Some(reason);
+        self.admin.give_up(&RequestError::lost(), &mut self.out);
+        self.shard.stop();
+        self.pass_events();
+        self.router.stop();
+    }
+
+    // Output.
+
     pub(crate) fn has_requests(&self) -> bool {
-        self.jobs.len() > 0
+        self.requests() > 0
     }
 
     pub(crate) fn has_ready(&self) -> bool {
-        !self.queue.is_empty()
-            || !self.waiters.is_empty()
+        self.router.has_ready()
+            || self.shard.has_ready()
             || !self.out.is_empty()
-            || self.store.has_ready()
-            || self.locks.is_due()
-            || self.issued.is_wanted() && self.scheduling.is_idle()
-            || !self.waiting.is_empty() && self.is_reader_due()
-    }
-
-    fn is_reader_due(&self) -> bool {
-        self.waiting.iter().any(|(region, waiting)| {
-            let applied = self.store.readable_index(*region);
-            waiting.iter().any(|(read, _)| read.index <= applied)
-        })
+            || self.maintenance.has_ready(&self.router)
     }
 
     pub(crate) fn ready(&mut self) -> Ready<R> {
-        self.wake_readers();
-        self.check_locks();
-        self.unpark_won();
-        self.route();
-        self.request_timestamp(false);
-        let ready = self.store.ready();
-        self.take(ready);
-        self.view = None;
+        self.shard.resume();
+        self.pass_events();
+        let (is_paused, room) = (self.is_paused(), self.maintenance.room_mut());
+        self.router.route(&mut self.shard, Admission { room, is_paused });
+        self.maintain(Maintenance::ask_scheduler);
+        let mut ready = self.shard.ready();
+        let messages = std::mem::take(&mut ready.messages).into_iter();
+        self.router.take_output(&mut self.out);
+        self.out
+            .messages
+            .extend(messages.map(|message| (message.to.store, StoreMessage::Peer(message))));
+        // Once it has stopped, writes are no longer reported, so no message depends on a write that is not durable.
+        if self.halted.is_none() {
+            self.take(ready);
+        }
+        self.router.take_output(&mut self.out);
         std::mem::take(&mut self.out)
     }
 
+    /// Handles a portion of the raft store's output.
+    fn take(&mut self, ready: raftstore::Ready<RawMachine>) {
+        if !ready.logs.is_empty() {
+            let bytes = ready.logs.iter().map(wal::LogBatch::bytes).sum();
+            self.maintain(|it, parts| it.logged(parts, bytes));
+            self.out.log = Some(LogWrite {
+                number: ready.number,
+                batches: ready.logs,
+                must_sync: ready.must_sync,
+            });
+        }
+        (self.out.tasks, self.out.chunks) = (ready.tasks, ready.chunks);
+        for region in ready.region_changes {
+            self.announcer.region_changed(self.shard.regions(), region, &mut self.out.notices);
+            self.maintenance.region_changed(region);
+            self.router.region_changed(self.shard.regions(), region);
+        }
+        self.pass_events();
+        for Answer { tag, result } in ready.changes {
+            self.out.answers.extend(self.admin.changed(self.shard.regions(), tag, result));
+        }
+        for region in ready.leader_changes {
+            self.maintenance.leader_changed(self.shard.regions(), region);
+            if self.router.leader_changed(self.shard.regions(), region) {
+                self.out
+                    .notices
+                    .push(Notice::Leader(region, self.router.directory().leading_store(region)));
+            }
+        }
+        for (region, state) in ready.damage {
+            self.maintain(|_, parts| damage::changed(parts, region, state));
+        }
+        for Alarm { region, message, must_stop } in ready.alarms {
+            match must_stop {
+                true => self.halt(format!("{message}. {HOW_TO_REPLACE}")),
+                false => self.out.notices.push(Notice::Alarm(region, message)),
+            }
+        }
+    }
+
     pub(crate) fn status(&self) -> ClusterStatus {
-        let parked = self.parked.values().map(|it| it.jobs.len() + it.waiters.len());
+        let store = self.store();
         ClusterStatus {
             halted: self.halted.clone(),
-            unready: self.unready(),
-            regions: self.store.regions().filter_map(|id| self.store.status(id)).collect(),
-            raft: self.store.metrics(),
-            counts: self.counts,
-            requests: self.jobs.len() as u64,
-            parked: (parked.sum::<usize>() + self.unlocated.len()) as u64,
-            waiting_readers: self.waiting.values().map(Vec::len).sum::<usize>() as u64,
-            shortage: self.room.shortage(),
+            unready: self.halted.clone().or_else(|| self.router.unready()),
+            regions: store.regions().filter_map(|id| store.status(id)).collect(),
+            raft: store.metrics(),
+            counts: self.router.counts().0,
+            requests: self.requests() as u64,
+            parked: self.router.parked() as u64,
+            waiting_readers: self.shard.waiting_readers() as u64,
+            shortage: self.shortage(),
             ring: None,
         }
+    }
+
+    pub(crate) fn asks(&self) -> Asks {
+        self.router.counts().1
+    }
+
+    fn requests(&self) -> usize {
+        self.router.len() + self.shard.len() + self.admin.len()
+    }
+
+    fn is_paused(&mut self) -> bool {
+        self.admin.backups().is_paused(self.now)
+    }
+
+    /// Passes the jobs that have left the shard to the router.
+    fn pass_events(&mut self) {
+        self.shard.take_events().into_iter().for_each(|event| self.router.take_event(event));
+    }
+
+    fn maintain(&mut self, act: impl FnOnce(&mut Maintenance, &mut Parts<'_, R>)) {
+        let Raft { router, shard, maintenance, out, now, .. } = self;
+        act(maintenance, &mut Parts { router, shard, out, now: *now });
     }
 }
 

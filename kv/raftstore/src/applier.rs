@@ -29,7 +29,7 @@ use crate::machine::{StateMachine, range_of};
 use crate::merge::MergeEntry;
 use crate::snapshot::Source;
 use crate::split::Split;
-use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task};
+use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, Written};
 use commands::{CommandRun, Locals};
 
 /// Executes committed entries of all regions of a store on its engine.
@@ -252,8 +252,8 @@ impl<M: StateMachine> Applier<M> {
         // The region was removed meanwhile, and its entries with it.
         let Some(mut loaded) = self.regions.get(&region).cloned() else { return Ok(None) };
         let before = loaded.applied.id;
-        let (outcomes, changes) = (Vec::new(), Vec::new());
-        let mut done = Applied { region, last: before, time: 0, outcomes, changes };
+        let (outcomes, changes, written) = (Vec::new(), Vec::new(), Written::default());
+        let mut done = Applied { region, last: before, time: 0, outcomes, changes, written };
         let mut pending = CommandRun::default();
         let (mut rest, mut unexecuted) = (Vec::new(), Vec::new());
         'runs: for (place, run) in entries.iter().enumerate() {

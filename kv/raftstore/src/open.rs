@@ -87,9 +87,7 @@ impl<M: StateMachine> Store<M> {
         if id == RegionId(0) || self.peers.contains_key(&id) || self.tombstones.contains_key(&id) {
             return refuse("it exists already");
         }
-        let is_taken =
-            self.peers.values().any(|it| it.is_initialised() && it.region.overlaps(&region));
-        if is_taken {
+        if self.overlaps(&region) {
             return refuse("another region on this store has some of its keys");
         }
         let hard_state = HardState { term: FIRST.term, vote: None, commit: FIRST.index };

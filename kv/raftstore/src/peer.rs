@@ -92,12 +92,12 @@ pub(crate) struct Peer<L> {
     pub(crate) received: Option<u64>,
 
     /// The last comparison of the region's peers, if this peer leads.
-    pub(crate) comparison: Option<Comparison>,
+    pub(crate) comparison: Option<Box<Comparison>>,
     /// Checksum of the data in the engine for the last comparison.
     pub(crate) checksum: Option<OwnChecksum>,
 
     /// Repair of the region's data in the engine, if some is damaged.
-    pub(crate) repair: Option<Repair<L>>,
+    pub(crate) repair: Option<Box<Repair<L>>>,
     /// Tick at which the last repair was completed.
     pub(crate) repaired_at: Option<u64>,
 }

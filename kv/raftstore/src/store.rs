@@ -249,15 +249,16 @@ impl<M: StateMachine> Store<M> {
         keys: &KeySpan,
         deadline_ticks: u32,
     ) {
-        let (limit, in_rounds) = (self.config.reads_max, self.rounds.len());
+        let limit = self.config.reads_max;
+        let fits_round = self.confirms_by_links() && self.rounds.len() < limit;
         let checked = self.check(region, epoch, keys).and_then(|peer| {
             let busy = || RegionError::ServerIsBusy { reason: "too many reads wait".to_owned() };
-            (peer.reads.len() + in_rounds < limit).then_some(()).ok_or_else(busy)
+            (peer.reads.len() < limit).then_some(()).ok_or_else(busy)
         });
         let tag = Tag { tag, deadline: self.tick + u64::from(deadline_ticks) + 1 };
         let request = ReadRequest { tag, epoch, time: 0 };
         match checked {
-            Ok(()) if self.confirms_by_links() => self.rounds.gather(region, request),
+            Ok(()) if fits_round => self.rounds.gather(region, request),
             Ok(()) => self.read_in_group(region, request),
             Err(error) => {
                 self.wake(region);

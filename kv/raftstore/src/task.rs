@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use engine::{Batch, Cf, Write};
 use proto::peer::{Region, RegionError, RegionId};
 use raft::confchange::Change;
 use raft::{Entries, Entry, EntryId, Index};
@@ -114,9 +115,60 @@ pub struct Applied<R> {
     pub(crate) outcomes: Vec<(EntryId, Vec<CommandResult<R>>)>,
     /// Entries that change the region, with their results.
     pub(crate) changes: Vec<Changed>,
+    pub(crate) written: Written,
+}
+
+/// The writes of executed commands to the column families of their region's data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Written {
+    /// Bytes of the keys and values that were set.
+    pub bytes: u64,
+    /// Number of keys that were set, without the locks of transactions.
+    pub puts: u64,
+    /// Number of keys that were removed, without the locks of transactions.
+    pub deletes: u64,
+    /// Number of ranges that were removed.
+    pub ranges: u64,
+}
+
+impl Written {
+    /// Counts the writes of a batch to some column families.
+    pub(crate) fn of(batch: &Batch, families: &[Cf]) -> Written {
+        let mut written = Written::default();
+        for write in batch.writes() {
+            match write {
+                Write::Put { cf, key, value } if families.contains(cf) => {
+                    written.bytes += (key.len() + value.len()) as u64;
+                    written.puts += u64::from(*cf != Cf::Lock);
+                }
+                Write::Delete { cf, .. } if families.contains(cf) => {
+                    written.deletes += u64::from(*cf != Cf::Lock)
+                }
+                Write::DeleteRange { cf, .. } if families.contains(cf) => written.ranges += 1,
+                _ => {}
+            }
+        }
+        written
+    }
+}
+
+impl std::ops::AddAssign for Written {
+    fn add_assign(&mut self, other: Written) {
+        self.bytes += other.bytes;
+        self.puts += other.puts;
+        self.deletes += other.deletes;
+        self.ranges += other.ranges;
+    }
 }
 
 impl<R> Applied<R> {
+    /// Returns the writes of the entries.
+    #[must_use]
+    pub fn written(&self) -> Written {
+        self.written
+    }
+
     /// Whether an entry changed the members or the range of the region, or tried to. Other peers may be waiting for
     /// this store to notice.
     #[must_use]

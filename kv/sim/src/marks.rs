@@ -128,7 +128,7 @@ pub const PRODUCT: &[&str] = &[
     "a new scheduler is told of all regions",
     "a proposal is refused, and routed again",
     "a proposal is routed to a region that has split off",
-    "a proposed write is given up on a full disk",
+    "a proposed write is given up",
     "a read goes elsewhere with its region",
     "a read is asked of the new leader",
     "a read is refused to a client that names its region",

@@ -64,6 +64,14 @@ impl Directory {
         std::iter::once(Bytes::new()).chain(ends).filter(|key| !self.by_start.contains_key(key))
     }
 
+    /// Returns the key to look up for a scan whose first region is unknown. Backward, that region has no key that is
+    /// known to be in it, so the last gap in the range is filled from its beginning.
+    pub(crate) fn first_unknown(&self, range: &Range, direction: Direction) -> Bytes {
+        let gaps = self.gaps().take_while(|key| range.end.as_ref().is_none_or(|end| key < end));
+        let last = (direction == Direction::Backward).then(|| gaps.last()).flatten();
+        last.unwrap_or_default().max(range.start.clone())
+    }
+
     /// Whether there is exactly one region.
     pub(crate) fn is_single(&self) -> bool {
         self.regions.len() == 1

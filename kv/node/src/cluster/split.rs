@@ -9,7 +9,7 @@
 //!
 //! Each part is executed atomically by its region, and the parts of one chunk independently of each
 //! other. So a command on a range is not atomic. A command that names keys of several regions, and an atomic chunk,
-//! are executed by [`super::atomic`] instead.
+//! are executed by `router/atomic.rs` instead.
 
 mod txn;
 

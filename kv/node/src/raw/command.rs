@@ -9,7 +9,7 @@ use engine::Cf;
 use proto::outcome::Time;
 use proto::txn;
 
-use super::hold::{HoldAction, HoldStep};
+use super::hold::HoldStep;
 use super::walk::Walk;
 
 /// Commands of one client, executed in order and durable together: after a crash either all their
@@ -425,18 +425,6 @@ impl Write {
             Write::SetRange { offset, part, .. } => behind(*offset, part.len()),
             Write::SetBit { offset, .. } => behind(*offset / 8, 1),
             _ => 0,
-        }
-    }
-
-    /// Whether its response may contain a value.
-    pub(crate) fn returns_value(&self) -> bool {
-        match self {
-            Write::PutIf { .. } | Write::GetDelete { .. } | Write::GetSetExpiry { .. } => true,
-            Write::Txn(command) => matches!(command.write, txn::Write::PessimisticLock(_)),
-            Write::Hold(step) => {
-                matches!(step.action, HoldAction::Take { .. } | HoldAction::Resolve { .. })
-            }
-            _ => false,
         }
     }
 

@@ -1,9 +1,11 @@
 //! Reports of a store to the scheduler.
 
+use bytes::Bytes;
+use engine::Cf;
 use proto::peer::{Epoch, Peer, RegionId, StoreId};
 use proto::scheduler::{Action, Step};
 use raft::ReadMode;
-use tinykv_node::Report;
+use tinykv_node::{Chunk, Expiry, Report, Write};
 
 use crate::cluster::{Cluster, UNLIMITED};
 
@@ -45,4 +47,25 @@ fn leadership_is_not_handed_to_a_lost_store() {
     assert_eq!(cluster.leader(1), 1);
     cluster.node(1).report(Report::Connected { store, native: None, peer: "peer-3".to_owned() });
     cluster.until("the step is taken", |cluster| cluster.leader(1) == 3);
+}
+
+/// The command that removes them has only a few bytes.
+#[test]
+fn a_region_whose_keys_are_removed_is_reported_as_empty() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    let has_keys = |keys: u64| {
+        move |cluster: &Cluster| {
+            cluster.reports.values().any(|it| it.is_measured && it.keys == keys)
+        }
+    };
+    cluster.until("it is measured", has_keys(0));
+    let pairs = (0..100).map(|key| (Bytes::from(key.to_string()), Bytes::new())).collect();
+    let (cf, expiry) = (Cf::Default, Expiry::Never);
+    cluster.ask(1, Chunk::from(vec![Write::PutMany { cf, pairs, expiry }.into()]));
+    cluster.until("the keys are reported", has_keys(100));
+    cluster.ask(
+        1,
+        Chunk::from(vec![Write::DeleteRange { cf, start: Bytes::new(), end: None }.into()]),
+    );
+    cluster.until("it is reported as empty", has_keys(0));
 }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Engine, Memory};
 use node::format::encode_key;
-use node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request};
+use node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request, Work};
+use proto::link::LinkMessage;
 use proto::outcome::{Outcome, Time};
 use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
 use proto::scheduler::{self, Timestamp};
@@ -45,6 +46,9 @@ pub struct Cluster {
     stores: BTreeMap<u64, Store>,
     /// Messages on their way: from, to.
     pub messages: Vec<(u64, u64, StoreMessage)>,
+    /// Link messages on their way, and the stores that have announced links.
+    link_messages: Vec<(u64, u64, LinkMessage)>,
+    linked: Vec<u64>,
     /// Raft messages, and others between peers, that were sent.
     pub peer_messages: u64,
     /// Stores that are isolated in both directions.
@@ -120,6 +124,8 @@ impl Cluster {
         let mut cluster = Cluster {
             stores: STORES.map(open).into(),
             messages: Vec::new(),
+            link_messages: Vec::new(),
+            linked: Vec::new(),
             peer_messages: 0,
             silent: BTreeSet::new(),
             mute: None,
@@ -140,6 +146,16 @@ impl Cluster {
         }
         cluster.settle();
         cluster
+    }
+
+    /// Lets these stores announce links. The others are like those of an earlier release.
+    pub fn link(&mut self, stores: &[u64]) {
+        self.linked = stores.to_vec();
+        for (store, other) in stores.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
+            if store != other {
+                self.node(store).announced(StoreId(other), stores.contains(&other));
+            }
+        }
     }
 
     /// Takes a node out, and passes it on while its log and its engine still exist.
@@ -190,12 +206,18 @@ impl Cluster {
             for store in STORES {
                 self.drain(store);
             }
-            if self.messages.is_empty() {
+            if self.messages.is_empty() && self.link_messages.is_empty() {
                 return;
             }
             for (from, to, message) in std::mem::take(&mut self.messages) {
                 if self.arrives(from, to, &message) {
                     self.node(to).step(StoreId(from), message);
+                }
+            }
+            for (from, to, message) in std::mem::take(&mut self.link_messages) {
+                assert!(self.linked.contains(&to), "store {to} cannot read {message:?}");
+                if self.is_heard(from, to) {
+                    self.node(to).step_link(StoreId(from), message);
                 }
             }
         }
@@ -205,10 +227,11 @@ impl Cluster {
         let is_append = matches!(message, StoreMessage::Peer(message)
             if matches!(&message.body, PeerBody::Raft(raft)
                 if matches!(raft.body, Body::Append { .. })));
-        let is_heard = !self.silent.contains(&from)
-            && !self.silent.contains(&to)
-            && self.mute != Some((from, to));
-        is_heard && !(is_append && self.starved.contains(&to))
+        self.is_heard(from, to) && !(is_append && self.starved.contains(&to))
+    }
+
+    fn is_heard(&self, from: u64, to: u64) -> bool {
+        !self.silent.contains(&from) && !self.silent.contains(&to) && self.mute != Some((from, to))
     }
 
     /// Does what a store wants done.
@@ -219,6 +242,13 @@ impl Cluster {
             for (to, message) in ready.messages {
                 self.peer_messages += u64::from(matches!(message, StoreMessage::Peer(_)));
                 self.messages.push((store, to.0, message));
+            }
+            let links = it.node.link_messages().into_iter();
+            self.link_messages.extend(links.map(|(to, message)| (store, to.0, message)));
+            for work in ready.work {
+                if let Work::Measure(task) = work {
+                    it.node.report(Report::Measured(Some(task.run())));
+                }
             }
             if let Some(log) = ready.log {
                 for batch in log.batches {

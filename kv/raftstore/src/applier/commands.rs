@@ -11,7 +11,7 @@ use crate::envelope::Envelope;
 use crate::error::Result;
 use crate::format::AppliedState;
 use crate::machine::{StateMachine, Timed};
-use crate::task::{Applied, CommandResult};
+use crate::task::{Applied, CommandResult, Written};
 
 /// Local parts of commands, by entry.
 pub(super) type Locals<L> = Vec<(EntryId, Vec<Option<L>>)>;
@@ -85,6 +85,7 @@ impl<M: StateMachine> Applier<M> {
             let executed = self.machine.execute(self.engine.as_ref(), region, horizon, commands)?;
             let answered = executed.responses.len();
             assert_eq!(answered + executed.rest.len(), count, "one response a command");
+            done.written += Written::of(&executed.batch, M::FAMILIES);
             self.group.bytes += executed.batch.bytes();
             self.group.batch.append(executed.batch);
             (responses, rest) = (executed.responses, executed.rest);

@@ -34,7 +34,7 @@ impl<M: StateMachine> Store<M> {
         }
         let entry = CompareEntry { epoch: peer.region.epoch };
         let id = peer.propose(entry.encode()).map_err(|error| peer.refusal(error))?;
-        peer.comparison = Some(Comparison::new(region, id.index, &peer.region.peers));
+        peer.comparison = Some(Box::new(Comparison::new(region, id.index, &peer.region.peers)));
         self.dirty.insert(region);
         Ok(id.index)
     }
@@ -43,7 +43,7 @@ impl<M: StateMachine> Store<M> {
     /// leader or of the region's range.
     #[must_use]
     pub fn comparison(&self, region: RegionId) -> Option<&Comparison> {
-        self.peers.get(&region)?.comparison.as_ref()
+        self.peers.get(&region)?.comparison.as_deref()
     }
 
     /// Begins to read a view whose checksum is to be compared.

@@ -73,7 +73,7 @@ impl<M: StateMachine> Store<M> {
 
     fn entries_applied(&mut self, applied: Applied<M::Response>) {
         // stage 2b
-        let Applied { region, last, time, outcomes, changes } = applied;
+        let Applied { region, last, time, outcomes, changes, .. } = applied;
         let Some(mut peer) = self.peers.remove(&region) else {
             // It has taken keys before it was removed, or merged into another region itself.
             for Changed { kind, region: now, .. } in changes {

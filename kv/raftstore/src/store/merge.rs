@@ -108,7 +108,7 @@ impl<M: StateMachine> Store<M> {
                 continue;
             }
             if let Some(MergeEntry::Commit { source, prepare }) = MergeEntry::decode(data) {
-                let is_blocked = target.repair.as_ref().is_some_and(Repair::is_blocking);
+                let is_blocked = target.repair.as_deref().is_some_and(Repair::is_blocking);
                 match is_blocked || entry.index <= target.applied.index {
                     // The keys come, or have come, with a snapshot of the target.
                     true => self.destroy(source),

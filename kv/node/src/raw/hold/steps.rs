@@ -169,6 +169,12 @@ pub(crate) fn count_held(view: &dyn View) -> engine::Result<usize> {
     entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
 }
 
+/// Whether a key may be held.
+pub(crate) fn has_held(view: &dyn View) -> engine::Result<bool> {
+    let first = view.keys(Cf::Expiry, holds_range_all(), Direction::Forward).next();
+    Ok(first.transpose()?.is_some())
+}
+
 fn without_hold(value: Bytes) -> Bytes {
     split_held(&value).map_or(value, |(_, value)| value)
 }

@@ -19,7 +19,7 @@ use crate::raw::write::Writer;
 
 /// An atomic chunk whose keys are in several regions.
 #[derive(Debug)]
-pub(in crate::cluster) struct AtomicChunk {
+pub(in crate::cluster::router) struct AtomicChunk {
     pub(super) id: HoldId,
     /// The commands; none if another store began to execute them, and was lost.
     pub(super) chunk: Chunk,
@@ -38,7 +38,7 @@ pub(super) enum Phase {
     },
     /// The chunk changes nothing. Its responses are of one moment if its holds still stand, which the first key tells.
     Confirming(Vec<Response>),
-    /// The chunk is decided. So many regions have still to answer.
+    /// The chunk is decided. `left` regions have still to answer.
     Settling {
         left: usize,
         is_settled: bool,
@@ -67,10 +67,16 @@ impl AtomicChunk {
         let time = held.iter().map(|(_, time, _)| *time).max().unwrap_or(now);
         let ahead = |time: Time, of: Time| time.0.checked_signed_diff(of.0).unwrap_or(0);
         let (engine, mut batch) = (Memory::new(), Batch::new());
+        let mut shifts = Vec::with_capacity(held.len());
         for ((cf, key), at, value) in &held {
+            let expiry = value.as_ref().map(decode_value).transpose()?.and_then(|it| it.expiry);
+            // A key that lives by its region's time must not look expired here: a later read would find it again.
+            let is_in_doubt = expiry.is_some_and(|expiry| (*at..=time).contains(&expiry));
+            let ms = if is_in_doubt { ahead(time, *at) } else { conversion_ms(ahead(time, *at)) };
             if let Some(value) = value {
-                batch.put(*cf, encode_key(key), later(value, ahead(time, *at))?);
+                batch.put(*cf, encode_key(key), later(value, ms)?);
             }
+            shifts.push(ms);
         }
         engine.write(batch, Durability::Never)?;
         let chunk = self.chunk.later(conversion_ms(ahead(time, now) + ahead_ms));
@@ -81,12 +87,12 @@ impl AtomicChunk {
                 Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
             });
         let mut changes = Vec::with_capacity(held.len());
-        for (key, at, _) in held {
+        for ((key, _, _), ms) in held.into_iter().zip(shifts) {
             let engine_key = encode_key(&key.1);
             let value = writer.overlay.get(key.0, &engine_key)?;
             // Also with the value that it had, since it may be watched.
             let is_changed = writer.overlay.is_written(key.0, &engine_key);
-            let value = value.map(|value| later(&value, ahead(at, time))).transpose()?;
+            let value = value.map(|value| later(&value, -ms)).transpose()?;
             let value = is_changed.then(|| value.unwrap_or_else(absent_value));
             changes.push(Change { key: key.clone(), value });
         }
@@ -97,7 +103,7 @@ impl AtomicChunk {
 /// Returns an engine's value as a region has it whose time is ahead by `ms`.
 fn later(value: &Bytes, ms: i64) -> engine::Result<Bytes> {
     let decoded = decode_value(value)?;
-    Ok(match (decoded.expiry, conversion_ms(ms)) {
+    Ok(match (decoded.expiry, ms) {
         (None, _) | (_, 0) => value.clone(),
         (Some(expiry), ms) => {
             encode_value(&decoded.data, Some(Time(expiry.0.saturating_add_signed(ms))))

@@ -23,17 +23,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mark::mark;
-use proto::outcome::Time;
 use proto::peer::RegionId;
 use proto::txn::{CommitMode, Timestamp, Write as Step};
 use raft::{Index, Term};
 
-use super::Raft;
-use super::jobs::Waiter;
+use super::Regions;
 use crate::raw::command::{Chunk, Command, Read, Write};
 
 /// A time during which this store leads a region with the same range: region, term, and version of the epoch.
-pub(super) type Leadership = (RegionId, Term, u64);
+pub(in crate::cluster) type Leadership = (RegionId, Term, u64);
 
 /// Read timestamps of a store, and the prewrites for whose commits they matter.
 #[derive(Debug, Default)]
@@ -50,8 +48,6 @@ pub(super) struct CommitTimestamps {
     in_flight: BTreeMap<(RegionId, u64), Timestamp>,
     /// Prewrites whose outcome is unknown, and the index that decides it.
     unknown: Vec<(Leadership, u64, Index)>,
-    /// Permitted reads that wait for prewrites in flight.
-    held: BTreeMap<RegionId, Vec<(Time, Waiter)>>,
 }
 
 impl CommitTimestamps {
@@ -79,117 +75,103 @@ impl CommitTimestamps {
         is_known
     }
 
-    /// Returns the earliest `max_read_ts` of the prewrites in flight in a region.
-    fn earliest(&self, region: RegionId) -> Option<Timestamp> {
-        let of_region = self.in_flight.range((region, 0)..=(region, u64::MAX));
-        of_region.map(|(_, max_read_ts)| *max_read_ts).min()
-    }
-}
-
-impl<R> Raft<R> {
-    /// Returns the present leadership of a region; `None` if this store does not lead it.
-    pub(super) fn leadership(&self, region: RegionId) -> Option<Leadership> {
-        let term = self.store.leading_term(region)?;
-        Some((region, term, self.store.region(region)?.epoch.version))
-    }
-
     /// Requests a timestamp for a new leadership, so that the first commits need not wait for one.
-    pub(super) fn leadership_changed(&mut self, region: RegionId) {
-        if let Some(leadership) = self.leadership(region) {
-            self.commit_ts.ensure_known(leadership);
+    pub(super) fn leadership_changed(&mut self, regions: &Regions, region: RegionId) {
+        if let Some(leadership) = leadership(regions, region) {
+            self.ensure_known(leadership);
         }
     }
 
     /// Whether a chunk has a prewrite whose commit timestamp the region cannot choose yet.
-    pub(super) fn lacks_timestamp(&mut self, chunk: &Chunk, region: RegionId) -> bool {
+    pub(super) fn lacks_timestamp(
+        &mut self,
+        regions: &Regions,
+        chunk: &Chunk,
+        region: RegionId,
+    ) -> bool {
         chunk.commands.iter().any(chooses_commit_ts)
-            && self.leadership(region).is_some_and(|it| !self.commit_ts.ensure_known(it))
+            && leadership(regions, region).is_some_and(|it| !self.ensure_known(it))
     }
 
     /// Returns a chunk that is about to be proposed with the timestamp that its prewrites need; `None` if it needs
     /// none, or the timestamp is not known.
-    pub(super) fn with_max_read_ts(
+    pub(super) fn stamp(
         &mut self,
+        regions: &Regions,
         tag: u64,
         chunk: &Chunk,
         region: RegionId,
     ) -> Option<Arc<Chunk>> {
-        self.commit_ts.read_at(read_ts(chunk));
+        self.read_at(read_ts(chunk));
         if !chunk.commands.iter().any(chooses_commit_ts) {
             return None;
         }
-        let leadership = self.leadership(region)?;
-        if !self.commit_ts.ensure_known(leadership) {
+        let leadership = leadership(regions, region)?;
+        if !self.ensure_known(leadership) {
             mark!("a leader does not know who has read, and a commit has two phases");
             return None;
         }
-        let max_read_ts = self.commit_ts.max_read_ts;
         let mut chunk = chunk.clone();
         for command in &mut chunk.commands {
             if let Command::Write(Write::Txn(step)) = command {
-                step.max_read_ts = Some(max_read_ts);
+                step.max_read_ts = Some(self.max_read_ts);
             }
         }
-        self.commit_ts.proposed.insert(tag, region);
-        self.commit_ts.in_flight.insert((region, tag), max_read_ts);
+        self.proposed.insert(tag, region);
+        self.in_flight.insert((region, tag), self.max_read_ts);
         Some(Arc::new(chunk))
     }
 
-    /// Handles the end of a proposal, which may be such a prewrite.
-    pub(super) fn prewrite_ended(&mut self, tag: u64, is_known: bool) {
-        let Some(region) = self.commit_ts.proposed.remove(&tag) else { return };
+    /// Handles the end of a proposal, which may be such a prewrite. Returns its region if reads no longer wait for it.
+    pub(super) fn ended(
+        &mut self,
+        regions: &Regions,
+        tag: u64,
+        is_known: bool,
+    ) -> Option<RegionId> {
+        let region = self.proposed.remove(&tag)?;
         // Unless this store has lost its leadership, it may still be in the log, and be committed.
-        let leadership = self.leadership(region).filter(|_| !is_known);
-        let decides = |it| Some((it, tag, self.store.status(region)?.last.index));
+        let leadership = leadership(regions, region).filter(|_| !is_known);
+        let decides = |it| Some((it, tag, regions.status(region)?.last.index));
         if let Some(unknown) = leadership.and_then(decides) {
-            return self.commit_ts.unknown.push(unknown);
+            self.unknown.push(unknown);
+            return None;
         }
-        self.commit_ts.in_flight.remove(&(region, tag));
-        self.release_reads(region, is_known);
+        self.in_flight.remove(&(region, tag));
+        Some(region)
     }
 
-    /// Ends the wait for prewrites whose outcome was unknown.
-    pub(super) fn check_commits(&mut self) {
-        for (leadership, tag, index) in std::mem::take(&mut self.commit_ts.unknown) {
-            let region = leadership.0;
-            let is_same = self.leadership(region).is_some_and(|it| it.1 == leadership.1);
-            if is_same && self.store.readable_index(region) < index {
-                self.commit_ts.unknown.push((leadership, tag, index));
-                continue;
+    /// Ends the wait for prewrites whose outcome was unknown. Returns their regions, each with whether this store has
+    /// led it all the time.
+    pub(super) fn check(&mut self, regions: &Regions) -> Vec<(RegionId, bool)> {
+        let mut ended = Vec::new();
+        self.unknown.retain(|((region, term, _), tag, index)| {
+            let is_same = regions.leading_term(*region) == Some(*term);
+            let waits = is_same && regions.readable_index(*region) < *index;
+            if !waits {
+                self.in_flight.remove(&(*region, *tag));
+                ended.push((*region, is_same));
             }
-            self.commit_ts.in_flight.remove(&(region, tag));
-            self.release_reads(region, is_same);
-        }
+            waits
+        });
+        ended
     }
 
-    /// Holds a permitted read if a prewrite in flight may be committed before its timestamp. Returns whether it does.
-    pub(super) fn holds_read(&mut self, region: RegionId, time: Time, waiter: Waiter) -> bool {
-        let earliest = self.commit_ts.earliest(region);
-        let is_held = earliest.is_some_and(|max_read_ts| max_read_ts < waiter.read_ts);
-        if is_held {
-            mark!("a read waits for a prewrite that does not know of it");
-            self.commit_ts.held.entry(region).or_default().push((time, waiter));
-        }
-        is_held
-    }
-
-    /// Lets the held reads of a region go on. If its permission may have ended, a read needs another one.
-    pub(super) fn release_reads(&mut self, region: RegionId, is_permitted: bool) {
-        let held = self.commit_ts.held.remove(&region).unwrap_or_default();
-        for (time, waiter) in held {
-            let is_same = self.leadership(region).is_some_and(|it| it.2 == waiter.version);
-            if is_permitted && is_same {
-                let time = time.max(Time(self.store.executed_time(region)));
-                self.read_confirmed(region, time, vec![waiter]);
-            } else {
-                self.waiters.entry(region).or_default().push(waiter);
-            }
-        }
+    /// Whether a prewrite in flight in a region may be committed at a timestamp or before.
+    pub(super) fn may_commit_before(&self, region: RegionId, read_ts: Timestamp) -> bool {
+        let mut of_region = self.in_flight.range((region, 0)..=(region, u64::MAX));
+        of_region.any(|(_, max_read_ts)| *max_read_ts < read_ts)
     }
 }
 
+/// Returns the present leadership of a region; `None` if this store does not lead it.
+pub(super) fn leadership(regions: &Regions, region: RegionId) -> Option<Leadership> {
+    let term = regions.leading_term(region)?;
+    Some((region, term, regions.region(region)?.epoch.version))
+}
+
 /// Returns the largest timestamp at which a chunk reads; zero if it needs no snapshot.
-pub(super) fn read_ts(chunk: &Chunk) -> Timestamp {
+pub(in crate::cluster) fn read_ts(chunk: &Chunk) -> Timestamp {
     let read_ts = |command: &Command| match command {
         Command::Read(Read::Txn(read)) => read.read_ts(),
         Command::Write(Write::Txn(step)) => step.write.read_ts(),

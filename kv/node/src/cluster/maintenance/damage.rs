@@ -1,0 +1,70 @@
+//! Data that this store cannot read although other stores have it.
+//!
+//! ```text
+//!   a read, a check or the applier meets damage ──> the region is repaired from its leader
+//!                                                   leads here? then another store is asked to lead
+//!   the read waits for the other leader ──> it is forwarded
+//! ```
+//!
+//! The raft store repairs followers only. Where no other store can lead, what can be read is served.
+
+use engine::{Cf, Unreadable};
+use proto::peer::RegionId;
+use raftstore::DataState;
+use raftstore::format::decode_region_key;
+
+use super::Parts;
+use crate::cluster::members::{led_regions, transfer_away};
+use crate::cluster::room::TRANSFER_TICKS;
+use crate::cluster::shard::Regions;
+use crate::raw::format::decode_expiry;
+use crate::ready::Notice;
+
+/// Handles keys that a check of the engine found unreadable.
+pub(in crate::cluster) fn found_unreadable(regions: &mut Regions, keys: Vec<Unreadable>) {
+    for Unreadable { cf, key, error } in keys {
+        let region_of = |key: &[u8]| regions.region_of(key).map(|region| region.id);
+        let region = match cf {
+            Cf::Raft => decode_region_key(&key).map(|(region, _)| region),
+            Cf::Expiry => decode_expiry(&key).and_then(|(_, key)| region_of(&key)),
+            _ => region_of(&key),
+        };
+        if let Some(region) = region {
+            regions.found_damaged(region, error.to_string());
+        }
+    }
+}
+
+/// Handles damage that was found or repaired.
+pub(in crate::cluster) fn changed<R>(parts: &mut Parts<'_, R>, region: RegionId, state: DataState) {
+    match state {
+        DataState::Damaged(reason) => {
+            parts.out.notices.push(Notice::Damaged(region, reason));
+            if parts.shard.regions().is_leader(region) {
+                hand_over(parts, region, 0);
+            }
+        }
+        DataState::Repaired => parts.out.notices.push(Notice::Repaired(region)),
+    }
+}
+
+/// Asks other stores in turn to lead the damaged regions that this store leads.
+pub(super) fn tick<R>(parts: &mut Parts<'_, R>) {
+    if !parts.now.ticks.is_multiple_of(TRANSFER_TICKS) {
+        return;
+    }
+    let turn = usize::try_from(parts.now.ticks / TRANSFER_TICKS).unwrap_or_default();
+    for region in led_regions(parts.shard.regions()) {
+        if parts.shard.regions().is_data_damaged(region) {
+            hand_over(parts, region, turn);
+        }
+    }
+}
+
+fn hand_over<R>(
+    Parts { router, shard, out, .. }: &mut Parts<'_, R>,
+    region: RegionId,
+    turn: usize,
+) {
+    transfer_away(shard.regions_mut(), router.stores(), (region, turn), &mut out.notices);
+}

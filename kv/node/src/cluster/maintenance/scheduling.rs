@@ -1,0 +1,323 @@
+//! Reports of a store to the scheduler, and the steps that it takes for it: [`Scheduling`].
+//!
+//! One request is in flight at a time: a heartbeat, one for a timestamp, a lock wait, or one about a hot region. A
+//! heartbeat contains the led regions that have changed, so that idle ones cost nothing, and is sent at once after a
+//! change: the answer has the next step of the region's operator. A scheduler that has begun to lead knows no
+//! regions, and shows that by its generation: then all are reported.
+//!
+//! A step is taken as far as its epoch is the present one. It is repeated until a report shows that it is
+//! done, so that nothing is remembered here.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use mark::mark;
+use proto::peer::{Peer, RegionId};
+use proto::scheduler::{
+    Action, Heard, Heartbeat, Operation, RegionReport, Request, Response, Step,
+};
+use raftstore::PeerChange;
+
+use super::Parts;
+use super::growth::Growth;
+use crate::cluster::members::{check_majority_without, led_regions, may_vote, successors};
+use crate::cluster::room::Room;
+use crate::cluster::shard::{Leadership, Regions};
+use crate::raw::measure::RegionLimits;
+
+/// Maximum number of ticks between two heartbeats.
+const HEARTBEAT_TICKS: u64 = 20;
+
+/// Maximum number of regions in a heartbeat.
+const REPORTS_MAX: usize = 2000;
+
+/// Ticks until a membership change is given up.
+const DEADLINE_TICKS: u32 = 100;
+
+/// Progress of the reports to the scheduler.
+#[derive(Debug)]
+pub(super) struct Scheduling {
+    limits: RegionLimits,
+    /// The request in flight.
+    sent: Option<Sent>,
+    /// Whether the last request that ended was for a timestamp.
+    sent_timestamp_last: bool,
+    /// Tick of the last heartbeat.
+    last: u64,
+    /// Led regions to report.
+    changed: BTreeSet<RegionId>,
+    /// Generation of the scheduler that answered last.
+    generation: u64,
+    /// Regions with peers that lack many entries.
+    pending: BTreeSet<RegionId>,
+    hot: Option<Hot>,
+}
+
+/// A request to the scheduler.
+#[derive(Debug)]
+enum Sent {
+    /// A heartbeat with the reports of these regions.
+    Heartbeat(Vec<RegionId>),
+    /// A request for a timestamp that is later than all reads before these leaderships.
+    Timestamp(Vec<Leadership>),
+    /// The wait of a job for the lock of a key.
+    Wait(u64, Bytes),
+    /// The question whether hot regions are to be spread, for this one with its cut.
+    Config(RegionId, Bytes),
+    /// The request to move a leader.
+    Transfer,
+}
+
+/// A hot region on its way to being spread over two stores.
+#[derive(Debug)]
+enum Hot {
+    /// It is to be split at this key, if the scheduler's configuration allows.
+    Found(RegionId, Bytes),
+    /// From this tick on, when the scheduler knows of the split, another store is to lead one half.
+    Split(RegionId, u64),
+}
+
+impl Scheduling {
+    pub(super) fn new(limits: RegionLimits) -> Scheduling {
+        Scheduling {
+            limits,
+            sent: None,
+            sent_timestamp_last: false,
+            last: 0,
+            changed: BTreeSet::new(),
+            generation: 0,
+            pending: BTreeSet::new(),
+            hot: None,
+        }
+    }
+
+    /// Whether a request can be sent to the scheduler now.
+    pub(super) fn is_idle(&self) -> bool {
+        self.sent.is_none()
+    }
+
+    /// Records that a region is to be reported, if it is led.
+    pub(super) fn changed(&mut self, region: RegionId) {
+        self.changed.insert(region);
+    }
+
+    pub(super) fn found_hot(&mut self, hot: Option<(RegionId, Bytes)>) {
+        if let Some((region, cut)) = hot {
+            self.hot = Some(Hot::Found(region, cut));
+        }
+    }
+
+    /// Sends the most urgent request that is due, if none is in flight.
+    pub(super) fn send_next<R>(
+        &mut self,
+        parts: &mut Parts<'_, R>,
+        growth: &mut Growth,
+        room: &Room,
+    ) {
+        // Under load there is always a job that waits for a timestamp, so the others take turns with it.
+        if !self.sent_timestamp_last {
+            self.request_timestamp(parts);
+        }
+        self.send_heartbeat(parts, growth, room);
+        self.report_wait(parts);
+        self.spread_hot(parts);
+        self.request_timestamp(parts);
+    }
+
+    /// Sends a request for which clients wait, if none is in flight.
+    pub(super) fn send_urgent<R>(&mut self, parts: &mut Parts<'_, R>) {
+        self.report_wait(parts);
+        if parts.router.wants_timestamp() {
+            self.request_timestamp(parts);
+        }
+    }
+
+    /// Sends a heartbeat if it is due, or a region has changed; at most one a tick.
+    fn send_heartbeat<R>(&mut self, parts: &mut Parts<'_, R>, growth: &mut Growth, room: &Room) {
+        let (now, regions) = (parts.now.ticks, parts.shard.regions());
+        // In fixed periods: heartbeats for changes must not put off the report that a peer has caught up.
+        let is_due = self.last / HEARTBEAT_TICKS < now / HEARTBEAT_TICKS;
+        if self.last == now || !self.is_idle() || !is_due && self.changed.is_empty() {
+            return;
+        }
+        self.last = now;
+        if is_due {
+            self.changed.append(&mut self.pending);
+        }
+        let changed: Vec<RegionId> =
+            std::iter::from_fn(|| self.changed.pop_first()).take(REPORTS_MAX).collect();
+        let (disk_bytes, free_bytes) = room.disk();
+        let heartbeat = Heartbeat {
+            store: regions.id(),
+            generation: if self.changed.is_empty() { self.generation } else { 0 },
+            disk_bytes,
+            free_bytes,
+            knows_joint: true,
+            is_short: room.shortage().is_some(),
+            split_bytes: self.limits.bytes,
+            split_keys: self.limits.keys,
+            regions: regions.regions().len() as u64,
+            leaders: regions.led_regions().len() as u64,
+            reports: changed.iter().filter_map(|id| self.report_of(regions, growth, *id)).collect(),
+            ids: growth.ids_wanted(),
+        };
+        self.sent = Some(Sent::Heartbeat(changed));
+        parts.out.scheduler = Some(Request::Heartbeat(Box::new(heartbeat)));
+    }
+
+    /// Requests a timestamp if jobs wait for one, or the leader of a region needs one to choose commit timestamps.
+    fn request_timestamp<R>(&mut self, parts: &mut Parts<'_, R>) {
+        if !self.is_idle() {
+            return;
+        }
+        let leaderships = parts.shard.take_timestamp_wishes();
+        if !leaderships.is_empty() || parts.router.wants_timestamp() {
+            parts.router.timestamp_requested();
+            self.sent = Some(Sent::Timestamp(leaderships));
+            parts.out.scheduler = Some(Request::Timestamps { count: 1 });
+        }
+    }
+
+    /// Reports a transaction that waits for a lock.
+    fn report_wait<R>(&mut self, parts: &mut Parts<'_, R>) {
+        if self.is_idle()
+            && let Some((job, wait)) = parts.shard.take_unreported_wait()
+        {
+            self.sent = Some(Sent::Wait(job, wait.key.clone()));
+            parts.out.scheduler = Some(Request::Wait(wait));
+        }
+    }
+
+    /// Takes the next step for a hot region. One that no other store could lead stays as it is.
+    fn spread_hot<R>(&mut self, parts: &mut Parts<'_, R>) {
+        let is_due = |hot: &mut Hot| !matches!(hot, Hot::Split(_, from) if parts.now.ticks < *from);
+        let Some(hot) = self.hot.take_if(|hot| self.sent.is_none() && is_due(hot)) else { return };
+        let (Hot::Found(region, _) | Hot::Split(region, _)) = hot;
+        let others = successors(parts.shard.regions(), parts.router.stores(), region);
+        // Each split of the region raises its version, so its halves go to the other stores in turn.
+        let version = parts.shard.regions().region(region).map_or(0, |it| it.epoch.version);
+        let Some(to) = others.iter().cycle().nth(version as usize % others.len().max(1)) else {
+            return;
+        };
+        let (sent, request) = match hot {
+            Hot::Found(_, cut) => (Sent::Config(region, cut), Request::Config),
+            Hot::Split(..) => (
+                Sent::Transfer,
+                Request::Operate(Operation::TransferLeader { region, to: to.store }),
+            ),
+        };
+        (self.sent, parts.out.scheduler) = (Some(sent), Some(request));
+    }
+
+    /// Describes a led region to the scheduler.
+    fn report_of(
+        &mut self,
+        regions: &Regions,
+        growth: &mut Growth,
+        id: RegionId,
+    ) -> Option<RegionReport> {
+        let status = regions.status(id).filter(|_| regions.is_leader(id))?;
+        let lags = |peer: &&Peer| peer.id != status.peer.id && !may_vote(regions, id, peer.id);
+        let pending: Vec<Peer> = status.region.peers.iter().filter(lags).copied().collect();
+        if !pending.is_empty() {
+            self.pending.insert(id);
+        }
+        let size = growth.take_size(id);
+        Some(RegionReport {
+            leader: status.peer,
+            term: status.term.0,
+            bytes: size.bytes,
+            keys: size.keys,
+            is_measured: size.is_measured,
+            written_bytes: size.written,
+            pending,
+            down: Vec::new(),
+            region: status.region,
+        })
+    }
+
+    /// Handles the answer of the scheduler; `None` if there was none.
+    pub(super) fn answered<R>(
+        &mut self,
+        parts: &mut Parts<'_, R>,
+        growth: &mut Growth,
+        response: Option<Response>,
+    ) {
+        self.sent_timestamp_last = matches!(self.sent, Some(Sent::Timestamp(..)));
+        match (self.sent.take(), response) {
+            (Some(Sent::Heartbeat(_)), Some(Response::Heard(heard))) => {
+                self.heard(parts, growth, *heard)
+            }
+            (Some(Sent::Heartbeat(lost)), _) => self.changed.extend(lost),
+            (Some(Sent::Timestamp(since)), Some(Response::Timestamps { first, .. })) => {
+                parts.shard.timestamp_issued(first, since);
+                parts.router.timestamp_issued(Some(first));
+            }
+            (Some(Sent::Timestamp(_)), _) => parts.router.timestamp_issued(None),
+            (Some(Sent::Wait(job, key)), Some(Response::Deadlock(cycle))) => {
+                parts.shard.deadlocked(job, key, cycle)
+            }
+            (Some(Sent::Config(region, cut)), Some(Response::Config(config)))
+                if config.balance_flow =>
+            {
+                growth.split(parts.shard, region, vec![cut]);
+                self.hot = Some(Hot::Split(region, parts.now.ticks + HEARTBEAT_TICKS));
+            }
+            // A lost wait is sent again with the next one, and a region that stays hot is found again.
+            (Some(Sent::Wait(..) | Sent::Config(..) | Sent::Transfer) | None, _) => {}
+        }
+    }
+
+    fn heard<R>(&mut self, parts: &mut Parts<'_, R>, growth: &mut Growth, heard: Heard) {
+        if heard.generation != self.generation {
+            mark!("a new scheduler is told of all regions");
+            self.generation = heard.generation;
+            self.changed.extend(led_regions(parts.shard.regions()));
+        }
+        growth.take_ids(heard.first_id, heard.ids);
+        heard.steps.into_iter().for_each(|step| take_step(parts, growth, step));
+    }
+}
+
+/// Takes a step of an operator, if it concerns the region as it is now.
+fn take_step<R>(Parts { router, shard, .. }: &mut Parts<'_, R>, growth: &mut Growth, step: Step) {
+    let (id, tag, stores) = (step.region, shard.next_tag(), router.stores());
+    let regions = shard.regions_mut();
+    let region = regions.region(id).filter(|it| regions.is_leader(id) && it.epoch == step.epoch);
+    let Some(region) = region else {
+        mark!("a step of the scheduler comes too late");
+        return;
+    };
+    let change = PeerChange { epoch: region.epoch, ..PeerChange::default() };
+    let change = match step.action {
+        // Writes wait during a transfer, and the scheduler notices a dead store only after many seconds.
+        Action::TransferLeader { to }
+            if stores.is_connected(to.store) && may_vote(regions, id, to.id) =>
+        {
+            // On refusal, the scheduler retries the step or cancels it.
+            return drop(regions.transfer_leader(id, to.id));
+        }
+        Action::AddLearner { peer } if region.peer(peer.id).is_none() => {
+            PeerChange { peer: Peer { learner: true, ..peer }, ..change }
+        }
+        Action::Promote { peer, instead_of } if may_vote(regions, id, peer.id) => {
+            let demote = instead_of.and_then(|old| region.peer(old.id)).map(|old| old.id);
+            PeerChange { peer: Peer { learner: false, ..peer }, demote, ..change }
+        }
+        Action::Remove { peer }
+            if check_majority_without(regions.id(), stores, region, peer).is_ok() =>
+        {
+            PeerChange { peer, remove: true, ..change }
+        }
+        Action::Split { keys } if keys.is_empty() => return growth.halve(id),
+        Action::Split { keys } => return growth.split(shard, id, keys),
+        Action::Merge { source } => return regions.merge(tag, id, source, DEADLINE_TICKS),
+        Action::TransferLeader { .. }
+        | Action::AddLearner { .. }
+        | Action::Promote { .. }
+        | Action::Remove { .. } => {
+            return;
+        }
+    };
+    regions.change_peer(tag, id, change, DEADLINE_TICKS);
+}

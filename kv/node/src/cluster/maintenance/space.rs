@@ -1,0 +1,111 @@
+//! Acts on the policy of [`Room`], and purges the log: [`Space`].
+
+use mark::mark;
+use proto::outcome::RequestError;
+use wal::GroupId;
+
+use super::Parts;
+use crate::cluster::members::{led_regions, transfer_away};
+use crate::cluster::room::{MEASURE_TICKS, Reaction, Room};
+use crate::cluster::shard::Regions;
+use crate::ready::{Notice, RoomReport, Work};
+
+/// Maximum number of ticks between two purges of the log.
+const PURGE_TICKS: u64 = 200;
+
+/// The disk of a store.
+#[derive(Debug)]
+pub(super) struct Space {
+    room: Room,
+    /// Truncations of raft logs before the last purge.
+    compactions: u64,
+    is_purging: bool,
+}
+
+impl Space {
+    pub(super) fn new(room: Room) -> Space {
+        Space { room, compactions: 0, is_purging: false }
+    }
+
+    pub(super) fn room(&self) -> &Room {
+        &self.room
+    }
+
+    pub(super) fn room_mut(&mut self) -> &mut Room {
+        &mut self.room
+    }
+
+    /// Measures the disk periodically, reacts to a shortage, and purges the log periodically and after each truncation.
+    pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
+        let now = parts.now.ticks;
+        if now.is_multiple_of(MEASURE_TICKS) || self.room.is_overbooked() {
+            self.measure(parts);
+        }
+        parts.out.retry_tasks |= self.room.is_retry_due(now);
+        self.react(parts);
+        if self.room.shortage().is_some() {
+            self.lead_elsewhere(parts);
+        }
+        let compactions = parts.shard.regions().compactions();
+        if (compactions != self.compactions || now.is_multiple_of(PURGE_TICKS)) && !self.is_purging
+        {
+            (self.compactions, self.is_purging) = (compactions, true);
+            parts.out.work.push(Work::Purge);
+        }
+    }
+
+    pub(super) fn logged<R>(&mut self, parts: &mut Parts<'_, R>, bytes: u64) {
+        if self.room.logged(bytes) {
+            self.measure(parts);
+        }
+    }
+
+    pub(super) fn measured<R>(&mut self, parts: &mut Parts<'_, R>, report: RoomReport) {
+        self.room.measured(report);
+        self.react(parts);
+    }
+
+    pub(super) fn purged(&mut self, regions: &mut Regions, blocking: &[(GroupId, u32)]) {
+        self.is_purging = false;
+        regions.free_log(blocking);
+    }
+
+    fn measure<R>(&mut self, parts: &mut Parts<'_, R>) {
+        self.room.measures(parts.shard.proposed_bytes());
+        parts.out.work.push(Work::MeasureRoom);
+    }
+
+    /// Begins or ends a period of shortage as the last measurement demands.
+    fn react<R>(&mut self, parts: &mut Parts<'_, R>) {
+        match self.room.decide(parts.now.ticks) {
+            Some(Reaction::EnterShortage(shortage)) => {
+                mark!("the disk lacks room");
+                parts.out.notices.push(Notice::RoomShort(shortage));
+            }
+            // They may be executed on other stores, but this one does not learn their outcome in time.
+            Some(Reaction::GiveUpWrites) => {
+                let reason = "the disk of the leader became full".to_owned();
+                parts.shard.give_up_writes(&RequestError::Undetermined(reason));
+            }
+            Some(Reaction::LeaveShortage) => {
+                mark!("there is room on the disk again");
+                parts.out.notices.push(Notice::RoomAgain);
+            }
+            None => {}
+        }
+    }
+
+    /// Transfers leadership of the led regions whose transfer is due.
+    fn lead_elsewhere<R>(&mut self, Parts { router, shard, out, now }: &mut Parts<'_, R>) {
+        for (place, region) in led_regions(shard.regions()).into_iter().enumerate() {
+            let Some(turn) = self.room.next_turn(region, now.ticks) else { continue };
+            if turn > 0 {
+                mark!("a store without room asks another one to lead");
+            }
+            let (regions, stores) = (shard.regions_mut(), router.stores());
+            let is_started =
+                transfer_away(regions, stores, (region, place + turn), &mut out.notices);
+            self.room.transferred(region, turn, is_started, now.ticks);
+        }
+    }
+}

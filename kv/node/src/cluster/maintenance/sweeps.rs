@@ -1,0 +1,95 @@
+//! Removal of expired keys and abandoned holds from the led regions: [`Sweeps`].
+
+use std::sync::Arc;
+
+use engine::Engine;
+use mark::mark;
+use proto::outcome::Time;
+
+use super::Parts;
+use crate::cluster::members::led_regions;
+use crate::cluster::shard::Regions;
+use crate::raw::codec::encode_sweep;
+use crate::raw::sweep::{Due, LedRange, SweepTask};
+use crate::ready::{Notice, Work};
+
+/// Ticks between two searches for expired keys.
+const SWEEP_TICKS: u64 = 10;
+
+/// Ticks until a proposed removal of expired keys is given up.
+const DEADLINE_TICKS: u32 = 100;
+
+/// The searches of a store.
+#[derive(Debug)]
+pub(super) struct Sweeps {
+    engine: Arc<dyn Engine>,
+    is_running: bool,
+    /// Whether the last search left some expired keys.
+    has_more: bool,
+    /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
+    led: Option<Arc<[LedRange]>>,
+}
+
+impl Sweeps {
+    pub(super) fn new(engine: Arc<dyn Engine>) -> Sweeps {
+        Sweeps { engine, is_running: false, has_more: false, led: None }
+    }
+
+    pub(super) fn forget_ranges(&mut self) {
+        self.led = None;
+    }
+
+    /// Starts a search: periodically, and at once if the last one left some keys. While its removals are not applied,
+    /// a search would find the same keys again.
+    pub(super) fn tick<R>(&mut self, Parts { router, shard, out, now }: &mut Parts<'_, R>) {
+        let is_due = self.has_more || now.ticks.is_multiple_of(SWEEP_TICKS);
+        if !is_due || self.is_running || shard.has_own_writes() || router.is_resolving() {
+            return;
+        }
+        let regions = shard.regions();
+        let led = Arc::clone(self.led.get_or_insert_with(|| led_ranges(regions)));
+        // Half of an entry leaves room for the last one found, and for the envelope.
+        let bytes_max = regions.entry_bytes_max() / 2;
+        match self.engine.view() {
+            Ok(view) => {
+                (self.is_running, self.has_more) = (true, false);
+                // The region whose time is the earliest decides: no key is removed too early.
+                let earliest = led.iter().map(|(_, _, region)| regions.time(*region)).min();
+                let now = earliest.map_or(now.time, Time);
+                out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max }));
+            }
+            Err(error) => out.notices.push(Notice::SweepFailed(error.to_string())),
+        }
+    }
+
+    /// Proposes the removal of expired keys, and removes stale entries of the expiry index.
+    pub(super) fn swept<R>(
+        &mut self,
+        parts: &mut Parts<'_, R>,
+        due: engine::Result<Due>,
+        is_paused: bool,
+    ) {
+        self.is_running = false;
+        let due = match due {
+            Ok(due) => due,
+            Err(error) => return parts.out.notices.push(Notice::SweepFailed(error.to_string())),
+        };
+        parts.router.resolve_abandoned(due.abandoned);
+        if !due.stale.is_empty() {
+            mark!("stale entries of expired keys are removed");
+            parts.shard.regions_mut().collect_stale(due.stale);
+        }
+        for (region, entries) in due.expired.into_iter().filter(|_| !is_paused) {
+            mark!("expired keys are removed");
+            parts.shard.write_own(region, encode_sweep(&entries), DEADLINE_TICKS);
+        }
+        self.has_more = due.has_more;
+    }
+}
+
+fn led_ranges(regions: &Regions) -> Arc<[LedRange]> {
+    let led = led_regions(regions).into_iter().filter_map(|region| regions.region(region));
+    let mut led: Vec<_> = led.map(|it| (it.start.clone(), it.end.clone(), it.id)).collect();
+    led.sort_unstable();
+    led.into()
+}

@@ -1,0 +1,437 @@
+//! A request from the door to its answer: [`Router`].
+//!
+//! ```text
+//!  request ──> timestamps ──> queue ──> route ──┬── leader here ──> shard ──> event ────────┐
+//!                               ^               ├── leader there ──> questions ─────────────┼──> answer
+//!                               ├── parking <───┼── no leader, or sent back                 │
+//!                               └── parts <─────┴── several regions ──> wholes ──> joined ──┘
+//! ```
+//!
+//! | a job waits for | in |
+//! |---|---|
+//! | a timestamp that shows that its own were issued | [`timestamps`] |
+//! | a leader, or the region of a key | [`parking`] |
+//! | the answer of another store | [`questions`] |
+//! | its parts | [`wholes`], [`atomic`] |
+//! | the views of several regions | [`gathers`] |
+//!
+//! [`topology`] knows the way to each region. The steps between these places are in [`route`], [`reads`] and [`remote`].
+
+mod atomic;
+mod gathers;
+mod parking;
+mod questions;
+mod reads;
+mod remote;
+mod route;
+mod timestamps;
+mod topology;
+mod wholes;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use engine::Engine;
+use mark::mark;
+use proto::outcome::{Outcome, RequestError};
+use proto::peer::{Region, RegionError, RegionId, StoreId};
+use proto::store::StoreMessage;
+use proto::txn::Timestamp;
+
+use self::atomic::{AtomicChunk, Next};
+use self::gathers::Gathers;
+use self::parking::Parking;
+use self::questions::Questions;
+use self::timestamps::Issued;
+use self::topology::Topology;
+use self::wholes::{Joined, Whole, Wholes};
+use super::directory::Directory;
+use super::heat::Heat;
+use super::job::{Job, Now, Numbers, Origin, Reader, Via, Work};
+use super::shard::{Event, Regions};
+use super::stores::Stores;
+use super::{Asks, ClusterOptions, Counts};
+use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
+use crate::raw::span::span_of;
+use crate::read_task::ReadTask;
+use crate::ready::Ready;
+
+pub(super) use self::route::Admission;
+
+/// Ticks for which this store tries to end the holds of a chunk without its client.
+const SETTLE_TICKS: u32 = 100;
+
+/// The requests of a store, except while they are in a shard.
+#[derive(Debug)]
+pub(super) struct Router<R> {
+    now: Now,
+    numbers: Numbers,
+    entry_bytes_max: usize,
+    /// For counts of keys.
+    engine: Arc<dyn Engine>,
+    topology: Topology,
+    /// Jobs to route.
+    queue: VecDeque<Job<R>>,
+    /// Readers to route, by region.
+    readers: BTreeMap<RegionId, Vec<Reader<R>>>,
+    issued: Issued<R>,
+    parking: Parking<R>,
+    questions: Questions<R>,
+    wholes: Wholes<R>,
+    gathers: Gathers<R>,
+    /// Jobs whose read task runs and comes back here, by arrival.
+    reading: BTreeMap<u64, Job<R>>,
+    heat: Heat,
+    is_stopped: bool,
+    out: Output<R>,
+}
+
+/// The router's part of a [`Ready`].
+#[derive(Debug)]
+struct Output<R> {
+    messages: Vec<(StoreId, StoreMessage)>,
+    reads: Vec<ReadTask<R>>,
+    answers: Vec<(R, Outcome)>,
+}
+
+impl<R> Router<R> {
+    pub(super) fn new(
+        regions: &Regions,
+        engine: Arc<dyn Engine>,
+        options: &ClusterOptions,
+    ) -> Router<R> {
+        Router {
+            now: Now::default(),
+            numbers: Numbers::new(options.life),
+            entry_bytes_max: regions.entry_bytes_max(),
+            engine,
+            topology: Topology::new(regions, options),
+            queue: VecDeque::new(),
+            readers: BTreeMap::new(),
+            issued: Issued::default(),
+            parking: Parking::default(),
+            questions: Questions::new(options.life),
+            wholes: Wholes::default(),
+            gathers: Gathers::default(),
+            reading: BTreeMap::new(),
+            heat: Heat::default(),
+            is_stopped: false,
+            out: Output { messages: Vec::new(), reads: Vec::new(), answers: Vec::new() },
+        }
+    }
+
+    // Inputs.
+
+    pub(super) fn set_now(&mut self, now: Now) {
+        self.now = now;
+    }
+
+    /// Accepts the request of a client, which may name its region and may agree to be redirected.
+    pub(super) fn request(
+        &mut self,
+        work: Work,
+        reply: R,
+        adapt: impl FnOnce(Job<R>) -> Job<R>,
+        ticks: u32,
+    ) {
+        let job = adapt(self.job(work, Origin::Client(reply), Via::Direct, self.now.after(ticks)));
+        self.queue.extend(self.issued.admit(job));
+    }
+
+    /// Handles a job that has left the shard.
+    pub(super) fn take_event(&mut self, event: Event<R>) {
+        match event {
+            Event::Done(job, outcome) => self.finish(job.origin, outcome),
+            Event::Refused(job, error) => self.write_refused(job, error),
+            Event::Reroute(job) => self.queue.push_back(job),
+            Event::Permitted(reader, view, index) => self.permitted(reader, view, index),
+            Event::Unconfirmed(region, reader) => {
+                self.readers.entry(region).or_default().push(reader)
+            }
+            Event::ReadRefused(region, reader, error) => self.read_refused(region, reader, error),
+            Event::Moved(reader) => self.read_again(reader),
+            Event::ReadFailed(reader, error) => self.fail_reader(reader, error),
+        }
+    }
+
+    /// Records that a region has come to this store, has changed or has left.
+    pub(super) fn region_changed(&mut self, regions: &Regions, region: RegionId) {
+        self.topology.region_changed(regions, region);
+        self.unpark(region);
+    }
+
+    /// Records that the known leader of a region here has changed. Returns whether another store leads now.
+    pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) -> bool {
+        let leader = regions.leading_peer(region);
+        let is_news = self.topology.set_leader(region, leader);
+        if is_news {
+            leader.inspect(|leader| self.recall(region, leader.store));
+            self.unpark(region);
+        }
+        is_news
+    }
+
+    /// Gives up the jobs past their deadline, and tries the parked ones again.
+    pub(super) fn tick(&mut self, regions: &mut Regions) {
+        let now = self.now.ticks;
+        let unread = self.reading.extract_if(.., |_, job| job.deadline <= now).map(|it| it.1);
+        for job in self.issued.expire(now).into_iter().chain(unread).collect::<Vec<_>>() {
+            self.give_up(job);
+        }
+        self.expire_questions();
+        let keys = self.topology.keys_to_locate(regions, &self.parking, now);
+        for store in self.topology.stores().connected().filter(|_| !keys.is_empty()) {
+            self.out.messages.push((store, StoreMessage::Locate { keys: keys.clone() }));
+        }
+        self.parking.regions().for_each(|region| regions.doubt_leader(region));
+        self.unpark_all();
+    }
+
+    /// Answers all jobs with an error, since the store stops.
+    pub(super) fn stop(&mut self) {
+        self.is_stopped = true;
+        self.stop_questions();
+        self.unpark_all();
+        let reading = std::mem::take(&mut self.reading).into_values();
+        self.queue.extend(reading.chain(self.issued.expire(u64::MAX)));
+        for reader in std::mem::take(&mut self.readers).into_values().flatten() {
+            self.fail_reader(reader, RequestError::Stopped);
+        }
+        while let Some(job) = self.queue.pop_front() {
+            self.finish(job.origin, Err(RequestError::Stopped));
+        }
+    }
+
+    /// Finds out what became of chunks whose stores are lost, and ends their holds.
+    pub(super) fn resolve_abandoned(&mut self, abandoned: Vec<(Key, Hold)>) {
+        let mut chunks: BTreeMap<HoldId, (Key, Vec<Key>)> = BTreeMap::new();
+        for (key, Hold { id, first, .. }) in abandoned {
+            chunks.entry(id).or_insert((first, Vec::new())).1.push(key);
+        }
+        for (id, (first, keys)) in chunks {
+            mark!("the holds of a lost store are ended");
+            self.resolve(id, first, keys);
+        }
+    }
+
+    /// Queues again everything that is parked.
+    pub(super) fn unpark_all(&mut self) {
+        let regions: Vec<RegionId> = self.parking.regions().collect();
+        regions.into_iter().for_each(|region| self.unpark(region));
+        self.queue.extend(self.parking.take_unlocated());
+    }
+
+    // The scheduler's part.
+
+    /// Turns on the check that refuses timestamps which the scheduler has not issued.
+    pub(super) fn bound_timestamps(&mut self) {
+        self.issued.turn_on();
+    }
+
+    /// Whether jobs wait for a timestamp that has not been requested.
+    pub(super) fn wants_timestamp(&self) -> bool {
+        self.issued.is_wanted()
+    }
+
+    /// Records that a timestamp is being requested.
+    pub(super) fn timestamp_requested(&mut self) {
+        self.issued.requested();
+    }
+
+    /// Takes the requested timestamp; `None` if the scheduler did not answer.
+    pub(super) fn timestamp_issued(&mut self, issued: Option<Timestamp>) {
+        for decided in self.issued.answered(issued) {
+            match decided {
+                Ok(job) => self.queue.push_back(job),
+                Err((job, error)) => self.finish(job.origin, Err(error)),
+            }
+        }
+    }
+
+    // Output and views.
+
+    pub(super) fn has_ready(&self) -> bool {
+        let Output { messages, reads, answers } = &self.out;
+        let is_idle = self.queue.is_empty() && self.readers.is_empty();
+        !(is_idle && messages.is_empty() && reads.is_empty() && answers.is_empty())
+    }
+
+    /// Moves its output into a `Ready`.
+    pub(super) fn take_output(&mut self, ready: &mut Ready<R>) {
+        append(&mut ready.messages, &mut self.out.messages);
+        append(&mut ready.reads, &mut self.out.reads);
+        append(&mut ready.answers, &mut self.out.answers);
+    }
+
+    /// Returns the number of requests, and of parts of requests, that wait in it.
+    pub(super) fn len(&self) -> usize {
+        let waiting = self.issued.len() + self.parking.len() + self.questions.len();
+        waiting + self.queue.len() + self.readers.len() + self.reading.len()
+    }
+
+    pub(super) fn parked(&self) -> usize {
+        self.parking.len()
+    }
+
+    /// Whether the holds of a lost store are being ended.
+    pub(super) fn is_resolving(&self) -> bool {
+        self.wholes.has_own()
+    }
+
+    pub(super) fn counts(&self) -> (Counts, Asks) {
+        self.questions.counts()
+    }
+
+    pub(super) fn stores(&self) -> &Stores {
+        self.topology.stores()
+    }
+
+    pub(super) fn directory(&self) -> &Directory {
+        self.topology.directory()
+    }
+
+    pub(super) fn heat(&mut self) -> &mut Heat {
+        &mut self.heat
+    }
+
+    /// Returns the reason why requests would fail; `None` if they are served.
+    pub(super) fn unready(&self) -> Option<String> {
+        self.topology.unready()
+    }
+
+    // Jobs.
+
+    /// Creates a job that names no region.
+    fn job(&mut self, work: Work, origin: Origin<R>, via: Via, deadline: u64) -> Job<R> {
+        let (named, may_redirect, met_damage, met_hold) = (None, false, false, false);
+        let arrival = self.numbers.next();
+        Job { work, origin, via, named, may_redirect, deadline, arrival, met_damage, met_hold }
+    }
+
+    fn enqueue(&mut self, work: Work, origin: Origin<R>, via: Via, deadline: u64) {
+        let job = self.job(work, origin, via, deadline);
+        self.queue.push_back(job);
+    }
+
+    /// Queues again what is parked for a region.
+    fn unpark(&mut self, region: RegionId) {
+        let (jobs, readers) = self.parking.take(region);
+        self.queue.extend(jobs);
+        if !readers.is_empty() {
+            self.readers.entry(region).or_default().extend(readers);
+        }
+    }
+
+    /// Handles a write that its region has not executed, or of which that is unknown.
+    fn write_refused(&mut self, job: Job<R>, error: RegionError) {
+        if job.named.is_some() {
+            return self.finish(job.origin, Err(RequestError::Region(error)));
+        }
+        let has_split = matches!(error, RegionError::EpochNotMatch { .. });
+        match (refusal(error), &job.work) {
+            (Some(error), _) => self.finish(job.origin, Err(error)),
+            // The region or its leader may have changed, so it waits under the present region of its keys.
+            (None, Work::Commands { chunk, .. }) if !has_split => {
+                mark!("a proposal is refused, and routed again");
+                let key = span_of(chunk.commands.iter(), &Region::default()).first;
+                match self.topology.directory().region_of(&key) {
+                    Some(region) => self.parking.park(region.id, job),
+                    None => self.parking.park_unlocated(key, job),
+                }
+            }
+            // The directory knows the present regions of this store.
+            (None, _) => {
+                mark!("a proposal is routed to a region that has split off");
+                self.queue.push_back(job);
+            }
+        }
+    }
+
+    fn give_up(&mut self, job: Job<R>) {
+        mark!("a request is given up");
+        let error = job.late();
+        self.finish(job.origin, Err(error));
+    }
+
+    /// Delivers the outcome of a job.
+    fn finish(&mut self, origin: Origin<R>, outcome: Outcome) {
+        match origin {
+            Origin::Client(reply) => self.out.answers.push((reply, outcome)),
+            Origin::Store { store, id } => self.answer_store(store, id, vec![outcome]),
+            Origin::Own => {}
+            Origin::Part { whole, place } => match self.wholes.part_done(whole, place, outcome) {
+                None => {}
+                Some(Joined::Outcome(origin, outcome)) => self.finish(origin, outcome),
+                Some(Joined::Forwarded { store, id, outcomes }) => {
+                    self.answer_store(store, id, outcomes)
+                }
+                Some(Joined::Step(mut atomic, outcome)) => {
+                    let next = atomic.chunk.step_done(outcome, &mut self.topology, self.now);
+                    self.continue_atomic(whole, atomic, next);
+                }
+            },
+        }
+    }
+
+    /// Takes the next steps of an atomic chunk, or answers it.
+    fn continue_atomic(&mut self, whole: u64, atomic: wholes::Atomic<R>, next: Next) {
+        let (id, later) = (atomic.chunk.id(), self.now.after(SETTLE_TICKS));
+        match next {
+            Next::Steps(actions) => {
+                for action in actions {
+                    let origin = Origin::Part { whole, place: 0 };
+                    self.enqueue(step(id, action), origin, atomic.via, atomic.deadline);
+                }
+                self.wholes.add(whole, Whole::Atomic(atomic));
+            }
+            Next::End { outcome, release } => {
+                self.finish(atomic.origin, outcome);
+                for action in release {
+                    self.enqueue(step(id, action), Origin::Own, Via::Direct, later);
+                }
+            }
+            Next::Leave { first, error } => {
+                self.finish(atomic.origin, Err(error));
+                self.resolve(id, first, Vec::new());
+            }
+        }
+    }
+
+    /// Finds out what became of a chunk, and settles its keys, or at least those that are named.
+    fn resolve(&mut self, id: HoldId, first: Key, keys: Vec<Key>) {
+        if !self.is_stopped {
+            let (chunk, next) = AtomicChunk::resolve(id, first, keys);
+            let (origin, via, deadline) = (Origin::Own, Via::Direct, self.now.after(SETTLE_TICKS));
+            let whole = self.numbers.next();
+            self.continue_atomic(whole, wholes::Atomic { chunk, origin, via, deadline }, next);
+        }
+    }
+}
+
+fn step(id: HoldId, action: HoldAction) -> Work {
+    Work::from(crate::raw::command::Chunk::from(vec![HoldStep { id, action }.into()]))
+}
+
+/// Moves the items of one list to the end of another, without a copy if that one is empty.
+fn append<T>(to: &mut Vec<T>, from: &mut Vec<T>) {
+    match to.is_empty() {
+        true => std::mem::swap(to, from),
+        false => to.append(from),
+    }
+}
+
+/// Converts a region error to the client's error; `None` if the request is routed again.
+pub(super) fn refusal(error: RegionError) -> Option<RequestError> {
+    match error {
+        RegionError::NotLeader { .. }
+        | RegionError::StaleCommand
+        | RegionError::RegionNotFound { .. }
+        | RegionError::KeyNotInRegion { .. }
+        | RegionError::EpochNotMatch { .. }
+        | RegionError::StoreNotMatch { .. } => None,
+        RegionError::ServerIsBusy { reason } => Some(RequestError::Busy(reason)),
+        RegionError::RaftEntryTooLarge { .. } => Some(RequestError::Refused(error.to_string())),
+        RegionError::DeadlineExceeded => Some(RequestError::NoLeader),
+        RegionError::Undetermined { reason } => Some(RequestError::Undetermined(reason)),
+    }
+}

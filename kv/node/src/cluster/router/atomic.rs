@@ -1,0 +1,253 @@
+//! Atomic chunks whose keys are in several regions: [`AtomicChunk`].
+//!
+//! The store that a client asked takes all steps, each in a job of its own that finds its region as others do. The
+//! commands themselves are executed here, on the values of the held keys:
+//!
+//! ```text
+//!   Take, region by region ──> execute ──> Decide ──> Settle, all other keys ──> answer ──> Settle, the first key
+//!        │                        │           └── no: another store took the chunk for abandoned
+//!        └── no                   └── nothing changes: Decide only confirms that the holds still stand
+//!            └────────────────────────┴──> the keys are free again, and the client is answered
+//! ```
+//!
+//! Keys are held in their order, so that chunks do not wait for each other in a circle. What the steps do in the
+//! regions, and what happens if this store is lost: see [`crate::raw::hold`].
+
+mod chunk;
+
+use std::collections::BTreeMap;
+
+use mark::mark;
+use proto::outcome::{Effect, Failure, Outcome, RequestError, Response};
+use proto::peer::RegionId;
+
+use super::topology::Topology;
+use crate::cluster::directory::Directory;
+use crate::cluster::job::Now;
+use crate::raw::command::Chunk;
+use crate::raw::format::encode_key;
+use crate::raw::hold::{Change, HoldAction, HoldId, Key, decode_changes};
+use crate::raw::span::for_keys;
+use crate::raw::watch::guards;
+use chunk::Phase;
+
+pub(super) use chunk::AtomicChunk;
+
+/// The continuation of an atomic chunk.
+#[derive(Debug)]
+pub(super) enum Next {
+    /// These steps begin, and it waits for the outcome of a step.
+    Steps(Vec<HoldAction>),
+    /// It is answered, and these steps end its remaining holds.
+    End { outcome: Outcome, release: Vec<HoldAction> },
+    /// It is decided, or may be. The client gets the error, and the first key is asked what became of it.
+    Leave { first: Key, error: RequestError },
+}
+
+impl AtomicChunk {
+    /// Begins to execute an atomic chunk whose keys are in several regions.
+    pub(super) fn begin(
+        id: HoldId,
+        chunk: Chunk,
+        directory: &Directory,
+        now: Now,
+    ) -> (Box<AtomicChunk>, Next) {
+        let mut keys = BTreeMap::new();
+        for command in &chunk.commands {
+            for_keys(command, &mut |cf, key| drop(keys.insert((cf, key.clone()), None)));
+        }
+        let mut atomic =
+            Box::new(AtomicChunk { id, chunk, keys, phase: Phase::Taking(Vec::new()) });
+        let next = atomic.take_next(directory, now);
+        (atomic, next)
+    }
+
+    /// Begins to find out what became of a chunk, in order to settle its keys, or at least those that are named.
+    pub(super) fn resolve(id: HoldId, first: Key, keys: Vec<Key>) -> (Box<AtomicChunk>, Next) {
+        let (keys, phase) = (
+            keys.into_iter().map(|key| (key, None)).collect(),
+            Phase::Resolving { first: first.clone() },
+        );
+        let atomic = AtomicChunk { id, chunk: Chunk::default(), keys, phase };
+        (Box::new(atomic), Next::Steps(vec![HoldAction::Resolve { first }]))
+    }
+
+    pub(super) fn id(&self) -> HoldId {
+        self.id
+    }
+
+    /// Handles the outcome of a step. Each way that the chunk can take from here ends with an answer.
+    pub(super) fn step_done(
+        &mut self,
+        outcome: Outcome,
+        topology: &mut Topology,
+        now: Now,
+    ) -> Next {
+        // The region of the keys was divided meanwhile, and has done nothing.
+        if let Phase::Taking(keys) = &self.phase
+            && outcome == Ok(vec![Response::Failed(Failure::SeveralRegions)])
+        {
+            topology.forget_if_remote(
+                &keys.first().map(|(_, key)| encode_key(key)).unwrap_or_default(),
+            );
+            return self.take_next(topology.directory(), now);
+        }
+        let directory = topology.directory();
+        let phase = std::mem::replace(&mut self.phase, Phase::Taking(Vec::new()));
+        match (phase, outcome.map(|mut responses| responses.pop())) {
+            // A watched key was written.
+            (Phase::Taking(_), Ok(Some(aborted @ Response::Changed(false)))) => {
+                self.give_up(Ok(vec![aborted]), directory)
+            }
+            (Phase::Confirming(responses), Ok(Some(Response::Changed(true)))) => {
+                self.give_up(Ok(responses), directory)
+            }
+            (Phase::Taking(keys), Ok(Some(Response::Held { time, values }))) => {
+                let held = keys.into_iter().zip(values);
+                self.keys.extend(held.map(|(key, value)| (key, Some((time, value)))));
+                self.take_next(directory, now)
+            }
+            (Phase::Deciding { changes, responses }, Ok(Some(Response::Changed(true)))) => {
+                mark!("an atomic chunk over several regions is decided");
+                self.settle(changes, responses, directory)
+            }
+            (Phase::Settling { left, is_settled, first, responses }, response) => {
+                let is_settled = is_settled && matches!(response, Ok(Some(Response::Done)));
+                self.await_settled(left - 1, is_settled, (first, responses), Vec::new())
+            }
+            (Phase::Resolving { first }, Ok(Some(Response::Value(decided)))) => {
+                match decided.and_then(decode_changes) {
+                    Some(changes) => {
+                        mark!("a decided chunk of a lost store is settled");
+                        self.settle(changes, Vec::new(), directory)
+                    }
+                    None => {
+                        self.keys.remove(&first);
+                        self.give_up(Ok(Vec::new()), directory)
+                    }
+                }
+            }
+            // Nobody knows whether it is decided, so its keys stay held until that is found out.
+            (Phase::Deciding { mut changes, .. }, Err(error))
+                if error.effect() == Effect::Unknown =>
+            {
+                mark!("nobody knows whether an atomic chunk is decided");
+                Next::Leave { first: changes.remove(0).key, error }
+            }
+            (Phase::Resolving { .. }, Err(error)) => {
+                Next::End { outcome: Err(error), release: Vec::new() }
+            }
+            (_, Ok(Some(response @ Response::Failed(_)))) => {
+                self.give_up(Ok(vec![response; self.chunk.commands.len()]), directory)
+            }
+            // Nothing is changed yet, whatever became of the step.
+            (_, Err(error)) if error.effect() == Effect::Unknown => {
+                self.give_up(Err(RequestError::NoLeader), directory)
+            }
+            (_, Err(error)) => self.give_up(Err(error), directory),
+            (_, Ok(_)) => {
+                let text = "the keys could not be changed together in time".to_owned();
+                self.give_up(Err(RequestError::Busy(text)), directory)
+            }
+        }
+    }
+
+    /// Holds the next keys that are in one region.
+    fn take_next(&mut self, directory: &Directory, now: Now) -> Next {
+        let first = self.keys.keys().next().cloned();
+        let left = self.keys.iter().filter(|(_, held)| held.is_none()).map(|(key, _)| key.clone());
+        let keys = by_region(left, |key| key, directory).into_iter().next();
+        let (Some(first), Some(keys)) = (first, keys) else { return self.decide(directory, now) };
+        self.phase = Phase::Taking(keys.clone());
+        let watched = guards(&self.chunk).filter(|(key, _)| keys.binary_search(key).is_ok());
+        let watched = watched.map(|(key, stamp)| (key.clone(), stamp)).collect();
+        Next::Steps(vec![HoldAction::Take { first, keys, watched }])
+    }
+
+    /// Executes the commands on the values of the held keys, and has the region of the first key decide on the
+    /// changes.
+    fn decide(&mut self, directory: &Directory, now: Now) -> Next {
+        let (responses, mut changes) = match self.execute(now.time, now.ahead_ms) {
+            Ok(executed) => executed,
+            Err(error) => {
+                return self
+                    .give_up(Err(RequestError::Engine(crate::engine_failure(&error))), directory);
+            }
+        };
+        let Some(first) = changes.first().map(|change| change.key.clone()) else {
+            return self.give_up(Ok(responses), directory);
+        };
+        if changes.iter().all(|change| change.value.is_none()) {
+            mark!("an atomic chunk over several regions changes nothing");
+            changes.truncate(1);
+            self.phase = Phase::Confirming(responses);
+        } else {
+            self.phase = Phase::Deciding { changes: changes.clone(), responses };
+        }
+        Next::Steps(vec![HoldAction::Decide { first, changes }])
+    }
+
+    /// Settles a decided chunk: its first key last, since it tells what was decided.
+    fn settle(
+        &mut self,
+        mut changes: Vec<Change>,
+        responses: Vec<Response>,
+        directory: &Directory,
+    ) -> Next {
+        let first = changes.remove(0);
+        let steps = settling(changes, directory);
+        self.await_settled(steps.len(), true, (first, responses), steps)
+    }
+
+    /// Waits for the `left` regions that settle, and then answers the chunk and settles its first key.
+    fn await_settled(
+        &mut self,
+        left: usize,
+        is_settled: bool,
+        (first, responses): (Change, Vec<Response>),
+        steps: Vec<HoldAction>,
+    ) -> Next {
+        if left > 0 {
+            self.phase = Phase::Settling { left, is_settled, first, responses };
+            return Next::Steps(steps);
+        }
+        if !is_settled {
+            mark!("a decided chunk is left to be settled later");
+            let text = "it is decided, and not visible everywhere yet".to_owned();
+            return Next::Leave { first: first.key, error: RequestError::Undetermined(text) };
+        }
+        Next::End {
+            outcome: Ok(responses),
+            release: vec![HoldAction::Settle { changes: vec![first] }],
+        }
+    }
+
+    /// Ends an undecided chunk: its keys are free again, with their values.
+    fn give_up(&self, outcome: Outcome, directory: &Directory) -> Next {
+        let changes = self.keys.keys().map(|key| Change { key: key.clone(), value: None });
+        Next::End { outcome, release: settling(changes, directory) }
+    }
+}
+
+/// Returns the steps that settle changes, one for each region.
+fn settling(changes: impl IntoIterator<Item = Change>, directory: &Directory) -> Vec<HoldAction> {
+    let parts = by_region(changes, |change| &change.key, directory);
+    parts.into_iter().map(|changes| HoldAction::Settle { changes }).collect()
+}
+
+/// Divides items in the order of their keys where their regions end, as far as these are known.
+fn by_region<T>(
+    items: impl IntoIterator<Item = T>,
+    key: impl Fn(&T) -> &Key,
+    directory: &Directory,
+) -> Vec<Vec<T>> {
+    let mut parts: Vec<(Option<RegionId>, Vec<T>)> = Vec::new();
+    for item in items {
+        let region = directory.region_of(&encode_key(&key(&item).1)).map(|it| it.id);
+        match parts.last_mut() {
+            Some((last, part)) if last.is_some() && *last == region => part.push(item),
+            _ => parts.push((region, vec![item])),
+        }
+    }
+    parts.into_iter().map(|(_, part)| part).collect()
+}

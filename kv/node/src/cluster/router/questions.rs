@@ -1,0 +1,137 @@
+//! Jobs and readers that wait for the answer of another store: [`Questions`].
+//!
+//! Each forwarded job has a message of its own, so that its answer does not wait for a slower one. The messages of a
+//! round still share a frame. One message asks a store for the read indexes of all regions that are read in a round.
+
+use std::collections::BTreeMap;
+
+use proto::peer::{RegionId, StoreId};
+use proto::store::{Operation, StoreMessage};
+
+use crate::cluster::job::{Job, Now, Numbers, Reader};
+use crate::cluster::{Asks, Counts};
+use crate::raw::scan::Scan;
+
+/// The unanswered questions, by the number in their message.
+#[derive(Debug)]
+pub(super) struct Questions<R> {
+    numbers: Numbers,
+    forwards: BTreeMap<u64, Forwarded<R>>,
+    indexes: BTreeMap<u64, (StoreId, ByRegion<R>)>,
+    counts: Counts,
+    asks: Asks,
+}
+
+/// Readers, by region.
+pub(super) type ByRegion<R> = Vec<(RegionId, Vec<Reader<R>>)>;
+
+/// A job that another store is asked to execute.
+#[derive(Debug)]
+pub(super) struct Forwarded<R> {
+    pub(super) job: Job<R>,
+    pub(super) region: RegionId,
+    pub(super) to: StoreId,
+    /// Of a scan, the range that remains after the forwarded part.
+    pub(super) behind: Option<Scan>,
+}
+
+impl<R> Questions<R> {
+    pub(super) fn new(life: u32) -> Questions<R> {
+        Questions {
+            numbers: Numbers::new(life),
+            forwards: BTreeMap::new(),
+            indexes: BTreeMap::new(),
+            counts: Counts::default(),
+            asks: Asks::default(),
+        }
+    }
+
+    /// Adds a job, and returns its message. With `relay`, the other store is not the leader but can reach it.
+    pub(super) fn forward(
+        &mut self,
+        forwarded: Forwarded<R>,
+        operation: Operation,
+        relay: bool,
+        now: Now,
+    ) -> StoreMessage {
+        let (id, ticks) = (self.numbers.next(), now.ticks_until(forwarded.job.deadline));
+        self.counts.forwarded_writes += 1;
+        self.asks.total += 1;
+        self.forwards.insert(id, forwarded);
+        StoreMessage::Forward { id, ticks, operations: vec![operation], relay }
+    }
+
+    /// Adds readers, and returns the message that asks for their read indexes.
+    pub(super) fn ask_indexes(
+        &mut self,
+        to: StoreId,
+        reads: ByRegion<R>,
+        now: Now,
+    ) -> StoreMessage {
+        let version = |readers: &[Reader<R>]| readers.first().map_or(0, |it| it.version);
+        let read_ts = |readers: &[Reader<R>]| readers.iter().map(|it| it.read_ts).max();
+        let regions =
+            reads.iter().map(|(id, it)| (*id, version(it), read_ts(it).unwrap_or_default()));
+        let regions: Vec<_> = regions.collect();
+        let deadline = reads.iter().flat_map(|(_, readers)| readers).map(|it| it.deadline).max();
+        let (id, ticks) = (self.numbers.next(), now.ticks_until(deadline.unwrap_or_default()));
+        self.counts.forwarded_reads += regions.len() as u64;
+        self.asks.total += 1;
+        self.indexes.insert(id, (to, reads));
+        StoreMessage::ReadIndex { id, ticks, regions }
+    }
+
+    /// Takes the job of a message to a store.
+    pub(super) fn take_forward(&mut self, store: StoreId, id: u64) -> Option<Forwarded<R>> {
+        self.forwards.get(&id).filter(|it| it.to == store)?;
+        self.forwards.remove(&id)
+    }
+
+    /// Takes the readers of a message to a store.
+    pub(super) fn take_indexes(&mut self, store: StoreId, id: u64) -> Option<ByRegion<R>> {
+        self.indexes.get(&id).filter(|(to, _)| *to == store)?;
+        self.indexes.remove(&id).map(|(_, reads)| reads)
+    }
+
+    /// Takes the jobs that satisfy a predicate, and counts their questions as failed.
+    pub(super) fn abandon_forwards(
+        &mut self,
+        test: impl Fn(&Forwarded<R>) -> bool,
+    ) -> Vec<Forwarded<R>> {
+        let taken: Vec<_> = self.forwards.extract_if(.., |_, it| test(it)).map(|it| it.1).collect();
+        self.asks.failed += taken.len() as u64;
+        taken
+    }
+
+    /// Takes the readers that satisfy a predicate, given the asked store and the region. A question that has no reader
+    /// left counts as failed.
+    pub(super) fn abandon_readers(
+        &mut self,
+        test: impl Fn(StoreId, RegionId, &Reader<R>) -> bool,
+    ) -> Vec<(StoreId, RegionId, Reader<R>)> {
+        let mut taken = Vec::new();
+        self.indexes.retain(|_, (to, reads)| {
+            for (region, readers) in reads.iter_mut() {
+                let chosen = readers.extract_if(.., |reader| test(*to, *region, reader));
+                taken.extend(chosen.map(|reader| (*to, *region, reader)));
+            }
+            let is_awaited = reads.iter().any(|(_, readers)| !readers.is_empty());
+            self.asks.failed += u64::from(!is_awaited);
+            is_awaited
+        });
+        taken
+    }
+
+    /// Counts a question whose message could not be sent.
+    pub(super) fn count_unsent(&mut self) {
+        self.asks.failed += 1;
+    }
+
+    pub(super) fn counts(&self) -> (Counts, Asks) {
+        (self.counts, self.asks)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.forwards.len() + self.indexes.len()
+    }
+}

@@ -1,0 +1,128 @@
+//! Timestamps that clients supply must have been issued by the scheduler: [`Issued`].
+//!
+//! A read in the future would push the commit timestamps that its region chooses into the future, where no other
+//! client sees them. A commit there would be invisible, and a safe point there would remove current data.
+//!
+//! A store knows the last timestamp that the scheduler gave it. A request with a later one waits for a new timestamp,
+//! which is later than all that its client can have, and is refused if it is later still. All requests that arrive
+//! during one round trip to the scheduler share the next.
+
+use proto::outcome::RequestError;
+use proto::txn::{ReadPoint, Timestamp, Write as Step};
+
+use crate::cluster::job::{Job, Work};
+use crate::raw::command::{Command, Read, Write};
+
+/// The bound of the timestamps that a store accepts, and the jobs that wait for a later one.
+#[derive(Debug)]
+pub(super) struct Issued<R> {
+    /// `None` if timestamps are not checked.
+    bound: Option<Timestamp>,
+    /// Jobs that the request in flight will decide, with their latest timestamps.
+    asked: Vec<(Timestamp, Job<R>)>,
+    /// Jobs that arrived after that request was sent.
+    waiting: Vec<(Timestamp, Job<R>)>,
+    /// Whether the last request failed, so that the next one waits for a tick.
+    has_failed: bool,
+}
+
+/// A job to route, or to refuse with this error.
+type Decided<R> = Result<Job<R>, (Job<R>, RequestError)>;
+
+impl<R> Default for Issued<R> {
+    fn default() -> Issued<R> {
+        Issued { bound: None, asked: Vec::new(), waiting: Vec::new(), has_failed: false }
+    }
+}
+
+impl<R> Issued<R> {
+    pub(super) fn turn_on(&mut self) {
+        self.bound.get_or_insert_default();
+    }
+
+    /// Returns a client's job if its timestamps are known to be issued, and otherwise keeps it.
+    pub(super) fn admit(&mut self, job: Job<R>) -> Option<Job<R>> {
+        let (Some(bound), Work::Commands { chunk, .. }) = (self.bound, &job.work) else {
+            return Some(job);
+        };
+        let latest = chunk.commands.iter().map(latest_timestamp).max().unwrap_or_default();
+        if latest <= bound {
+            return Some(job);
+        }
+        self.waiting.push((latest, job));
+        None
+    }
+
+    /// Whether a timestamp should be requested at once.
+    pub(super) fn is_wanted(&self) -> bool {
+        !self.waiting.is_empty() && !self.has_failed
+    }
+
+    /// Records that a timestamp is being requested.
+    pub(super) fn requested(&mut self) {
+        self.asked.append(&mut self.waiting);
+    }
+
+    /// Takes the requested timestamp; `None` if the scheduler did not answer. Returns the jobs that it decides.
+    pub(super) fn answered(&mut self, issued: Option<Timestamp>) -> Vec<Decided<R>> {
+        let Some(bound) = issued.and_then(|issued| Some(self.bound?.max(issued))) else {
+            self.has_failed = issued.is_none();
+            self.waiting.append(&mut self.asked);
+            return Vec::new();
+        };
+        self.bound = Some(bound);
+        let covered = self.waiting.extract_if(.., |(latest, _)| *latest <= bound);
+        let decide = |(latest, job): (Timestamp, Job<R>)| match latest <= bound {
+            true => Ok(job),
+            false => Err((job, in_future(latest, bound))),
+        };
+        self.asked.drain(..).chain(covered).map(decide).collect()
+    }
+
+    /// Takes the jobs past their deadline at tick `now`, and allows another request after a failed one.
+    pub(super) fn expire(&mut self, now: u64) -> Vec<Job<R>> {
+        self.has_failed = false;
+        let is_late = |(_, job): &mut (Timestamp, Job<R>)| job.deadline <= now;
+        let late = self.asked.extract_if(.., is_late).chain(self.waiting.extract_if(.., is_late));
+        late.map(|(_, job)| job).collect()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.asked.len() + self.waiting.len()
+    }
+}
+
+fn in_future(latest: Timestamp, bound: Timestamp) -> RequestError {
+    RequestError::Refused(format!(
+        "the timestamp {latest} is in the future: the scheduler is at {bound}. Take timestamps from \
+         the scheduler of this cluster"
+    ))
+}
+
+/// Returns the latest timestamp of a command that it stores, or that moves later commits.
+fn latest_timestamp(command: &Command) -> Timestamp {
+    let step = match command {
+        Command::Read(Read::Txn(read)) => return read.read_ts(),
+        Command::Write(Write::Txn(command)) => &command.write,
+        _ => return Timestamp::default(),
+    };
+    // Clients ask for a commit just after a timestamp that they have.
+    let before = |ts: Timestamp| Timestamp(ts.0.saturating_sub(1));
+    match step {
+        Step::Prewrite(it) => it.start_ts.max(it.for_update_ts).max(before(it.min_commit_ts)),
+        Step::PessimisticLock(it) => it.start_ts.max(it.for_update_ts),
+        Step::CheckTxnStatus(it) if it.caller_ts == ReadPoint::LATEST => it.start_ts,
+        Step::CheckTxnStatus(it) => it.start_ts.max(it.caller_ts),
+        Step::Commit { start_ts, commit_ts, .. } => *start_ts.max(commit_ts),
+        Step::ResolveLocks { txns, .. } => {
+            txns.iter().filter_map(|it| it.1).max().unwrap_or_default()
+        }
+        Step::Rollback { start_ts, .. }
+        | Step::Cleanup { start_ts, .. }
+        | Step::CheckSecondaryLocks { start_ts, .. } => *start_ts,
+        Step::CollectGarbage { safe_point, .. } => *safe_point,
+        Step::Heartbeat { .. } | Step::PessimisticRollback { .. } | Step::DestroyRange { .. } => {
+            Timestamp::default()
+        }
+    }
+}

@@ -1,0 +1,326 @@
+//! The way to each region: [`Topology`].
+//!
+//! A store learns of regions on other stores by `Locate` and `Located`. A request asks for the first key that it cannot
+//! place. Beside that, a store fills the gaps of its directory in the background, so that it can tell whether it is ready,
+//! and so that a request over many regions seldom waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use engine::Direction;
+use mark::mark;
+use proto::peer::{Peer, Region, RegionError, RegionId, StoreId};
+use proto::region::RegionLeader;
+
+use super::parking::Parking;
+use crate::cluster::ClusterOptions;
+use crate::cluster::directory::Directory;
+use crate::cluster::job::Via;
+use crate::cluster::shard::Regions;
+use crate::cluster::stores::Stores;
+use crate::raw::format::encode_range;
+
+/// Maximum number of keys in a `Locate` message, and of regions in its answer.
+const LOCATE_MAX: usize = 64;
+
+/// Ticks between two searches of the directory for gaps and for regions that seem unreachable.
+const REFRESH_TICKS: u64 = 20;
+
+/// Minimum number of ticks after which a leader or a store is taken for silent.
+const SILENCE_TICKS_MIN: u32 = 3;
+
+/// A store's knowledge of the regions, their leaders and the other stores.
+#[derive(Debug)]
+pub(super) struct Topology {
+    own: StoreId,
+    /// The `HOST:PORT` where clients reach this store.
+    native: Option<String>,
+    election_ticks: u32,
+    directory: Directory,
+    stores: Stores,
+    /// Regions that are on this store, with their data.
+    local: BTreeSet<RegionId>,
+    /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does not hear.
+    relays: BTreeMap<RegionId, StoreId>,
+}
+
+impl Topology {
+    pub(super) fn new(regions: &Regions, options: &ClusterOptions) -> Topology {
+        let mut topology = Topology {
+            own: regions.id(),
+            native: options.native.clone(),
+            election_ticks: options.election_ticks,
+            directory: Directory::default(),
+            stores: Stores::new(options.members.clone()),
+            local: BTreeSet::new(),
+            relays: BTreeMap::new(),
+        };
+        regions.regions().for_each(|id| topology.region_changed(regions, id));
+        topology
+    }
+
+    pub(super) fn directory(&self) -> &Directory {
+        &self.directory
+    }
+
+    pub(super) fn stores(&self) -> &Stores {
+        &self.stores
+    }
+
+    pub(super) fn stores_mut(&mut self) -> &mut Stores {
+        &mut self.stores
+    }
+
+    // Ways.
+
+    /// Whether a region is on this store, with its data.
+    pub(super) fn is_local(&self, region: RegionId) -> bool {
+        self.local.contains(&region)
+    }
+
+    pub(super) fn relay(&self, region: RegionId) -> Option<StoreId> {
+        self.relays.get(&region).copied()
+    }
+
+    /// Returns the store that leads a region, if that is known and is another one.
+    pub(super) fn other_leader(&self, region: RegionId) -> Option<StoreId> {
+        self.directory.leading_store(region).filter(|leader| *leader != self.own)
+    }
+
+    /// Returns the next hop for a request to a region: its leader, or a relay.
+    pub(super) fn way_to(&self, regions: &Regions, region: RegionId, via: Via) -> Option<StoreId> {
+        let leader = self.other_leader(region).filter(|it| !self.seems_lost(regions, region, *it));
+        leader.or_else(|| self.relay(region).filter(|_| via == Via::Direct))
+    }
+
+    /// Returns the address to which a client is redirected, if it is. A client uses the named leader for all keys, so
+    /// it is redirected only where there is one region.
+    pub(super) fn redirect(&self, leader: StoreId) -> Option<String> {
+        self.directory.is_single().then(|| self.stores.native(leader)).flatten()
+    }
+
+    /// Returns the leader of a region with its address for clients.
+    pub(super) fn leader_for_clients(&self, region: RegionId) -> Option<RegionLeader> {
+        let store = self.directory.leading_store(region)?;
+        let address =
+            if store == self.own { self.native.clone() } else { self.stores.native(store) };
+        Some(RegionLeader { store: store.0, address })
+    }
+
+    /// Whether a store has been silent for so long at tick `now` that it is taken for lost.
+    pub(super) fn is_silent(&self, store: StoreId, now: u64) -> bool {
+        self.stores.last_heard(store) + u64::from(self.silence_ticks()) <= now
+    }
+
+    /// Whether the leader of a region of this store seems to be lost. A write that was sent to it could not
+    /// be repeated; one that waits here can go to the next leader.
+    fn seems_lost(&self, regions: &Regions, region: RegionId, leader: StoreId) -> bool {
+        let is_silent = regions.silent_ticks(region) > self.silence_ticks();
+        (is_silent || !self.reaches(leader)) && self.is_local(region)
+    }
+
+    /// Returns the ticks after which a leader or store is taken for silent: those of half an election, and
+    /// more than between two heartbeats.
+    fn silence_ticks(&self) -> u32 {
+        (self.election_ticks / 2).max(SILENCE_TICKS_MIN)
+    }
+
+    /// Whether a local region has not heard from a leader for longer than an election takes: the other peers may have a
+    /// leader that this store cannot hear.
+    fn is_cut_off(&self, regions: &Regions, region: RegionId) -> bool {
+        let has_relay = self.relay(region).is_some_and(|it| self.stores.is_connected(it));
+        regions.silent_ticks(region) > self.election_ticks.saturating_mul(2) && !has_relay
+    }
+
+    fn reaches(&self, store: StoreId) -> bool {
+        store == self.own || self.stores.is_connected(store)
+    }
+
+    // News.
+
+    /// Records that a region has come to this store, has changed or has left.
+    pub(super) fn region_changed(&mut self, regions: &Regions, id: RegionId) {
+        self.local.remove(&id);
+        match regions.region(id) {
+            None => self.directory.forget(id),
+            Some(region) => {
+                self.local.extend((!region.peers.is_empty()).then_some(id));
+                self.directory.learn(region.clone());
+            }
+        }
+        self.directory.set_leader(id, regions.leading_peer(id));
+    }
+
+    /// Sets the leader that this store's own peer knows. Returns whether another store leads now.
+    pub(super) fn set_leader(&mut self, region: RegionId, leader: Option<Peer>) -> bool {
+        let is_news = self.directory.set_leader(region, leader);
+        if is_news && leader.is_some() {
+            self.relays.remove(&region);
+        }
+        is_news
+    }
+
+    /// Forgets a store as the leader of a remote region, or as the relay for a local one, so that others are tried.
+    pub(super) fn leads_no_more(&mut self, region: RegionId, store: StoreId) {
+        if self.relay(region) == Some(store) {
+            self.relays.remove(&region);
+        }
+        if !self.is_local(region) && self.directory.leading_store(region) == Some(store) {
+            mark!("it is forgotten who leads a region that is elsewhere");
+            self.directory.set_leader(region, None);
+        }
+    }
+
+    /// Learns from a store's refusal of a request for a region. Returns whether there is a new way.
+    pub(super) fn refused(&mut self, region: RegionId, store: StoreId, error: RegionError) -> bool {
+        self.leads_no_more(region, store);
+        match error {
+            // Of a region that is here the raft group itself knows better.
+            RegionError::NotLeader { region, leader: Some(hint) } if !self.is_local(region) => {
+                self.told_leader(region, hint.peer)
+            }
+            RegionError::EpochNotMatch { current } => {
+                current.into_iter().fold(false, |is_news, it| self.directory.learn(it) | is_news)
+            }
+            _ => false,
+        }
+    }
+
+    /// Forgets the region of a key if it is on other stores, after it has turned out to be stale. This store would not
+    /// learn of its split otherwise.
+    pub(super) fn forget_if_remote(&mut self, key: &[u8]) {
+        if let Some(id) =
+            self.directory.region_of(key).map(|it| it.id).filter(|id| !self.is_local(*id))
+        {
+            self.directory.forget(id);
+        }
+    }
+
+    /// Records the leader of a remote region, as reported by another store. A stale report may name this store, which
+    /// has lost its peer; it is ignored, so that the lookup is retried.
+    fn told_leader(&mut self, region: RegionId, leader: Peer) -> bool {
+        leader.store != self.own && self.directory.set_leader(region, Some(leader))
+    }
+
+    // Lookups.
+
+    /// Returns the keys to ask all stores for at tick `now`: unplaced ones, and those of parked regions that are not here
+    /// or whose leader this store does not reach.
+    pub(super) fn keys_to_locate<R>(
+        &self,
+        regions: &Regions,
+        parking: &Parking<R>,
+        now: u64,
+    ) -> Vec<Bytes> {
+        let leaderless = parking.regions().filter(|id| match self.is_local(*id) {
+            true => self.is_cut_off(regions, *id),
+            false => self.directory.leader(*id).is_none(),
+        });
+        let mut keys: Vec<Bytes> = parking.unlocated_keys().cloned().collect();
+        keys.extend(leaderless.filter_map(|id| Some(self.directory.region(id)?.start.clone())));
+        if now.is_multiple_of(REFRESH_TICKS) {
+            keys.extend(self.directory.gaps().take(LOCATE_MAX));
+            let doubtful = self
+                .directory
+                .regions()
+                .filter(|it| !self.has_connected_majority(it) && !self.is_local(it.id));
+            keys.extend(doubtful.map(|region| region.start.clone()).take(LOCATE_MAX));
+        }
+        keys.truncate(LOCATE_MAX);
+        keys.sort_unstable();
+        keys.dedup();
+        keys
+    }
+
+    /// Returns the known regions of the keys with their leaders, and after them this store's regions behind the first
+    /// key: a range will need them next.
+    pub(super) fn describe(
+        &self,
+        regions: &mut Regions,
+        keys: &[Bytes],
+    ) -> Vec<(Region, Option<Peer>)> {
+        let mut found: Vec<&Region> = Vec::new();
+        for region in keys.iter().take(LOCATE_MAX).filter_map(|key| self.directory.region_of(key)) {
+            if !found.contains(&region) {
+                // The other store may have a request for it, and miss its leader.
+                regions.doubt_leader(region.id);
+                found.push(region);
+            }
+        }
+        for region in
+            keys.first().into_iter().flat_map(|key| self.directory.behind(key)).take(LOCATE_MAX)
+        {
+            if found.len() < LOCATE_MAX && self.is_local(region.id) && !found.contains(&region) {
+                found.push(region);
+            }
+        }
+        // A leader is named only by a store that hears it; otherwise two stores could keep passing each other a stale one.
+        let with_leader = |region: &Region| {
+            let leader = self.directory.leader(region.id).filter(|_| self.is_local(region.id));
+            (region.clone(), leader.filter(|it| !self.seems_lost(regions, region.id, it.store)))
+        };
+        found.into_iter().map(with_leader).collect()
+    }
+
+    /// Records remote regions, and relays to the leaders of local ones. Returns whether anything is new.
+    pub(super) fn located(
+        &mut self,
+        regions: &Regions,
+        from: StoreId,
+        told: Vec<(Region, Option<Peer>)>,
+    ) -> bool {
+        let mut is_news = false;
+        for (region, leader) in told.into_iter().take(LOCATE_MAX) {
+            let id = region.id;
+            if self.is_local(id) {
+                if leader.is_some() && self.is_cut_off(regions, id) {
+                    mark!("a store reaches a leader through another store");
+                    self.relays.insert(id, from);
+                    is_news = true;
+                }
+            } else if !regions.overlaps(&region) {
+                // The regions of this store result from what was committed; what a message says does not.
+                is_news |= self.directory.learn(region);
+                is_news |= leader.is_some_and(|leader| self.told_leader(id, leader));
+            }
+        }
+        is_news
+    }
+
+    // Readiness.
+
+    /// Returns the reason why requests would fail, as far as this store knows without asking; `None` if they are served.
+    ///
+    /// Regions that hibernate are not woken for it. So a leader is taken for one only while there is a connection to it,
+    /// and to a majority of the region's stores. Who leads a region on other stores is looked up only for a request, so
+    /// there the majority alone counts.
+    pub(super) fn unready(&self) -> Option<String> {
+        let keys = encode_range(b"", None);
+        let regions = self.directory.cover(&keys, Direction::Forward, usize::MAX);
+        let is_last =
+            |region: &&Region| region.end.is_empty() || keys.end <= Some(region.end.clone());
+        if !regions.last().is_some_and(is_last) {
+            return Some("it is not known yet which stores have the regions".to_owned());
+        }
+        regions.into_iter().find_map(|region| self.unreachable(region))
+    }
+
+    /// Returns the reason why requests for a region would fail.
+    fn unreachable(&self, region: &Region) -> Option<String> {
+        let no_majority = || format!("region {} has no majority of connected stores", region.id);
+        match self.directory.leading_store(region.id) {
+            _ if !self.is_local(region.id) => {}
+            None => return Some(format!("region {} has no leader", region.id)),
+            Some(leader) if !self.reaches(leader) => return Some(no_majority()),
+            Some(_) => {}
+        }
+        (!self.has_connected_majority(region)).then(no_majority)
+    }
+
+    /// Whether this store reaches a majority of a region's voters.
+    fn has_connected_majority(&self, region: &Region) -> bool {
+        let voters = || region.peers.iter().filter(|peer| !peer.learner);
+        let connected = voters().filter(|peer| self.reaches(peer.store)).count();
+        connected > voters().count() / 2
+    }
+}

@@ -1,0 +1,107 @@
+//! Requests that wait for the outcomes of their parts: [`Wholes`]. Each part is a job, and ends by its deadline.
+
+use std::collections::BTreeMap;
+
+use proto::outcome::Outcome;
+use proto::peer::StoreId;
+
+use super::atomic::AtomicChunk;
+use crate::cluster::job::{Origin, Via};
+use crate::cluster::split::Split;
+
+/// The divided requests, by number.
+#[derive(Debug)]
+pub(super) struct Wholes<R>(BTreeMap<u64, Whole<R>>);
+
+/// A divided request.
+#[derive(Debug)]
+pub(super) enum Whole<R> {
+    /// A chunk whose parts are executed independently, each in its region.
+    Split { origin: Origin<R>, split: Box<Split>, parts: Parts },
+    /// Operations that another store has forwarded in one message.
+    Forwarded { store: StoreId, id: u64, parts: Parts },
+    /// An atomic chunk, whose parts are its steps.
+    Atomic(Atomic<R>),
+}
+
+/// An atomic chunk, with the data for the jobs of its steps.
+#[derive(Debug)]
+pub(super) struct Atomic<R> {
+    pub(super) chunk: Box<AtomicChunk>,
+    pub(super) origin: Origin<R>,
+    pub(super) via: Via,
+    pub(super) deadline: u64,
+}
+
+/// The outcomes of parts.
+#[derive(Debug)]
+pub(super) struct Parts {
+    outcomes: Vec<Option<Outcome>>,
+    missing: usize,
+}
+
+/// A request that can go on.
+#[derive(Debug)]
+pub(super) enum Joined<R> {
+    Outcome(Origin<R>, Outcome),
+    Forwarded {
+        store: StoreId,
+        id: u64,
+        outcomes: Vec<Outcome>,
+    },
+    /// An atomic chunk, with the outcome of a step.
+    Step(Atomic<R>, Outcome),
+}
+
+impl<R> Default for Wholes<R> {
+    fn default() -> Wholes<R> {
+        Wholes(BTreeMap::new())
+    }
+}
+
+impl<R> Wholes<R> {
+    pub(super) fn add(&mut self, number: u64, whole: Whole<R>) {
+        self.0.insert(number, whole);
+    }
+
+    /// Records the outcome of a part. Takes the request out if it can go on.
+    pub(super) fn part_done(
+        &mut self,
+        number: u64,
+        place: usize,
+        outcome: Outcome,
+    ) -> Option<Joined<R>> {
+        let mut whole = self.0.remove(&number).expect("a request outlives its parts");
+        let parts = match whole {
+            Whole::Atomic(atomic) => return Some(Joined::Step(atomic, outcome)),
+            Whole::Split { ref mut parts, .. } | Whole::Forwarded { ref mut parts, .. } => parts,
+        };
+        match (parts.set(place, outcome), whole) {
+            (Some(outcomes), Whole::Split { origin, split, .. }) => {
+                Some(Joined::Outcome(origin, split.outcome(outcomes)))
+            }
+            (Some(outcomes), Whole::Forwarded { store, id, .. }) => {
+                Some(Joined::Forwarded { store, id, outcomes })
+            }
+            (_, whole) => self.0.insert(number, whole).and(None),
+        }
+    }
+
+    /// Whether this store works on an atomic chunk without a client.
+    pub(super) fn has_own(&self) -> bool {
+        self.0.values().any(|it| matches!(it, Whole::Atomic(Atomic { origin: Origin::Own, .. })))
+    }
+}
+
+impl Parts {
+    pub(super) fn new(count: usize) -> Parts {
+        Parts { outcomes: vec![None; count], missing: count }
+    }
+
+    /// Records an outcome. Returns all of them after the last.
+    fn set(&mut self, place: usize, outcome: Outcome) -> Option<Vec<Outcome>> {
+        self.outcomes[place] = Some(outcome);
+        self.missing -= 1;
+        (self.missing == 0).then(|| self.outcomes.drain(..).flatten().collect())
+    }
+}

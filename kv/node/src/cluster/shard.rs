@@ -1,0 +1,341 @@
+//! The regions of a store, and the execution of requests in them: [`Shard`].
+//!
+//! ```text
+//!  write ──> behind older waiters? ──> watches ──> proposed ──> applied ──┬──> Event::Done
+//!               ^                                                         │
+//!               └────────── queue of a lock, or of a held key <───────────┘
+//!
+//!  confirm ──> read index ──> prewrites that it must see ──┐
+//!  await_index ──> applied ────────────────────────────────┴──> view ──> Event::Permitted
+//! ```
+//!
+//! A shard does not route. Whatever it cannot execute comes back as an [`Event`], and each job comes back once.
+
+mod commit_ts;
+mod confirmed;
+mod hold_queue;
+mod lock_queue;
+mod pending_holds;
+mod reads;
+mod view;
+mod watching;
+mod writes;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engine::Engine;
+use proto::outcome::{Outcome, RequestError};
+use proto::peer::{RegionError, RegionId};
+use proto::store::ReadIndex;
+use proto::txn::{Timestamp, WaitFor};
+use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
+
+use self::commit_ts::CommitTimestamps;
+use self::hold_queue::{HoldQueue, Waiter};
+use self::reads::Reads;
+use self::view::RoundView;
+use self::writes::Writes;
+use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
+use crate::clock::conversion_ms;
+use crate::raw::command::Chunk;
+use crate::raw::machine::RawMachine;
+use crate::read_task::TimedView;
+
+pub(super) use self::commit_ts::{Leadership, read_ts};
+
+/// The raft groups of a store.
+pub(super) type Regions = Store<RawMachine>;
+
+/// The end of a job's stay in a shard.
+#[derive(Debug)]
+pub(super) enum Event<R> {
+    /// The job has this outcome.
+    Done(Job<R>, Outcome),
+    /// The region has not executed the write, or does not know whether it will.
+    Refused(Job<R>, RegionError),
+    /// The job must be routed again.
+    Reroute(Job<R>),
+    /// The reader may read this view. Its index is applied in the view, and serves other stores as the read index.
+    Permitted(Reader<R>, TimedView, ReadIndex),
+    /// The reader needs a new read index.
+    Unconfirmed(RegionId, Reader<R>),
+    /// The region does not confirm the reader.
+    ReadRefused(RegionId, Reader<R>, RegionError),
+    /// The reader's region has changed its range, or has left this store.
+    Moved(Reader<R>),
+    /// The reader has failed.
+    ReadFailed(Reader<R>, RequestError),
+}
+
+/// Regions, with the requests that are being executed in them.
+#[derive(Debug)]
+pub(super) struct Shard<R> {
+    core: Core<R>,
+    writes: Writes<R>,
+    reads: Reads<R>,
+}
+
+/// The state that writes and reads both need.
+#[derive(Debug)]
+struct Core<R> {
+    regions: Regions,
+    now: Now,
+    /// Tags of the raft store.
+    tags: Numbers,
+    view: RoundView,
+    commit_ts: CommitTimestamps,
+    holds: HoldQueue<R>,
+    events: Vec<Event<R>>,
+}
+
+impl<R> Shard<R> {
+    pub(super) fn new(regions: Regions, engine: Arc<dyn Engine>, life: u32) -> Shard<R> {
+        let core = Core {
+            regions,
+            now: Now::default(),
+            tags: Numbers::new(life),
+            view: RoundView::new(engine),
+            commit_ts: CommitTimestamps::default(),
+            holds: HoldQueue::default(),
+            events: Vec::new(),
+        };
+        Shard { core, writes: Writes::default(), reads: Reads::default() }
+    }
+
+    /// Returns the raft groups.
+    pub(super) fn regions(&self) -> &Regions {
+        &self.core.regions
+    }
+
+    /// Returns the raft groups, for messages, reports and changes. Commands and reads go through the shard.
+    pub(super) fn regions_mut(&mut self) -> &mut Regions {
+        &mut self.core.regions
+    }
+
+    /// Returns a tag for a change of a region.
+    pub(super) fn next_tag(&mut self) -> u64 {
+        self.core.tags.next()
+    }
+
+    pub(super) fn set_now(&mut self, now: Now) {
+        self.core.now = now;
+        self.core.regions.set_time(now.time.0);
+    }
+
+    // Requests.
+
+    /// Executes a write.
+    pub(super) fn write(&mut self, write: Box<RoutedWrite<R>>) {
+        self.writes.submit(&mut self.core, write);
+    }
+
+    /// Proposes a command of this store itself, which touches no key outside of the region.
+    pub(super) fn write_own(&mut self, region: RegionId, command: Bytes, deadline_ticks: u32) {
+        let Some(known) = self.core.regions.region(region) else { return };
+        let (epoch, keys, tag) = (known.epoch, KeySpan::none_in(known), self.core.tags.next());
+        self.writes.note_own(tag);
+        let local = None;
+        let proposal = Proposal { tag, region, epoch, keys, command, local, deadline_ticks };
+        self.core.regions.propose(proposal);
+    }
+
+    /// Whether a command of [`Shard::write_own`] is in flight.
+    pub(super) fn has_own_writes(&self) -> bool {
+        self.writes.has_own()
+    }
+
+    /// Confirms that this store leads a region, and then permits its readers.
+    pub(super) fn confirm(&mut self, region: RegionId, readers: Vec<Reader<R>>) {
+        self.reads.confirm(&mut self.core, region, readers);
+    }
+
+    /// Permits readers once a read index from the leader is applied here.
+    pub(super) fn await_index(
+        &mut self,
+        region: RegionId,
+        index: ReadIndex,
+        readers: Vec<Reader<R>>,
+    ) {
+        self.reads.await_index(&self.core, region, index, readers);
+    }
+
+    /// Permits a reader whose timestamp has had a read index already; returns any other.
+    pub(super) fn read_if_confirmed(
+        &mut self,
+        region: RegionId,
+        reader: Reader<R>,
+    ) -> Option<Reader<R>> {
+        self.reads.permit_if_confirmed(&mut self.core, region, reader)
+    }
+
+    /// Whether a chunk has a prewrite whose commit timestamp the region cannot choose yet.
+    pub(super) fn lacks_timestamp(&mut self, chunk: &Chunk, region: RegionId) -> bool {
+        self.core.commit_ts.lacks_timestamp(&self.core.regions, chunk, region)
+    }
+
+    // The scheduler's part.
+
+    /// Takes the leaderships that need a timestamp.
+    pub(super) fn take_timestamp_wishes(&mut self) -> Vec<Leadership> {
+        self.core.commit_ts.take_wanted()
+    }
+
+    /// Takes a timestamp that was requested during these leaderships.
+    pub(super) fn timestamp_issued(&mut self, ts: Timestamp, during: Vec<Leadership>) {
+        self.core.commit_ts.learn(ts, during);
+    }
+
+    /// Takes the oldest wait for a lock that is to be reported, with the number of its job.
+    pub(super) fn take_unreported_wait(&mut self) -> Option<(u64, WaitFor)> {
+        self.writes.take_unreported_wait(self.core.now)
+    }
+
+    /// Refuses a job whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
+    pub(super) fn deadlocked(&mut self, job: u64, key: Bytes, cycle: Vec<WaitFor>) {
+        self.writes.deadlocked(&mut self.core, job, key, cycle);
+    }
+
+    // Driving.
+
+    /// Handles results of the applier.
+    pub(super) fn applied(&mut self, done: Vec<Done<Vec<proto::outcome::Response>>>) {
+        if !done.is_empty() {
+            self.core.view.release();
+            self.core.holds.applied();
+            self.writes.applied();
+        }
+        self.core.regions.applied(done);
+    }
+
+    /// Ends the waits that are over, after a tick of the raft groups.
+    pub(super) fn tick(&mut self) {
+        let core = &mut self.core;
+        self.writes.tick(core);
+        for waiter in core.holds.expire(core.now) {
+            let busy = RequestError::Busy("a key is being changed with others".to_owned());
+            core.fail(waiter, busy);
+        }
+        for (region, is_permitted) in core.commit_ts.check(&core.regions) {
+            self.reads.release(core, region, is_permitted);
+        }
+        self.reads.tick(core);
+    }
+
+    pub(super) fn has_ready(&self) -> bool {
+        !self.core.events.is_empty()
+            || self.core.regions.has_ready()
+            || self.core.holds.is_due()
+            || self.writes.is_due()
+            || self.reads.is_due(&self.core.regions)
+    }
+
+    /// Continues the requests that waited for entries to be applied.
+    pub(super) fn resume(&mut self) {
+        let core = &mut self.core;
+        self.reads.wake(core);
+        self.writes.check_locks(core);
+        for waiter in core.holds.release(&mut core.view) {
+            match waiter {
+                Waiter::Write(write) => self.writes.submit(core, write),
+                Waiter::Read(region, reader) => self.reads.confirm(core, region, vec![reader]),
+            }
+        }
+    }
+
+    /// Returns the output of the raft groups, whose answers and permitted reads have become events.
+    pub(super) fn ready(&mut self) -> raftstore::Ready<RawMachine> {
+        let core = &mut self.core;
+        let mut ready = core.regions.ready();
+        for region in ready.region_changes.iter().chain(&ready.leader_changes) {
+            core.commit_ts.leadership_changed(&core.regions, *region);
+        }
+        for PermittedRead { tag, time } in std::mem::take(&mut ready.reads) {
+            self.reads.confirmed(core, tag, time);
+        }
+        for Answer { tag, result } in std::mem::take(&mut ready.answers) {
+            if let Err(error) = &result
+                && self.reads.refused(core, tag, error)
+            {
+                continue;
+            }
+            let is_known = !matches!(result, Err(RegionError::Undetermined { .. }));
+            if let Some(region) = core.commit_ts.ended(&core.regions, tag, is_known) {
+                self.reads.release(core, region, is_known);
+            }
+            self.writes.answered(core, tag, result);
+        }
+        for region in &ready.leader_changes {
+            self.reads.release(core, *region, false);
+            self.writes.leader_changed(&core.regions, *region);
+        }
+        self.writes.unblock(core);
+        core.view.release();
+        ready
+    }
+
+    /// Takes the jobs that have left the shard.
+    pub(super) fn take_events(&mut self) -> Vec<Event<R>> {
+        std::mem::take(&mut self.core.events)
+    }
+
+    /// Answers the proposed writes with an error whose effect is unknown.
+    pub(super) fn give_up_writes(&mut self, error: &RequestError) {
+        self.writes.give_up(&mut self.core, error);
+    }
+
+    /// Answers all jobs, since the store stops.
+    pub(super) fn stop(&mut self) {
+        let core = &mut self.core;
+        self.writes.stop(core);
+        self.reads.stop(core);
+        for waiter in core.holds.drain() {
+            core.fail(waiter, RequestError::Stopped);
+        }
+    }
+
+    /// Returns the number of writes and readers in it.
+    pub(super) fn len(&self) -> usize {
+        self.writes.len() + self.reads.len() + self.core.holds.len() + self.core.events.len()
+    }
+
+    /// Returns the number of groups of readers that wait for their read index to be applied.
+    pub(super) fn waiting_readers(&self) -> usize {
+        self.reads.waiting_groups()
+    }
+
+    /// Returns the bytes of the proposed writes.
+    pub(super) fn proposed_bytes(&self) -> u64 {
+        self.writes.proposed_bytes()
+    }
+}
+
+impl<R> Core<R> {
+    /// Hands a job back, and ends its turn in the queue of held keys.
+    fn emit(&mut self, event: Event<R>) {
+        match &event {
+            Event::Done(job, _) | Event::Refused(job, _) | Event::Reroute(job) => {
+                self.holds.leave(job.arrival);
+            }
+            Event::Permitted(reader, ..)
+            | Event::Unconfirmed(_, reader)
+            | Event::ReadRefused(_, reader, _)
+            | Event::Moved(reader)
+            | Event::ReadFailed(reader, _) => self.holds.leave_reader(reader),
+        }
+        self.events.push(event);
+    }
+
+    fn fail(&mut self, waiter: Waiter<R>, error: RequestError) {
+        self.emit(match waiter {
+            Waiter::Write(write) => Event::Done(write.job, Err(error)),
+            Waiter::Read(_, reader) => Event::ReadFailed(reader, error),
+        });
+    }
+}
+
+/// Returns the milliseconds that convert a time of this store's wall clock to the time of a region.
+pub(super) fn region_ahead_ms(regions: &Regions, region: RegionId, now: Now) -> i64 {
+    let time = regions.time(region);
+    conversion_ms(time.checked_signed_diff(now.time.0).unwrap_or(0) + now.ahead_ms)
+}

@@ -1,0 +1,222 @@
+//! Requests that wait for the locks of transactions: [`LockQueue`].
+//!
+//! A request for a pessimistic lock that meets the lock of another transaction is executed again when that one is
+//! gone, if its client agreed to wait. A request for a key that has a queue joins it, and so can neither pass the others
+//! nor cost an entry. Of those that wait for the same key one is executed at a time: the others would only meet its lock.
+//! The oldest transaction goes first, since it is the most likely to hold locks that others need.
+//!
+//! Waits are reported to the scheduler, which detects deadlocks over all regions, and again when the lock has passed to
+//! another transaction. The one that would close a cycle is refused.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use bytes::Bytes;
+use mark::mark;
+use proto::outcome::{Response, Time};
+use proto::txn::{
+    KeyError, PessimisticLock, Response as TxnResponse, Timestamp, WaitFor, Write as Step,
+};
+
+use super::view::RoundView;
+use crate::cluster::job::{Now, RoutedWrite};
+use crate::raw::command::{Chunk, Command, Write};
+
+type Boxed<R> = Box<RoutedWrite<R>>;
+
+/// A write with its responses.
+type Answered<R> = (Boxed<R>, Vec<Response>);
+
+/// The requests that wait, or have their turn.
+#[derive(Debug)]
+pub(super) struct LockQueue<R> {
+    /// By the arrival of the job.
+    waiting: BTreeMap<u64, Waiting<R>>,
+    /// Whether a lock may be gone since the last look.
+    is_due: bool,
+}
+
+#[derive(Debug)]
+struct Waiting<R> {
+    /// `None` while it is being executed again.
+    write: Option<Boxed<R>>,
+    until: Time,
+    /// Responses for the client if the wait times out.
+    refusal: Vec<Response>,
+    /// Its edge of the wait-for graph.
+    wait: WaitFor,
+    /// Whether the waiter asks for its primary key. Then it rarely holds a lock, so a deadlock is unlikely, and the
+    /// report can wait for the next tick. This keeps the queue of a hot key from flooding the scheduler.
+    is_first_lock: bool,
+    /// Tick at which the edge was found; `None` once it is reported.
+    unreported_since: Option<u64>,
+}
+
+impl<R> Default for LockQueue<R> {
+    fn default() -> LockQueue<R> {
+        LockQueue { waiting: BTreeMap::new(), is_due: false }
+    }
+}
+
+impl<R> LockQueue<R> {
+    /// Has a request wait for the lock that it met, if it may. Otherwise returns it with its responses.
+    pub(super) fn wait_if_locked(
+        &mut self,
+        write: Boxed<R>,
+        responses: Vec<Response>,
+        now: Now,
+    ) -> Option<Answered<R>> {
+        let met = patient_request(&write.chunk).and_then(|_| match &responses[..] {
+            [Response::Txn(response)] => match &**response {
+                TxnResponse::Failed(errors) => errors.first(),
+                _ => None,
+            },
+            _ => None,
+        });
+        let Some(KeyError::Locked(lock)) = met else { return Some((write, responses)) };
+        mark!("a request waits for the lock of a transaction");
+        let lock = (lock.key.clone(), lock.start_ts);
+        self.add(write, lock, responses, now);
+        None
+    }
+
+    /// Has a new request join the queue of one of its keys, if there is one and it may wait. Returns any other write.
+    pub(super) fn queue_behind_others(&mut self, write: Boxed<R>, now: Now) -> Option<Boxed<R>> {
+        let is_new = !self.waiting.is_empty() && !self.waiting.contains_key(&write.job.arrival);
+        let Some(request) = is_new.then(|| patient_request(&write.chunk)).flatten() else {
+            return Some(write);
+        };
+        let is_ahead = |it: &&Waiting<R>| {
+            request.keys.contains(&it.wait.key)
+                && ![it.wait.holder, it.wait.waiter].contains(&request.start_ts)
+        };
+        let Some(ahead) = self.waiting.values().find(is_ahead) else { return Some(write) };
+        let (lock, refusal) =
+            ((ahead.wait.key.clone(), ahead.wait.holder), first_error(&ahead.refusal));
+        self.add(write, lock, refusal, now);
+        None
+    }
+
+    fn add(
+        &mut self,
+        write: Boxed<R>,
+        (key, holder): (Bytes, Timestamp),
+        refusal: Vec<Response>,
+        now: Now,
+    ) {
+        let request = patient_request(&write.chunk).expect("only such a request waits");
+        let (arrival, wait) =
+            (write.job.arrival, WaitFor { waiter: request.start_ts, holder, key });
+        let known = self.waiting.get(&arrival).map(|it| it.until);
+        let until = known.unwrap_or(Time(now.time.0.saturating_add(request.wait_ms)));
+        let (is_first_lock, unreported_since) =
+            (request.keys.contains(&request.primary), Some(now.ticks));
+        let write = Some(write);
+        self.waiting.insert(
+            arrival,
+            Waiting { write, until, refusal, wait, is_first_lock, unreported_since },
+        );
+        self.is_due = true;
+    }
+
+    /// Takes the requests whose lock is gone, and points the edges of the others at the present holders.
+    pub(super) fn release(&mut self, view: &mut RoundView, now: Now) -> Vec<Boxed<R>> {
+        let Some(Ok(view)) = std::mem::take(&mut self.is_due).then(|| view.get()) else {
+            return Vec::new();
+        };
+        let (reader, mut holders) = (txn::Reader::new(&**view), HashMap::new());
+        let executed = self.waiting.values().filter(|it| it.write.is_none());
+        let mut taken: HashSet<Bytes> = executed.map(|it| it.wait.key.clone()).collect();
+        let mut by_age: Vec<_> =
+            self.waiting.values_mut().filter(|it| it.write.is_some()).collect();
+        by_age.sort_by_key(|it| it.wait.waiter);
+        let mut released = Vec::new();
+        for Waiting { write, wait, unreported_since, .. } in by_age {
+            // The request itself will report a read error.
+            let holder_of = |key: &Bytes| Some(reader.lock(key).ok()??.start_ts);
+            match *holders.entry(wait.key.clone()).or_insert_with_key(holder_of) {
+                None if taken.insert(wait.key.clone()) => released.extend(write.take()),
+                Some(holder) if holder == wait.waiter => released.extend(write.take()),
+                Some(holder) if holder != wait.holder => {
+                    (wait.holder, *unreported_since) = (holder, Some(now.ticks));
+                }
+                _ => {}
+            }
+        }
+        released
+    }
+
+    /// Takes the oldest wait whose report is due, with the arrival of its job.
+    pub(super) fn take_unreported(&mut self, ticks: u64) -> Option<(u64, WaitFor)> {
+        let mut waiting = self.waiting.iter_mut().filter(|(_, it)| it.write.is_some());
+        waiting.find_map(|(arrival, it)| {
+            it.unreported_since.take_if(|since| !it.is_first_lock || *since < ticks)?;
+            Some((*arrival, it.wait.clone()))
+        })
+    }
+
+    /// Takes a request whose wait for `key` would close a cycle, unless that wait has ended meanwhile.
+    pub(super) fn deadlocked(
+        &mut self,
+        arrival: u64,
+        key: Bytes,
+        cycle: Vec<WaitFor>,
+    ) -> Option<Answered<R>> {
+        let waiting = self.waiting.get_mut(&arrival).filter(|it| it.unreported_since.is_none())?;
+        let write = waiting.write.take()?;
+        self.leave(arrival);
+        let refusal = TxnResponse::Failed(vec![KeyError::Deadlock { key, cycle }]);
+        Some((write, vec![Response::Txn(Box::new(refusal))]))
+    }
+
+    /// Takes the requests that have waited long enough.
+    pub(super) fn expire(&mut self, now: Now) -> Vec<Answered<R>> {
+        let is_over = |_: &u64, waiting: &mut Waiting<R>| {
+            let deadline = waiting.write.as_ref().map(|write| write.job.deadline);
+            deadline.is_some_and(|deadline| waiting.until <= now.time || deadline <= now.ticks + 1)
+        };
+        let over = self.waiting.extract_if(.., is_over);
+        over.filter_map(|(_, it)| Some((it.write?, it.refusal))).collect()
+    }
+
+    pub(super) fn drain(&mut self) -> Vec<Boxed<R>> {
+        std::mem::take(&mut self.waiting).into_values().filter_map(|it| it.write).collect()
+    }
+
+    /// Ends the turn of a job that leaves the shard.
+    pub(super) fn leave(&mut self, arrival: u64) {
+        self.is_due |= self.waiting.remove(&arrival).is_some();
+    }
+
+    /// Notes that entries were applied.
+    pub(super) fn applied(&mut self) {
+        self.is_due = !self.waiting.is_empty();
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.is_due
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.waiting.len()
+    }
+}
+
+/// Returns the request for pessimistic locks of which a chunk consists, if its client agrees to wait.
+fn patient_request(chunk: &Chunk) -> Option<&PessimisticLock> {
+    let [Command::Write(Write::Txn(command))] = &chunk.commands[..] else { return None };
+    match &command.write {
+        Step::PessimisticLock(request) if request.wait_ms > 0 => Some(request),
+        _ => None,
+    }
+}
+
+/// Returns a refusal with only the lock for which its request waits: another request may not need the other keys.
+fn first_error(refusal: &[Response]) -> Vec<Response> {
+    let mut refusal = refusal.to_vec();
+    if let [Response::Txn(response)] = &mut refusal[..]
+        && let TxnResponse::Failed(errors) = &mut **response
+    {
+        errors.truncate(1);
+    }
+    refusal
+}

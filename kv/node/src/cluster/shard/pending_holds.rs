@@ -1,0 +1,49 @@
+//! Holds that may be in a log and not applied yet: [`PendingHolds`].
+
+use std::collections::BTreeMap;
+
+use proto::peer::RegionId;
+use raft::Index;
+
+use super::Regions;
+use crate::raw::command::{Chunk, Command, Write};
+
+/// Tracks whether a leader's log may contain holds that are not applied yet.
+#[derive(Debug, Default)]
+pub(super) struct PendingHolds {
+    /// The regions of the steps in flight, by tag.
+    steps: BTreeMap<u64, RegionId>,
+    /// The last entry of each led region that may be a step with an unknown outcome, such as one of an earlier leader.
+    unknown: BTreeMap<RegionId, Index>,
+}
+
+impl PendingHolds {
+    /// Takes note of a proposal.
+    pub(super) fn proposes(&mut self, tag: u64, chunk: &Chunk, region: RegionId) {
+        if let [Command::Write(Write::Hold(_))] = &chunk.commands[..] {
+            self.steps.insert(tag, region);
+        }
+    }
+
+    /// Takes note of the answer to a proposal.
+    pub(super) fn ended(&mut self, regions: &Regions, tag: u64, is_known: bool) {
+        if let Some(region) = self.steps.remove(&tag).filter(|_| !is_known) {
+            self.note_unapplied(regions, region);
+        }
+    }
+
+    /// Takes each entry that a leader has not applied for a possible hold.
+    pub(super) fn note_unapplied(&mut self, regions: &Regions, region: RegionId) {
+        let status = regions.is_leader(region).then(|| regions.status(region)).flatten();
+        match status.filter(|it| it.applied.index < it.last.index) {
+            Some(status) => drop(self.unknown.insert(region, status.last.index)),
+            None => drop(self.unknown.remove(&region)),
+        }
+    }
+
+    /// Whether a hold may be applied before the next entry of a region.
+    pub(super) fn may_be_in_log(&self, regions: &Regions, region: RegionId) -> bool {
+        self.steps.values().any(|its| *its == region)
+            || self.unknown.get(&region).is_some_and(|last| regions.readable_index(region) < *last)
+    }
+}

@@ -1,0 +1,267 @@
+//! Linearizable reads: each waits until its read index is confirmed and applied, and gets a view: [`Reads`].
+//!
+//! Read index: Raft thesis, section 6.4. The leader tells the time as well, by which the reader decides what has
+//! expired: no other clock has a say in how long a key lives.
+
+use std::collections::BTreeMap;
+
+use mark::mark;
+use proto::outcome::{RequestError, Time};
+use proto::peer::{RegionError, RegionId};
+use proto::store::ReadIndex;
+use proto::txn::Timestamp;
+use raftstore::KeySpan;
+
+use super::commit_ts::leadership;
+use super::confirmed::ConfirmedReads;
+use super::hold_queue::Waiter;
+use super::{Core, Event, Regions};
+use crate::cluster::job::{Reader, ReaderOf};
+use crate::read_task::TimedView;
+
+/// The readers in a shard, except those that wait for a held key.
+#[derive(Debug)]
+pub(super) struct Reads<R> {
+    /// Readers whose read index the raft store is to confirm, by tag.
+    confirming: BTreeMap<u64, (RegionId, Vec<Reader<R>>)>,
+    /// Readers with a read index from another store that is not applied here yet.
+    waiting: Vec<Waiting<R>>,
+    /// Confirmed readers that wait for prewrites in flight, with their times.
+    behind_prewrites: BTreeMap<RegionId, Vec<(Time, Reader<R>)>>,
+    confirmed: ConfirmedReads,
+}
+
+#[derive(Debug)]
+struct Waiting<R> {
+    region: RegionId,
+    index: ReadIndex,
+    /// Tick at which the wait began.
+    since: u64,
+    readers: Vec<Reader<R>>,
+}
+
+impl<R> Default for Reads<R> {
+    fn default() -> Reads<R> {
+        Reads {
+            confirming: BTreeMap::new(),
+            waiting: Vec::new(),
+            behind_prewrites: BTreeMap::new(),
+            confirmed: ConfirmedReads::default(),
+        }
+    }
+}
+
+impl<R> Reads<R> {
+    /// Requests a read index from the raft store, which confirms that this store leads.
+    pub(super) fn confirm(
+        &mut self,
+        core: &mut Core<R>,
+        region: RegionId,
+        mut readers: Vec<Reader<R>>,
+    ) {
+        let known = core.regions.region(region).map(|it| (it.epoch, KeySpan::none_in(it)));
+        let version = known.as_ref().map(|(epoch, _)| epoch.version);
+        for reader in readers.extract_if(.., |it| Some(it.version) != version) {
+            core.emit(Event::Moved(reader));
+        }
+        let deadline = readers.iter().map(|it| it.deadline).max();
+        let (Some((epoch, keys)), Some(deadline)) = (known, deadline) else { return };
+        readers.iter().for_each(|it| core.commit_ts.read_at(it.read_ts));
+        let tag = core.tags.next();
+        self.confirming.insert(tag, (region, readers));
+        core.regions.read(tag, region, epoch, &keys, core.now.ticks_until(deadline));
+    }
+
+    /// Handles readers whose read index is confirmed and applied here, at this time of the region.
+    pub(super) fn confirmed(&mut self, core: &mut Core<R>, tag: u64, time: u64) {
+        let Some((region, readers)) = self.confirming.remove(&tag) else { return };
+        readers
+            .into_iter()
+            .for_each(|reader| self.pass_prewrites(core, region, Time(time), reader));
+    }
+
+    /// Hands back readers that the raft store refused. Returns whether the tag is theirs.
+    pub(super) fn refused(&mut self, core: &mut Core<R>, tag: u64, error: &RegionError) -> bool {
+        let Some((region, readers)) = self.confirming.remove(&tag) else { return false };
+        for reader in readers {
+            core.emit(Event::ReadRefused(region, reader, error.clone()));
+        }
+        true
+    }
+
+    /// Permits a confirmed reader, unless a prewrite in flight may be committed before its timestamp.
+    fn pass_prewrites(
+        &mut self,
+        core: &mut Core<R>,
+        region: RegionId,
+        time: Time,
+        reader: Reader<R>,
+    ) {
+        if core.commit_ts.may_commit_before(region, reader.read_ts) {
+            mark!("a read waits for a prewrite that does not know of it");
+            return self.behind_prewrites.entry(region).or_default().push((time, reader));
+        }
+        self.permit(core, region, reader, time);
+    }
+
+    /// Lets the readers of a region go on that waited for prewrites. If its permission may have ended, a reader needs
+    /// another one.
+    pub(super) fn release(&mut self, core: &mut Core<R>, region: RegionId, is_permitted: bool) {
+        for (time, reader) in self.behind_prewrites.remove(&region).unwrap_or_default() {
+            let is_same =
+                leadership(&core.regions, region).is_some_and(|it| it.2 == reader.version);
+            if is_permitted && is_same {
+                let time = time.max(Time(core.regions.executed_time(region)));
+                self.pass_prewrites(core, region, time, reader);
+            } else {
+                core.emit(Event::Unconfirmed(region, reader));
+            }
+        }
+    }
+
+    /// Permits a reader whose timestamp has had a read index already; returns any other.
+    pub(super) fn permit_if_confirmed(
+        &mut self,
+        core: &mut Core<R>,
+        region: RegionId,
+        reader: Reader<R>,
+    ) -> Option<Reader<R>> {
+        let (regions, version) = (&core.regions, reader.version);
+        let is_confirmed = reader.read_ts != Timestamp::default()
+            && matches!(&reader.of, ReaderOf::Commands(_, chunk)
+                if self.confirmed.permits(chunk, region, version, regions.readable_index(region)))
+            && regions.region(region).is_some_and(|it| it.epoch.version == version);
+        if !is_confirmed {
+            return Some(reader);
+        }
+        let time = Time(regions.executed_time(region));
+        self.permit(core, region, Reader { read_ts: Timestamp::default(), ..reader }, time);
+        None
+    }
+
+    /// Passes the view of this round to a reader, with the time that decides what has expired.
+    fn permit(&mut self, core: &mut Core<R>, region: RegionId, reader: Reader<R>, time: Time) {
+        let index = core.regions.readable_index(region);
+        let is_local = !matches!(reader.of, ReaderOf::Index(_));
+        if is_local && reader.read_ts != Timestamp::default() {
+            self.confirmed.insert((reader.read_ts, region, reader.version), index);
+        }
+        if let ReaderOf::Commands(_, chunk) = &reader.of
+            && let Some(key) = core.view.held_key(chunk)
+        {
+            return match reader.of {
+                // Only the leader can let it have its turn between two holds.
+                ReaderOf::Commands(mut job, _) if !core.regions.is_leader(region) => {
+                    job.met_hold = true;
+                    core.emit(Event::Reroute(*job));
+                }
+                _ => core.holds.wait(key, Waiter::Read(region, reader)),
+            };
+        }
+        let event = match core.view.get() {
+            Ok(view) => {
+                let view = TimedView { view: view.clone(), time };
+                Event::Permitted(reader, view, ReadIndex { index, time })
+            }
+            Err(error) => {
+                Event::ReadFailed(reader, RequestError::Engine(crate::engine_failure(&error)))
+            }
+        };
+        core.emit(event);
+    }
+
+    pub(super) fn await_index(
+        &mut self,
+        core: &Core<R>,
+        region: RegionId,
+        index: ReadIndex,
+        readers: Vec<Reader<R>>,
+    ) {
+        if index.index > core.regions.readable_index(region) {
+            mark!("a read waits until a read index of another store is applied");
+        }
+        self.waiting.push(Waiting { region, index, since: core.now.ticks, readers });
+    }
+
+    /// Whether [`Reads::wake`] has work.
+    pub(super) fn is_due(&self, regions: &Regions) -> bool {
+        self.waiting.iter().any(|waiting| waiting.is_due(regions))
+    }
+
+    /// Permits readers whose read index is applied here. Those of a region that has changed since they asked
+    /// are routed again: a region that has left never reaches the index, and a snapshot from after a split
+    /// lacks the keys of the new regions, which may not be here yet.
+    pub(super) fn wake(&mut self, core: &mut Core<R>) {
+        let due: Vec<_> = self.waiting.extract_if(.., |it| it.is_due(&core.regions)).collect();
+        for Waiting { region, index, readers, .. } in due {
+            let version = core.regions.region(region).map(|it| it.epoch.version);
+            // Writes in the view were executed by then.
+            let time = index.time.max(Time(core.regions.executed_time(region)));
+            for reader in readers {
+                match version {
+                    Some(version) if version == reader.version => {
+                        self.permit(core, region, reader, time)
+                    }
+                    Some(_) => {
+                        mark!("a read waits for a region that has split meanwhile");
+                        core.emit(Event::Moved(reader));
+                    }
+                    None => {
+                        mark!("a read goes elsewhere with its region");
+                        core.emit(Event::Moved(reader));
+                    }
+                }
+            }
+        }
+    }
+
+    /// Fails the readers past their deadline, and has regions look for their leader whose log does not come.
+    pub(super) fn tick(&mut self, core: &mut Core<R>) {
+        let now = core.now.ticks;
+        self.confirmed.expire(now);
+        self.fail(core, |reader| reader.deadline <= now, &RequestError::NoLeader);
+        for waiting in self.waiting.iter().filter(|it| it.since + 1 < now) {
+            core.regions.doubt_leader(waiting.region);
+        }
+    }
+
+    pub(super) fn stop(&mut self, core: &mut Core<R>) {
+        self.fail(core, |_| true, &RequestError::Stopped);
+    }
+
+    fn fail(
+        &mut self,
+        core: &mut Core<R>,
+        is_over: impl Fn(&Reader<R>) -> bool,
+        error: &RequestError,
+    ) {
+        let mut over = Vec::new();
+        let confirming = self.confirming.values_mut().map(|(_, readers)| readers);
+        for readers in confirming.chain(self.waiting.iter_mut().map(|it| &mut it.readers)) {
+            over.extend(readers.extract_if(.., |reader| is_over(reader)));
+        }
+        for held in self.behind_prewrites.values_mut() {
+            over.extend(held.extract_if(.., |(_, reader)| is_over(reader)).map(|it| it.1));
+        }
+        self.confirming.retain(|_, (_, readers)| !readers.is_empty());
+        self.waiting.retain(|it| !it.readers.is_empty());
+        self.behind_prewrites.retain(|_, held| !held.is_empty());
+        over.into_iter().for_each(|reader| core.emit(Event::ReadFailed(reader, error.clone())));
+    }
+
+    /// Returns the number of groups of readers.
+    pub(super) fn len(&self) -> usize {
+        self.confirming.len() + self.waiting.len() + self.behind_prewrites.len()
+    }
+
+    pub(super) fn waiting_groups(&self) -> usize {
+        self.waiting.len()
+    }
+}
+
+impl<R> Waiting<R> {
+    fn is_due(&self, regions: &Regions) -> bool {
+        self.index.index <= regions.readable_index(self.region)
+            || regions.region(self.region).is_none()
+    }
+}

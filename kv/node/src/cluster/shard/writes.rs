@@ -1,0 +1,249 @@
+//! Writes from their proposal to their outcome: [`Writes`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use mark::mark;
+use proto::outcome::{RequestError, Response};
+use proto::peer::{RegionError, RegionId};
+use proto::txn::WaitFor;
+use raftstore::Proposal;
+
+use super::commit_ts::leadership;
+use super::hold_queue::Waiter;
+use super::lock_queue::LockQueue;
+use super::pending_holds::PendingHolds;
+use super::watching::{Verdict, Watching};
+use super::{Core, Event, Regions, region_ahead_ms};
+use crate::cluster::job::{Now, RoutedWrite, Work};
+use crate::cluster::split::Target;
+use crate::raw::codec::encode_writes;
+use crate::raw::command::{Chunk, Command};
+use crate::raw::hold::Stamp;
+use crate::raw::watch::{involves_watches, without_watches};
+
+type Boxed<R> = Box<RoutedWrite<R>>;
+
+/// The writes in a shard, except those that wait for a held key.
+#[derive(Debug)]
+pub(super) struct Writes<R> {
+    /// Writes in the raft store, by tag.
+    proposed: BTreeMap<u64, Boxed<R>>,
+    /// Tags of the store's own commands.
+    own: BTreeSet<u64>,
+    /// Writes that wait for proposed ones because of a watched key, in order, and whether one of those has ended.
+    blocked: Vec<Boxed<R>>,
+    may_unblock: bool,
+    locks: LockQueue<R>,
+    watching: Watching,
+    pending_holds: PendingHolds,
+}
+
+impl<R> Default for Writes<R> {
+    fn default() -> Writes<R> {
+        Writes {
+            proposed: BTreeMap::new(),
+            own: BTreeSet::new(),
+            blocked: Vec::new(),
+            may_unblock: false,
+            locks: LockQueue::default(),
+            watching: Watching::default(),
+            pending_holds: PendingHolds::default(),
+        }
+    }
+}
+
+impl<R> Writes<R> {
+    /// Proposes a write, unless it has to wait.
+    pub(super) fn submit(&mut self, core: &mut Core<R>, write: Boxed<R>) {
+        let Some(write) = core.holds.queue_behind_others(write) else { return };
+        let Some(write) = self.locks.queue_behind_others(write, core.now) else { return };
+        let region = write.target.region;
+        let led = involves_watches(&write.chunk).then(|| leadership(&core.regions, region));
+        let proposed = self.proposed.values().map(|it| &*it.chunk);
+        match self.watching.check(write.job.arrival, &write.chunk, led, proposed) {
+            Verdict::Propose => self.propose(core, write),
+            Verdict::Wait => self.blocked.push(write),
+            Verdict::Abort => {
+                self.end(core, Event::Done(write.job, Ok(vec![Response::Changed(false)])));
+            }
+            Verdict::NotLeader => {
+                let error = RegionError::NotLeader { region, leader: core.regions.leader(region) };
+                self.end(core, Event::Refused(write.job, error));
+            }
+        }
+    }
+
+    fn propose(&mut self, core: &mut Core<R>, mut write: Boxed<R>) {
+        let (tag, Target { region, epoch, keys }) = (core.tags.next(), write.target.clone());
+        let chunk = &write.chunk;
+        let plain = involves_watches(chunk).then(|| Arc::new(without_watches(chunk)));
+        let chunk = plain.as_ref().unwrap_or(chunk);
+        let has_reads = chunk.commands.iter().any(Command::is_read);
+        self.pending_holds.proposes(tag, chunk, region);
+        // Only reads that are in the log wait for a hold. Others could see a part of another chunk's changes.
+        let must_log_reads = has_reads
+            && !chunk.is_atomic
+            && (self.pending_holds.may_be_in_log(&core.regions, region) || core.view.has_holds());
+        let whole =
+            must_log_reads.then(|| Arc::new(Chunk { is_atomic: true, ..(**chunk).clone() }));
+        let chunk = whole.as_ref().unwrap_or(chunk);
+        let stamped = core.commit_ts.stamp(&core.regions, tag, chunk, region);
+        let chunk = stamped.as_ref().unwrap_or(chunk);
+        // Times of day refer to the wall clock of this store, whatever the region's time is.
+        let converted = chunk.later(region_ahead_ms(&core.regions, region, core.now)).map(Arc::new);
+        let chunk = converted.as_ref().unwrap_or(chunk);
+        let encoded = match &mut write.job.work {
+            Work::Commands { encoded, .. } if !has_reads && Arc::ptr_eq(chunk, &write.chunk) => {
+                encoded.take()
+            }
+            _ => None,
+        };
+        let command = encoded.unwrap_or_else(|| encode_writes(chunk));
+        let (local, deadline_ticks) =
+            (Some(Arc::clone(chunk)), core.now.ticks_until(write.job.deadline));
+        core.regions.propose(Proposal { tag, region, epoch, keys, command, local, deadline_ticks });
+        self.proposed.insert(tag, write);
+    }
+
+    /// Handles the raft store's answer to a proposal.
+    pub(super) fn answered(
+        &mut self,
+        core: &mut Core<R>,
+        tag: u64,
+        result: Result<Vec<Response>, RegionError>,
+    ) {
+        let is_known = !matches!(result, Err(RegionError::Undetermined { .. }));
+        self.pending_holds.ended(&core.regions, tag, is_known);
+        self.may_unblock = true;
+        let Some(write) = self.proposed.remove(&tag) else {
+            self.own.remove(&tag);
+            return;
+        };
+        match result {
+            // The entry wrote so much before it that nothing of it was executed, or a key is held.
+            Ok(responses) if responses.is_empty() && !write.chunk.commands.is_empty() => {
+                self.watching.ended(write.job.arrival, None);
+                match core.view.held_key(&write.chunk) {
+                    Some(key) => core.holds.wait(key, Waiter::Write(write)),
+                    None => self.end(core, Event::Reroute(write.job)),
+                }
+            }
+            Ok(mut responses) => {
+                let store = core.regions.id();
+                let new_stamp = || Stamp { store, job: core.tags.next() };
+                self.watching.executed(write.job.arrival, &write.chunk, &mut responses, new_stamp);
+                if let Some((write, responses)) =
+                    self.locks.wait_if_locked(write, responses, core.now)
+                {
+                    self.end(core, Event::Done(write.job, Ok(responses)));
+                }
+            }
+            Err(error) => {
+                self.watching.ended(write.job.arrival, (!is_known).then_some(&write.chunk));
+                self.end(core, Event::Refused(write.job, error));
+            }
+        }
+    }
+
+    /// Hands a job back, and ends its turn in the queue of a lock.
+    fn end(&mut self, core: &mut Core<R>, event: Event<R>) {
+        if let Event::Done(job, _) | Event::Refused(job, _) | Event::Reroute(job) = &event {
+            self.locks.leave(job.arrival);
+        }
+        core.emit(event);
+    }
+
+    /// Submits the blocked writes again, in order, if a proposed one has ended.
+    pub(super) fn unblock(&mut self, core: &mut Core<R>) {
+        if std::mem::take(&mut self.may_unblock) && !self.blocked.is_empty() {
+            self.watching.unblock();
+            for write in std::mem::take(&mut self.blocked) {
+                match write.job.deadline <= core.now.ticks {
+                    true => self.end(core, Event::Done(write.job, Err(RequestError::NoLeader))),
+                    false => self.submit(core, write),
+                }
+            }
+        }
+    }
+
+    /// Executes writes again whose lock is gone.
+    pub(super) fn check_locks(&mut self, core: &mut Core<R>) {
+        for write in self.locks.release(&mut core.view, core.now) {
+            mark!("a request is executed again since a lock is gone");
+            self.submit(core, write);
+        }
+    }
+
+    /// Answers the writes that have waited long enough.
+    pub(super) fn tick(&mut self, core: &mut Core<R>) {
+        for (write, refusal) in self.locks.expire(core.now) {
+            core.emit(Event::Done(write.job, Ok(refusal)));
+        }
+        self.may_unblock = true;
+        self.unblock(core);
+    }
+
+    pub(super) fn deadlocked(
+        &mut self,
+        core: &mut Core<R>,
+        job: u64,
+        key: Bytes,
+        cycle: Vec<WaitFor>,
+    ) {
+        if let Some((write, refusal)) = self.locks.deadlocked(job, key, cycle) {
+            core.emit(Event::Done(write.job, Ok(refusal)));
+        }
+    }
+
+    pub(super) fn take_unreported_wait(&mut self, now: Now) -> Option<(u64, WaitFor)> {
+        self.locks.take_unreported(now.ticks)
+    }
+
+    /// Answers the proposed writes with an error, although they may still be applied.
+    pub(super) fn give_up(&mut self, core: &mut Core<R>, error: &RequestError) {
+        for write in std::mem::take(&mut self.proposed).into_values() {
+            mark!("a proposed write is given up");
+            self.watching.ended(write.job.arrival, Some(&write.chunk));
+            self.end(core, Event::Done(write.job, Err(error.clone())));
+        }
+        self.own.clear();
+    }
+
+    pub(super) fn stop(&mut self, core: &mut Core<R>) {
+        self.give_up(core, &RequestError::lost());
+        for write in std::mem::take(&mut self.blocked).into_iter().chain(self.locks.drain()) {
+            core.emit(Event::Done(write.job, Err(RequestError::Stopped)));
+        }
+    }
+
+    pub(super) fn leader_changed(&mut self, regions: &Regions, region: RegionId) {
+        self.pending_holds.note_unapplied(regions, region);
+    }
+
+    /// Notes that entries were applied.
+    pub(super) fn applied(&mut self) {
+        self.locks.applied();
+    }
+
+    pub(super) fn is_due(&self) -> bool {
+        self.locks.is_due()
+    }
+
+    pub(super) fn note_own(&mut self, tag: u64) {
+        self.own.insert(tag);
+    }
+
+    pub(super) fn has_own(&self) -> bool {
+        !self.own.is_empty()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.proposed.len() + self.own.len() + self.blocked.len() + self.locks.len()
+    }
+
+    pub(super) fn proposed_bytes(&self) -> u64 {
+        self.proposed.values().map(|write| write.chunk.bytes() as u64).sum()
+    }
+}

@@ -1,0 +1,125 @@
+//! Heartbeats, commit indexes and read confirmations by pair of stores.
+
+use bytes::Bytes;
+use engine::Cf;
+use proto::outcome::Outcome;
+use proto::peer::RegionId;
+use raft::ReadMode;
+use tinykv_node::{Chunk, Expiry, Read, Response, Write};
+
+use crate::cluster::{Cluster, STORES, key};
+
+const REGIONS: u64 = 6;
+
+fn put(region: u64, value: &'static str) -> Chunk {
+    let (key, value) = (Bytes::from(key(region)), Bytes::from_static(value.as_bytes()));
+    Chunk::from(vec![Write::Put { cf: Cf::Default, key, value, expiry: Expiry::Never }.into()])
+}
+
+fn get(region: u64) -> Chunk {
+    Chunk::from(vec![Read::Get { cf: Cf::Default, key: Bytes::from(key(region)) }.into()])
+}
+
+fn found(value: &'static str) -> Outcome {
+    Ok(vec![Response::Value(Some(Bytes::from_static(value.as_bytes())))])
+}
+
+/// Opens a cluster in which these stores have links, and writes "old" to every region.
+fn cluster(linked: &[u64]) -> Cluster {
+    let mut cluster = Cluster::open(REGIONS, ReadMode::Quorum, None);
+    cluster.link(linked);
+    for region in 1..=REGIONS {
+        let call = cluster.ask(1, put(region, "old"));
+        cluster.until("it is written", |cluster| cluster.answers.contains_key(&call));
+    }
+    cluster.ticks(5);
+    cluster
+}
+
+fn applied(cluster: &Cluster, region: u64) -> [raft::Index; 3] {
+    STORES.map(|store| cluster.raft(store).readable_index(RegionId(region)))
+}
+
+fn is_led_without(cluster: &Cluster, region: u64, store: u64) -> bool {
+    STORES.iter().any(|other| *other != store && cluster.raft(*other).is_leader(RegionId(region)))
+}
+
+#[test]
+fn followers_learn_a_commit_without_a_message_of_the_region() {
+    let mut cluster = cluster(&STORES);
+    let (leader, before) = (cluster.leader(2), cluster.peer_messages);
+    let call = cluster.ask(leader, put(2, "new"));
+    assert!(cluster.answers[&call].is_ok());
+    cluster.ticks(4);
+    assert_eq!(applied(&cluster, 2), [applied(&cluster, 2)[leader as usize - 1]; 3]);
+    assert_eq!(cluster.peer_messages - before, 4, "two appends and their answers");
+}
+
+#[test]
+fn a_follower_reads_a_write_without_waiting_for_a_tick() {
+    let mut cluster = cluster(&STORES);
+    let leader = cluster.leader(2);
+    cluster.ask(leader, put(2, "new"));
+    let call = cluster.ask(leader % 3 + 1, get(2));
+    assert_eq!(cluster.answers.get(&call), Some(&found("new")));
+}
+
+#[test]
+fn the_regions_of_a_silent_store_get_new_leaders_without_a_request() {
+    let mut cluster = cluster(&STORES);
+    let lost = cluster.leader(1);
+    cluster.silent.insert(lost);
+    let ticks = cluster.until("others lead", |cluster| {
+        (1..=REGIONS).all(|region| is_led_without(cluster, region, lost))
+    });
+    assert!(ticks <= 50, "it took {ticks} ticks");
+}
+
+#[test]
+fn a_store_that_was_away_catches_up_without_a_request() {
+    let mut cluster = cluster(&STORES);
+    let leader = cluster.leader(2);
+    cluster.silent.insert(leader % 3 + 1);
+    cluster.ask(leader, put(2, "new"));
+    cluster.ticks(60);
+    cluster.silent.clear();
+    let last = applied(&cluster, 2)[leader as usize - 1];
+    cluster
+        .until("all have applied it", |cluster| applied(cluster, 2).iter().all(|it| *it >= last));
+}
+
+/// The old leader is paused, so it has no reason to doubt that it leads.
+#[test]
+fn a_deposed_leader_is_not_confirmed_for_a_read() {
+    let mut cluster = cluster(&STORES);
+    let old = cluster.leader(2);
+    cluster.silent.insert(old);
+    for _ in 0..60 {
+        STORES.iter().filter(|it| **it != old).for_each(|it| cluster.node(*it).tick());
+        cluster.settle();
+    }
+    let new = cluster.leader(2);
+    let call = cluster.ask(new, put(2, "new"));
+    assert!(cluster.answers[&call].is_ok() && cluster.raft(old).is_leader(RegionId(2)));
+    cluster.silent.clear();
+    let call = cluster.ask(old, get(2));
+    cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
+    assert_eq!(cluster.answers[&call], found("new"));
+}
+
+#[test]
+fn a_store_without_links_keeps_its_leaders_and_serves() {
+    let mut cluster = cluster(&[1, 2]);
+    let terms = |cluster: &Cluster| -> Vec<_> {
+        (1..=REGIONS).map(|id| cluster.raft(3).status(RegionId(id)).unwrap().term).collect()
+    };
+    let before = terms(&cluster);
+    for round in 0..100 {
+        let region = 1 + round % REGIONS;
+        cluster.ask(1 + round % 2, put(region, "new"));
+        let call = cluster.ask(3, get(region));
+        assert_eq!(cluster.answers.get(&call), Some(&found("new")));
+        cluster.tick();
+    }
+    assert_eq!(terms(&cluster), before);
+}
