@@ -15,6 +15,7 @@ use tokio::time::Instant;
 use crate::connect::{Connect, Tcp};
 use crate::connection::{Answer, Connection, Failure};
 use crate::error::{Cause, Error, Result};
+use crate::leaders::Leaders;
 use crate::options::Options;
 use crate::regions::Regions;
 use crate::servers::{Server, Servers};
@@ -40,6 +41,7 @@ struct Inner {
     options: Options,
     servers: Servers,
     regions: Regions,
+    leaders: Leaders,
     /// A client of the scheduler, connected on first use.
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
@@ -110,8 +112,9 @@ impl Client {
         options.validate()?;
         let servers = Servers::new(address, &options)?;
         let (regions, scheduler) = (Regions::default(), OnceCell::new());
-        let timestamps = Timestamps::default();
-        let inner = Inner { connector, servers, options, regions, scheduler, timestamps, cluster };
+        let (leaders, timestamps) = (Leaders::default(), Timestamps::default());
+        let inner =
+            Inner { connector, servers, options, regions, leaders, scheduler, timestamps, cluster };
         let mut result = Ok(());
         for _ in 0..inner.servers.len() {
             let server = inner.servers.current();
@@ -178,6 +181,11 @@ impl Client {
         &self.inner.scheduler
     }
 
+    /// The known leaders of transactional keys.
+    pub(crate) fn leaders(&self) -> &Leaders {
+        &self.inner.leaders
+    }
+
     /// The callers that wait for a timestamp.
     pub(crate) fn timestamps(&self) -> &Timestamps {
         &self.inner.timestamps
@@ -199,16 +207,11 @@ impl Client {
         let mut stage = Stage::Connecting(None);
         let only = call.server.map(|address| self.inner.servers.at(address));
         let deadline = Instant::now() + call.timeout;
-        let attempts = async {
-            match &only {
-                Some(server) => self.attempts_at(server, &message, call, &mut stage).await,
-                None => self.attempts(&message, call, &mut stage).await,
-            }
-        };
+        let attempts = self.attempts(only.as_ref(), &message, call, &mut stage);
         match tokio::time::timeout_at(deadline, attempts).await {
             Ok(result) => result,
             Err(_) => {
-                let Inner { servers, regions, .. } = &*self.inner;
+                let Inner { servers, regions, leaders, .. } = &*self.inner;
                 let server = match &stage {
                     Stage::Sent(silent) => Arc::clone(silent),
                     _ => only.clone().unwrap_or_else(|| servers.current()),
@@ -217,50 +220,24 @@ impl Client {
                     // Fail over, so that later requests try another server.
                     servers.leave(&server);
                     regions.failed(&server.address);
+                    leaders.failed(&server.address);
                 }
                 Err(expired(stage, &server, call.writes, call.timeout))
             }
         }
     }
 
-    /// Sends a request to one server, retrying on retryable errors.
-    async fn attempts_at(
-        &self,
-        server: &Arc<Server>,
-        message: &Message,
-        call: Call<'_>,
-        stage: &mut Stage,
-    ) -> Result<Answer> {
-        let Inner { options, .. } = &*self.inner;
-        let mut backoff = Backoff::new(options.backoff_min, options.backoff_max);
-        let (mut last, mut retries) = (None, 0);
-        loop {
-            *stage = Stage::Connecting(last.take());
-            let error = match self.attempt(server, message, call, stage).await {
-                Ok(answer) => return Ok(answer),
-                Err(error) => error,
-            };
-            if !error.may_repeat() || retries == options.retries {
-                return Err(error);
-            }
-            retries += 1;
-            let asked = error.pause();
-            *stage = Stage::Waiting(Some(error.clone()));
-            tokio::time::sleep(backoff.pause().max(asked)).await;
-            last = Some(error);
-        }
-    }
-
-    /// Sends a request, following redirects and retrying on retryable errors.
+    /// Sends a request, retrying on retryable errors. Unless it is `only` for one server, it goes to the leader of its
+    /// keys first, and follows redirects and fails over.
     async fn attempts(
         &self,
+        only: Option<&Arc<Server>>,
         message: &Message,
         call: Call<'_>,
         stage: &mut Stage,
     ) -> Result<Answer> {
-        if let Message::Request(Request::Raw(request)) = message
-            && let Some(key) = request.key()
-            && let Some(result) = self.attempt_at_leader(key, request, call, stage).await
+        if let (None, Message::Request(request)) = (only, message)
+            && let Some(result) = self.attempt_at_leader(request, message, call, stage).await
         {
             return result;
         }
@@ -269,24 +246,25 @@ impl Client {
         let (mut last, mut redirects, mut retries) = (None, 0, 0);
         loop {
             *stage = Stage::Connecting(last.take());
-            let server = servers.current();
+            let server = only.cloned().unwrap_or_else(|| servers.current());
             let error = match self.attempt(&server, message, call, stage).await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
-            if let Error::Redirect { address: Some(address), .. } = &error
+            if let (None, Error::Redirect { address: Some(address), .. }) = (only, &error)
                 && redirects < REDIRECTS_MAX
                 && servers.follow(&server, address)
             {
                 redirects += 1;
                 continue;
             }
-            let may_ask_another = matches!(error, Error::Redirect { .. }) && servers.len() > 1;
+            let may_ask_another =
+                only.is_none() && matches!(error, Error::Redirect { .. }) && servers.len() > 1;
             if !(error.may_repeat() || may_ask_another) || retries == options.retries {
                 return Err(error);
             }
             retries += 1;
-            if !matches!(error, Error::Retry { .. }) {
+            if only.is_none() && !matches!(error, Error::Retry { .. }) {
                 servers.leave(&server);
             }
             let asked = error.pause();
@@ -296,9 +274,30 @@ impl Client {
         }
     }
 
-    /// Sends a request to the leader of its key's region. Returns `None` if that is unknown or does not
-    /// execute it: then the cluster has to route it.
+    /// Sends a request, which `message` contains, to the leader of its keys. Returns `None` if that is unknown or does
+    /// not execute it: then the cluster has to route it.
     async fn attempt_at_leader(
+        &self,
+        request: &Request,
+        message: &Message,
+        call: Call<'_>,
+        stage: &mut Stage,
+    ) -> Option<Result<Answer>> {
+        if let Request::Raw(request) = request {
+            return self.attempt_in_region(request.key()?, request, call, stage).await;
+        }
+        let leader = self.leader_for(request)?;
+        match self.attempt(&self.inner.servers.at(&leader), message, call, stage).await {
+            Err(error) if error.may_repeat() || matches!(error, Error::Redirect { .. }) => {
+                self.inner.leaders.failed(&leader);
+                None
+            }
+            result => Some(result),
+        }
+    }
+
+    /// The same for a raw key, whose region the request names.
+    async fn attempt_in_region(
         &self,
         key: &Bytes,
         request: &raw::Request,

@@ -73,6 +73,7 @@ mod client;
 mod connect;
 mod connection;
 mod error;
+mod leaders;
 mod options;
 mod password;
 mod raw;

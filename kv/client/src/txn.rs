@@ -17,6 +17,7 @@ mod requests;
 
 mod async_commit;
 mod locks;
+mod routing;
 mod snapshot;
 
 mod lease;

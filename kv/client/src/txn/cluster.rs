@@ -8,10 +8,9 @@ use std::time::Duration;
 
 use proto::{Request, Response};
 use rand::RngExt;
-use tokio::time::Instant;
 
-use crate::client::{Call, Client};
-use crate::error::{Error, Result};
+use crate::client::Client;
+use crate::error::Result;
 
 /// A boxed future.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -32,16 +31,11 @@ pub trait Cluster: Send + Sync {
 impl Cluster for Client {
     fn send(&self, request: Request) -> Pending<'_, Result<Response>> {
         Box::pin(async move {
-            if let Request::Scheduler(request) = request {
-                return self.ask_scheduler(request).await.map(Response::Scheduler);
-            }
-            let deadline = Instant::now() + self.timeout();
-            loop {
-                let call = Call { writes: false, timeout: self.timeout(), server: None };
-                match self.call(request.clone(), call).await {
-                    Err(Error::Undetermined { .. }) if Instant::now() < deadline => {}
-                    result => return result,
+            match request {
+                Request::Scheduler(request) => {
+                    self.ask_scheduler(request).await.map(Response::Scheduler)
                 }
+                request => self.send_to_leaders(request).await,
             }
         })
     }

@@ -12,6 +12,7 @@ mod faults;
 mod leaderless;
 mod monitoring;
 mod partition;
+mod routing;
 mod running;
 mod scale;
 mod transactions;
@@ -54,6 +55,10 @@ fn tests() -> Vec<Trial> {
         test(
             "a_restore_takes_a_prefix_and_mixes_no_sql_data",
             backup::a_restore_takes_a_prefix_and_mixes_no_sql_data,
+        ),
+        test(
+            "no_store_forwards_the_steps_of_a_transaction",
+            routing::no_store_forwards_the_steps_of_a_transaction,
         ),
         test("scaling_loses_nothing", scale::scaling_loses_nothing),
         test(

@@ -1,0 +1,108 @@
+//! The way of a transaction's requests to the leaders of their keys.
+//!
+//! The keys of a request are grouped by the store that leads them, and the groups are sent in parallel. A store divides its
+//! group further by region, so the client's knowledge of the regions need not be exact.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::join_all;
+use proto::txn::{self, Read, Target, keys};
+use proto::{Request, Response, scheduler};
+use tokio::time::Instant;
+
+use super::Cluster;
+use super::requests::unexpected;
+use crate::client::{Call, Client};
+use crate::error::{Error, Result};
+
+/// Number of regions that one lookup asks for.
+const LOOKUP_REGIONS: u32 = 256;
+
+impl Client {
+    /// Sends a read or a step, in parts if several stores lead its keys.
+    pub(super) async fn send_to_leaders(&self, request: Request) -> Result<Response> {
+        let mut groups: BTreeMap<Option<Arc<str>>, Vec<usize>> = BTreeMap::new();
+        if let Some(Target::Keys(keys)) = target_of(&request)
+            && keys.len() > 1
+        {
+            for (place, key) in keys.iter().enumerate() {
+                groups.entry(self.leader_of(key)).or_default().push(place);
+            }
+        }
+        if groups.len() <= 1 {
+            return self.send_whole(request).await;
+        }
+        let parts = groups.values().map(|places| match &request {
+            Request::TxnRead(read) => self.send_whole(Request::TxnRead(read.part(places))),
+            Request::TxnWrite(write) => self.send_whole(Request::TxnWrite(write.part(places))),
+            _ => unreachable!("only these have keys"),
+        });
+        let responses = joined(join_all(parts).await, matches!(request, Request::TxnWrite(_)))?;
+        let places = groups.values().map(Vec::as_slice);
+        let count = groups.values().map(Vec::len).sum();
+        Ok(Response::Txn(txn::Response::join(responses.iter().zip(places), count)))
+    }
+
+    /// Returns the address of the store to which a request of a transaction goes first, if that is known.
+    pub(crate) fn leader_for(&self, request: &Request) -> Option<Arc<str>> {
+        match (target_of(request)?, request) {
+            (Target::Keys(keys), _) => self.leader_of(keys.first()?),
+            // The key before the end is nearly always in the region of the end.
+            (Target::Range(_, end), Request::TxnRead(Read::Scan { reverse: true, .. })) => {
+                self.leader_of(end?)
+            }
+            (Target::Range(start, _), _) => self.leader_of(start),
+        }
+    }
+
+    fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
+        let key = keys::encode_key(key);
+        let (leader, must_look_up) = self.leaders().of_key(&key);
+        if must_look_up {
+            let client = self.clone();
+            self.spawn(Box::pin(async move {
+                let request =
+                    scheduler::Request::Regions { start: key.clone(), limit: LOOKUP_REGIONS };
+                if let Ok(scheduler::Response::Regions(regions)) =
+                    client.ask_scheduler(request).await
+                {
+                    client.leaders().learn(&key, regions);
+                }
+            }));
+        }
+        leader
+    }
+
+    /// Sends a request to one store. It is idempotent, so it is also repeated if its outcome is unknown.
+    async fn send_whole(&self, request: Request) -> Result<Response> {
+        let deadline = Instant::now() + self.timeout();
+        loop {
+            let call = Call { writes: false, timeout: self.timeout(), server: None };
+            match self.call(request.clone(), call).await {
+                Err(Error::Undetermined { .. }) if Instant::now() < deadline => {}
+                result => return result,
+            }
+        }
+    }
+}
+
+fn target_of(request: &Request) -> Option<Target<'_>> {
+    match request {
+        Request::TxnRead(read) => Some(read.target()),
+        Request::TxnWrite(write) => Some(write.target()),
+        _ => None,
+    }
+}
+
+/// Returns the responses of all parts, or the error of one. A step that failed in one part may be executed in another.
+fn joined(parts: Vec<Result<Response>>, writes: bool) -> Result<Vec<txn::Response>> {
+    let is_partial = writes && parts.iter().any(Result::is_ok);
+    let response = |part: Result<Response>| match part {
+        Ok(Response::Txn(response)) => Ok(response),
+        Ok(_) => Err(unexpected()),
+        Err(error) if is_partial => Err(error.into_undetermined()),
+        Err(error) => Err(error),
+    };
+    parts.into_iter().map(response).collect()
+}
