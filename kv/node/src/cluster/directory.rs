@@ -16,6 +16,8 @@ pub(crate) struct Directory {
     regions: BTreeMap<RegionId, Box<Known>>,
     /// The regions by their first keys; no two overlap.
     by_start: BTreeMap<Bytes, RegionId>,
+    /// Number of times that a region was learned or forgotten.
+    changes: u64,
 }
 
 #[derive(Debug)]
@@ -70,6 +72,11 @@ impl Directory {
         let gaps = self.gaps().take_while(|key| range.end.as_ref().is_none_or(|end| key < end));
         let last = (direction == Direction::Backward).then(|| gaps.last()).flatten();
         last.unwrap_or_default().max(range.start.clone())
+    }
+
+    /// Returns a number that grows whenever the regions change.
+    pub(crate) fn changes(&self) -> u64 {
+        self.changes
     }
 
     /// Whether there is exactly one region.
@@ -160,6 +167,7 @@ impl Directory {
 
     /// Removes a region.
     pub(crate) fn forget(&mut self, id: RegionId) {
+        self.changes += 1;
         if let Some(known) = self.regions.remove(&id) {
             self.by_start.remove(&known.region.start);
         }

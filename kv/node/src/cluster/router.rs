@@ -240,10 +240,10 @@ impl<R> Router<R> {
 
     /// Takes the requested timestamp; `None` if the scheduler did not answer.
     pub(super) fn timestamp_issued(&mut self, issued: Option<Timestamp>) {
-        for decided in self.issued.answered(issued) {
-            match decided {
-                Ok(job) => self.queue.push_back(job),
-                Err((job, error)) => self.finish(job.origin, Err(error)),
+        for (job, refusal) in self.issued.answered(issued) {
+            match refusal {
+                None => self.queue.push_back(job),
+                Some(error) => self.finish(job.origin, Err(error)),
             }
         }
     }

@@ -163,8 +163,9 @@ fn execute(
 fn sweep(writer: &mut Writer<'_>, region: &Region, entries: Vec<Bytes>) -> engine::Result<()> {
     for entry in entries {
         let cf = entry.first().and_then(|cf| Cf::from_number(*cf));
-        let (Some(cf), Some((_, key))) = (cf, decode_expiry(&entry)) else { continue };
-        if !RAW_CFS.contains(&cf) || !region.contains(&key) {
+        let (Some(cf), Some((expiry, key))) = (cf, decode_expiry(&entry)) else { continue };
+        // The search only estimates the region's time. An entry that is not due must stay for a later one.
+        if !RAW_CFS.contains(&cf) || !region.contains(&key) || expiry > writer.now {
             continue;
         }
         // The entry may be stale: the key's own value decides.
@@ -177,4 +178,25 @@ fn sweep(writer: &mut Writer<'_>, region: &Region, entries: Vec<Bytes>) -> engin
         writer.overlay.batch.delete(Cf::Expiry, entry);
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::Memory;
+
+    use super::*;
+    use crate::raw::format::{encode_expiry, encode_key};
+
+    /// Without its entry, the key would never be removed.
+    #[test]
+    fn a_sweep_that_comes_early_leaves_the_entry() {
+        let entry = encode_expiry(Cf::Default, Time(100), &encode_key(b"k"));
+        let removes_at = |now: u64| {
+            let (engine, may_expire) = (Memory::new(), [true; Cf::ALL.len()]);
+            let mut writer = Writer::new(&engine, Time(now), may_expire, CLUSTER_VALUE_BYTES_MAX);
+            sweep(&mut writer, &Region::default(), vec![entry.clone()]).expect("it is in memory");
+            !writer.overlay.batch.is_empty()
+        };
+        assert_eq!((removes_at(99), removes_at(100)), (false, true));
+    }
 }

@@ -82,6 +82,12 @@ impl<M: StateMachine> Store<M> {
             self.tell_if_gone(&message);
             return None;
         }
+        self.handle(message)
+    }
+
+    /// Handles a message that is for a peer of this store, from a sender that may be a member.
+    fn handle(&mut self, message: PeerMessage) -> Option<()> {
+        let region = message.region;
         let peer = self.peers.get_mut(&region)?;
         if peer.region.peer(message.from.id).is_none() {
             peer.met(message.from);

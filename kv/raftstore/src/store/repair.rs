@@ -87,6 +87,11 @@ impl<M: StateMachine> Store<M> {
         self.peers.get(&region).is_some_and(|peer| peer.repair.is_some())
     }
 
+    /// Returns the regions with damaged data that wait for a repair, by id. They do not hibernate, so few are visited.
+    pub fn repairing_regions(&self) -> impl Iterator<Item = RegionId> + '_ {
+        self.active.iter().copied().filter(|region| self.is_data_damaged(*region))
+    }
+
     /// Hands committed entries to the applier, or keeps them back for a repair.
     pub(super) fn apply(&mut self, peer: &mut Peer<M::Local>, committed: Committed<M::Local>) {
         let attempt = self.config.snapshot_ticks;

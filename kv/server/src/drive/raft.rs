@@ -11,8 +11,8 @@
 //! The connections to the other stores are tasks of the raft thread itself, so that no message changes
 //! threads between its socket and the node.
 //!
-//! Invariants: the raft thread never waits for a disk; missed ticks are processed before requests, so
-//! that the lease of a thread that was suspended expires before a read is served.
+//! Invariants: the raft thread neither syncs the log nor applies entries; missed ticks are processed before
+//! requests, so that the lease of a thread that was suspended expires before a read is served.
 
 mod notices;
 mod round;
@@ -110,10 +110,7 @@ impl Cluster {
         let parts = Parts {
             node,
             wal,
-            durability: match config.sync {
-                Sync::Always => wal::Durability::Synced,
-                Sync::Interval | Sync::Never => wal::Durability::Deferred,
-            },
+            durability: log_durability(config.sync),
             inbox: Arc::clone(&inbox),
             peers: Arc::clone(&peers),
             tasks,
@@ -227,6 +224,14 @@ impl Cluster {
         for thread in self.threads.lock().drain(..) {
             let _ = thread.join();
         }
+    }
+}
+
+/// Returns whether a write of the log waits for the disk.
+fn log_durability(sync: Sync) -> wal::Durability {
+    match sync {
+        Sync::Always => wal::Durability::Synced,
+        Sync::Interval | Sync::Never => wal::Durability::Deferred,
     }
 }
 

@@ -14,7 +14,7 @@ use raftstore::DataState;
 use raftstore::format::decode_region_key;
 
 use super::Parts;
-use crate::cluster::members::{led_regions, transfer_away};
+use crate::cluster::members::transfer_away;
 use crate::cluster::room::TRANSFER_TICKS;
 use crate::cluster::shard::Regions;
 use crate::raw::format::decode_expiry;
@@ -54,11 +54,10 @@ pub(super) fn tick<R>(parts: &mut Parts<'_, R>) {
         return;
     }
     let turn = usize::try_from(parts.now.ticks / TRANSFER_TICKS).unwrap_or_default();
-    for region in led_regions(parts.shard.regions()) {
-        if parts.shard.regions().is_data_damaged(region) {
-            hand_over(parts, region, turn);
-        }
-    }
+    let regions = parts.shard.regions();
+    let led: Vec<RegionId> =
+        regions.repairing_regions().filter(|it| regions.is_leader(*it)).collect();
+    led.into_iter().for_each(|region| hand_over(parts, region, turn));
 }
 
 fn hand_over<R>(

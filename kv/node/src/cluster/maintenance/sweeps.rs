@@ -7,6 +7,7 @@ use mark::mark;
 use proto::outcome::Time;
 
 use super::Parts;
+use crate::cluster::job::Now;
 use crate::cluster::members::led_regions;
 use crate::cluster::shard::Regions;
 use crate::raw::codec::encode_sweep;
@@ -15,6 +16,9 @@ use crate::ready::{Notice, Work};
 
 /// Ticks between two searches for expired keys.
 const SWEEP_TICKS: u64 = 10;
+
+/// Ticks for which the times of the led regions are taken to run as the store's clock does.
+const LAG_TICKS: u64 = 200;
 
 /// Ticks until a proposed removal of expired keys is given up.
 const DEADLINE_TICKS: u32 = 100;
@@ -28,15 +32,17 @@ pub(super) struct Sweeps {
     has_more: bool,
     /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
     led: Option<Arc<[LedRange]>>,
+    /// Milliseconds by which the earliest of their times is ahead of the store's, and the tick until which that is used.
+    earliest: Option<(i64, u64)>,
 }
 
 impl Sweeps {
     pub(super) fn new(engine: Arc<dyn Engine>) -> Sweeps {
-        Sweeps { engine, is_running: false, has_more: false, led: None }
+        Sweeps { engine, is_running: false, has_more: false, led: None, earliest: None }
     }
 
     pub(super) fn forget_ranges(&mut self) {
-        self.led = None;
+        (self.led, self.earliest) = (None, None);
     }
 
     /// Starts a search: periodically, and at once if the last one left some keys. While its removals are not applied,
@@ -53,13 +59,22 @@ impl Sweeps {
         match self.engine.view() {
             Ok(view) => {
                 (self.is_running, self.has_more) = (true, false);
-                // The region whose time is the earliest decides: no key is removed too early.
-                let earliest = led.iter().map(|(_, _, region)| regions.time(*region)).min();
-                let now = earliest.map_or(now.time, Time);
+                let now = self.earliest_time(regions, &led, *now);
                 out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max }));
             }
             Err(error) => out.notices.push(Notice::SweepFailed(error.to_string())),
         }
+    }
+
+    /// Returns about the earliest time of the led regions, at which the keys found have expired in all of them.
+    fn earliest_time(&mut self, regions: &Regions, led: &[LedRange], now: Now) -> Time {
+        self.earliest.take_if(|(_, until)| *until <= now.ticks);
+        let (ahead_ms, _) = self.earliest.get_or_insert_with(|| {
+            let earliest = led.iter().map(|(_, _, region)| regions.time(*region)).min();
+            let ahead_ms = earliest.and_then(|time| time.checked_signed_diff(now.time.0));
+            (ahead_ms.unwrap_or(0), now.ticks + LAG_TICKS)
+        });
+        Time(now.time.0.saturating_add_signed(*ahead_ms))
     }
 
     /// Proposes the removal of expired keys, and removes stale entries of the expiry index.

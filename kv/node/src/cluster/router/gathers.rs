@@ -14,9 +14,12 @@ use crate::read_task::TimedView;
 #[derive(Debug)]
 pub(super) struct Gathers<R> {
     views: BTreeMap<u64, (Gather<R>, Places<TimedView>)>,
-    /// Requests of other stores for read indexes, with the store and its number for the request.
-    indexes: BTreeMap<u64, ((StoreId, u64), Places<Option<ReadIndex>>)>,
+    /// Requests of other stores for read indexes.
+    indexes: BTreeMap<u64, (Asker, Places<Option<ReadIndex>>)>,
 }
+
+/// A store, and its number for a request.
+type Asker = (StoreId, u64);
 
 /// A job that waits for views.
 #[derive(Debug)]

@@ -26,8 +26,8 @@ pub(super) struct Issued<R> {
     has_failed: bool,
 }
 
-/// A job to route, or to refuse with this error.
-type Decided<R> = Result<Job<R>, (Job<R>, RequestError)>;
+/// A job, with the error for which it is refused, if it is.
+type Decided<R> = (Job<R>, Option<RequestError>);
 
 impl<R> Default for Issued<R> {
     fn default() -> Issued<R> {
@@ -72,9 +72,8 @@ impl<R> Issued<R> {
         };
         self.bound = Some(bound);
         let covered = self.waiting.extract_if(.., |(latest, _)| *latest <= bound);
-        let decide = |(latest, job): (Timestamp, Job<R>)| match latest <= bound {
-            true => Ok(job),
-            false => Err((job, in_future(latest, bound))),
+        let decide = |(latest, job): (Timestamp, Job<R>)| {
+            (job, (latest > bound).then(|| in_future(latest, bound)))
         };
         self.asked.drain(..).chain(covered).map(decide).collect()
     }

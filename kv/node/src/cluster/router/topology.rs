@@ -42,6 +42,8 @@ pub(super) struct Topology {
     local: BTreeSet<RegionId>,
     /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does not hear.
     relays: BTreeMap<RegionId, StoreId>,
+    /// The directory's changes and the connected stores at the last search that found nothing to look up.
+    found_whole: Option<(u64, Vec<StoreId>)>,
 }
 
 impl Topology {
@@ -54,6 +56,7 @@ impl Topology {
             stores: Stores::new(options.members.clone()),
             local: BTreeSet::new(),
             relays: BTreeMap::new(),
+            found_whole: None,
         };
         regions.regions().for_each(|id| topology.region_changed(regions, id));
         topology
@@ -141,6 +144,7 @@ impl Topology {
     /// Records that a region has come to this store, has changed or has left.
     pub(super) fn region_changed(&mut self, regions: &Regions, id: RegionId) {
         self.local.remove(&id);
+        self.found_whole = None;
         match regions.region(id) {
             None => self.directory.forget(id),
             Some(region) => {
@@ -207,7 +211,7 @@ impl Topology {
     /// Returns the keys to ask all stores for at tick `now`: unplaced ones, and those of parked regions that are not here
     /// or whose leader this store does not reach.
     pub(super) fn keys_to_locate<R>(
-        &self,
+        &mut self,
         regions: &Regions,
         parking: &Parking<R>,
         now: u64,
@@ -219,16 +223,27 @@ impl Topology {
         let mut keys: Vec<Bytes> = parking.unlocated_keys().cloned().collect();
         keys.extend(leaderless.filter_map(|id| Some(self.directory.region(id)?.start.clone())));
         if now.is_multiple_of(REFRESH_TICKS) {
-            keys.extend(self.directory.gaps().take(LOCATE_MAX));
-            let doubtful = self
-                .directory
-                .regions()
-                .filter(|it| !self.has_connected_majority(it) && !self.is_local(it.id));
-            keys.extend(doubtful.map(|region| region.start.clone()).take(LOCATE_MAX));
+            keys.extend(self.doubtful_keys());
         }
         keys.truncate(LOCATE_MAX);
         keys.sort_unstable();
         keys.dedup();
+        keys
+    }
+
+    /// Returns the first keys of gaps, and of regions elsewhere that seem unreachable. The search visits every region,
+    /// so a fruitless one is not repeated until something changes.
+    fn doubtful_keys(&mut self) -> Vec<Bytes> {
+        let state = Some((self.directory.changes(), self.stores.connected().collect()));
+        if self.found_whole == state {
+            return Vec::new();
+        }
+        let regions = self.directory.regions();
+        let doubtful =
+            regions.filter(|it| !self.is_local(it.id) && !self.has_connected_majority(it));
+        let keys = self.directory.gaps().chain(doubtful.map(|region| region.start.clone()));
+        let keys: Vec<Bytes> = keys.take(LOCATE_MAX).collect();
+        self.found_whole = state.filter(|_| keys.is_empty());
         keys
     }
 
