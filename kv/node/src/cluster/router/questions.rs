@@ -31,6 +31,8 @@ pub(super) struct Forwarded<R> {
     pub(super) job: Job<R>,
     pub(super) region: RegionId,
     pub(super) to: StoreId,
+    /// Whether that store is a relay, which looks for the leader itself.
+    pub(super) is_relayed: bool,
     /// Of a scan, the range that remains after the forwarded part.
     pub(super) behind: Option<Scan>,
 }
@@ -51,9 +53,9 @@ impl<R> Questions<R> {
         &mut self,
         forwarded: Forwarded<R>,
         operation: Operation,
-        relay: bool,
         now: Now,
     ) -> StoreMessage {
+        let relay = forwarded.is_relayed;
         let (id, ticks) = (self.numbers.next(), now.ticks_until(forwarded.job.deadline));
         self.counts.forwarded_writes += 1;
         self.asks.total += 1;

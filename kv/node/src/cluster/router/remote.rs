@@ -142,9 +142,9 @@ impl<R> Router<R> {
             let error = RegionError::RaftEntryTooLarge { bytes, limit };
             return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
         }
-        let (relay, forwarded) =
-            (self.topology.relay(region) == Some(to), Forwarded { job, region, to, behind });
-        self.out.messages.push((to, self.questions.forward(forwarded, operation, relay, self.now)));
+        let is_relayed = self.topology.relay(region) == Some(to);
+        let forwarded = Forwarded { job, region, to, is_relayed, behind };
+        self.out.messages.push((to, self.questions.forward(forwarded, operation, self.now)));
     }
 
     /// Executes operations that another store forwards. Release d10279d sends several in one message.
@@ -194,7 +194,7 @@ impl<R> Router<R> {
         let Ok([outcome]) = <[Outcome; 1]>::try_from(outcomes) else {
             return self.forward_lost(forwarded);
         };
-        let Forwarded { mut job, region, to, behind } = forwarded;
+        let Forwarded { mut job, region, to, behind, .. } = forwarded;
         match (outcome, &mut job.work) {
             (Err(RequestError::Region(error)), _) => {
                 mark!("a forwarded request is sent back");
@@ -261,7 +261,8 @@ impl<R> Router<R> {
 
     /// Takes back the requests for a region that are on their way to another store than its new leader.
     /// Reads go to the new one. A write is left to the old one, which refuses it or tells its outcome,
-    /// unless that store has been silent for so long that it is taken for lost.
+    /// unless that store has been silent for so long that it is taken for lost. A relay has no reason to speak
+    /// meanwhile, and will find the new leader.
     pub(super) fn recall(&mut self, region: RegionId, leader: StoreId) {
         for (_, _, reader) in
             self.questions.abandon_readers(|to, id, _| id == region && to != leader)
@@ -270,9 +271,8 @@ impl<R> Router<R> {
             self.readers.entry(region).or_default().push(reader);
         }
         let is_recalled = |it: &Forwarded<R>| {
-            let is_free =
-                || it.job.work.is_read() || self.topology.is_silent(it.to, self.now.ticks);
-            it.region == region && it.to != leader && is_free()
+            let is_lost = || !it.is_relayed && self.topology.is_silent(it.to, self.now.ticks);
+            it.region == region && it.to != leader && (it.job.work.is_read() || is_lost())
         };
         for forwarded in self.questions.abandon_forwards(is_recalled) {
             self.forward_lost(forwarded);

@@ -4,9 +4,10 @@
 //! older one that needs one of them, even while the keys are free, and runs alone. The others run together.
 //!
 //! Waiting causes no deadlock: a chunk takes all its keys of a region at once, and its regions in order, so the holder
-//! of a key waits only in later regions.
+//! of a key waits only in later regions. After a merge that region may be the same one, so a taker for whose holds a request
+//! here waits passes the queue.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use mark::mark;
 use proto::peer::RegionId;
@@ -15,7 +16,7 @@ use super::view::RoundView;
 use crate::cluster::job::{Now, Reader, ReaderOf, RoutedWrite};
 use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::format::encode_key;
-use crate::raw::hold::{HoldAction, Key};
+use crate::raw::hold::{HoldAction, HoldId, Key};
 use crate::raw::span::for_keys;
 
 /// The requests that wait, or have their turn.
@@ -54,7 +55,7 @@ impl<R> HoldQueue<R> {
     pub(super) fn wait(&mut self, held: Key, waiter: Waiter<R>) {
         mark!("a request waits for a key that is held");
         let (arrival, chunk) = waiter.request();
-        let (mut keys, is_taker) = (keys_of(chunk), is_taker(chunk));
+        let (mut keys, is_taker) = (keys_of(chunk), taker(chunk).is_some());
         // A range names no keys.
         keys.push(held);
         self.turns.insert(arrival, Turn { keys, is_taker, waiter: Some(waiter) });
@@ -67,7 +68,7 @@ impl<R> HoldQueue<R> {
         write: Box<RoutedWrite<R>>,
     ) -> Option<Box<RoutedWrite<R>>> {
         if self.turns.is_empty()
-            || !is_taker(&write.chunk)
+            || taker(&write.chunk).is_none()
             || self.turns.contains_key(&write.job.arrival)
         {
             return Some(write);
@@ -87,11 +88,17 @@ impl<R> HoldQueue<R> {
         // Keys that no later request may use, and those that no later taker may.
         let (mut closed, mut used) = (HashSet::new(), HashSet::new());
         let mut released = Vec::new();
+        let waiters = self.turns.values().filter_map(|turn| turn.waiter.as_ref());
+        let awaited: BTreeSet<HoldId> =
+            waiters.filter_map(|it| view.holder(it.request().1)).collect();
         for Turn { keys, is_taker, waiter } in self.turns.values_mut() {
             let is_behind =
                 keys.iter().any(|key| closed.contains(key) || *is_taker && used.contains(key));
-            released
-                .extend(waiter.take_if(|it| !is_behind && view.held_key(it.request().1).is_none()));
+            released.extend(waiter.take_if(|it| {
+                let chunk = it.request().1;
+                let may_pass = taker(chunk).is_some_and(|id| awaited.contains(&id));
+                (!is_behind || may_pass) && view.held_key(chunk).is_none()
+            }));
             let claimed = if *is_taker || waiter.is_some() { &mut closed } else { &mut used };
             claimed.extend(keys.iter());
         }
@@ -153,9 +160,10 @@ impl<R> Waiter<R> {
     }
 }
 
-fn is_taker(chunk: &Chunk) -> bool {
-    matches!(&chunk.commands[..], [Command::Write(Write::Hold(step))]
-        if matches!(step.action, HoldAction::Take { .. }))
+/// Returns the atomic chunk for which these commands would hold keys.
+fn taker(chunk: &Chunk) -> Option<HoldId> {
+    let [Command::Write(Write::Hold(step))] = &chunk.commands[..] else { return None };
+    matches!(step.action, HoldAction::Take { .. }).then_some(step.id)
 }
 
 fn keys_of(chunk: &Chunk) -> Vec<Key> {
@@ -164,4 +172,70 @@ fn keys_of(chunk: &Chunk) -> Vec<Key> {
         for_keys(command, &mut |cf, key| keys.push((cf, encode_key(key))));
     }
     keys
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use bytes::Bytes;
+    use engine::{Cf, Durability, Engine, Memory};
+    use proto::peer::{Epoch, Region, StoreId};
+    use raftstore::{KeySpan, StateMachine, Timed};
+
+    use super::*;
+    use crate::cluster::job::{Job, Origin, Via, Work};
+    use crate::cluster::split::Target;
+    use crate::raw::codec::encode_chunk;
+    use crate::raw::hold::HoldStep;
+    use crate::raw::machine::RawMachine;
+
+    /// Returns the step by which the chunk of a job, whose first key is "a", takes these keys.
+    fn take(job: u64, keys: &[&'static str]) -> Chunk {
+        let key = |key: &&'static str| (Cf::Default, Bytes::from(*key));
+        let (first, keys) = (key(&"a"), keys.iter().map(key).collect());
+        let action = HoldAction::Take { first, keys, watched: Vec::new() };
+        Chunk::from(vec![HoldStep { id: HoldId { store: StoreId(1), job }, action }.into()])
+    }
+
+    fn routed(arrival: u64, chunk: Chunk) -> Box<RoutedWrite<()>> {
+        let job = Job {
+            work: Work::from(chunk.clone()),
+            origin: Origin::Own,
+            via: Via::Direct,
+            named: None,
+            may_redirect: false,
+            deadline: 100,
+            arrival,
+            met_damage: false,
+            met_hold: false,
+        };
+        let target =
+            Target { region: RegionId(1), epoch: Epoch::FIRST, keys: KeySpan::of(Bytes::new()) };
+        Box::new(RoutedWrite { job, chunk: Arc::new(chunk), target })
+    }
+
+    /// Job 1 holds "a" from before the merge of its region with that of "b".
+    #[test]
+    fn only_the_holder_passes_a_request_that_waits_for_it() {
+        let engine = Arc::new(Memory::new());
+        let command = Timed {
+            time: 1,
+            command: encode_chunk(&take(1, &["a"])),
+            local: None,
+            begins_entry: true,
+        };
+        let executed =
+            RawMachine::default().execute(&*engine, &Region::default(), 0, vec![command]);
+        engine
+            .write(executed.expect("it is in memory").batch, Durability::Never)
+            .expect("it is in memory");
+        let (mut queue, mut view) = (HoldQueue::default(), RoundView::new(engine));
+        let held = view.held_key(&take(2, &["a", "b"])).expect("job 1 holds it");
+        queue.wait(held, Waiter::Write(routed(10, take(2, &["a", "b"]))));
+        assert!(queue.queue_behind_others(routed(11, take(3, &["b"]))).is_none());
+        assert!(queue.queue_behind_others(routed(12, take(1, &["b"]))).is_none());
+        let released: Vec<u64> = queue.release(&mut view).iter().map(|it| it.request().0).collect();
+        assert_eq!(released, [12]);
+    }
 }

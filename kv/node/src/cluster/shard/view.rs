@@ -7,8 +7,8 @@ use std::sync::Arc;
 use engine::{Engine, View};
 
 use crate::raw::command::Chunk;
-use crate::raw::hold::Key;
 use crate::raw::hold::steps::{has_held, held_key};
+use crate::raw::hold::{HoldId, Key, hold_of};
 
 /// A view that is taken on first use.
 #[derive(Debug)]
@@ -37,6 +37,13 @@ impl RoundView {
     pub(super) fn held_key(&mut self, chunk: &Chunk) -> Option<Key> {
         let (view, _) = self.take().ok().filter(|(_, has_holds)| *has_holds)?;
         held_key(&**view, chunk).ok()?
+    }
+
+    /// Returns the atomic chunk for whose hold another one has to wait.
+    pub(super) fn holder(&mut self, chunk: &Chunk) -> Option<HoldId> {
+        let (cf, key) = self.held_key(chunk)?;
+        let value = self.get().ok()?.get(cf, &key).ok()??;
+        hold_of(&value).map(|hold| hold.id)
     }
 
     /// Drops the view, since the round is over or more entries are applied.
