@@ -9,6 +9,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 use tinykv_sim::corpus::{self, Candidate};
+use tinykv_sim::fault::Fault;
 use tinykv_sim::marks;
 use tinykv_sim::outcome::{Failure, Report, Stats};
 use tinykv_sim::run;
@@ -118,21 +119,23 @@ pub(crate) fn search(arguments: &Arguments) -> ExitCode {
 fn seeds_of(arguments: &Arguments) -> Result<Vec<u64>, String> {
     let mut seeds: BTreeSet<u64> =
         (arguments.first..arguments.first.saturating_add(arguments.seeds)).collect();
+    seeds.retain(|seed| arguments.only.is_empty() || has_features(*seed, &arguments.only));
     if let Some(path) = arguments.corpus.as_ref().filter(|path| Path::new(path).exists()) {
         let text = std::fs::read_to_string(path).map_err(|error| format!("{path}: {error}"))?;
         seeds.extend(corpus::parse(&text)?.iter().map(|kept| kept.seed));
     }
-    seeds.retain(|seed| arguments.only.is_empty() || has_features(*seed, &arguments.only));
     match seeds.is_empty() {
         true => Err("no seed is left to run".to_owned()),
         false => Ok(seeds.into_iter().collect()),
     }
 }
 
-/// Whether the scenario of a seed has all these features. The number of stores counts as one.
+/// Whether the scenario of a seed has all these features. The numbers of `stores` and of disk `rots` count as features.
 fn has_features(seed: u64, wanted: &[(String, Option<u64>)]) -> bool {
     let mut scenario = Scenario::draw::<Store>(seed);
     scenario.features.insert("stores".to_owned(), scenario.stores);
+    let rots = scenario.faults.iter().filter(|it| matches!(it.fault, Fault::Rot { .. })).count();
+    scenario.features.insert("rots".to_owned(), rots as u64);
     wanted.iter().all(|(name, value)| {
         let drawn = scenario.features.get(name).copied().unwrap_or(0);
         value.map_or(drawn != 0, |value| value == drawn)
