@@ -22,6 +22,7 @@ mod draw;
 
 pub mod client;
 pub mod corpus;
+pub mod counts;
 pub mod invariants;
 pub mod marks;
 pub mod outcome;

@@ -9,6 +9,7 @@ mod atomic;
 mod clocks;
 mod consistency;
 mod corpus;
+mod counts;
 mod crashes;
 mod damage;
 mod history;

@@ -7,12 +7,14 @@
 //! tinykv-sim --scenario FILE            a scenario from a failure bundle again
 //! tinykv-sim --choose-corpus FILE       few of many seeds that leave all marks
 //! tinykv-sim check HISTORY [STEPS]      judges a history in JSON lines
+//! tinykv-sim counts [REGIONS ...]       messages, entries and syncs per operation
 //! ```
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line program")]
 
 mod bundle;
 mod campaign;
 mod check;
+mod counts;
 
 use std::process::ExitCode;
 
@@ -44,6 +46,7 @@ struct Arguments {
 const USAGE: &str = "usage: tinykv-sim [--seeds N] [--first SEED] [--jobs N] [--marks] [--all] [--only FEATURE[=N],...]
        tinykv-sim --seed SEED | --scenario FILE
        tinykv-sim check HISTORY [STEPS]
+       tinykv-sim counts [--no-links] [REGIONS ...]
        tinykv-sim --choose-corpus FILE [--seeds N]
 options: --out FOLDER   where failure bundles go (target/sim)";
 
@@ -54,6 +57,11 @@ fn main() -> ExitCode {
         && let Some(options) = check_options(steps)
     {
         return check::check(path, options);
+    }
+    if let [command, words @ ..] = &words[..]
+        && command == "counts"
+    {
+        return counts::print(words);
     }
     let Some(arguments) = parse(words.into_iter()) else {
         eprintln!("{USAGE}");

@@ -1,0 +1,37 @@
+//! The cost of operations does not grow with the number of regions.
+
+use tinykv_sim::counts::{Bench, Operation};
+
+const OPERATIONS: u64 = 640;
+
+#[test]
+fn a_set_takes_four_raft_messages_in_less_than_a_frame() {
+    let cost = Bench::new(Operation::Set, 100, true).cost(OPERATIONS);
+    assert!(cost.totals.raft_messages <= 4 * OPERATIONS, "{cost:?}");
+    assert!(cost.totals.frames <= OPERATIONS, "{cost:?}");
+    assert!(cost.totals.syncs <= OPERATIONS / 2, "{cost:?}");
+    assert_eq!((cost.round_trips, cost.sequential_syncs), (2.0, 1));
+}
+
+#[test]
+fn one_round_confirms_the_reads_of_all_regions() {
+    let cost = Bench::new(Operation::Get, 100, true).cost(OPERATIONS);
+    assert_eq!((cost.totals.raft_messages, cost.totals.entries, cost.totals.syncs), (0, 0, 0));
+    assert!(cost.totals.messages <= OPERATIONS, "{cost:?}");
+    assert_eq!(cost.round_trips, 2.0);
+}
+
+#[test]
+fn heartbeats_are_by_pair_of_stores() {
+    let idle =
+        |regions, has_links| Bench::new(Operation::Set, regions, has_links).idle_second(OPERATIONS);
+    // Six directions, ten times a second.
+    assert_eq!((idle(1, true).heartbeats, idle(200, true).heartbeats), (60, 60));
+    assert_eq!(idle(20, false).heartbeats, 20 * 4 * 10, "without links they are by region");
+}
+
+#[test]
+fn a_transaction_over_two_regions_waits_for_one_sync() {
+    let cost = Bench::new(Operation::Transaction, 10, true).cost(OPERATIONS / 10);
+    assert_eq!(cost.sequential_syncs, 1, "{cost:?}");
+}
