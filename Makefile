@@ -13,7 +13,7 @@ WITH_ROCKSDB = $(HAS_LIBCLANG) && dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB
 WITH_ANY_ROCKSDB = $(HAS_LIBCLANG) && kv/engine/native/prebuilt.sh env
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test quick bench bench-cost bench-full bench-limit bench-micro bench-pools bench-raft bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
+.PHONY: help run cluster test quick bench bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
@@ -114,7 +114,7 @@ test-releases: ## open the data of each release, and look for its flags, keys, r
 	$(PYTHON) -B -m unittest discover --verbose --start-directory kv/server/tests/releases $(ARGS)
 
 test-package: ## package every crate that ships, and build it from its package
-	$(CARGO) package --locked $(ARGS)
+	$(CARGO) package --locked --target-dir target/packaged $(ARGS)
 
 test-install: ## install the last commit with cargo and as a Debian package, and run both outside the checkout
 	CARGO='$(CARGO)' .ci/installed
@@ -255,6 +255,17 @@ fuzz: ## run each fuzz target for FUZZ_SECONDS (needs: rustup toolchain install 
 	@for folder in proto kv/wal; do for target in $$(cd $$folder && $(CARGO) +nightly fuzz list); do \
 	  (cd $$folder && mkdir -p fuzz/corpus/$$target && $(CARGO) +nightly fuzz run $$target fuzz/corpus/$$target \
 	    $$(ls -d fuzz/seeds/$$target 2>/dev/null) -- -max_total_time=$(FUZZ_SECONDS)) || exit 1; done; done
+
+bench-counts: ## messages, entries, syncs and round trips per operation, the same on every machine (ARGS='1 100 10000')
+	$(CARGO) run --release --package tinykv-sim -- counts $(ARGS)
+
+bench-regions: ## CPU per SET and per GET by the number of regions (REGIONS='1 100 1000' RUNS=3)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/regions.sh
+
+bench-spread: ## how evenly transactions load the stores of a cluster (NODES=5 REGIONS=60)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/spread.sh
 
 bench-cost: ## CPU and memory by stores and regions, idle and loaded (NODES='1 3 5' REGIONS='1 100 10000' IDLE=10 ACTIVE=10 RATE=2000)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client

@@ -24,9 +24,6 @@ trap 'exit 1' INT TERM
 
 hertz=$(getconf CLK_TCK)
 
-# Ticks of CPU that the stores have had, all together.
-cpu_ticks() { for pid in $pids; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ sum += $12 + $13 } END { print sum }'; }
-
 # Mean KiB of memory of a store.
 memory() { for pid in $pids; do grep VmRSS "/proc/$pid/status"; done | awk '{ sum += $2 } END { print sum / NR }'; }
 
@@ -39,12 +36,12 @@ measure() {
         awk '{ print ($2 - $1) / $5 / (($4 - $3) / 1e9) / $6 * 100 }'
 }
 
-printf '%6s %8s | %9s %9s %14s %14s | %9s %9s %9s\n' \
-    stores regions 'idle CPU%' 'MiB' 'CPU% a region' 'KiB a region' 'load CPU%' 'MiB' 'answers/s'
+printf '%6s %8s | %9s %9s %14s %14s | %9s %9s %9s %7s\n' \
+    stores regions 'idle CPU%' 'MiB' 'CPU% a region' 'KiB a region' 'load CPU%' 'MiB' 'answers/s' 'p99 ms'
 for nodes in $NODES; do
     base=''
     for regions in $REGIONS; do
-        start_cluster "$nodes" "$regions"
+        start_cluster "$nodes" "$regions" --advertise-peer-addr=
         sleep "$SETTLE"
         idle_cpu=$(measure "$IDLE") idle_kib=$(memory)
         "$BIN/tinykv" --addr "$native" --json bench --mix set:1 --rate "$RATE" --warm-up 2s --duration "$((ACTIVE + 4))s" >"$work/load" &
@@ -54,11 +51,11 @@ for nodes in $NODES; do
         wait $load
         answers=$(tr ',' '\n' <"$work/load" | sed -n 's/.*"per_second": *\([0-9.]*\).*/\1/p' | head -n 1)
         [ -n "$base" ] || base="$regions $idle_cpu $idle_kib"
-        echo "$nodes $regions $idle_cpu $idle_kib $load_cpu $load_kib ${answers:-0} $base" | awk '{
+        echo "$nodes $regions $idle_cpu $idle_kib $load_cpu $load_kib ${answers:-0} $base $(figure p99 load)" | awk '{
             more = $2 - $8
             if (more > 0) { cpu = sprintf("%.4f", ($3 - $9) / more); kib = sprintf("%.1f", ($4 - $10) / more) }
             else { cpu = "-"; kib = "-" }
-            printf "%6d %8d | %9.2f %9.1f %14s %14s | %9.2f %9.1f %9.0f\n", $1, $2, $3, $4 / 1024, cpu, kib, $5, $6 / 1024, $7
+            printf "%6d %8d | %9.2f %9.1f %14s %14s | %9.2f %9.1f %9.0f %7.1f\n", $1, $2, $3, $4 / 1024, cpu, kib, $5, $6 / 1024, $7, $11 / 1000
         }'
         stop_cluster
     done

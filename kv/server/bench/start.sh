@@ -9,18 +9,26 @@ launcher=''
 start_cluster() {
     stores=$1 regions=$2
     shift 2
-    : >"$work/ready"
-    "$BIN/tinykv" cluster start --nodes "$stores" --path "$work/data" -- --log-level warn "$@" >"$work/ready" &
-    launcher=$!
-    until grep -q '^ready' "$work/ready"; do kill -0 $launcher; done
-    native=$(sed -n 's/^ready native=\([^ ]*\) .*/\1/p' "$work/ready")
-    scheduler=$(sed -n 's/^scheduler, pid .* at \([^ ]*\): .*/\1/p' "$work/ready")
-    pids=$(awk '$1 ~ /^[0-9]+$/ && $3 ~ /:/ { print $2 }' "$work/ready")
+    launch "$stores" -- --log-level warn "$@"
     # Many small changes at once, and nothing that would undo them.
-    "$BIN/tinykv" --addr "$native" admin config merge_regions=false transfers_per_store=1000 >"$work/config"
+    "$BIN/tinykv" --addr "$native" admin config merge_regions=false balance_flow=false transfers_per_store=1000 >"$work/config"
     split_keys
     until is_settled; do sleep 0.2; done
 }
+
+# launch STORES FLAGS..: runs `tinykv cluster start` with these flags until it is ready, and sets the same variables.
+launch() {
+    : >"$work/ready"
+    "$BIN/tinykv" cluster start --path "$work/data" --nodes "$@" >"$work/ready" &
+    launcher=$!
+    until grep -q '^ready' "$work/ready"; do kill -0 $launcher; sleep 0.05; done
+    native=$(sed -n 's/^ready native=\([^ ]*\) .*/\1/p' "$work/ready")
+    scheduler=$(sed -n 's/^scheduler, pid .* at \([^ ]*\): .*/\1/p' "$work/ready")
+    pids=$(awk '$1 ~ /^[0-9]+$/ && $3 ~ /:/ { print $2 }' "$work/ready")
+}
+
+# Ticks of CPU that the stores have had, all together.
+cpu_ticks() { for pid in $pids; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ sum += $12 + $13 } END { print sum }'; }
 
 # Splits the KEYS of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
 split_keys() {
