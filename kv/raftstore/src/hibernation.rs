@@ -14,7 +14,7 @@ pub(crate) struct Hibernation {
     /// Raft messages sent to other peers, which number the offers: an offer is void once there are more.
     pub(crate) sent: u64,
     /// Offer of this leader to its followers.
-    pub(crate) offer: Option<Offer>,
+    pub(crate) offer: Option<Box<Offer>>,
     /// Offer of the leader to this follower that is not answered yet.
     pub(crate) offered: Option<(NodeId, Term, u64)>,
     /// Last index of the log at the previous tick.

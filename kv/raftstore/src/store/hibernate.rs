@@ -109,7 +109,7 @@ impl<M: StateMachine> Store<M> {
             return;
         }
         peer.hibernation.idle_ticks = 0;
-        peer.hibernation.offer = Some(Offer { term, number, accepted: BTreeSet::new() });
+        peer.hibernation.offer = Some(Box::new(Offer { term, number, accepted: BTreeSet::new() }));
         let body = PeerBody::Hibernate { term, offer: number };
         self.out.messages.extend(to_others(peer, &body));
         self.hibernate_if_accepted(peer);
