@@ -12,12 +12,11 @@
 mod packed;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use serde::Serialize;
 
 use crate::link::LinkMessage;
 use crate::message::read_whole;
 use crate::peer::PeerMessage;
-use crate::store::{StoreMessage, StoreMessageError};
+use crate::store::{StoreMessage, StoreMessageError, put_serialized};
 
 const LINK: u8 = 5;
 const PACKED: u8 = 6;
@@ -107,11 +106,6 @@ impl Packet {
             Packet::Peers(messages) => messages.iter().map(PeerMessage::size_bytes).sum(),
         }
     }
-}
-
-fn put_serialized(value: &impl Serialize, out: &mut BytesMut) {
-    let mut serializer = rmp_serde::Serializer::new(out.writer());
-    value.serialize(&mut serializer).expect("writing to memory does not fail");
 }
 
 #[cfg(test)]

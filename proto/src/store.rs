@@ -141,8 +141,7 @@ impl StoreMessage {
     /// ```
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u8(MESSAGE_VERSION);
-        let mut serializer = rmp_serde::Serializer::new(out.writer());
-        self.serialize(&mut serializer).expect("writing to memory does not fail");
+        put_serialized(self, out);
     }
 
     /// Decodes what [`StoreMessage::encode`] wrote.
@@ -216,4 +215,10 @@ pub fn response_bytes(response: &Response) -> usize {
         Response::Admin(response) => response.bytes(),
         _ => 0,
     }
+}
+
+/// Appends a value as MessagePack without field names.
+pub(crate) fn put_serialized(value: &impl Serialize, out: &mut BytesMut) {
+    let mut serializer = rmp_serde::Serializer::new(out.writer());
+    value.serialize(&mut serializer).expect("writing to memory does not fail");
 }

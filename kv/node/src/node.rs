@@ -6,6 +6,7 @@ use std::sync::Arc;
 use engine::{Durability, Engine};
 use proto::link::LinkMessage;
 use proto::outcome::{Response, Time};
+use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
 use raftstore::Store;
@@ -129,6 +130,18 @@ impl<R> Node<R> {
     pub fn step_link(&mut self, from: StoreId, message: LinkMessage) {
         if let Node::Raft(raft) = self {
             raft.step_link(from, message);
+        }
+    }
+
+    /// Handles the messages of a packet from another store.
+    pub fn step_packet(&mut self, from: StoreId, packet: Packet) {
+        match packet {
+            Packet::Store(message) => self.step(from, message),
+            Packet::Link(message) => self.step_link(from, message),
+            Packet::Peers(messages) => {
+                messages.into_iter().for_each(|it| self.step(from, StoreMessage::Peer(it)));
+            }
+            _ => {}
         }
     }
 

@@ -49,7 +49,7 @@ for nodes in $NODES; do
         sleep 3
         load_cpu=$(measure "$ACTIVE") load_kib=$(memory)
         wait $load
-        answers=$(tr ',' '\n' <"$work/load" | sed -n 's/.*"per_second": *\([0-9.]*\).*/\1/p' | head -n 1)
+        answers=$(figure per_second load)
         [ -n "$base" ] || base="$regions $idle_cpu $idle_kib"
         echo "$nodes $regions $idle_cpu $idle_kib $load_cpu $load_kib ${answers:-0} $base $(figure p99 load)" | awk '{
             more = $2 - $8

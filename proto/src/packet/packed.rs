@@ -17,9 +17,9 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use raft::{BATCH_ENTRIES_MAX, Body, Entries, Entry, EntryId, Index, Message, Payload, Term};
 
-use super::put_serialized;
 use crate::message::read_whole;
 use crate::peer::{Epoch, Peer, PeerBody, PeerMessage, RegionId};
+use crate::store::put_serialized;
 
 const OTHER: u8 = 0;
 const APPEND: u8 = 1;

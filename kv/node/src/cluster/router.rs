@@ -20,6 +20,7 @@
 mod atomic;
 mod gathers;
 mod parking;
+mod places;
 mod questions;
 mod reads;
 mod remote;

@@ -11,12 +11,12 @@ use tinykv_node::{Chunk, Expiry, Op, Read, Report, RequestError, Response, Scan,
 use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, HIBERNATE_TICKS, STORES, key};
 use crate::heap;
 
-fn put(region: u64, value: &'static str) -> Chunk {
+pub(crate) fn put(region: u64, value: &'static str) -> Chunk {
     let (key, value) = (Bytes::from(key(region)), Bytes::from_static(value.as_bytes()));
     Chunk::from(vec![Write::Put { cf: Cf::Default, key, value, expiry: Expiry::Never }.into()])
 }
 
-fn get(region: u64) -> Chunk {
+pub(crate) fn get(region: u64) -> Chunk {
     Chunk::from(vec![Read::Get { cf: Cf::Default, key: Bytes::from(key(region)) }.into()])
 }
 
@@ -33,7 +33,7 @@ fn scan() -> Scan {
     }
 }
 
-fn found(value: &'static str) -> Outcome {
+pub(crate) fn found(value: &'static str) -> Outcome {
     Ok(vec![Response::Value(Some(Bytes::from_static(value.as_bytes())))])
 }
 

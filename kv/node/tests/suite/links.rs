@@ -1,28 +1,12 @@
 //! Heartbeats, commit indexes and read confirmations by pair of stores.
 
-use bytes::Bytes;
-use engine::Cf;
-use proto::outcome::Outcome;
 use proto::peer::RegionId;
 use raft::ReadMode;
-use tinykv_node::{Chunk, Expiry, Read, Response, Write};
 
-use crate::cluster::{Cluster, STORES, key};
+use crate::cluster::{Cluster, STORES};
+use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
-
-fn put(region: u64, value: &'static str) -> Chunk {
-    let (key, value) = (Bytes::from(key(region)), Bytes::from_static(value.as_bytes()));
-    Chunk::from(vec![Write::Put { cf: Cf::Default, key, value, expiry: Expiry::Never }.into()])
-}
-
-fn get(region: u64) -> Chunk {
-    Chunk::from(vec![Read::Get { cf: Cf::Default, key: Bytes::from(key(region)) }.into()])
-}
-
-fn found(value: &'static str) -> Outcome {
-    Ok(vec![Response::Value(Some(Bytes::from_static(value.as_bytes())))])
-}
 
 /// Opens a cluster in which these stores have links, and writes "old" to every region.
 fn cluster(linked: &[u64]) -> Cluster {

@@ -146,7 +146,9 @@ impl Lockstep {
         for arrival in self.arrivals.pop_front().unwrap_or_default() {
             match arrival {
                 Arrival::Request(store, request) => self.stores[store].node.request(request),
-                Arrival::Frame { from, to, packets } => self.stores[to].receive(from, packets),
+                Arrival::Frame { from, to, packets } => {
+                    packets.into_iter().for_each(|it| self.stores[to].node.step_packet(from, it));
+                }
                 Arrival::Report(store, report) => self.stores[store].node.report(report),
                 Arrival::Answer(call, answer) => answers.push((call, answer)),
             }
@@ -319,17 +321,6 @@ impl Member {
             }
         }
         Member { node, wal, applier }
-    }
-
-    fn receive(&mut self, from: StoreId, packets: Vec<Packet>) {
-        for packet in packets {
-            match packet {
-                Packet::Link(message) => self.node.step_link(from, message),
-                packet => {
-                    packet.unpack().into_iter().for_each(|message| self.node.step(from, message))
-                }
-            }
-        }
     }
 }
 

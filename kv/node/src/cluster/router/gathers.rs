@@ -6,6 +6,7 @@ use engine::Cf;
 use proto::peer::StoreId;
 use proto::store::{ReadIndex, StoreMessage};
 
+use super::places::Places;
 use crate::cluster::job::{Job, Slot};
 use crate::raw::scan::Scan;
 use crate::read_task::TimedView;
@@ -36,12 +37,6 @@ pub(super) enum Gathered {
     Scan { parts: Vec<Scan>, rest: Option<Scan> },
     /// The number of keys in a column family.
     Count(Cf),
-}
-
-#[derive(Debug)]
-struct Places<T> {
-    values: Vec<Option<T>>,
-    missing: usize,
 }
 
 impl<R> Default for Gathers<R> {
@@ -76,7 +71,7 @@ impl<R> Gathers<R> {
     }
 
     /// Adds another store's request for a number of read indexes.
-    pub(super) fn await_indexes(&mut self, number: u64, asker: (StoreId, u64), count: usize) {
+    pub(super) fn await_indexes(&mut self, number: u64, asker: Asker, count: usize) {
         self.indexes.insert(number, (asker, Places::new(count)));
     }
 
@@ -89,18 +84,5 @@ impl<R> Gathers<R> {
         let indexes = self.indexes.get_mut(&slot.whole)?.1.set(slot.place, index)?;
         let ((store, id), _) = self.indexes.remove(&slot.whole)?;
         Some((store, StoreMessage::ReadIndexes { id, indexes }))
-    }
-}
-
-impl<T> Places<T> {
-    fn new(count: usize) -> Places<T> {
-        Places { values: (0..count).map(|_| None).collect(), missing: count }
-    }
-
-    /// Records a value. Returns all of them after the last.
-    fn set(&mut self, place: usize, value: T) -> Option<Vec<T>> {
-        self.values[place] = Some(value);
-        self.missing -= 1;
-        (self.missing == 0).then(|| self.values.drain(..).flatten().collect())
     }
 }

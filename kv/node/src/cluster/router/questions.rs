@@ -48,7 +48,7 @@ impl<R> Questions<R> {
         }
     }
 
-    /// Adds a job, and returns its message. With `relay`, the other store is not the leader but can reach it.
+    /// Adds a job, and returns its message.
     pub(super) fn forward(
         &mut self,
         forwarded: Forwarded<R>,

@@ -9,8 +9,9 @@ use proto::peer::{RegionError, RegionId, StoreId};
 use proto::store::{Operation, ReadIndex, StoreMessage, outcome_bytes};
 
 use super::Router;
+use super::places::Places;
 use super::questions::{ByRegion, Forwarded};
-use super::wholes::{Parts, Whole};
+use super::wholes::Whole;
 use crate::cluster::job::{Job, Origin, Via, Work};
 use crate::cluster::shard::Shard;
 use crate::raw::codec::{decode_chunk, decode_scan, encode_chunk, encode_scan};
@@ -157,7 +158,7 @@ impl<R> Router<R> {
     ) {
         let (count, whole) = (operations.len(), self.numbers.next());
         if count > 1 {
-            self.wholes.add(whole, Whole::Forwarded { store, id, parts: Parts::new(count) });
+            self.wholes.add(whole, Whole::Forwarded { store, id, parts: Places::new(count) });
         }
         for (place, operation) in operations.into_iter().enumerate() {
             let origin =

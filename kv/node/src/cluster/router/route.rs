@@ -16,8 +16,9 @@ use raftstore::KeySpan;
 use super::Router;
 use super::atomic::AtomicChunk;
 use super::gathers::{Gather, Gathered};
+use super::places::Places;
 use super::topology::Topology;
-use super::wholes::{Atomic, Parts, Whole};
+use super::wholes::{Atomic, Whole};
 use crate::cluster::job::{Job, Origin, RoutedWrite, Via, Work};
 use crate::cluster::room::{Room, WriteDecision};
 use crate::cluster::shard::{Regions, Shard};
@@ -223,7 +224,7 @@ impl<R> Router<R> {
         if chunks.is_empty() {
             return self.finish(origin, split.outcome(Vec::new()));
         }
-        let parts = Parts::new(chunks.len());
+        let parts = Places::new(chunks.len());
         self.wholes.add(whole, Whole::Split { origin, split: Box::new(split), parts });
         for (place, (_, chunk)) in chunks.into_iter().enumerate() {
             self.enqueue(

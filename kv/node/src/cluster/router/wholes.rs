@@ -6,6 +6,7 @@ use proto::outcome::Outcome;
 use proto::peer::StoreId;
 
 use super::atomic::AtomicChunk;
+use super::places::Places;
 use crate::cluster::job::{Origin, Via};
 use crate::cluster::split::Split;
 
@@ -17,9 +18,9 @@ pub(super) struct Wholes<R>(BTreeMap<u64, Whole<R>>);
 #[derive(Debug)]
 pub(super) enum Whole<R> {
     /// A chunk whose parts are executed independently, each in its region.
-    Split { origin: Origin<R>, split: Box<Split>, parts: Parts },
+    Split { origin: Origin<R>, split: Box<Split>, parts: Places<Outcome> },
     /// Operations that another store has forwarded in one message.
-    Forwarded { store: StoreId, id: u64, parts: Parts },
+    Forwarded { store: StoreId, id: u64, parts: Places<Outcome> },
     /// An atomic chunk, whose parts are its steps.
     Atomic(Atomic<R>),
 }
@@ -31,13 +32,6 @@ pub(super) struct Atomic<R> {
     pub(super) origin: Origin<R>,
     pub(super) via: Via,
     pub(super) deadline: u64,
-}
-
-/// The outcomes of parts.
-#[derive(Debug)]
-pub(super) struct Parts {
-    outcomes: Vec<Option<Outcome>>,
-    missing: usize,
 }
 
 /// A request that can go on.
@@ -90,18 +84,5 @@ impl<R> Wholes<R> {
     /// Whether this store works on an atomic chunk without a client.
     pub(super) fn has_own(&self) -> bool {
         self.0.values().any(|it| matches!(it, Whole::Atomic(Atomic { origin: Origin::Own, .. })))
-    }
-}
-
-impl Parts {
-    pub(super) fn new(count: usize) -> Parts {
-        Parts { outcomes: vec![None; count], missing: count }
-    }
-
-    /// Records an outcome. Returns all of them after the last.
-    fn set(&mut self, place: usize, outcome: Outcome) -> Option<Vec<Outcome>> {
-        self.outcomes[place] = Some(outcome);
-        self.missing -= 1;
-        (self.missing == 0).then(|| self.outcomes.drain(..).flatten().collect())
     }
 }

@@ -15,7 +15,6 @@ use node::{EngineWrite, LogWrite, Node, Notice, RawMachine, Ready, Report, RoomR
 use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::scheduler;
-use proto::store::StoreMessage;
 use raftstore::{ChunkTask, LogEntry, Task};
 use tokio::sync::mpsc;
 use wal::{DiskRoom, Durability, Fs, RealFs, SharedWal};
@@ -162,7 +161,7 @@ impl RaftThread {
         match event {
             Event::Requests(requests) => requests.into_iter().for_each(|it| node.request(it)),
             Event::Messages(from, packets) => {
-                packets.into_iter().for_each(|packet| step(node, from, packet));
+                packets.into_iter().for_each(|packet| node.step_packet(from, packet));
             }
             Event::Announced(store, has_links) => {
                 self.sender.announced(store, has_links);
@@ -427,17 +426,5 @@ impl RaftThread {
     fn give_up(&mut self, report: Report<Reply>) -> bool {
         self.parts.node.report(report);
         false
-    }
-}
-
-/// Passes the messages of a packet to the node.
-fn step(node: &mut Node<Reply>, from: StoreId, packet: Packet) {
-    match packet {
-        Packet::Store(message) => node.step(from, message),
-        Packet::Link(message) => node.step_link(from, message),
-        Packet::Peers(messages) => {
-            messages.into_iter().for_each(|message| node.step(from, StoreMessage::Peer(message)));
-        }
-        _ => {}
     }
 }
