@@ -82,7 +82,7 @@ impl Leaders {
         }
     }
 
-    /// Avoids a store for a while that has failed or does not lead, and has its regions fetched again.
+    /// Forgets the regions of a store that has failed or does not lead, and avoids the store for a while.
     pub(crate) fn failed(&self, leader: &str) {
         let mut state = self.0.lock();
         state.known.retain(|_, known| known.leader.as_deref() != Some(leader));

@@ -172,7 +172,7 @@ impl<R> Router<R> {
         is_news
     }
 
-    /// Gives up the jobs past their deadline, and tries the parked ones again.
+    /// Fails the jobs that are past their deadline, and retries the parked ones.
     pub(super) fn tick(&mut self, regions: &mut Regions) {
         let now = self.now.ticks;
         let unread = self.reading.extract_if(.., |_, job| job.deadline <= now).map(|it| it.1);

@@ -115,7 +115,7 @@ impl<M: StateMachine> Store<M> {
         self.rounds.put(round);
     }
 
-    /// Permits a read, or has it wait until its index is applied.
+    /// Permits a read, or queues it until its index is applied.
     fn read_confirmed(&mut self, ClaimedRead { region, index, request, .. }: ClaimedRead) {
         let Some(peer) = self.peers.get_mut(&region) else { return };
         if index <= peer.applied.index && !peer.is_installing() {
@@ -146,7 +146,7 @@ impl<M: StateMachine> Store<M> {
         self.begin_round();
     }
 
-    /// Has the raft group of a region confirm a read.
+    /// Passes a read to its region's raft group for confirmation.
     pub(super) fn read_in_group(&mut self, region: RegionId, request: ReadRequest) {
         self.wake(region);
         match self.peers.get_mut(&region) {

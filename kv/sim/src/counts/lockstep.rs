@@ -257,7 +257,7 @@ impl Lockstep {
         Timestamp(self.last_timestamp)
     }
 
-    /// Has something arrive after the next step and a number of further ones.
+    /// Schedules an arrival for `further` steps after the next one.
     fn after(&mut self, further: usize, arrival: Arrival) {
         self.arrivals.resize_with(self.arrivals.len().max(further + 1), Vec::new);
         self.arrivals[further].push(arrival);

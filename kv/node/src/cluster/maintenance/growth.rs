@@ -166,7 +166,7 @@ impl Growth {
         }
     }
 
-    /// Has a region split in the middle, whatever its size.
+    /// Schedules a split of a region in the middle, whatever its size.
     pub(super) fn halve(&mut self, region: RegionId) {
         self.wanted.insert(region);
     }

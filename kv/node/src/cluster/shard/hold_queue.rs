@@ -51,7 +51,7 @@ impl<R> Default for HoldQueue<R> {
 }
 
 impl<R> HoldQueue<R> {
-    /// Has a request wait that met this held key. One that has had its turn keeps its place.
+    /// Queues a request that found the key `held`. A request that was queued before keeps its place.
     pub(super) fn wait(&mut self, held: Key, waiter: Waiter<R>) {
         mark!("a request waits for a key that is held");
         let (arrival, chunk) = waiter.request();
@@ -62,7 +62,7 @@ impl<R> HoldQueue<R> {
         self.is_due = true;
     }
 
-    /// Has a new taker wait behind the requests that need one of its keys. Returns any other write.
+    /// Queues a new taker if a queued request needs one of its keys. Returns the write if it need not wait.
     pub(super) fn queue_behind_others(
         &mut self,
         write: Box<RoutedWrite<R>>,

@@ -58,7 +58,7 @@ impl<R> Default for LockQueue<R> {
 }
 
 impl<R> LockQueue<R> {
-    /// Has a request wait for the lock that it met, if it may. Otherwise returns it with its responses.
+    /// Queues a request that met a lock, if its client agrees to wait. Otherwise returns it with its responses.
     pub(super) fn wait_if_locked(
         &mut self,
         write: Boxed<R>,
@@ -79,7 +79,7 @@ impl<R> LockQueue<R> {
         None
     }
 
-    /// Has a new request join the queue of one of its keys, if there is one and it may wait. Returns any other write.
+    /// Queues a new lock request if others wait for one of its keys. Returns the write if it does not wait.
     pub(super) fn queue_behind_others(&mut self, write: Boxed<R>, now: Now) -> Option<Boxed<R>> {
         let is_new = !self.waiting.is_empty() && !self.waiting.contains_key(&write.job.arrival);
         let Some(request) = is_new.then(|| patient_request(&write.chunk)).flatten() else {

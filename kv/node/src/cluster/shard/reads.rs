@@ -215,7 +215,7 @@ impl<R> Reads<R> {
         }
     }
 
-    /// Fails the readers past their deadline, and has regions look for their leader whose log does not come.
+    /// Fails the readers past their deadline, and doubts the leader of each region whose entries are overdue.
     pub(super) fn tick(&mut self, core: &mut Core<R>) {
         let now = core.now.ticks;
         self.confirmed.expire(now);
