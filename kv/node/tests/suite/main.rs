@@ -10,6 +10,7 @@ mod elsewhere;
 mod forwarding;
 mod hibernation;
 mod hold_queue;
+mod hot;
 mod large;
 mod leaderless;
 mod links;

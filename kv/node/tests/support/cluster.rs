@@ -67,6 +67,8 @@ pub struct Cluster {
     pub reports: BTreeMap<RegionId, scheduler::RegionReport>,
     /// The steps with which the scheduler answers each heartbeat.
     pub steps: Vec<scheduler::Step>,
+    /// The operations that stores have asked the scheduler for.
+    pub operations: Vec<scheduler::Operation>,
 }
 
 /// The first key of a region.
@@ -136,6 +138,7 @@ impl Cluster {
             victim: None,
             reports: BTreeMap::new(),
             steps: Vec::new(),
+            operations: Vec::new(),
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -236,8 +239,8 @@ impl Cluster {
 
     /// Does what a store wants done.
     pub fn drain(&mut self, store: u64) {
-        let it = self.stores.get_mut(&store).unwrap();
-        while it.node.has_ready() {
+        while self.node(store).has_ready() {
+            let it = self.stores.get_mut(&store).unwrap();
             let ready = it.node.ready();
             for (to, message) in ready.messages {
                 self.peer_messages += u64::from(matches!(message, StoreMessage::Peer(_)));
@@ -269,27 +272,36 @@ impl Cluster {
             }
             self.answers.extend(ready.answers);
             if let Some(request) = ready.scheduler {
-                let answer = match request {
-                    scheduler::Request::Timestamps { count } => self
-                        .timestamp
-                        .take()
-                        .map(|ts| scheduler::Response::Timestamps { first: Timestamp(ts), count }),
-                    scheduler::Request::Wait(wait) if self.victim == Some(wait.waiter) => {
-                        Some(scheduler::Response::Deadlock(vec![wait]))
-                    }
-                    scheduler::Request::Wait(_) => Some(scheduler::Response::Done),
-                    scheduler::Request::Heartbeat(heartbeat) => {
-                        self.reports
-                            .extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
-                        let heard =
-                            scheduler::Heard { steps: self.steps.clone(), ..Default::default() };
-                        Some(scheduler::Response::Heard(Box::new(heard)))
-                    }
-                    _ => None,
-                };
-                it.node.report(Report::Scheduler(answer));
+                let answer = self.schedule(store, request);
+                self.node(store).report(Report::Scheduler(answer));
             }
-            it.node.store_invariants();
+            self.node(store).store_invariants();
+        }
+    }
+
+    /// Answers a store as the scheduler.
+    fn schedule(&mut self, store: u64, request: scheduler::Request) -> Option<scheduler::Response> {
+        match request {
+            scheduler::Request::Timestamps { count } => self
+                .timestamp
+                .take()
+                .map(|ts| scheduler::Response::Timestamps { first: Timestamp(ts), count }),
+            scheduler::Request::Wait(wait) if self.victim == Some(wait.waiter) => {
+                Some(scheduler::Response::Deadlock(vec![wait]))
+            }
+            scheduler::Request::Wait(_) => Some(scheduler::Response::Done),
+            scheduler::Request::Heartbeat(heartbeat) => {
+                self.reports.extend(heartbeat.reports.into_iter().map(|it| (it.region.id, it)));
+                let (steps, first_id, ids) = (self.steps.clone(), store << 20, heartbeat.ids);
+                let heard = scheduler::Heard { steps, first_id, ids, ..Default::default() };
+                Some(scheduler::Response::Heard(Box::new(heard)))
+            }
+            scheduler::Request::Config => Some(scheduler::Response::Config(Default::default())),
+            scheduler::Request::Operate(operation) => {
+                self.operations.push(operation);
+                None
+            }
+            _ => None,
         }
     }
 

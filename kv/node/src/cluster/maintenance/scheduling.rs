@@ -28,6 +28,10 @@ use crate::raw::measure::RegionLimits;
 /// Maximum number of ticks between two heartbeats.
 const HEARTBEAT_TICKS: u64 = 20;
 
+/// Ticks between the split of a hot region and the move of a half. In that time the scheduler hears of the split, and a
+/// move that it plans itself arrives with a later heartbeat.
+const SPREAD_TICKS: u64 = 3 * HEARTBEAT_TICKS;
+
 /// Maximum number of regions in a heartbeat.
 const REPORTS_MAX: usize = 2000;
 
@@ -73,8 +77,8 @@ enum Sent {
 enum Hot {
     /// It is to be split at this key, if the scheduler's configuration allows.
     Found(RegionId, Bytes),
-    /// From this tick on, when the scheduler knows of the split, another store is to lead one half.
-    Split(RegionId, u64),
+    /// It was split at this key. From this tick on, another store is to lead one half.
+    Split(RegionId, Bytes, u64),
 }
 
 impl Scheduling {
@@ -190,12 +194,19 @@ impl Scheduling {
 
     /// Takes the next step for a hot region. One that no other store could lead stays as it is.
     fn spread_hot<R>(&mut self, parts: &mut Parts<'_, R>) {
-        let is_due = |hot: &mut Hot| !matches!(hot, Hot::Split(_, from) if parts.now.ticks < *from);
+        let is_due =
+            |hot: &mut Hot| !matches!(hot, Hot::Split(.., from) if parts.now.ticks < *from);
         let Some(hot) = self.hot.take_if(|hot| self.sent.is_none() && is_due(hot)) else { return };
-        let (Hot::Found(region, _) | Hot::Split(region, _)) = hot;
-        let others = successors(parts.shard.regions(), parts.router.stores(), region);
+        let (Hot::Found(region, ref cut) | Hot::Split(region, ref cut, _)) = hot;
+        let regions = parts.shard.regions();
+        // If the balance of leaders has moved a half already, a second move could bring both together again.
+        let leads_cut = regions.region_of(cut).is_some_and(|it| regions.is_leader(it.id));
+        if !regions.is_leader(region) || !leads_cut {
+            return;
+        }
+        let others = successors(regions, parts.router.stores(), region);
         // Each split of the region raises its version, so its halves go to the other stores in turn.
-        let version = parts.shard.regions().region(region).map_or(0, |it| it.epoch.version);
+        let version = regions.region(region).map_or(0, |it| it.epoch.version);
         let Some(to) = others.iter().cycle().nth(version as usize % others.len().max(1)) else {
             return;
         };
@@ -260,8 +271,8 @@ impl Scheduling {
             (Some(Sent::Config(region, cut)), Some(Response::Config(config)))
                 if config.balance_flow =>
             {
-                growth.split(parts.shard, region, vec![cut]);
-                self.hot = Some(Hot::Split(region, parts.now.ticks + HEARTBEAT_TICKS));
+                growth.split(parts.shard, region, vec![cut.clone()]);
+                self.hot = Some(Hot::Split(region, cut, parts.now.ticks + SPREAD_TICKS));
             }
             // A lost wait is sent again with the next one, and a region that stays hot is found again.
             (Some(Sent::Wait(..) | Sent::Config(..) | Sent::Transfer) | None, _) => {}

@@ -1,0 +1,56 @@
+//! A hot region is split, and its halves are led by different stores.
+
+use engine::Cf;
+use proto::peer::{RegionId, StoreId};
+use proto::scheduler::Operation;
+use raft::ReadMode;
+use tinykv_node::{Chunk, Read};
+
+use crate::cluster::{Cluster, STORES, UNLIMITED, key};
+
+/// Reads from one region until it is split. Returns the store that led it, and the new region.
+fn split_by_load(cluster: &mut Cluster) -> (u64, RegionId) {
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    let leader = cluster.leader(1);
+    for tick in 0..300 {
+        let new = cluster.raft(leader).regions().nth(1);
+        if let Some(new) = new {
+            cluster.ticks(2);
+            return (leader, new);
+        }
+        for number in 2 * tick..2 * tick + 2 {
+            let get = Read::Get { cf: Cf::Default, key: key(number * 17 % 40).into() };
+            cluster.ask(leader, Chunk::from(vec![get.into(); 100]));
+        }
+        cluster.tick();
+    }
+    panic!("the hot region is not split");
+}
+
+#[test]
+fn the_scheduler_is_asked_to_move_the_lead_of_one_half() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    let (leader, _) = split_by_load(&mut cluster);
+    cluster.ticks(80);
+    let moves = matches!(cluster.operations[..],
+        [Operation::TransferLeader { region: RegionId(1), to }] if to != StoreId(leader));
+    assert!(moves, "{:?}", cluster.operations);
+}
+
+/// The balance of leaders is often faster. A second move could bring both halves together again.
+#[test]
+fn no_move_is_asked_for_once_a_half_has_moved() {
+    for moves_new in [true, false] {
+        let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+        let (leader, new) = split_by_load(&mut cluster);
+        // The step comes with the heartbeat after the next round of planning.
+        cluster.ticks(35);
+        let half = if moves_new { new } else { RegionId(1) };
+        let other = STORES.into_iter().find(|store| *store != leader).unwrap();
+        let peer = cluster.raft(leader).region(half).unwrap().peer_on(StoreId(other)).unwrap();
+        cluster.raft_mut(leader).transfer_leader(half, peer.id).unwrap();
+        cluster.ticks(80);
+        assert_eq!(cluster.leader(half.0), other);
+        assert_eq!(cluster.operations, []);
+    }
+}
