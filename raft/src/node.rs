@@ -142,6 +142,14 @@ impl<S: Storage> Node<S> {
         }
     }
 
+    /// Sends followers the entries that they lack, if this node leads: see [`Storage::entries_nowait`].
+    pub fn resume_sending(&mut self) {
+        let raft = self.input();
+        if let Role::Leader(leader) = &mut raft.role {
+            leader.replicate(&mut raft.state);
+        }
+    }
+
     /// Frees empty proposal buffers. There may be many groups, and few of them see a proposal between two ticks.
     fn release_buffers(&mut self) {
         if !self.buffers_used || !self.writing.is_empty() {

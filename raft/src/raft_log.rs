@@ -365,26 +365,53 @@ impl<S: Storage> RaftLog<S> {
 
     /// Returns entries from `lo` on, as one batch within `max_bytes`; at least one.
     pub(crate) fn slice(&mut self, lo: Index, max_bytes: u64) -> Result<Entries, StorageError> {
+        let run = |log: &mut Self, lo, hi, max_bytes| log.run(lo, hi, max_bytes).map(Some);
+        self.gather(lo, max_bytes, run).map(Option::unwrap_or_default)
+    }
+
+    /// Returns what [`RaftLog::slice`] does, as far as that needs no disk; `None` if the first entry does.
+    pub(crate) fn slice_nowait(
+        &mut self,
+        lo: Index,
+        max_bytes: u64,
+    ) -> Result<Option<Entries>, StorageError> {
+        self.gather(lo, max_bytes, |log, lo, hi, max_bytes| {
+            match (log.first_index()..log.tail.first()).contains(&lo) {
+                true => {
+                    log.storage.entries_nowait(lo, hi.min(log.tail.first()), max_bytes).transpose()
+                }
+                false => log.run(lo, hi, max_bytes).map(Some),
+            }
+        })
+    }
+
+    /// Joins the runs of entries from `lo` on, within `max_bytes`.
+    fn gather(
+        &mut self,
+        lo: Index,
+        max_bytes: u64,
+        run: impl Fn(&mut Self, Index, Index, u64) -> Result<Option<Entries>, StorageError>,
+    ) -> Result<Option<Entries>, StorageError> {
         if lo > self.last.index {
-            return Ok(Entries::default());
+            return Ok(Some(Entries::default()));
         }
         self.tail.seal();
         let hi = self.last.index.next();
-        let first = self.run(lo, hi, max_bytes)?;
+        let Some(first) = run(self, lo, hi, max_bytes)? else { return Ok(None) };
         let mut next = lo.plus(first.len() as u64);
         if next >= hi {
-            return Ok(first);
+            return Ok(Some(first));
         }
         if self.gathered.first_index() == lo
             && self.gathered_limit == max_bytes
             && self.gathered.last_id().index.next() == hi
         {
-            return Ok(self.gathered.clone());
+            return Ok(Some(self.gathered.clone()));
         }
         let mut all: Vec<Entry> = first.to_vec();
         let mut bytes = if max_bytes == u64::MAX { 0 } else { first.size_bytes() };
         while next < hi && bytes < max_bytes {
-            let Ok(run) = self.run(next, hi, max_bytes - bytes) else { break };
+            let Ok(Some(run)) = run(self, next, hi, max_bytes - bytes) else { break };
             if max_bytes != u64::MAX {
                 let size = run.size_bytes();
                 if bytes.saturating_add(size) > max_bytes {
@@ -399,13 +426,13 @@ impl<S: Storage> RaftLog<S> {
             all.extend_from_slice(&run);
         }
         if all.len() == first.len() {
-            return Ok(first);
+            return Ok(Some(first));
         }
         let gathered = Entries::new(all);
         if next == hi {
             (self.gathered, self.gathered_limit) = (gathered.clone(), max_bytes);
         }
-        Ok(gathered)
+        Ok(Some(gathered))
     }
 
     /// Returns at least one entry from `lo` on, all from a single batch.

@@ -53,8 +53,10 @@ impl Leader {
         let entries = if full {
             Entries::default()
         } else {
-            match state.log.slice(progress.next, state.config.message_bytes_max) {
-                Ok(entries) => entries,
+            match state.log.slice_nowait(progress.next, state.config.message_bytes_max) {
+                Ok(Some(entries)) => entries,
+                // The storage is reading them.
+                Ok(None) => return false,
                 Err(StorageError::Compacted { .. }) => return self.send_snapshot(state, place),
                 // Our own copy cannot be read: a snapshot is the other way to get it there.
                 Err(_) => return self.send_snapshot(state, place),

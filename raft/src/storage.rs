@@ -55,6 +55,17 @@ pub trait Storage {
     /// Why the entry at `lo` is unavailable.
     fn entries(&self, lo: Index, hi: Index, max_bytes: u64) -> Result<Entries, StorageError>;
 
+    /// Returns entries for a follower as [`Storage::entries`] does, or `None` if that would wait for a disk. The owner
+    /// of the node then has them read, and calls [`crate::Node::resume_sending`].
+    fn entries_nowait(
+        &mut self,
+        lo: Index,
+        hi: Index,
+        max_bytes: u64,
+    ) -> Option<Result<Entries, StorageError>> {
+        Some(self.entries(lo, hi, max_bytes))
+    }
+
     /// Returns the term of an entry in `first_index - 1 ..= last_index`.
     ///
     /// # Errors

@@ -1,7 +1,7 @@
 //! A store of a cluster: [`Raft`], the mode in which regions are replicated by raft.
 //!
 //! ```text
-//!  requests, messages ──> Router ── writes, readers ──> Shard ──> log, applier, peers
+//!  requests, messages ──> Router ── writes, readers ──> Shards ─> log, applier, peers
 //!                           ^  <──────── events ───────   ^
 //!                           └──────── Maintenance ────────┘ <──> scheduler
 //! ```
@@ -9,7 +9,7 @@
 //! | part | owns | never |
 //! |---|---|---|
 //! | [`router`] | a request from the door to its answer: its regions, parts, retries and deadline | proposes or reads |
-//! | [`shard`] | the regions: raft groups, proposals, read indexes, queues of locks, watches | routes |
+//! | [`shards`] | the regions: raft groups, proposals, read indexes, queues of locks, watches | routes |
 //! | [`maintenance`] | policies that run on timers | holds a request |
 //! | [`admin`] | the admin API and backups | |
 //!
@@ -32,7 +32,7 @@ mod members;
 pub(crate) mod raft_log;
 mod room;
 mod router;
-mod shard;
+mod shards;
 mod split;
 mod stores;
 
@@ -54,7 +54,7 @@ use self::job::{Job, Now, Work};
 use self::maintenance::{Maintenance, Parts, damage};
 use self::members::{led_regions, transfer_away};
 use self::router::{Admission, Router};
-use self::shard::Shard;
+use self::shards::Shards;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::format::{CLUSTER_VALUE_BYTES_MAX, KEY_BYTES_MAX, encode_key};
 use crate::raw::machine::RawMachine;
@@ -101,7 +101,7 @@ pub struct ClusterOptions {
 #[derive(Debug)]
 pub struct Raft<R> {
     router: Router<R>,
-    shard: Shard<R>,
+    shards: Shards<R>,
     maintenance: Maintenance,
     admin: Admin<R>,
     announcer: Announcer,
@@ -169,7 +169,7 @@ impl<R> Raft<R> {
         Raft {
             announcer: Announcer::new(&store, &mut out.notices),
             router: Router::new(&store, Arc::clone(&engine), &options),
-            shard: Shard::new(store, Arc::clone(&engine), options.life),
+            shards: Shards::new(store, Arc::clone(&engine), options.life),
             maintenance: Maintenance::new(&engine, &options),
             life: options.life,
             has_scheduler: options.scheduled.is_some(),
@@ -183,12 +183,12 @@ impl<R> Raft<R> {
     /// Returns the raft store.
     #[must_use]
     pub fn store(&self) -> &Store<RawMachine> {
-        self.shard.regions()
+        self.shards.regions()
     }
 
     /// The regions, to be steered by a test or a person.
     pub fn store_mut(&mut self) -> &mut Store<RawMachine> {
-        self.shard.regions_mut()
+        self.shards.regions_mut()
     }
 
     /// How short of room the disk is.
@@ -210,7 +210,7 @@ impl<R> Raft<R> {
     fn set_now(&mut self, now: Now) {
         self.now = now;
         self.router.set_now(now);
-        self.shard.set_now(now);
+        self.shards.set_now(now);
     }
 
     pub(crate) fn bound_timestamps(&mut self) {
@@ -251,7 +251,7 @@ impl<R> Raft<R> {
     fn administer(&mut self, request: AdminRequest, reply: R) {
         let was_paused = self.is_paused();
         self.admin.request(
-            (&mut self.shard, self.router.stores(), self.now),
+            (&mut self.shards, self.router.stores(), self.now),
             request,
             reply,
             &mut self.out,
@@ -262,7 +262,7 @@ impl<R> Raft<R> {
     }
 
     pub(crate) fn step(&mut self, from: StoreId, message: StoreMessage) {
-        self.router.step(&mut self.shard, from, message);
+        self.router.step(&mut self.shards, from, message);
     }
 
     pub(crate) fn step_link(&mut self, from: StoreId, message: LinkMessage) {
@@ -271,8 +271,8 @@ impl<R> Raft<R> {
     }
 
     pub(crate) fn announced(&mut self, store: StoreId, has_links: bool) {
-        self.shard.regions_mut().open_links(self.life);
-        self.shard.regions_mut().connected(store, has_links);
+        self.shards.regions_mut().open_links(self.life);
+        self.shards.regions_mut().connected(store, has_links);
     }
 
     pub(crate) fn tick(&mut self) {
@@ -282,8 +282,8 @@ impl<R> Raft<R> {
             return;
         }
         self.admin.backups().tick(self.now);
-        self.shard.tick();
-        self.router.tick(self.shard.regions_mut());
+        self.shards.tick();
+        self.router.tick(self.shards.regions_mut());
         self.maintain(Maintenance::tick);
     }
 
@@ -297,7 +297,7 @@ impl<R> Raft<R> {
                         self.maintenance.applied(applied.region, applied.written());
                     }
                 }
-                self.shard.applied(done);
+                self.shards.applied(done);
             }
             Report::ApplyStalled => {
                 mark!("the applier finds the disk full");
@@ -305,7 +305,7 @@ impl<R> Raft<R> {
             }
             Report::ChunkRead(read) => self.store_mut().chunk_read(read),
             Report::Purged(blocking) => {
-                self.maintenance.purged(self.shard.regions_mut(), &blocking)
+                self.maintenance.purged(self.shards.regions_mut(), &blocking)
             }
             Report::Room(report) => self.maintain(|it, parts| it.room_measured(parts, report)),
             Report::Unreadable(keys) => damage::found_unreadable(self.store_mut(), keys),
@@ -318,7 +318,7 @@ impl<R> Raft<R> {
             Report::Scheduler(response) => {
                 self.maintain(|it, parts| it.scheduler_answered(parts, response))
             }
-            Report::Read(result) => self.router.reported(self.shard.regions_mut(), result),
+            Report::Read(result) => self.router.reported(self.shards.regions_mut(), result),
             Report::Connected { store, native, peer } => {
                 if let Some(native) = &native {
                     self.store_mut().set_address(store, native.clone());
@@ -332,7 +332,7 @@ impl<R> Raft<R> {
             Report::Unsent(to, messages) => {
                 messages
                     .iter()
-                    .for_each(|message| self.router.unsent(&mut self.shard, to, message));
+                    .for_each(|message| self.router.unsent(&mut self.shards, to, message));
             }
             Report::Failed(reason) => self.halt(reason),
             // Only a stand-alone store writes batches itself.
@@ -343,7 +343,7 @@ impl<R> Raft<R> {
     /// Transfers leadership of all regions that this store leads, to connected voters in turn.
     /// Returns the number of transfers that were started.
     pub(crate) fn hand_over(&mut self) -> usize {
-        let (regions, stores) = (self.shard.regions_mut(), self.router.stores());
+        let (regions, stores) = (self.shards.regions_mut(), self.router.stores());
         let led = led_regions(regions).into_iter().zip(0..);
         led.filter(|turn| transfer_away(regions, stores, *turn, &mut self.out.notices)).count()
     }
@@ -359,7 +359,7 @@ impl<R> Raft<R> {
         self.halted = Some(reason.clone());
         self.out.stop = Some(reason);
         self.admin.give_up(&RequestError::lost(), &mut self.out);
-        self.shard.stop();
+        self.shards.stop();
         self.pass_events();
         self.router.stop();
     }
@@ -372,18 +372,18 @@ impl<R> Raft<R> {
 
     pub(crate) fn has_ready(&self) -> bool {
         self.router.has_ready()
-            || self.shard.has_ready()
+            || self.shards.has_ready()
             || !self.out.is_empty()
             || self.maintenance.has_ready(&self.router)
     }
 
     pub(crate) fn ready(&mut self) -> Ready<R> {
-        self.shard.resume();
+        self.shards.resume();
         self.pass_events();
         let (is_paused, room) = (self.is_paused(), self.maintenance.room_mut());
-        self.router.route(&mut self.shard, Admission { room, is_paused });
+        self.router.route(&mut self.shards, Admission { room, is_paused });
         self.maintain(Maintenance::ask_scheduler);
-        let mut ready = self.shard.ready();
+        let mut ready = self.shards.ready();
         let messages = std::mem::take(&mut ready.messages).into_iter();
         self.router.take_output(&mut self.out);
         self.out
@@ -410,17 +410,17 @@ impl<R> Raft<R> {
         }
         (self.out.tasks, self.out.chunks) = (ready.tasks, ready.chunks);
         for region in ready.region_changes {
-            self.announcer.region_changed(self.shard.regions(), region, &mut self.out.notices);
+            self.announcer.region_changed(self.shards.regions(), region, &mut self.out.notices);
             self.maintenance.region_changed(region);
-            self.router.region_changed(self.shard.regions(), region);
+            self.router.region_changed(self.shards.regions(), region);
         }
         self.pass_events();
         for Answer { tag, result } in ready.changes {
-            self.out.answers.extend(self.admin.changed(self.shard.regions(), tag, result));
+            self.out.answers.extend(self.admin.changed(self.shards.regions(), tag, result));
         }
         for region in ready.leader_changes {
-            self.maintenance.leader_changed(self.shard.regions(), region);
-            if self.router.leader_changed(self.shard.regions(), region) {
+            self.maintenance.leader_changed(self.shards.regions(), region);
+            if self.router.leader_changed(self.shards.regions(), region) {
                 self.out
                     .notices
                     .push(Notice::Leader(region, self.router.directory().leading_store(region)));
@@ -447,7 +447,7 @@ impl<R> Raft<R> {
             counts: self.router.counts().0,
             requests: self.requests() as u64,
             parked: self.router.parked() as u64,
-            waiting_readers: self.shard.waiting_readers() as u64,
+            waiting_readers: self.shards.waiting_readers() as u64,
             shortage: self.shortage(),
             ring: None,
         }
@@ -458,21 +458,21 @@ impl<R> Raft<R> {
     }
 
     fn requests(&self) -> usize {
-        self.router.len() + self.shard.len() + self.admin.len()
+        self.router.len() + self.shards.len() + self.admin.len()
     }
 
     fn is_paused(&mut self) -> bool {
         self.admin.backups().is_paused(self.now)
     }
 
-    /// Passes the jobs that have left the shard to the router.
+    /// Passes the jobs that have left the shards to the router.
     fn pass_events(&mut self) {
-        self.shard.take_events().into_iter().for_each(|event| self.router.take_event(event));
+        self.shards.take_events().into_iter().for_each(|event| self.router.take_event(event));
     }
 
     fn maintain(&mut self, act: impl FnOnce(&mut Maintenance, &mut Parts<'_, R>)) {
-        let Raft { router, shard, maintenance, out, now, .. } = self;
-        act(maintenance, &mut Parts { router, shard, out, now: *now });
+        let Raft { router, shards, maintenance, out, now, .. } = self;
+        act(maintenance, &mut Parts { router, shards, out, now: *now });
     }
 }
 

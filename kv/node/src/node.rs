@@ -153,6 +153,22 @@ impl<R> Node<R> {
         }
     }
 
+    /// Takes the reads of the log to run on any thread, if its raft store
+    /// [defers them](raftstore::Store::defer_log_reads). Call it after each [`Node::ready`].
+    pub fn log_reads(&mut self) -> Vec<raftstore::LogRead> {
+        match self {
+            Node::Raft(raft) => raft.store_mut().log_reads(),
+            Node::Solo(_) | Node::Dynamo(_) => Vec::new(),
+        }
+    }
+
+    /// Handles the result of one of [`Node::log_reads`].
+    pub fn log_read(&mut self, done: raftstore::LogReadDone) {
+        if let Node::Raft(raft) = self {
+            raft.store_mut().log_read(done);
+        }
+    }
+
     /// Advances the logical clock by one tick.
     pub fn tick(&mut self) {
         match self {

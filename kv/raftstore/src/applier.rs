@@ -10,6 +10,7 @@
 mod commands;
 mod install;
 mod merge;
+mod shards;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -26,10 +27,10 @@ use crate::consistency::CompareEntry;
 use crate::error::{Error, Result};
 use crate::format::{self, AppliedState, FIRST, MergeState, RegionState, SnapshotMeta};
 use crate::machine::{StateMachine, range_of};
-use crate::merge::MergeEntry;
+use crate::sharding::Sharding;
 use crate::snapshot::Source;
 use crate::split::Split;
-use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, Written};
+use crate::task::{Applied, ChangeKind, Changed, CommandResult, Done, Task, Written, is_of_region};
 use commands::{CommandRun, Locals};
 
 /// Executes committed entries of all regions of a store on its engine.
@@ -43,6 +44,7 @@ pub struct Applier<M: StateMachine> {
     /// Tasks that have not begun, oldest first.
     queue: VecDeque<Task<M>>,
     group: Group<M::Response>,
+    sharding: Option<Sharding>,
 }
 
 /// State of a region in the engine.
@@ -84,17 +86,7 @@ impl<M: StateMachine> Applier<M> {
     /// # Errors
     /// [`Error::Inconsistent`] if a region's state cannot be read, and errors of the engine.
     pub fn open(engine: Arc<dyn Engine>, machine: M) -> Result<Applier<M>> {
-        let group = Group {
-            batch: Batch::new(),
-            done: Vec::new(),
-            regions: Vec::new(),
-            compared: Vec::new(),
-            bytes: 0,
-            durability: Durability::Never,
-        };
-        let (regions, queue) = (BTreeMap::new(), VecDeque::new());
-        let damaged = BTreeSet::new();
-        let mut applier = Applier { engine, machine, regions, damaged, queue, group };
+        let mut applier = Applier::new(engine, machine);
         applier.finish_installs()?;
         let view = applier.engine.view()?;
         for key in view.keys(Cf::Raft, format::all_region_keys(), Direction::Forward) {
@@ -106,6 +98,21 @@ impl<M: StateMachine> Applier<M> {
         }
         applier.machine.reset(applier.engine.as_ref())?;
         Ok(applier)
+    }
+
+    /// Creates an applier without regions.
+    fn new(engine: Arc<dyn Engine>, machine: M) -> Applier<M> {
+        let group = Group {
+            batch: Batch::new(),
+            done: Vec::new(),
+            regions: Vec::new(),
+            compared: Vec::new(),
+            bytes: 0,
+            durability: Durability::Never,
+        };
+        let (regions, queue) = (BTreeMap::new(), VecDeque::new());
+        let damaged = BTreeSet::new();
+        Applier { engine, machine, regions, damaged, queue, group, sharding: None }
     }
 
     /// Returns the engine.
@@ -121,6 +128,13 @@ impl<M: StateMachine> Applier<M> {
     /// retries them. After any other error the store must stop.
     pub fn run(&mut self, tasks: Vec<Task<M>>) -> Result<Vec<Done<M::Response>>> {
         self.queue.extend(coalesce(tasks));
+        self.run_shards()?;
+        self.run_queue()?;
+        Ok(std::mem::take(&mut self.group.done))
+    }
+
+    /// Executes the queued tasks one after the other.
+    fn run_queue(&mut self) -> Result<()> {
         loop {
             let may_join = match self.queue.front() {
                 Some(Task::Apply { region, .. }) => {
@@ -132,7 +146,7 @@ impl<M: StateMachine> Applier<M> {
                 self.write()?;
             }
             match self.queue.pop_front() {
-                None => return Ok(std::mem::take(&mut self.group.done)),
+                None => return Ok(()),
                 Some(Task::Apply { region, entries, locals }) => {
                     let rest = match self.apply(EntriesToApply { region, entries, locals }) {
                         Err(Error::Engine(error)) if error.is_unreadable() => {
@@ -385,11 +399,6 @@ impl<M: StateMachine> Applier<M> {
         let meta = SnapshotMeta { snapshot, last: applied.id, time: applied.time, state };
         Ok(Some(Source { meta, view, ranges }))
     }
-}
-
-/// Whether an entry without commands concerns its whole region.
-fn is_of_region(data: &[u8]) -> bool {
-    Split::is_in(data) || MergeEntry::is_in(data) || CompareEntry::is_in(data)
 }
 
 /// Carries out a membership change.

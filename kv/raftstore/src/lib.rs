@@ -22,6 +22,8 @@
 //! The [`Applier`] is an object of its own, which may live on another thread: it executes committed
 //! entries on the engine, through the one trait [`StateMachine`].
 //!
+//! With a [`Sharding`], the raft groups of a large round and their commands run on several threads.
+//!
 //! The leader can have the data of all peers compared: [`Store::compare_peers`].
 //!
 //! A region of which nothing is asked hibernates: [`Store::tick`] visits only the others. With
@@ -46,6 +48,7 @@
 //!   ids are ignored.
 
 mod applier;
+mod backlog;
 mod change;
 mod clock;
 mod config;
@@ -56,16 +59,20 @@ mod error;
 pub mod format;
 mod hibernation;
 mod links;
+mod log_read;
 mod machine;
 mod merge;
 mod open;
 mod peer;
+mod peers;
 mod proposals;
 mod reads;
 mod ready;
 mod repair;
 mod replay;
 mod rounds;
+mod shard;
+mod sharding;
 mod snapshot;
 mod split;
 mod status;
@@ -80,10 +87,12 @@ pub use config::Config;
 pub use consistency::Comparison;
 pub use entry::LogEntry;
 pub use error::{Error, Result};
+pub use log_read::{LogRead, LogReadDone};
 pub use machine::{Executed, StateMachine, Timed, range_of};
 pub use open::is_begun;
 pub use ready::{Alarm, Answer, DataState, PermittedRead, Ready};
 pub use replay::{Replayed, replay};
+pub use sharding::{ShardJob, Sharding, Threads};
 pub use snapshot::{ChunkRead, ChunkTask};
 pub use split::{NewRegion, Split};
 pub use status::{Metrics, RegionStatus};

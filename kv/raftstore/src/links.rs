@@ -142,10 +142,11 @@ impl Links {
         changes
     }
 
-    /// Keeps a commit index for the next heartbeat. Returns `false` if the link is not up.
-    pub(crate) fn defer_commit(&mut self, to: StoreId, commit: Commit) -> bool {
-        let link = self.links.get_mut(&to).filter(|link| link.state == LinkState::Up);
-        link.map(|link| link.commits.insert(commit.0.region, commit)).is_some()
+    /// Keeps a commit index for the next heartbeat.
+    pub(crate) fn defer_commit(&mut self, to: StoreId, commit: Commit) {
+        if let Some(link) = self.links.get_mut(&to) {
+            link.commits.insert(commit.0.region, commit);
+        }
     }
 
     /// Drops a deferred commit index, since another message of its region carries one.

@@ -75,6 +75,23 @@ pub trait StateMachine: Debug + Send + 'static {
         commands: Vec<Timed<Self::Local>>,
     ) -> engine::Result<Executed<Self::Response, Self::Local>>;
 
+    /// Returns a machine that executes commands of some regions while other forks execute those of others. `None`, the
+    /// default, keeps all regions on one thread.
+    fn fork(&self) -> Option<Self>
+    where
+        Self: Sized,
+    {
+        None
+    }
+
+    /// Takes back the cached knowledge of forks. This machine has executed nothing since it made them.
+    fn join(&mut self, forks: Vec<Self>)
+    where
+        Self: Sized,
+    {
+        drop(forks);
+    }
+
     /// Reloads cached knowledge of the engine after a region's data was replaced or removed.
     ///
     /// # Errors

@@ -26,7 +26,7 @@
 
 use bytes::Bytes;
 use proto::peer::{Epoch, Region, RegionError, RegionId, StoreId};
-use raft::{Entry, EntryId};
+use raft::{Entries, Entry, EntryId, Index, Payload};
 use serde::{Deserialize, Serialize};
 
 use crate::format::{self, MergeState};
@@ -146,6 +146,19 @@ pub(crate) fn union(target: &Region, source: &Region) -> Result<Region, RegionEr
 
 fn busy(reason: &str) -> RegionError {
     RegionError::ServerIsBusy { reason: reason.to_owned() }
+}
+
+/// Returns the entries that end merges: the index of each, its source, and the source's last entry.
+pub(crate) fn merge_commits(
+    entries: &[Entries],
+) -> impl Iterator<Item = (Index, RegionId, Entry)> + '_ {
+    entries.iter().flatten().filter_map(|entry| {
+        let Payload::Normal(data) = &entry.payload else { return None };
+        match MergeEntry::is_in(data).then(|| MergeEntry::decode(data))?? {
+            MergeEntry::Commit { source, prepare } => Some((entry.index, source, prepare)),
+            _ => None,
+        }
+    })
 }
 
 #[cfg(test)]

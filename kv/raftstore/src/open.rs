@@ -61,14 +61,14 @@ impl<M: StateMachine> Store<M> {
     /// Whether the store never had a region.
     #[must_use]
     pub fn is_new(&self) -> bool {
-        self.peers.is_empty() && self.tombstones.is_empty()
+        self.peers.ids().is_empty() && self.tombstones.is_empty()
     }
 
     /// Whether its regions are the unchanged first regions of its cluster.
     #[must_use]
     pub fn is_as_founded(&self) -> bool {
         let is_first = |peer: &Peer<M::Local>| peer.region.epoch == proto::peer::Epoch::FIRST;
-        !self.is_new() && self.tombstones.is_empty() && self.peers.values().all(|it| is_first(it))
+        !self.is_new() && self.tombstones.is_empty() && self.peers.values().all(is_first)
     }
 
     /// Creates the peer of a new region on this store, as all stores in [`Region::peers`] must. Only for
@@ -108,10 +108,10 @@ impl<M: StateMachine> Store<M> {
     ) -> Result<()> {
         let local = LocalState::alive(me, region.clone());
         let group = format::group(region.id);
-        self.batch.clean(group);
-        self.batch.put(group, format::LOCAL_KEY, format::pack(&local));
-        self.batch.put(group, format::TRUNCATED_KEY, format::encode_id(FIRST));
-        self.batch.put(group, format::HARD_STATE_KEY, format::encode_hard_state(hard_state));
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
+        self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(FIRST));
+        self.log.batch.put(group, format::HARD_STATE_KEY, format::encode_hard_state(hard_state));
         self.out.must_sync = true;
         let RegionState { membership, .. } = RegionState::new(region);
         let start = Start { truncated: FIRST, hard_state, membership, ..Start::default() };
@@ -308,7 +308,8 @@ pub(crate) fn peer<M: StateMachine>(
 ) -> Result<Peer<M::Local>> {
     let region = local.region.id;
     let rng = SmallRng::seed_from_u64(store.rng.next_u64());
-    let storage = PeerStorage::new(store.reader.clone(), region, start);
+    let mut storage = PeerStorage::new(store.reader.clone(), region, start);
+    storage.may_wait = !store.defers_log_reads;
     let config = store.config.raft(local.peer.id, applied.index);
     let node = Node::new(config, storage, rng);
     let mut node = node.map_err(|source| Error::Raft { region, source })?;

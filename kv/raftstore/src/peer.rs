@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mark::mark;
-use proto::peer::{self, Region, RegionError};
+use proto::link::Follower;
+use proto::peer::{self, PeerBody, PeerMessage, Region, RegionError, StoreId};
 use raft::confchange::Change;
 use raft::{
     Entries, Entry, EntryId, HardState, Index, Node, NodeId, ProgressState, ProposeError, Proposed,
@@ -18,12 +19,14 @@ use crate::consistency::{Comparison, OwnChecksum};
 use crate::envelope::{COMMAND_OVERHEAD_BYTES, Envelope};
 use crate::format::{MergeState, SnapshotMeta};
 use crate::hibernation::Hibernation;
+use crate::machine::StateMachine;
 use crate::proposals::{Failed, Proposals, QueuedCommand, Tag};
 use crate::reads::{ReadRequest, Reads};
 use crate::ready::PermittedRead;
-use crate::repair::Repair;
+use crate::repair::{Committed, Repair, last_of};
 use crate::snapshot::{Incoming, Outgoing, Source};
 use crate::storage::PeerStorage;
+use crate::task::Task;
 
 /// Approximate maximum bytes of commands in one entry: larger entries would delay others.
 const GROUP_BYTES_MAX: usize = 256 << 10;
@@ -45,6 +48,10 @@ pub(crate) struct Peer<L> {
     pub(crate) applied: EntryId,
     /// Last committed entry that was handed to the applier.
     pub(crate) handed: Index,
+    /// Portions of committed entries that are on their way through the store, after `handed`.
+    pub(crate) referred: u32,
+    /// Whether it led at its last output.
+    pub(crate) has_led: bool,
     /// Hard state as written last.
     pub(crate) written: HardState,
     pub(crate) clock: RegionClock,
@@ -55,7 +62,7 @@ pub(crate) struct Peer<L> {
     /// Its part in a merge, as of the applied entry.
     pub(crate) merge: MergeState,
     /// The last entry of a merge that was proposed here.
-    pub(crate) merge_step: Option<MergeStep>,
+    pub(crate) merge_step: Option<Box<MergeStep>>,
     /// Version of the region in the last snapshot that was refused for its keys.
     pub(crate) offered_version: u64,
     /// Number of the write that creates it in the log; 0 if it has been there since the start.
@@ -94,7 +101,7 @@ pub(crate) struct Peer<L> {
     /// The last comparison of the region's peers, if this peer leads.
     pub(crate) comparison: Option<Box<Comparison>>,
     /// Checksum of the data in the engine for the last comparison.
-    pub(crate) checksum: Option<OwnChecksum>,
+    pub(crate) checksum: Option<Box<OwnChecksum>>,
 
     /// Repair of the region's data in the engine, if some is damaged.
     pub(crate) repair: Option<Box<Repair<L>>>,
@@ -140,6 +147,8 @@ impl<L> Peer<L> {
             applied,
             clock: RegionClock::default(),
             handed: applied.index,
+            referred: 0,
+            has_led: false,
             proposals: Proposals::default(),
             reads: Reads::default(),
             change: None,
@@ -186,7 +195,7 @@ impl<L> Peer<L> {
             let MergeStep { id, .. } = *step;
             id.index > self.applied.index && self.node.entry_term(id.index) == Some(id.term)
         };
-        self.merge_step.filter(is_pending)
+        self.merge_step.as_deref().copied().filter(is_pending)
     }
 
     /// Whether the region has stopped serving requests, since it is being merged into another one.
@@ -265,6 +274,7 @@ impl<L> Peer<L> {
             || self.comparison.as_ref().is_some_and(|it| !it.is_over);
         let has_snapshot = self.source.is_some()
             || self.is_viewing
+            || self.node.storage().is_reading()
             || !self.outgoing.is_empty()
             || self.incoming.is_some()
             || self.staged.is_some()
@@ -304,6 +314,40 @@ impl<L> Peer<L> {
     /// Returns the peer with an id, if it is a member or known from a message.
     pub(crate) fn find(&self, id: NodeId) -> Option<peer::Peer> {
         self.region.peer(id).or_else(|| self.strangers.get(&id).copied())
+    }
+
+    /// Returns a message of this peer without a receiver.
+    pub(crate) fn message(&self, body: PeerBody) -> PeerMessage {
+        let (region, from, epoch) = (self.region.id, self.me, self.region.epoch);
+        PeerMessage { region, from, to: from, epoch, time: 0, body }
+    }
+
+    /// Addresses a message to all other peers.
+    pub(crate) fn to_others(&self, body: &PeerBody) -> Vec<PeerMessage> {
+        let others = self.region.peers.iter().filter(|it| it.id != self.me.id);
+        others.map(|to| PeerMessage { to: *to, ..self.message(body.clone()) }).collect()
+    }
+
+    /// Returns the request for a snapshot that contains the entries up to `index`, if the leader is known.
+    pub(crate) fn ask_for_snapshot(&self, index: Index) -> Option<PeerMessage> {
+        let to = self.node.leader().and_then(|leader| self.find(leader))?;
+        Some(PeerMessage { to, ..self.message(PeerBody::SnapshotWanted { index }) })
+    }
+
+    /// Returns the id of the leader if this peer is the addressed follower, and follows a peer on that store.
+    pub(crate) fn follows(&self, store: StoreId, follower: Follower) -> Option<NodeId> {
+        let leader = self.find(self.node.leader()?)?;
+        let is_addressed = (self.me.id, self.node.term()) == (follower.peer, follower.term);
+        (is_addressed && leader.store == store && leader.id != self.me.id).then_some(leader.id)
+    }
+
+    /// Returns the task that applies committed entries, which count as handed over from now on.
+    pub(crate) fn apply_task<M: StateMachine<Local = L>>(
+        &mut self,
+        (entries, locals): Committed<L>,
+    ) -> Task<M> {
+        self.handed = last_of(&entries).unwrap_or_default().max(self.handed);
+        Task::Apply { region: self.region.id, entries, locals }
     }
 
     /// Remembers the sender of a message that is no member of the known region.

@@ -101,6 +101,37 @@ impl<M: StateMachine> Default for Ready<M> {
 }
 
 impl<M: StateMachine> Ready<M> {
+    /// Adds the work of another one, which has no number yet.
+    pub(crate) fn append(&mut self, other: Ready<M>) {
+        let Ready {
+            number: _,
+            messages,
+            logs,
+            must_sync,
+            tasks,
+            chunks,
+            answers,
+            changes,
+            reads,
+            region_changes,
+            leader_changes,
+            damage,
+            alarms,
+        } = other;
+        self.must_sync |= must_sync;
+        self.messages.extend(messages);
+        self.logs.extend(logs);
+        self.tasks.extend(tasks);
+        self.chunks.extend(chunks);
+        self.answers.extend(answers);
+        self.changes.extend(changes);
+        self.reads.extend(reads);
+        self.region_changes.extend(region_changes);
+        self.leader_changes.extend(leader_changes);
+        self.damage.extend(damage);
+        self.alarms.extend(alarms);
+    }
+
     /// Whether it contains no work.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -80,3 +80,15 @@ pub struct Metrics {
     /// Removed peers.
     pub peers_destroyed: u64,
 }
+
+impl Metrics {
+    /// Adds the counters that shards raise.
+    pub(crate) fn add_counters(&mut self, shard: &Metrics) {
+        self.elections_won += shard.elections_won;
+        self.entries_proposed += shard.entries_proposed;
+        self.failed += shard.failed;
+        self.entries_applied += shard.entries_applied;
+        self.reads += shard.reads;
+        self.messages_refused += shard.messages_refused;
+    }
+}

@@ -14,12 +14,13 @@ use wal::{GroupId, WalReader};
 
 use crate::entry::LogEntry;
 use crate::format;
+use crate::log_read::{LogRead, LogReadDone, Wanted, read};
 
 /// The log of one region in the wal.
 #[derive(Debug)]
 pub(crate) struct PeerStorage {
     reader: WalReader<LogEntry>,
-    group: GroupId,
+    region: RegionId,
     /// The last truncated entry.
     pub(crate) truncated: EntryId,
     /// State that the node starts with; `None` once it has.
@@ -31,6 +32,20 @@ pub(crate) struct PeerStorage {
     pub(crate) snapshot: Option<Box<Snapshot>>,
     /// Whether the node requested a snapshot that did not exist.
     wanted: Cell<bool>,
+    /// Whether entries for a follower are read from the disk at once, instead of by a [`LogRead`].
+    pub(crate) may_wait: bool,
+    reads: Vec<OldEntries>,
+}
+
+/// Entries for a follower that are not in memory.
+#[derive(Debug)]
+struct OldEntries {
+    lo: Index,
+    /// `None` once the read has begun.
+    wanted: Option<Wanted>,
+    /// `None` until it has ended.
+    entries: Option<Result<Entries, StorageError>>,
+    ticks: u32,
 }
 
 /// Initial state of a peer's log.
@@ -48,13 +63,15 @@ impl PeerStorage {
     pub(crate) fn new(reader: WalReader<LogEntry>, region: RegionId, start: Start) -> PeerStorage {
         PeerStorage {
             reader,
-            group: format::group(region),
+            region,
             truncated: start.truncated,
             initial: Some(Box::new((start.hard_state, start.membership))),
             faulty: start.faulty,
             knows_terms: start.knows_terms,
             snapshot: None,
             wanted: Cell::new(false),
+            may_wait: true,
+            reads: Vec::new(),
         }
     }
 
@@ -71,6 +88,46 @@ impl PeerStorage {
     /// Whether a snapshot was requested since the last call.
     pub(crate) fn take_wanted(&mut self) -> bool {
         self.wanted.take()
+    }
+
+    /// Whether the node has asked for entries whose read has not begun.
+    pub(crate) fn wants_entries(&self) -> bool {
+        self.reads.iter().any(|it| it.wanted.is_some())
+    }
+
+    /// Whether entries are being read, or wait for the node.
+    pub(crate) fn is_reading(&self) -> bool {
+        !self.reads.is_empty()
+    }
+
+    /// Returns the reads that have not begun.
+    pub(crate) fn begin_reads(&mut self) -> impl Iterator<Item = LogRead> + '_ {
+        let wanted = self.reads.iter_mut().filter_map(|it| it.wanted.take());
+        wanted.map(|wanted| LogRead { reader: self.reader.clone(), region: self.region, wanted })
+    }
+
+    /// Keeps the result of a read for the node, even of one that was given up.
+    pub(crate) fn read_done(&mut self, LogReadDone { lo, entries, .. }: LogReadDone) {
+        self.reads.retain(|it| it.lo != lo);
+        self.reads.push(OldEntries { lo, wanted: None, entries: Some(entries), ticks: 0 });
+    }
+
+    /// Forgets reads after `patience` ticks: they were lost, or nobody needs their entries.
+    pub(crate) fn tick(&mut self, patience: u32) {
+        self.reads.iter_mut().for_each(|it| it.ticks += 1);
+        self.reads.retain(|it| it.ticks <= patience);
+        if self.reads.is_empty() {
+            self.reads = Vec::new();
+        }
+    }
+
+    fn group(&self) -> GroupId {
+        format::group(self.region)
+    }
+
+    fn wanted(&self, lo: Index, hi: Index, max_bytes: u64) -> Wanted {
+        let hi = hi.min(self.last_index().next()).min(lo.plus(BATCH_ENTRIES_MAX as u64));
+        Wanted { lo, hi, max_bytes }
     }
 
     /// Records that entries from an index on were overwritten.
@@ -103,20 +160,6 @@ impl PeerStorage {
     }
 }
 
-/// Converts an error of the wal for the raft node.
-fn failed(error: wal::Error) -> StorageError {
-    match error {
-        wal::Error::Faulty { index, .. } | wal::Error::Entry { index, .. } => {
-            StorageError::Faulty { index: Index(index) }
-        }
-        wal::Error::Compacted { first, .. } => {
-            StorageError::Compacted { up_to: Index(first).prev() }
-        }
-        wal::Error::Unavailable { last, .. } => StorageError::Unavailable { last: Index(last) },
-        _ => StorageError::Failed("the log cannot be read"),
-    }
-}
-
 impl Storage for PeerStorage {
     fn initial_state(&self) -> Result<InitialState, StorageError> {
         let started = StorageError::Failed("the node has started already");
@@ -127,19 +170,39 @@ impl Storage for PeerStorage {
     fn entries(&self, lo: Index, hi: Index, max_bytes: u64) -> Result<Entries, StorageError> {
         // stage 2b
         self.check(lo)?;
-        let hi = hi.min(self.last_index().next()).min(lo.plus(BATCH_ENTRIES_MAX as u64));
-        let read = |hi: Index| self.reader.fetch(self.group, lo.0..hi.0, max_bytes);
-        let entries = match read(hi) {
-            // Entries before the damaged one are readable.
-            Err(wal::Error::Faulty { index, .. } | wal::Error::Entry { index, .. })
-                if index > lo.0 =>
-            {
-                read(Index(index))
+        read(&self.reader, self.region, self.wanted(lo, hi, max_bytes))
+    }
+
+    fn entries_nowait(
+        &mut self,
+        lo: Index,
+        hi: Index,
+        max_bytes: u64,
+    ) -> Option<Result<Entries, StorageError>> {
+        let wanted = self.wanted(lo, hi, max_bytes);
+        let is_cached = || self.reader.is_cached(self.group(), lo.0..wanted.hi.0, max_bytes);
+        if self.may_wait || self.check(lo).is_err() || is_cached() {
+            return Some(self.entries(lo, hi, max_bytes));
+        }
+        if let Some(place) = self.reads.iter().position(|it| it.lo == lo) {
+            let read = self.reads[place].entries.take()?;
+            self.reads.swap_remove(place);
+            // Another leader may have replaced the entries since, and a snapshot the whole log.
+            let is_current = match &read {
+                Ok(entries) => {
+                    entries.last_id().index < hi
+                        && self.term(entries.last_id().index) == Ok(entries.last_id().term)
+                }
+                Err(error) => {
+                    matches!(error, StorageError::Faulty { .. } | StorageError::Failed(_))
+                }
+            };
+            if is_current {
+                return Some(read);
             }
-            other => other,
-        };
-        let entries = entries.map_err(failed)?;
-        Ok(Entries::new(entries.into_iter().map(|entry| entry.0).collect()))
+        }
+        self.reads.push(OldEntries { lo, wanted: Some(wanted), entries: None, ticks: 0 });
+        None
     }
 
     fn term(&self, index: Index) -> Result<Term, StorageError> {
@@ -152,7 +215,7 @@ impl Storage for PeerStorage {
             // The term of a range that recovery gave up is only a guess.
             return Err(StorageError::Faulty { index });
         }
-        let term = self.reader.term(self.group, index.0);
+        let term = self.reader.term(self.group(), index.0);
         term.map(Term).ok_or(StorageError::Unavailable { last: self.last_index() })
     }
 
@@ -163,7 +226,7 @@ impl Storage for PeerStorage {
 
     fn last_index(&self) -> Index {
         // stage 2b
-        let last = self.reader.last_index(self.group).map_or(Index(0), Index);
+        let last = self.reader.last_index(self.group()).map_or(Index(0), Index);
         last.max(self.truncated.index)
     }
 

@@ -9,9 +9,11 @@ mod feedback;
 mod gone;
 mod hibernate;
 mod link;
+mod log_reads;
 mod merge;
 mod output;
 mod repair;
+mod shards;
 mod split;
 mod tick;
 
@@ -23,18 +25,23 @@ use mark::mark;
 use proto::peer::{Epoch, LeaderHint, PeerMessage, Region, RegionError, RegionId, StoreId};
 use raft::{Index, NodeId, RoleKind, Term};
 use rand::rngs::SmallRng;
-use wal::{LogBatch, WalReader};
+use wal::WalReader;
 
+use crate::backlog::Backlog;
 use crate::config::Config;
 use crate::entry::LogEntry;
 use crate::format::LocalState;
 use crate::links::Links;
+use crate::log_read::LogRead;
 use crate::machine::StateMachine;
 use crate::peer::Peer;
+use crate::peers::{Peers, RegionSet};
 use crate::proposals::{Failed, QueuedCommand, Tag};
 use crate::reads::ReadRequest;
-use crate::ready::{Alarm, Answer, Ready};
+use crate::ready::{Alarm, Ready};
 use crate::rounds::Rounds;
+use crate::shard::{NextWrite, Portion, ShardState};
+use crate::sharding::Sharding;
 use crate::status::{Metrics, RegionStatus};
 use crate::task::Task;
 use split::Early;
@@ -108,9 +115,9 @@ pub struct Store<M: StateMachine> {
     tick: u64,
     /// Time of the store's clock, in the unit of the state machine.
     now: u64,
-    pub(crate) peers: BTreeMap<RegionId, Box<Peer<M::Local>>>,
+    pub(crate) peers: Peers<M::Local>,
     /// Regions that do not hibernate: those that ticks visit.
-    pub(crate) active: BTreeSet<RegionId>,
+    pub(crate) active: RegionSet,
     /// Regions that this store led at their last output.
     led: BTreeSet<RegionId>,
     /// The region from which on those that hibernate are asked next whether they are still members.
@@ -131,38 +138,29 @@ pub struct Store<M: StateMachine> {
     paced: (Vec<RegionId>, u64),
 
     /// Regions that may have output.
-    pub(crate) dirty: BTreeSet<RegionId>,
+    pub(crate) dirty: RegionSet,
     /// Accumulating output.
     pub(crate) out: Ready<M>,
-    /// Accumulating batch, after those in `out`.
-    pub(crate) batch: LogBatch<LogEntry>,
-    /// Portions that become durable with `batch`.
-    portions: Vec<Portion>,
-    /// Messages to send once `batch` is durable.
-    promises: Vec<PeerMessage>,
-    /// Tasks of the applier once `batch` is durable.
+    /// Accumulating writes, after those in `out`.
+    pub(crate) log: NextWrite,
+    /// Tasks of the applier once `log` is durable.
     pub(crate) after_write: Vec<Task<M>>,
     /// Log writes in flight, oldest first.
     writes: VecDeque<Write<M>>,
     /// Number of the last log write.
     number: u64,
-    /// Output of a raft group, reused.
-    scratch: raft::Ready,
+    /// Entries of followers that the applier gets later.
+    backlog: Backlog<M>,
+    /// Whether the driver reads old entries for lagging followers, and the reads that it has not taken.
+    pub(crate) defers_log_reads: bool,
+    log_reads: Vec<LogRead>,
+    shards: Vec<ShardState<M>>,
+    /// `None` with a single shard.
+    sharding: Option<Sharding>,
     pub(crate) next_token: u64,
     /// Whether a flush of the engine is in flight.
     is_flushing: bool,
     metrics: Metrics,
-}
-
-/// A portion of a raft group's output that becomes durable.
-#[derive(Debug)]
-struct Portion {
-    region: RegionId,
-    /// [`Peer::token`] of the peer.
-    peer: u64,
-    number: u64,
-    /// Last entry of a snapshot that replaced the beginning of the log, if any.
-    restored: Option<raft::EntryId>,
 }
 
 /// A log write in flight.
@@ -182,8 +180,8 @@ impl<M: StateMachine> Store<M> {
             rng,
             tick: 0,
             now: 0,
-            peers: BTreeMap::new(),
-            active: BTreeSet::new(),
+            peers: Peers::new(1),
+            active: RegionSet::new(1),
             led: BTreeSet::new(),
             check_from: RegionId(0),
             ranges: BTreeMap::new(),
@@ -195,15 +193,17 @@ impl<M: StateMachine> Store<M> {
             links: Links::default(),
             rounds: Rounds::default(),
             paced: (Vec::new(), 0),
-            dirty: BTreeSet::new(),
+            dirty: RegionSet::new(1),
             out: Ready::default(),
-            batch: LogBatch::new(),
-            portions: Vec::new(),
-            promises: Vec::new(),
+            log: NextWrite::default(),
             after_write: Vec::new(),
             writes: VecDeque::new(),
             number: 0,
-            scratch: raft::Ready::default(),
+            backlog: Backlog::default(),
+            defers_log_reads: false,
+            log_reads: Vec::new(),
+            shards: vec![ShardState::new(0)],
+            sharding: None,
             next_token: 0,
             is_flushing: false,
             metrics: Metrics::default(),
@@ -398,7 +398,7 @@ impl<M: StateMachine> Store<M> {
 
     /// Returns all regions on this store, by id.
     pub fn regions(&self) -> impl ExactSizeIterator<Item = RegionId> + '_ {
-        self.peers.keys().copied()
+        self.peers.ids().iter().copied()
     }
 
     /// Returns the regions that this store leads, by id, as of the last [`Store::ready`].
@@ -419,7 +419,7 @@ impl<M: StateMachine> Store<M> {
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         let leaders = self.led.len() as u64;
-        let regions = self.peers.len() as u64;
+        let regions = self.peers.ids().len() as u64;
         let hibernating = regions - self.active.len() as u64;
         let damaged = self.peers.values().filter(|peer| peer.repair.is_some()).count() as u64;
         Metrics { regions, leaders, hibernating, damaged, ..self.metrics }
@@ -436,7 +436,8 @@ impl<M: StateMachine> Store<M> {
     /// # Panics
     /// If one does not hold: a bug of this crate.
     pub fn assert_invariants(&self) {
-        for (id, peer) in &self.peers {
+        for peer in self.peers.values() {
+            let id = &peer.region.id;
             peer.node.assert_invariants();
             let truncated = peer.node.storage().truncated.index;
             assert!(truncated <= peer.applied.index, "region {id}: cut off beyond what is applied");
@@ -496,13 +497,8 @@ impl<M: StateMachine> Store<M> {
 
     /// Answers requests with their errors.
     fn fail(&mut self, failed: Vec<Failed>) {
-        for (tag, mut error) in failed {
-            self.metrics.failed += 1;
-            if let RegionError::NotLeader { leader: Some(hint), .. } = &mut error {
-                hint.address = self.addresses.get(&hint.peer.store).cloned();
-            }
-            self.out.answers.push(Answer { tag, result: Err(error) });
-        }
+        // Any shard can, since no peer is involved.
+        self.shard(RegionId(0)).0.fail(failed);
     }
 
     /// Sets the state of a region.

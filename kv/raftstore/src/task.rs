@@ -6,11 +6,14 @@ use bytes::Bytes;
 use engine::{Batch, Cf, Write};
 use proto::peer::{Region, RegionError, RegionId};
 use raft::confchange::Change;
-use raft::{Entries, Entry, EntryId, Index};
+use raft::{Entries, Entry, EntryId, Index, Payload};
 
+use crate::consistency::CompareEntry;
 use crate::format::{AppliedState, MergeState, RegionState, SnapshotMeta};
 use crate::machine::StateMachine;
+use crate::merge::MergeEntry;
 use crate::snapshot::Source;
+use crate::split::Split;
 
 /// Work for the applier, executed in the order in which the store returned it.
 #[derive(Debug)]
@@ -207,6 +210,14 @@ pub(crate) enum ChangeKind {
 pub(crate) type CommandResult<R> = std::result::Result<R, RegionError>;
 
 impl<M: StateMachine> Task<M> {
+    /// Returns the region if the task only executes commands, which touch no other region.
+    pub(crate) fn commands_of(&self) -> Option<RegionId> {
+        let Task::Apply { region, entries, .. } = self else { return None };
+        let has_commands =
+            |entry: &Entry| matches!(&entry.payload, Payload::Normal(data) if !is_of_region(data));
+        entries.iter().flatten().all(has_commands).then_some(*region)
+    }
+
     /// Bytes of entries and chunks that it keeps in memory until it is done.
     #[must_use]
     pub fn size_bytes(&self) -> u64 {
@@ -218,4 +229,9 @@ impl<M: StateMachine> Task<M> {
             _ => 0,
         }
     }
+}
+
+/// Whether an entry without commands concerns its whole region.
+pub(crate) fn is_of_region(data: &[u8]) -> bool {
+    Split::is_in(data) || MergeEntry::is_in(data) || CompareEntry::is_in(data)
 }

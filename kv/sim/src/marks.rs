@@ -45,6 +45,9 @@ pub const PRODUCT: &[&str] = &[
     "entries of an earlier term wait for one of this term",
     "leadership is handed over",
     // raftstore
+    "entries for a follower are read from the disk",
+    "shards apply entries side by side",
+    "shards run side by side",
     "a claim to lead is refused",
     "a follower asks its leader for a heartbeat",
     "a link wakes a region",

@@ -22,6 +22,7 @@ mod operate;
 mod regions;
 mod scheduler;
 mod settings;
+mod shards;
 mod shuffle;
 mod suspect;
 mod watch;

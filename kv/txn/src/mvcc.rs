@@ -32,6 +32,15 @@ impl<'a> Reader<'a> {
         Lock::decode(&bytes).map(Some).ok_or_else(|| invalid("a lock"))
     }
 
+    /// Returns the lock of a key if it has one that can be read without waiting for a disk.
+    #[must_use]
+    pub fn cached_lock(&self, key: &[u8]) -> Option<Lock> {
+        match self.view.get_nowait(Cf::Lock, &encode_key(key)) {
+            Ok(engine::Lookup::Ready(Some(bytes))) => Lock::decode(&bytes),
+            _ => None,
+        }
+    }
+
     /// Returns the records of a key with their timestamps, the newest first, from `newest` on.
     pub fn records(
         &self,

@@ -100,6 +100,17 @@ impl<E: WalEntry> LogBatch<E> {
         self.push(Item::Clean { group });
     }
 
+    /// Adds the operations of another batch, after its own.
+    pub fn extend(&mut self, mut other: LogBatch<E>) {
+        if self.is_empty() {
+            *self = other;
+            return;
+        }
+        self.item_bytes += other.item_bytes;
+        self.ops.items.append(&mut other.ops.items);
+        self.ops.payload.append(&mut other.ops.payload);
+    }
+
     /// Whether there is nothing to write.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -164,6 +164,13 @@ impl<E: WalEntry> WalReader<E> {
         Ok(entries)
     }
 
+    /// Whether [`WalReader::fetch`] finds these entries in memory, or fails without reading.
+    #[must_use]
+    pub fn is_cached(&self, group: GroupId, range: Range<u64>, bytes_max: u64) -> bool {
+        let wanted = self.locate(group, range, bytes_max).unwrap_or_default();
+        wanted.iter().all(|entry| matches!(entry.source, Source::Memory(..)))
+    }
+
     /// Looks up where the entries are.
     fn locate(&self, group: GroupId, range: Range<u64>, bytes_max: u64) -> Result<Vec<Wanted>> {
         let state = self.store.state.read();

@@ -24,7 +24,7 @@ use super::job::Now;
 use super::members::{behind, check_majority_without, may_vote};
 use super::raft_log::RaftLogTask;
 use super::router::refusal;
-use super::shard::{Regions, Shard};
+use super::shards::{Regions, Shards};
 use super::stores::Stores;
 use crate::raw::format::decode_bounds;
 use crate::read_task::{ReadOp, ReadTask, ReadTo};
@@ -67,22 +67,22 @@ impl<R> Admin<R> {
     /// Executes a request other than `Locate`, which is routed.
     pub(super) fn request(
         &mut self,
-        (shard, stores, now): (&mut Shard<R>, &Stores, Now),
+        (shards, stores, now): (&mut Shards<R>, &Stores, Now),
         request: Request,
         reply: R,
         out: &mut Ready<R>,
     ) {
-        match self.plan(shard.regions_mut(), stores, now, request) {
+        match self.plan(shards.regions_mut(), stores, now, request) {
             Err(error) => out.answers.push((reply, Err(error))),
             Ok(Plan::Answer(response)) => out.answers.push((reply, answer(response))),
             Ok(Plan::Read(op)) => out.reads.push(ReadTask { to: ReadTo::Client(reply), op }),
             Ok(Plan::Propose(region, peer, remove)) => {
                 let epoch =
-                    shard.regions().region(region).map(|known| known.epoch).unwrap_or_default();
+                    shards.regions().region(region).map(|known| known.epoch).unwrap_or_default();
                 let (tag, change) =
-                    (shard.next_tag(), PeerChange { epoch, peer, remove, demote: None });
+                    (shards.next_tag(), PeerChange { epoch, peer, remove, demote: None });
                 self.changes.insert(tag, (reply, peer.store));
-                shard.regions_mut().change_peer(tag, region, change, DEADLINE_TICKS);
+                shards.regions_mut().change_peer(tag, region, change, DEADLINE_TICKS);
             }
         }
     }

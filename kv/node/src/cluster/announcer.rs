@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::peer::{Region, RegionId, StoreId};
 
-use super::shard::Regions;
+use super::shards::Regions;
 use crate::ready::Notice;
 
 /// The facts that the driver has been told.

@@ -9,7 +9,7 @@ use engine::Engine;
 use proto::backup::{Mode, Position, Request, Status};
 
 use super::job::Now;
-use super::shard::{Regions, region_ahead_ms};
+use super::shards::{Regions, region_ahead_ms};
 use super::stores::Stores;
 use crate::pins::{BackupTask, Pins};
 use crate::raw::format::VERSION;

@@ -9,7 +9,7 @@
 //! | [`consistency`] | the peers of each region compared |
 //! | [`damage`] | regions with unreadable data led by other stores |
 //!
-//! They act through the interfaces of the router, the shard and its raft groups, and hold no request of a client.
+//! They act through the interfaces of the router, the shards and their raft groups, and hold no request of a client.
 
 mod consistency;
 pub(super) mod damage;
@@ -36,7 +36,7 @@ use super::ClusterOptions;
 use super::job::Now;
 use super::room::Room;
 use super::router::Router;
-use super::shard::{Regions, Shard};
+use super::shards::{Regions, Shards};
 use crate::raw::measure::Measured;
 use crate::raw::sweep::Due;
 use crate::ready::{Ready, RoomReport};
@@ -45,7 +45,7 @@ use crate::ready::{Ready, RoomReport};
 #[derive(Debug)]
 pub(super) struct Parts<'a, R> {
     pub(super) router: &'a mut Router<R>,
-    pub(super) shard: &'a mut Shard<R>,
+    pub(super) shards: &'a mut Shards<R>,
     pub(super) out: &'a mut Ready<R>,
     pub(super) now: Now,
 }
@@ -89,7 +89,7 @@ impl Maintenance {
             self.sweeps.tick(parts);
         }
         self.growth.tick(parts);
-        self.turns.tick(parts.shard.regions_mut(), parts.now.ticks, shortage.is_none());
+        self.turns.tick(parts.shards.regions_mut(), parts.now.ticks, shortage.is_none());
         let hot = parts.router.heat().tick(parts.now.ticks);
         if let Some(scheduling) = &mut self.scheduling {
             scheduling.found_hot(hot);

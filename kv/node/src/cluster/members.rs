@@ -5,7 +5,7 @@ use proto::outcome::RequestError;
 use proto::peer::{Peer, Region, RegionId, StoreId};
 use raft::NodeId;
 
-use super::shard::Regions;
+use super::shards::Regions;
 use super::stores::Stores;
 use crate::ready::Notice;
 

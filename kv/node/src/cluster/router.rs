@@ -1,7 +1,7 @@
 //! A request from the door to its answer: [`Router`].
 //!
 //! ```text
-//!  request ──> timestamps ──> queue ──> route ──┬── leader here ──> shard ──> event ────────┐
+//!  request ──> timestamps ──> queue ──> route ──┬── leader here ──> shards ──> event ───────┐
 //!                               ^               ├── leader there ──> questions ─────────────┼──> answer
 //!                               ├── parking <───┼── no leader, or sent back                 │
 //!                               └── parts <─────┴── several regions ──> wholes ──> joined ──┘
@@ -49,7 +49,7 @@ use self::wholes::{Joined, Whole, Wholes};
 use super::directory::Directory;
 use super::heat::Heat;
 use super::job::{Job, Now, Numbers, Origin, Reader, Via, Work};
-use super::shard::{Event, Regions};
+use super::shards::{Event, Regions};
 use super::stores::Stores;
 use super::{Asks, ClusterOptions, Counts};
 use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
@@ -62,7 +62,7 @@ pub(super) use self::route::Admission;
 /// Ticks for which this store tries to end the holds of a chunk without its client.
 const SETTLE_TICKS: u32 = 100;
 
-/// The requests of a store, except while they are in a shard.
+/// The requests of a store, except while they are in the shards.
 #[derive(Debug)]
 pub(super) struct Router<R> {
     now: Now,
@@ -139,7 +139,7 @@ impl<R> Router<R> {
         self.queue.extend(self.issued.admit(job));
     }
 
-    /// Handles a job that has left the shard.
+    /// Handles a job that has left the shards.
     pub(super) fn take_event(&mut self, event: Event<R>) {
         match event {
             Event::Done(job, outcome) => self.finish(job.origin, outcome),

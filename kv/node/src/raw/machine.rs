@@ -84,6 +84,19 @@ impl StateMachine for RawMachine {
         Ok(Executed { batch: writer.overlay.batch, responses, rest, horizon })
     }
 
+    fn fork(&self) -> Option<RawMachine> {
+        Some(RawMachine { may_expire: self.may_expire, held: self.held })
+    }
+
+    fn join(&mut self, forks: Vec<RawMachine>) {
+        let before = self.held * forks.len();
+        for fork in forks {
+            self.held += fork.held;
+            self.may_expire.iter_mut().zip(fork.may_expire).for_each(|(own, it)| *own |= it);
+        }
+        self.held = self.held.saturating_sub(before);
+    }
+
     fn reset(&mut self, engine: &dyn Engine) -> engine::Result<()> {
         let view = engine.view()?;
         (self.may_expire, self.held) = (expiring(&*view)?, count_held(&*view)?);
@@ -186,6 +199,18 @@ mod tests {
 
     use super::*;
     use crate::raw::format::{encode_expiry, encode_key};
+
+    /// A machine that forgot a hold or an expiry of one shard would ignore it after a split or a merge.
+    #[test]
+    fn a_machine_learns_what_its_forks_have_seen() {
+        let mut machine = RawMachine { held: 3, ..RawMachine::default() };
+        let mut forks: Vec<RawMachine> = (0..3).filter_map(|_| machine.fork()).collect();
+        forks[0].held += 2;
+        forks[1].held -= 1;
+        forks[2].may_expire[Cf::Default.index()] = true;
+        machine.join(forks);
+        assert_eq!((machine.held, machine.may_expire[Cf::Default.index()]), (4, true));
+    }
 
     /// Without its entry, the key would never be removed.
     #[test]

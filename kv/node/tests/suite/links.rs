@@ -3,7 +3,7 @@
 use proto::peer::RegionId;
 use raft::ReadMode;
 
-use crate::cluster::{Cluster, STORES};
+use crate::cluster::{Cluster, STORES, WAL_CACHE_BYTES};
 use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
@@ -37,6 +37,23 @@ fn followers_learn_a_commit_without_a_message_of_the_region() {
     cluster.ticks(4);
     assert_eq!(applied(&cluster, 2), [applied(&cluster, 2)[leader as usize - 1]; 3]);
     assert_eq!(cluster.peer_messages - before, 4, "two appends and their answers");
+}
+
+#[test]
+fn followers_apply_a_run_of_writes_together() {
+    let mut cluster = cluster(&STORES);
+    let leader = cluster.leader(2);
+    let follower = leader % 3 + 1;
+    let batches = |cluster: &Cluster| cluster.disk(follower).0.stats().batches;
+    let before = batches(&cluster);
+    for _ in 0..20 {
+        let call = cluster.ask(leader, put(2, "new"));
+        assert!(cluster.answers[&call].is_ok());
+    }
+    assert_eq!(batches(&cluster), before);
+    cluster.ticks(2);
+    assert!(batches(&cluster) - before <= 2);
+    assert_eq!(applied(&cluster, 2), [applied(&cluster, 2)[leader as usize - 1]; 3]);
 }
 
 #[test]
@@ -106,4 +123,33 @@ fn a_store_without_links_keeps_its_leaders_and_serves() {
         cluster.tick();
     }
     assert_eq!(terms(&cluster), before);
+}
+
+#[test]
+fn old_entries_for_a_lagging_follower_are_read_by_the_driver() {
+    let mut cluster = cluster(&STORES);
+    let leader = cluster.leader(2);
+    cluster.raft_mut(leader).defer_log_reads();
+    let lagging = leader % 3 + 1;
+    cluster.starved.insert(lagging);
+    // Each write takes a block of at least 64 bytes, so the first ones have left the cache.
+    for _ in 0..WAL_CACHE_BYTES / 64 {
+        cluster.ask(leader, put(2, "new"));
+    }
+    let last = applied(&cluster, 2)[leader as usize - 1];
+    cluster.starved.clear();
+    cluster.until("a read is asked for", |cluster| !cluster.log_reads.is_empty());
+    assert!(applied(&cluster, 2)[lagging as usize - 1] < last);
+    let call = cluster.ask(leader, put(2, "newer"));
+    assert!(cluster.answers[&call].is_ok(), "the store goes on meanwhile");
+
+    cluster.log_reads.clear();
+    cluster.until("the lost read comes again", |cluster| !cluster.log_reads.is_empty());
+    while let Some(read) = cluster.log_reads.pop() {
+        cluster.node(leader).log_read(read.run());
+        cluster.settle();
+    }
+    cluster.ticks(2);
+    assert!(applied(&cluster, 2)[lagging as usize - 1] > last);
+    assert_eq!(cluster.raft(lagging).metrics().snapshots_installed, 0);
 }

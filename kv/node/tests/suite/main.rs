@@ -18,5 +18,6 @@ mod lock_queue;
 mod machine;
 mod reports;
 mod room;
+mod shards;
 
 use node_testkit::{cluster, raft_store, solo};

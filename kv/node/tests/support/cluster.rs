@@ -15,7 +15,7 @@ use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
 use proto::scheduler::{self, Timestamp};
 use proto::store::StoreMessage;
 use raft::{Body, ReadMode};
-use raftstore::{Applier, Config, LogEntry};
+use raftstore::{Applier, Config, LogEntry, LogRead, Sharding};
 use wal::{Durability, MemFs, Wal};
 
 /// Limits of a cluster with a scheduler whose regions never split.
@@ -32,6 +32,9 @@ pub const CHECK_TICKS: u64 = 1000;
 
 /// Ticks after which a request is given up.
 pub const DEADLINE_TICKS: u32 = 200;
+
+/// Bytes of the newest blocks that a log keeps in memory.
+pub const WAL_CACHE_BYTES: usize = 64 << 10;
 
 /// A node with its log, engine and applier.
 struct Store {
@@ -69,6 +72,8 @@ pub struct Cluster {
     pub steps: Vec<scheduler::Step>,
     /// The operations that stores have asked the scheduler for.
     pub operations: Vec<scheduler::Operation>,
+    /// Reads of the log that stores have left to the test.
+    pub log_reads: Vec<LogRead>,
 }
 
 /// The first key of a region.
@@ -101,7 +106,12 @@ impl Cluster {
     pub fn open(regions: u64, reads: ReadMode, scheduled: Option<RegionLimits>) -> Cluster {
         let open = |store: u64| {
             let (segment_bytes, pool_segments) = (4 << 20, 1);
-            let options = wal::Options { segment_bytes, pool_segments, ..wal::Options::default() };
+            let options = wal::Options {
+                segment_bytes,
+                pool_segments,
+                cache_bytes: WAL_CACHE_BYTES,
+                ..wal::Options::default()
+            };
             let fs = MemFs::new();
             let (mut wal, report) =
                 Wal::open(Arc::new(fs.clone()), Path::new("wal"), options).unwrap();
@@ -139,6 +149,7 @@ impl Cluster {
             reports: BTreeMap::new(),
             steps: Vec::new(),
             operations: Vec::new(),
+            log_reads: Vec::new(),
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -158,6 +169,14 @@ impl Cluster {
             if store != other {
                 self.node(store).announced(StoreId(other), stores.contains(&other));
             }
+        }
+    }
+
+    /// Divides the regions of every store into shards.
+    pub fn shard(&mut self, sharding: &Sharding) {
+        for store in STORES {
+            self.raft_mut(store).set_sharding(sharding.clone());
+            self.stores.get_mut(&store).unwrap().applier.set_sharding(sharding.clone());
         }
     }
 
@@ -248,6 +267,7 @@ impl Cluster {
             }
             let links = it.node.link_messages().into_iter();
             self.link_messages.extend(links.map(|(to, message)| (store, to.0, message)));
+            self.log_reads.extend(it.node.log_reads());
             for work in ready.work {
                 if let Work::Measure(task) = work {
                     it.node.report(Report::Measured(Some(task.run())));

@@ -8,6 +8,7 @@ use wal::MemFs;
 use super::*;
 use crate::envelope::Envelope;
 use crate::machine::{Executed, Timed};
+use crate::sharding::{ShardJob, Threads};
 
 /// Puts each command as a key.
 #[derive(Debug)]
@@ -38,6 +39,10 @@ impl StateMachine for Keys {
         let forgets = commands.iter().filter(|it| it.command == "forget").map(|it| it.time);
         let horizon = forgets.fold(horizon, u64::max);
         Ok(Executed { batch, responses, rest, horizon })
+    }
+
+    fn fork(&self) -> Option<Keys> {
+        Some(Keys)
     }
 
     fn reset(&mut self, _: &dyn Engine) -> engine::Result<()> {
@@ -318,5 +323,51 @@ fn on_a_full_disk_nothing_is_lost_and_nothing_is_told_before_it_is_there() {
     assert_eq!(outcomes(done), [Ok(7), Ok(8)]);
     for key in [b"a", b"b"] {
         assert!(shared.get(Cf::Default, key).expect("memory is read").is_some());
+    }
+}
+
+#[derive(Debug)]
+struct Backwards;
+
+impl Threads for Backwards {
+    fn run(&self, jobs: Vec<ShardJob<'_>>) {
+        jobs.into_iter().rev().for_each(|job| job());
+    }
+}
+
+/// Returns a task for another region.
+fn of_region(id: u64, mut task: Task<Keys>) -> Task<Keys> {
+    match &mut task {
+        Task::Create { state, .. } => state.region.id = RegionId(id),
+        Task::Apply { region, .. } => *region = RegionId(id),
+        _ => unreachable!("the tests move no others"),
+    }
+    task
+}
+
+#[test]
+fn shards_that_meet_a_full_disk_apply_each_entry_once_and_in_order() {
+    let full = Arc::new(Full::default());
+    let mut applier = applier(&(Arc::clone(&full) as Arc<dyn Engine>));
+    applier.set_sharding(Sharding::new(4, Arc::new(Backwards), 2));
+    applier.run((1..=8).map(|id| of_region(id, create())).collect()).expect("there is room");
+    let round = |index: u64, command| {
+        (1..=8).map(move |id| of_region(id, apply(index, 4, 10 * id + index, command)))
+    };
+    full.is_full.store(true, std::sync::atomic::Ordering::SeqCst);
+    for tasks in [round(1, "large").chain(round(2, "a")).collect(), round(3, "b").collect()] {
+        assert!(applier.run(tasks).expect_err("the disk is full").is_disk_full());
+    }
+    full.is_full.store(false, std::sync::atomic::Ordering::SeqCst);
+    let done = applier.run(Vec::new()).expect("there is room");
+    let mut times: Vec<u64> = outcomes(done).into_iter().flatten().collect();
+    times.sort_by_key(|time| time / 10);
+    let expected: Vec<u64> =
+        (1..=8).flat_map(|id| [1, 2, 3].map(|index| 10 * id + index)).collect();
+    assert_eq!(times, expected);
+    for id in 1..=8 {
+        let stored =
+            load(&*(Arc::clone(&full) as Arc<dyn Engine>), RegionId(id)).expect("it is in memory");
+        assert_eq!(stored.map(|(applied, _)| applied.id.index), Some(Index(3)));
     }
 }

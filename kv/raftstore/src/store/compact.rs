@@ -61,8 +61,8 @@ impl<M: StateMachine> Store<M> {
         peer.is_blocking = false;
         peer.node.storage_mut().truncated_to(truncated);
         let group = format::group(region);
-        self.batch.compact_to(group, to.0 + 1);
-        self.batch.put(group, format::TRUNCATED_KEY, format::encode_id(truncated));
+        self.log.batch.compact_to(group, to.0 + 1);
+        self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(truncated));
         self.metrics.compactions += 1;
     }
 }

@@ -51,7 +51,7 @@ impl<M: StateMachine> Store<M> {
         let Some(peer) = self.peers.get_mut(&region) else { return };
         self.next_token += 1;
         let (index, attempt) = (source.meta.last.index, self.next_token);
-        peer.checksum = Some(OwnChecksum { index, attempt, checksum: None });
+        peer.checksum = Some(Box::new(OwnChecksum { index, attempt, checksum: None }));
         let cursor = Cursor::new(Arc::new(source), PIECE_BYTES);
         self.out.chunks.push(ChunkTask { region, to: None, attempt, cursor });
     }

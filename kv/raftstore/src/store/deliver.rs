@@ -2,29 +2,17 @@
 
 use mark::mark;
 use proto::peer::{self, Epoch, PeerBody, PeerMessage, Region, RegionId, SnapshotChunk};
-use raft::{Body, EntryId, Message, NodeId, StepError, Term};
+use raft::{Body, EntryId, Message, NodeId};
 
 use super::Store;
 use crate::format::{self, LocalState};
 use crate::machine::StateMachine;
 use crate::open;
 use crate::peer::Peer;
-use crate::ready::Alarm;
+use crate::shard::{Input, is_routine};
 use crate::snapshot::{ChunkVerdict, Incoming};
 use crate::storage::Start;
 use crate::task::Task;
-
-/// Bytes of an entry beyond the limit of commands, for its head.
-const ENTRY_SLACK_BYTES: u64 = 4096;
-
-/// Cause of [`StepError::Forgotten`], and instruction for the operator.
-const FORGOTTEN: &str = "the store's folder is an old copy, or its disk has lost what was synced. It \
-     would vote against what it promised: do not start it again, but replace it";
-
-/// Cause of [`StepError::Violation`], and instruction for the operator.
-const VIOLATION: &str = "this store and the leader have committed different things, so one of them \
-     runs on an old copy of its folder, or its disk has lost what was synced. Keep this folder: it \
-     may be the only one that has what clients were told. To go on without it, replace the store";
 
 /// Reaction to the first chunk of a snapshot.
 enum Receiving {
@@ -37,6 +25,15 @@ enum Receiving {
 impl<M: StateMachine> Store<M> {
     /// Handles a message from a peer. A stale, misdirected or invalid message changes nothing.
     pub fn step(&mut self, message: PeerMessage) {
+        if is_routine(&message) {
+            return self.input(Input::Message(message));
+        }
+        self.take_inputs_of(message.region);
+        self.step_in_store(message);
+    }
+
+    /// Handles a message that no shard can handle alone.
+    pub(super) fn step_in_store(&mut self, message: PeerMessage) {
         let region = message.region;
         let is_known = self.peers.contains_key(&region) || self.tombstones.contains_key(&region);
         let taken = match is_known {
@@ -93,20 +90,16 @@ impl<M: StateMachine> Store<M> {
             peer.met(message.from);
         }
         let from = message.from.id;
-        let wakes = wakes(&message.body, peer.node.term());
-        let is_woken = wakes && peer.wake(self.tick);
-        if is_woken {
-            mark!("a region is woken by a message");
-            self.active.insert(region);
-        }
+        let (mut shard, peer) = self.peer_in_shard(region)?;
+        let is_woken = shard.wake_for(peer, &message.body);
         let is_asleep = peer.hibernation.since.is_some();
         if misses_leader(&message.body) {
             self.leader_missed(region);
         }
-        let peer = self.peers.get_mut(&region)?;
+        let (mut shard, peer) = self.peer_in_shard(region)?;
         match message.body {
             PeerBody::Raft(_) if is_asleep => Some(()),
-            PeerBody::Raft(raft) => self.step_raft(region, (from, message.time), raft),
+            PeerBody::Raft(raft) => shard.step_raft(peer, (from, message.time), raft),
             PeerBody::Chunk(chunk) => self.take_chunk(region, message.from, &chunk),
             PeerBody::ChunkAck { snapshot, next } => self.chunk_acked(region, from, snapshot, next),
             PeerBody::SnapshotRefused { snapshot } => self.snapshot_refused(region, from, snapshot),
@@ -117,7 +110,8 @@ impl<M: StateMachine> Store<M> {
                 Some(())
             }
             PeerBody::Hibernating { term, offer } => {
-                self.offer_accepted(region, from, (term, offer))
+                shard.offer_accepted(peer, from, (term, offer));
+                Some(())
             }
             PeerBody::WakeUp => {
                 peer.hibernation.idle_ticks = 0;
@@ -132,58 +126,6 @@ impl<M: StateMachine> Store<M> {
             PeerBody::StillMember { .. } => Some(()),
             PeerBody::Gone { .. } => None,
         }
-    }
-
-    /// Passes a message to the raft group, with its sender and the time of the region that it tells.
-    pub(super) fn step_raft(
-        &mut self,
-        region: RegionId,
-        (from, time): (NodeId, u64),
-        message: Message,
-    ) -> Option<()> {
-        // A snapshot comes in chunks; without them its message is worthless.
-        if message.from != from || matches!(message.body, Body::Snapshot(_)) {
-            return None;
-        }
-        let limit = self.config.entry_bytes_max as u64 + ENTRY_SLACK_BYTES;
-        if let Body::Append { entries, .. } | Body::EntriesResponse { entries, .. } = &message.body
-            && let Some(entry) = entries.iter().find(|entry| entry.size_bytes() > limit)
-        {
-            // The log of a small disk takes only smaller ones. What the entry does comes in a snapshot.
-            let ask = self.peers.get(&region).and_then(|peer| peer.ask_for_snapshot(entry.index));
-            self.out.messages.extend(ask);
-            return None;
-        }
-        let peer = self.peers.get_mut(&region)?;
-        let (is_leaders, term) = (message.body.is_from_leader(), message.term);
-        let led = peer.node.is_leader();
-        let result = peer.node.step(message);
-        self.dirty.insert(region);
-        // One that led earlier does not know the time.
-        if !led && result.is_ok() && term >= peer.node.term() {
-            peer.clock.heard(time, self.now);
-        }
-        if is_leaders && result.is_ok() && term == peer.node.term() {
-            peer.silent_ticks = 0;
-            (peer.hibernation.unheard_ticks, peer.hibernation.is_in_doubt) = (0, false);
-        }
-        match result {
-            Ok(()) => Some(()),
-            Err(error @ StepError::Storage(_)) => {
-                self.alarm(region, error.to_string());
-                None
-            }
-            Err(error @ StepError::Forgotten { .. }) => self.must_stop(region, &error, FORGOTTEN),
-            Err(error @ StepError::Violation { .. }) => self.must_stop(region, &error, VIOLATION),
-            Err(_) => None,
-        }
-    }
-
-    /// Raises an alarm that stops the store.
-    fn must_stop(&mut self, region: RegionId, error: &StepError, what_to_do: &str) -> Option<()> {
-        let message = format!("region {region}: {error}: {what_to_do}");
-        self.out.alarms.push(Alarm { region, message, must_stop: true });
-        None
     }
 
     /// Creates a peer on its first message, where that is safe.
@@ -209,13 +151,13 @@ impl<M: StateMachine> Store<M> {
             open::peer(self, local.clone(), Start::default(), EntryId::default()).ok()?;
         peer.begun = self.number + 1;
         let group = format::group(region);
-        self.batch.clean(group);
-        self.batch.put(group, format::LOCAL_KEY, format::pack(&local));
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
         self.out.must_sync = true;
         self.tombstones.remove(&region);
         self.peers.insert(region, Box::new(peer));
         self.active.insert(region);
-        self.peers.get(&region).map(|peer| &**peer)
+        self.peers.get(&region)
     }
 
     /// Whether a region's snapshot is complete before it can be installed. Its peer must be durable in the log: a
@@ -453,26 +395,5 @@ fn misses_leader(body: &PeerBody) -> bool {
             )
         }
         body => matches!(body, PeerBody::WakeUp),
-    }
-}
-
-/// Whether a message ends hibernation of a peer in this term. The answers to the last heartbeats come
-/// after the offer to hibernate, and change nothing.
-fn wakes(body: &PeerBody, term: Term) -> bool {
-    match body {
-        PeerBody::Raft(raft) => {
-            raft.term > term || !matches!(raft.body, Body::HeartbeatResponse { .. })
-        }
-        PeerBody::Chunk(_)
-        | PeerBody::ChunkAck { .. }
-        | PeerBody::SnapshotRefused { .. }
-        | PeerBody::SnapshotWanted { .. }
-        | PeerBody::WakeUp => true,
-        PeerBody::Hibernate { .. }
-        | PeerBody::Hibernating { .. }
-        | PeerBody::StillMember { .. }
-        | PeerBody::Checksum { .. }
-        | PeerBody::Diverged { .. }
-        | PeerBody::Gone { .. } => false,
     }
 }

@@ -7,11 +7,12 @@ use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionId};
 use raft::{Index, Snapshot};
 
-use super::{Portion, Store};
+use super::Store;
 use crate::format::{self, LocalState, SnapshotMeta};
 use crate::machine::StateMachine;
 use crate::ready::{Answer, DataState};
 use crate::repair::Damage;
+use crate::shard::{Input, Portion};
 use crate::snapshot::{ChunkRead, Source};
 use crate::task::{Applied, ChangeKind, Changed, Done};
 
@@ -29,30 +30,22 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Releases portions that are durable, with their messages.
+    /// Passes portions that are durable to their shards, and sends their messages.
     pub(super) fn release(&mut self, portions: Vec<Portion>, promises: Vec<PeerMessage>) {
         // stage 2b
-        for portion in portions {
-            let peer = self.peers.get_mut(&portion.region);
-            let Some(peer) = peer.filter(|peer| peer.token == portion.peer) else { continue };
-            if let Some(last) = portion.restored {
-                peer.node.storage_mut().truncated_to(last);
-            }
-            let awaited = peer.node.awaited_leader();
-            peer.node.persisted(portion.number);
-            if peer.node.awaited_leader() != awaited {
-                self.out.leader_changes.push(portion.region);
-            }
-            self.dirty.insert(portion.region);
-        }
+        portions.into_iter().for_each(|portion| self.input(Input::Durable(portion)));
         self.out.messages.extend(promises);
     }
 
     /// Handles results of the applier, in order.
     pub fn applied(&mut self, done: Vec<Done<M::Response>>) {
         for done in done {
+            if !matches!(&done, Done::Applied(applied) if !applied.changes_region()) {
+                self.take_inputs();
+            }
             match done {
-                Done::Applied(applied) => self.entries_applied(applied),
+                Done::Applied(applied) if applied.changes_region() => self.changes_applied(applied),
+                Done::Applied(applied) => self.input(Input::Applied(applied)),
                 Done::Installed(meta) => self.installed(&meta),
                 Done::Damaged(region, reason) => {
                     self.begin_repair(region, Damage::Blocking, reason);
@@ -71,10 +64,10 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    fn entries_applied(&mut self, applied: Applied<M::Response>) {
-        // stage 2b
-        let Applied { region, last, time, outcomes, changes, .. } = applied;
-        let Some(mut peer) = self.peers.remove(&region) else {
+    /// Handles applied entries of which some change their region.
+    fn changes_applied(&mut self, mut applied: Applied<M::Response>) {
+        let (region, changes) = (applied.region, std::mem::take(&mut applied.changes));
+        let Some((mut shard, peer)) = self.peer_in_shard(region) else {
             // It has taken keys before it was removed, or merged into another region itself.
             for Changed { kind, region: now, .. } in changes {
                 if let ChangeKind::Merged(source) = kind {
@@ -83,34 +76,16 @@ impl<M: StateMachine> Store<M> {
             }
             return;
         };
-        let mut answers = Vec::new();
-        let mut answer = |tag, result| answers.push(Answer { tag, result });
-        for (id, outcomes) in outcomes {
-            peer.proposals.applied(id, outcomes, &mut answer);
-        }
-        peer.proposals.overtaken(last.index, &mut answer);
-        self.out.answers.extend(answers);
-        // An installed snapshot covers these entries.
-        let is_covered = last.index <= peer.applied.index;
-        self.metrics.entries_applied += last.index.0.saturating_sub(peer.applied.index.0);
-        self.peers.insert(region, peer);
-        if is_covered {
+        if !shard.answer_commands(peer, &mut applied) {
             return;
         }
         for change in changes {
             self.region_changed(region, change);
         }
-        let Some(peer) = self.peers.get_mut(&region) else { return };
-        peer.applied = last;
-        peer.clock.executed(time);
-        peer.node.applied(last.index);
-        self.dirty.insert(region);
-        let is_long = peer.log_bytes > self.config.log_bytes_max;
+        let Some((mut shard, peer)) = self.peer_in_shard(region) else { return };
+        shard.advance(peer, &applied);
         if peer.was_removed() {
             self.destroy(region);
-        } else if is_long && !self.is_flushing {
-            // Large values fill a log long before the next periodic check.
-            self.plan_compaction(vec![region]);
         }
     }
 
@@ -168,16 +143,21 @@ impl<M: StateMachine> Store<M> {
         let last = installing.last;
         let local = LocalState::alive(peer.me, meta.state.region.clone());
         let group = format::group(region);
-        self.batch.clean(group);
-        self.batch.put(group, format::LOCAL_KEY, format::pack(&local));
-        self.batch.put(group, format::TRUNCATED_KEY, format::encode_id(last));
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
+        self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(last));
         self.out.must_sync = true;
         peer.log_bytes = 0;
         peer.compact = None;
-        self.write(&mut peer, installing.hard_state, &installing.entries, &installing.repaired);
+        self.shard(region).0.write(
+            &mut peer,
+            installing.hard_state,
+            &installing.entries,
+            &installing.repaired,
+        );
         let (token, number) = (peer.token, installing.number);
-        self.portions.push(Portion { region, peer: token, number, restored: Some(last) });
-        self.promise(&peer, installing.promises);
+        self.log.portions.push(Portion { region, peer: token, number, restored: Some(last) });
+        self.shard(region).0.promise(&peer, installing.promises);
         let mut failed = Vec::new();
         peer.proposals.covered(last.index, &mut failed);
         peer.applied = last;
@@ -215,7 +195,7 @@ impl<M: StateMachine> Store<M> {
     fn flushed(&mut self, applied: &BTreeMap<RegionId, Index>) {
         // stage 2c
         self.is_flushing = false;
-        let regions: Vec<RegionId> = self.peers.keys().copied().collect();
+        let regions: Vec<RegionId> = self.regions().collect();
         for region in regions {
             let Some(peer) = self.peers.get_mut(&region) else { continue };
             let Some(wanted) = peer.compact.take() else { continue };

@@ -74,8 +74,8 @@ impl<M: StateMachine> Store<M> {
         tombstone.tombstone = true;
         let group = format::group(region);
         // The tombstone is durable before the data goes; a crash in between removes it at the start.
-        self.batch.clean(group);
-        self.batch.put(group, format::LOCAL_KEY, format::pack(tombstone));
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(tombstone));
         self.out.must_sync = true;
         self.destroying.insert(region);
         self.after_write.push(Task::Destroy { region });

@@ -37,16 +37,12 @@
 //! A peer that was removed while it hibernated hears nothing of that. So all that hibernate ask every
 //! `hibernation_check_ticks` whether they are still members, as those without a leader do.
 
-use std::collections::BTreeSet;
-
 use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionId, StoreId};
-use raft::{NodeId, Term};
+use raft::NodeId;
 
 use super::Store;
-use crate::hibernation::Offer;
 use crate::machine::StateMachine;
-use crate::peer::Peer;
 
 impl<M: StateMachine> Store<M> {
     /// Wakes a region, since something is asked of it. A follower also wakes the other peers: the leader
@@ -60,7 +56,7 @@ impl<M: StateMachine> Store<M> {
         self.active.insert(region);
         if !peer.node.is_leader() && peer.linked_leader(&self.links).is_none() {
             mark!("a follower that hibernated wakes the others");
-            self.out.messages.extend(to_others(peer, &PeerBody::WakeUp));
+            self.out.messages.extend(peer.to_others(&PeerBody::WakeUp));
         }
     }
 
@@ -78,71 +74,13 @@ impl<M: StateMachine> Store<M> {
         self.dirty.insert(region);
     }
 
-    /// Begins hibernation of a region here.
-    fn hibernate(&mut self, peer: &mut Peer<M::Local>) {
-        mark!("a region hibernates");
-        peer.hibernation.since.get_or_insert(self.tick);
-        peer.hibernation.offer = None;
-        self.active.remove(&peer.region.id);
-    }
-
-    /// Makes the offer of an idle leader, or accepts that of another one, after all other output.
-    pub(super) fn settle(&mut self, peer: &mut Peer<M::Local>) {
-        if peer.node.has_ready() {
-            return;
-        }
-        if let Some((from, term, offer)) = peer.hibernation.offered.take() {
-            let follows = peer.node.leader() == Some(from) && peer.node.term() == term;
-            let leader = peer.region.peer(from).filter(|_| follows);
-            if let Some(leader) = leader.filter(|_| peer.is_quiet(&self.config)) {
-                let body = PeerBody::Hibernating { term, offer };
-                self.out.messages.push(PeerMessage { to: leader, ..from_peer(peer, body) });
-                self.hibernate(peer);
-            }
-            return;
-        }
-        let is_idle = peer.hibernation.since.is_none()
-            && peer.hibernation.idle_ticks >= self.config.hibernate_ticks;
-        let (term, number) = (peer.node.term(), peer.hibernation.sent);
-        let is_made = peer.hibernation.offer.as_ref().is_some_and(|it| it.number == number);
-        if !is_idle || is_made || !peer.node.is_leader() || !peer.is_quiet(&self.config) {
-            return;
-        }
-        peer.hibernation.idle_ticks = 0;
-        peer.hibernation.offer = Some(Box::new(Offer { term, number, accepted: BTreeSet::new() }));
-        let body = PeerBody::Hibernate { term, offer: number };
-        self.out.messages.extend(to_others(peer, &body));
-        self.hibernate_if_accepted(peer);
-    }
-
-    /// Handles a follower's acceptance of an offer.
-    pub(super) fn offer_accepted(
-        &mut self,
-        region: RegionId,
-        from: NodeId,
-        (term, number): (Term, u64),
-    ) -> Option<()> {
-        let mut peer = self.peers.remove(&region)?;
-        let sent = peer.hibernation.sent;
-        let offer = peer.hibernation.offer.as_mut();
-        let offer = offer.filter(|it| it.term == term && it.number == number && number == sent);
-        let is_known = offer.map(|offer| offer.accepted.insert(from)).is_some();
-        if is_known {
-            self.hibernate_if_accepted(&mut peer);
-        } else {
-            mark!("an offer to hibernate is accepted too late");
-        }
-        self.peers.insert(region, peer);
-        Some(())
-    }
-
     /// Passes a wake-up to the leader: what the one who woke this peer sent to it may be lost, and with it
     /// the leader, which sleeps on.
     pub(super) fn pass_wake_up(&mut self, region: RegionId, from: NodeId) {
         let Some(peer) = self.peers.get(&region) else { return };
         let leader = peer.node.leader().filter(|leader| *leader != peer.me.id && *leader != from);
         if let Some(to) = leader.and_then(|leader| peer.region.peer(leader)) {
-            let message = from_peer(peer, PeerBody::WakeUp);
+            let message = peer.message(PeerBody::WakeUp);
             self.out.messages.push(PeerMessage { to, ..message });
         }
     }
@@ -154,29 +92,19 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Begins hibernation of a leader whose offer all others have accepted.
-    fn hibernate_if_accepted(&mut self, peer: &mut Peer<M::Local>) {
-        let Some(offer) = &peer.hibernation.offer else { return };
-        let others = peer.region.peers.iter().filter(|it| it.id != peer.me.id);
-        let is_accepted = others.into_iter().all(|it| offer.accepted.contains(&it.id));
-        let stays = peer.node.is_leader() && peer.node.term() == offer.term;
-        if is_accepted && stays && peer.is_quiet(&self.config) && !peer.node.has_ready() {
-            self.hibernate(peer);
-        }
-    }
-
     /// Reports that a store is lost, or the connection to it. Regions that hibernate and need it wake.
     pub fn store_lost(&mut self, store: StoreId) {
+        self.take_inputs();
         self.links.disconnected(store);
         let mut needed = Vec::new();
-        for (id, peer) in &mut self.peers {
+        for peer in self.peers.values_mut() {
             let Some(other) = peer.region.peer_on(store) else { continue };
             peer.node.report_unreachable(other.id);
             let follows = peer.node.leader() == Some(other.id);
             // The store may be back soon, without remembering that it led.
             peer.hibernation.is_in_doubt |= follows;
             if follows || peer.node.is_leader() && !peer.has_linked_quorum(&self.links) {
-                needed.push(*id);
+                needed.push(peer.region.id);
             }
         }
         for region in needed {
@@ -190,14 +118,15 @@ impl<M: StateMachine> Store<M> {
     /// Lets peers that hibernate ask whether they are still members: each tick those that are next, so
     /// that all have asked within `hibernation_check_ticks`.
     pub(super) fn check_hibernating(&mut self) {
-        let (peers, ticks) = (self.peers.len() as u64, self.config.hibernation_check_ticks.max(1));
+        let (peers, ticks) =
+            (self.peers.ids().len() as u64, self.config.hibernation_check_ticks.max(1));
         let asked_by = |tick: u64| tick * peers / u64::from(ticks);
         let count = (asked_by(self.tick) - asked_by(self.tick.saturating_sub(1))) as usize;
         if count == 0 {
             return;
         }
         let next: Vec<RegionId> =
-            self.peers.range(self.check_from..).map(|it| *it.0).take(count).collect();
+            self.peers.ids().range(self.check_from..).copied().take(count).collect();
         self.check_from = match next.last() {
             Some(last) if next.len() == count => RegionId(last.0 + 1),
             _ => RegionId(0),
@@ -208,16 +137,4 @@ impl<M: StateMachine> Store<M> {
             }
         }
     }
-}
-
-/// Returns a message of a peer without a receiver.
-pub(super) fn from_peer<L>(peer: &Peer<L>, body: PeerBody) -> PeerMessage {
-    let (region, from, epoch) = (peer.region.id, peer.me, peer.region.epoch);
-    PeerMessage { region, from, to: from, epoch, time: 0, body }
-}
-
-/// Addresses a message to all other peers.
-pub(super) fn to_others<L>(peer: &Peer<L>, body: &PeerBody) -> Vec<PeerMessage> {
-    let others = peer.region.peers.iter().filter(|it| it.id != peer.me.id);
-    others.map(|to| PeerMessage { to: *to, ..from_peer(peer, body.clone()) }).collect()
 }

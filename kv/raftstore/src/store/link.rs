@@ -24,10 +24,10 @@
 //! Leases stay safe, since every skipped tick is counted (`raft::Node::skip_ticks`), and none twice.
 
 use mark::mark;
-use proto::link::{Commit, Follower, LinkMessage};
-use proto::peer::{PeerBody, PeerMessage, RegionId, StoreId};
+use proto::link::LinkMessage;
+use proto::peer::{RegionId, StoreId};
 use raft::quorum::VoteResult;
-use raft::{Body, Index, Message, NodeId, ProgressState, RoleKind};
+use raft::{Index, NodeId, ProgressState, RoleKind};
 
 use super::Store;
 use crate::config::Config;
@@ -35,6 +35,7 @@ use crate::format::MergeState;
 use crate::links::{LinkChange, LinkState, Links};
 use crate::machine::StateMachine;
 use crate::peer::Peer;
+use crate::shard::Input;
 
 impl<M: StateMachine> Store<M> {
     /// Turns links on. The driver must then report connections by [`Store::connected`] and [`Store::store_lost`], and
@@ -67,7 +68,9 @@ impl<M: StateMachine> Store<M> {
                 if let Some(change) = self.links.heard(from, hears, self.tick) {
                     self.link_changed(from, change);
                 }
-                commits.into_iter().for_each(|commit| self.take_commit(from, commit));
+                // They have waited for this heartbeat already.
+                self.backlog.is_due |= !commits.is_empty();
+                commits.into_iter().for_each(|commit| self.input(Input::Commit(from, commit)));
             }
             LinkMessage::Confirm { round, claims } => self.answer_claims(from, round, &claims),
             LinkMessage::Confirmed { round, refused } => {
@@ -91,38 +94,10 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Defers a message that only tells a commit index. Returns whether it does.
-    pub(super) fn defers(&mut self, peer: &Peer<M::Local>, message: &PeerMessage) -> bool {
-        let PeerBody::Raft(Message { body, to, term, .. }) = &message.body else { return false };
-        match body {
-            // Followers must apply a split or a change of members before they can take part in what follows.
-            Body::Commit { index } if peer.change.is_none() && peer.merge == MergeState::None => {
-                let follower = Follower::new(message.region, *to, *term);
-                self.links.defer_commit(message.to.store, (follower, *index))
-            }
-            Body::Append { .. } | Body::Commit { .. } => {
-                self.links.commit_told(message.to.store, message.region);
-                false
-            }
-            _ => false,
-        }
-    }
-
-    fn take_commit(&mut self, from: StoreId, (follower, index): Commit) {
-        let Some(peer) = self.peers.get_mut(&follower.region) else { return };
-        let Some(leader) = peer.follows(from, follower) else { return };
-        if index > peer.node.committed() {
-            if peer.wake(self.tick) {
-                self.active.insert(follower.region);
-            }
-            let (to, term, body) = (follower.peer, follower.term, Body::Commit { index });
-            self.step_raft(follower.region, (leader, 0), Message { from: leader, to, term, body });
-        }
-    }
-
     /// Reacts to a link that has come up or gone down. This visits every region.
     pub(super) fn link_changed(&mut self, store: StoreId, change: LinkChange) {
-        for (id, peer) in &mut self.peers {
+        self.take_inputs();
+        for peer in self.peers.values_mut() {
             let Some(other) = peer.region.peer_on(store) else { continue };
             let leads = peer.node.is_leader();
             let (must_wake, missed_ticks) = match change {
@@ -143,8 +118,8 @@ impl<M: StateMachine> Store<M> {
             if matches!(change, LinkChange::Up { .. }) {
                 peer.node.heartbeat();
             }
-            self.active.insert(*id);
-            self.dirty.insert(*id);
+            self.active.insert(peer.region.id);
+            self.dirty.insert(peer.region.id);
         }
     }
 }
@@ -224,12 +199,5 @@ impl<L> Peer<L> {
     fn has_replicated(&self, follower: NodeId, index: Index) -> bool {
         let progress = self.node.progress().iter().find(|it| it.id == follower);
         progress.is_some_and(|it| it.state == ProgressState::Replicate && it.matched >= index)
-    }
-
-    /// Returns the id of the leader if this peer is the addressed follower, and follows a peer on that store.
-    pub(super) fn follows(&self, store: StoreId, follower: Follower) -> Option<NodeId> {
-        let leader = self.find(self.node.leader()?)?;
-        let is_addressed = (self.me.id, self.node.term()) == (follower.peer, follower.term);
-        (is_addressed && leader.store == store && leader.id != self.me.id).then_some(leader.id)
     }
 }

@@ -7,7 +7,7 @@ use raft::{Entries, Entry, EntryId, Index, Payload};
 use super::Store;
 use crate::format::MergeState;
 use crate::machine::StateMachine;
-use crate::merge::{self, MergeEntry};
+use crate::merge::{self, MergeEntry, merge_commits};
 use crate::peer::{MergeStep, Peer};
 use crate::proposals::Tag;
 use crate::ready::Answer;
@@ -94,7 +94,7 @@ impl<M: StateMachine> Store<M> {
         // A refused proposal is repeated with the next tick.
         if let Ok(id) = peer.propose(entry.encode()) {
             let is_last = matches!(entry, MergeEntry::Prepare { .. });
-            peer.merge_step = Some(MergeStep { id, is_last });
+            peer.merge_step = Some(Box::new(MergeStep { id, is_last }));
             self.dirty.insert(region);
         }
     }
@@ -102,18 +102,12 @@ impl<M: StateMachine> Store<M> {
     /// Brings the sources of merges that are in these committed entries of a target to their last entry on this
     /// store.
     pub(super) fn finish_sources(&mut self, target: &Peer<M::Local>, entries: &[Entries]) {
-        for entry in entries.iter().flatten() {
-            let Payload::Normal(data) = &entry.payload else { continue };
-            if !MergeEntry::is_in(data) {
-                continue;
-            }
-            if let Some(MergeEntry::Commit { source, prepare }) = MergeEntry::decode(data) {
-                let is_blocked = target.repair.as_deref().is_some_and(Repair::is_blocking);
-                match is_blocked || entry.index <= target.applied.index {
-                    // The keys come, or have come, with a snapshot of the target.
-                    true => self.destroy(source),
-                    false => self.finish_source(source, target.region.id, prepare),
-                }
+        for (index, source, prepare) in merge_commits(entries) {
+            let is_blocked = target.repair.as_deref().is_some_and(Repair::is_blocking);
+            match is_blocked || index <= target.applied.index {
+                // The keys come, or have come, with a snapshot of the target.
+                true => self.destroy(source),
+                false => self.finish_source(source, target.region.id, prepare),
             }
         }
     }

@@ -14,8 +14,10 @@
 //! ([`Store::is_data_damaged`]). Until then, and where no other store has a copy, it goes on with what can be
 //! read.
 
+use std::collections::BTreeSet;
+
 use mark::mark;
-use proto::peer::{PeerBody, PeerMessage, RegionId};
+use proto::peer::RegionId;
 use raft::{Body, Index, Message, NodeId};
 
 use super::Store;
@@ -23,18 +25,8 @@ use crate::format::SnapshotMeta;
 use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::ready::DataState;
-use crate::repair::{Committed, Damage, Repair, RepairStep, last_of};
+use crate::repair::{Damage, Repair, RepairStep};
 use crate::task::Task;
-
-impl<L> Peer<L> {
-    /// Returns the request for a snapshot that contains the entries up to `index`, if the leader is known.
-    pub(super) fn ask_for_snapshot(&self, index: Index) -> Option<PeerMessage> {
-        let to = self.node.leader().and_then(|leader| self.find(leader))?;
-        let (region, from, epoch) = (self.region.id, self.me, self.region.epoch);
-        let body = PeerBody::SnapshotWanted { index };
-        Some(PeerMessage { region, from, to, epoch, time: 0, body })
-    }
-}
 
 impl<M: StateMachine> Store<M> {
     /// Records that data of a region in the engine cannot be read. It is fetched from the leader, unless
@@ -89,34 +81,8 @@ impl<M: StateMachine> Store<M> {
 
     /// Returns the regions with damaged data that wait for a repair, by id. They do not hibernate, so few are visited.
     pub fn repairing_regions(&self) -> impl Iterator<Item = RegionId> + '_ {
-        self.active.iter().copied().filter(|region| self.is_data_damaged(*region))
-    }
-
-    /// Hands committed entries to the applier, or keeps them back for a repair.
-    pub(super) fn apply(&mut self, peer: &mut Peer<M::Local>, committed: Committed<M::Local>) {
-        let attempt = self.config.snapshot_ticks;
-        let is_leader = peer.node.is_leader();
-        match &mut peer.repair {
-            Some(repair) if !is_leader && (repair.holds(attempt) || repair.is_installing) => {
-                repair.held.push(committed);
-            }
-            _ => self.hand_to_applier(peer, committed),
-        }
-    }
-
-    fn hand_to_applier(&mut self, peer: &mut Peer<M::Local>, committed: Committed<M::Local>) {
-        let (entries, locals) = committed;
-        self.finish_sources(peer, &entries);
-        peer.handed = last_of(&entries).unwrap_or_default().max(peer.handed);
-        self.out.tasks.push(Task::Apply { region: peer.region.id, entries, locals });
-    }
-
-    /// Hands over the entries that were kept back.
-    pub(super) fn release_held(&mut self, peer: &mut Peer<M::Local>) {
-        let held = peer.repair.as_mut().map(|repair| std::mem::take(&mut repair.held));
-        for committed in held.unwrap_or_default() {
-            self.hand_to_applier(peer, committed);
-        }
+        let damaged = self.active.iter().filter(|region| self.is_data_damaged(*region));
+        damaged.collect::<BTreeSet<RegionId>>().into_iter()
     }
 
     /// Advances the repair of a region.
@@ -133,11 +99,12 @@ impl<M: StateMachine> Store<M> {
             }
             Some(RepairStep::Release) => {
                 mark!("no snapshot comes for a damaged region");
-                self.release_held(&mut peer);
+                self.shard(region).0.release_held(&mut peer);
             }
             Some(RepairStep::Wait) | None => {}
         }
         self.peers.insert(region, peer);
+        self.handle_referrals();
     }
 
     /// Handles a request for a snapshot that contains the entries up to `index`.
@@ -212,7 +179,7 @@ impl<M: StateMachine> Store<M> {
         // The applier executes what was kept back.
         let held = peer.repair.take().map(|repair| repair.held);
         for committed in held.unwrap_or_default() {
-            self.hand_to_applier(&mut peer, committed);
+            self.shard(region).0.hand_to_applier(&mut peer, committed);
         }
         peer.repaired_at = Some(self.tick);
         peer.void_comparison();
@@ -222,6 +189,7 @@ impl<M: StateMachine> Store<M> {
         self.fail(failed);
         self.set_region(meta.state.region.clone());
         self.dirty.insert(region);
+        self.handle_referrals();
         true
     }
 }

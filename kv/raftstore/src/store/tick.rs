@@ -4,7 +4,6 @@ use mark::mark;
 use proto::peer::{PeerBody, PeerMessage, RegionError, RegionId};
 
 use super::Store;
-use super::hibernate::from_peer;
 use crate::config::Config;
 use crate::machine::StateMachine;
 use crate::peer::Peer;
@@ -17,12 +16,14 @@ use crate::task::Task;
 impl<M: StateMachine> Store<M> {
     /// Advances the logical clock by one tick. Regions that hibernate are not visited.
     pub fn tick(&mut self) {
+        self.take_inputs();
         self.tick += 1;
+        self.backlog.is_due = true;
         for (store, change) in self.links.tick(self.tick) {
             self.link_changed(store, change);
         }
         self.tick_rounds();
-        let active: Vec<RegionId> = self.active.iter().copied().collect();
+        let active: Vec<RegionId> = self.active.iter().collect();
         let mut failed = Vec::new();
         active.iter().for_each(|region| self.tick_region(*region, &mut failed));
         self.fail(failed);
@@ -52,9 +53,10 @@ impl<M: StateMachine> Store<M> {
             && let Some(to) = peer.linked_leader(&self.links)
         {
             mark!("a follower asks its leader for a heartbeat");
-            self.out.messages.push(PeerMessage { to, ..from_peer(peer, PeerBody::WakeUp) });
+            self.out.messages.push(PeerMessage { to, ..peer.message(PeerBody::WakeUp) });
         }
         peer.tick_joint(config);
+        peer.node.storage_mut().tick(config.election_ticks);
         peer.proposals.expire(now, failed);
         peer.reads.expire(now, failed);
         self.metrics.entries_proposed += peer.propose_gathered(config, self.now, failed);

@@ -13,6 +13,7 @@ use wal::{Durability, ErrFs, Fs, Wal};
 use super::drive::Blocking;
 use super::regions;
 use super::settings::{self, feature};
+use super::shards::sharding;
 use crate::disk::Gauge;
 use crate::network::Place;
 use crate::process::Setup;
@@ -53,13 +54,16 @@ impl Disk {
         if feature(features, "wal_knows_terms", 1u64) == 0 {
             report.given_up.push((wal::Lsn(0), wal::Lsn(0)));
         }
-        let applier = Applier::open(Arc::clone(&shared), RawMachine::default())?;
+        let mut applier = Applier::open(Arc::clone(&shared), RawMachine::default())?;
+        applier.set_sharding(sharding(setup));
         let config = settings::store(setup);
         let election_ticks = config.election_ticks;
         let reader = wal.reader();
         let mut store = raftstore::Store::open(config, reader, &report, &*shared, |batch| {
             wal.write(batch, Durability::Synced).map(drop)
         })?;
+        store.set_sharding(sharding(setup));
+        store.defer_log_reads();
         // A replacement store in an existing cluster waits to be added.
         if store.is_new() && !setup.is_replaced {
             let here =

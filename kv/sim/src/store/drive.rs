@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use node::{EngineWrite, LogWrite, Node, Outcome, RawMachine, ReadDone, ReadTask, Ready};
 use node::{Report, RoomReport, Work};
-use raftstore::ChunkTask;
+use raftstore::{ChunkTask, LogRead};
 use rand::RngExt;
 use wal::{Durability, GroupId};
 
@@ -36,6 +36,7 @@ pub(super) struct Queues {
 enum Background {
     Read(ReadTask<u64>),
     Work(Work),
+    LogRead(LogRead),
 }
 
 impl Store {
@@ -91,6 +92,10 @@ impl Store {
         }
         for work in ready.work {
             self.queues.background.push_back(Background::Work(work));
+            self.output.work.push(Lane::Read);
+        }
+        for read in self.node.log_reads() {
+            self.queues.background.push_back(Background::LogRead(read));
             self.output.work.push(Lane::Read);
         }
         if let Some(request) = ready.scheduler {
@@ -264,6 +269,7 @@ impl Store {
         let place = self.rng.random_range(0..count);
         match self.queues.background.remove(place)? {
             Background::Read(task) => self.read(task),
+            Background::LogRead(read) => self.node.log_read(read.run()),
             Background::Work(Work::Purge) => match self.disk.purge() {
                 Ok(blocking) => self.node.report(Report::Purged(blocking)),
                 Err(error) => return Some(convert::explain(&error)),

@@ -68,6 +68,9 @@ const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 const LINKS: [u64; 8] = [ALL, ALL, ALL, ALL, ALL, 0b10_0110, 0b01_1100, 0];
 const ALL: u64 = 0xffff;
 
+/// Number of shards of each store.
+const SHARDS: [u64; 2] = [1, 4];
+
 /// The largest command that is replicated, without transactions.
 const ENTRY_BYTES_MAX: usize = 2 << 10;
 
@@ -107,6 +110,8 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     scenario.features.insert("comparison_ticks".to_owned(), COMPARISON_TICKS[choice]);
     let choice = stream(scenario.seed, "links", 0).random_range(0..LINKS.len());
     scenario.features.insert("links".to_owned(), LINKS[choice]);
+    let choice = stream(scenario.seed, "shard count", 0).random_range(0..SHARDS.len());
+    scenario.features.insert("shards".to_owned(), SHARDS[choice]);
     if feature(&scenario.features, "lease", 0u64) == 1 {
         // A lease is counted in ticks: it holds only where all clocks run alike.
         scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Pause { .. }));

@@ -7,7 +7,7 @@
 use proto::peer::RegionId;
 
 use crate::cluster::members::led_regions;
-use crate::cluster::shard::Regions;
+use crate::cluster::shards::Regions;
 
 /// Pause after a comparison, as a multiple of its duration.
 const PAUSE_FACTOR: u64 = 20;

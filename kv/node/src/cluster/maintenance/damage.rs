@@ -16,7 +16,7 @@ use raftstore::format::decode_region_key;
 use super::Parts;
 use crate::cluster::members::transfer_away;
 use crate::cluster::room::TRANSFER_TICKS;
-use crate::cluster::shard::Regions;
+use crate::cluster::shards::Regions;
 use crate::raw::format::decode_expiry;
 use crate::ready::Notice;
 
@@ -40,7 +40,7 @@ pub(in crate::cluster) fn changed<R>(parts: &mut Parts<'_, R>, region: RegionId,
     match state {
         DataState::Damaged(reason) => {
             parts.out.notices.push(Notice::Damaged(region, reason));
-            if parts.shard.regions().is_leader(region) {
+            if parts.shards.regions().is_leader(region) {
                 hand_over(parts, region, 0);
             }
         }
@@ -54,16 +54,16 @@ pub(super) fn tick<R>(parts: &mut Parts<'_, R>) {
         return;
     }
     let turn = usize::try_from(parts.now.ticks / TRANSFER_TICKS).unwrap_or_default();
-    let regions = parts.shard.regions();
+    let regions = parts.shards.regions();
     let led: Vec<RegionId> =
         regions.repairing_regions().filter(|it| regions.is_leader(*it)).collect();
     led.into_iter().for_each(|region| hand_over(parts, region, turn));
 }
 
 fn hand_over<R>(
-    Parts { router, shard, out, .. }: &mut Parts<'_, R>,
+    Parts { router, shards, out, .. }: &mut Parts<'_, R>,
     region: RegionId,
     turn: usize,
 ) {
-    transfer_away(shard.regions_mut(), router.stores(), (region, turn), &mut out.notices);
+    transfer_away(shards.regions_mut(), router.stores(), (region, turn), &mut out.notices);
 }

@@ -21,7 +21,7 @@ use raft::NodeId;
 use raftstore::{NewRegion, Split, Written};
 
 use super::Parts;
-use crate::cluster::shard::Shard;
+use crate::cluster::shards::Shards;
 use crate::raw::measure::{MeasureTask, Measured, RegionLimits};
 use crate::ready::{Notice, Work};
 
@@ -192,7 +192,7 @@ impl Growth {
         let Some(limits) = self.limits.filter(|_| !self.is_measuring) else { return };
         let Some(id) = self.wanted.first().or(self.due.first()).copied() else { return };
         self.due.remove(&id);
-        let (must_split, regions) = (self.wanted.remove(&id), parts.shard.regions());
+        let (must_split, regions) = (self.wanted.remove(&id), parts.shards.regions());
         let Some(region) = regions.region(id).filter(|_| regions.is_leader(id)) else {
             self.sizes.remove(&id);
             return;
@@ -219,14 +219,14 @@ impl Growth {
         // Damaged data is told by the check of all data; a region that was not measured will change again.
         let Measured { region: id, epoch, bytes, keys, cuts } = measured?.ok()?;
         let size = self.sizes.get_mut(&id)?;
-        if parts.shard.regions().region(id)?.epoch.version != epoch.version {
+        if parts.shards.regions().region(id)?.epoch.version != epoch.version {
             self.due.insert(id);
             return None;
         }
         (size.bytes, size.keys, size.is_measured) = (bytes, keys, true);
         self.credit = self.credit.saturating_sub(bytes.max(REGION_BYTES_MIN));
         if !cuts.is_empty() {
-            self.split(parts.shard, id, cuts);
+            self.split(parts.shards, id, cuts);
         } else if self.credit > 0 {
             self.measure_next(parts);
         }
@@ -234,8 +234,8 @@ impl Growth {
     }
 
     /// Proposes to split a region at these keys, or at as many of them as there are ids for.
-    pub(super) fn split<R>(&mut self, shard: &mut Shard<R>, id: RegionId, cuts: Vec<Bytes>) {
-        let Some(region) = shard.regions().region(id) else { return };
+    pub(super) fn split<R>(&mut self, shards: &mut Shards<R>, id: RegionId, cuts: Vec<Bytes>) {
+        let Some(region) = shards.regions().region(id) else { return };
         let parts: Vec<NewRegion> =
             cuts.into_iter().map_while(|start| self.new_region(region, start)).collect();
         if parts.is_empty() {
@@ -244,8 +244,8 @@ impl Growth {
             return;
         }
         mark!("a region is split");
-        let (split, tag) = (Split { epoch: region.epoch, parts }, shard.next_tag());
-        shard.regions_mut().split(tag, id, &split, SPLIT_DEADLINE_TICKS);
+        let (split, tag) = (Split { epoch: region.epoch, parts }, shards.next_tag());
+        shards.regions_mut().split(tag, id, &split, SPLIT_DEADLINE_TICKS);
     }
 
     fn new_region(&mut self, parent: &Region, start: Bytes) -> Option<NewRegion> {

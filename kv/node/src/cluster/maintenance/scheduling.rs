@@ -22,7 +22,7 @@ use super::Parts;
 use super::growth::Growth;
 use crate::cluster::members::{check_majority_without, led_regions, may_vote, successors};
 use crate::cluster::room::Room;
-use crate::cluster::shard::{Leadership, Regions};
+use crate::cluster::shards::{Leadership, Regions};
 use crate::raw::measure::RegionLimits;
 
 /// Maximum number of ticks between two heartbeats.
@@ -138,7 +138,7 @@ impl Scheduling {
 
     /// Sends a heartbeat if it is due, or a region has changed; at most one a tick.
     fn send_heartbeat<R>(&mut self, parts: &mut Parts<'_, R>, growth: &mut Growth, room: &Room) {
-        let (now, regions) = (parts.now.ticks, parts.shard.regions());
+        let (now, regions) = (parts.now.ticks, parts.shards.regions());
         // In fixed periods: heartbeats for changes must not put off the report that a peer has caught up.
         let is_due = self.last / HEARTBEAT_TICKS < now / HEARTBEAT_TICKS;
         if self.last == now || !self.is_idle() || !is_due && self.changed.is_empty() {
@@ -174,7 +174,7 @@ impl Scheduling {
         if !self.is_idle() {
             return;
         }
-        let leaderships = parts.shard.take_timestamp_wishes();
+        let leaderships = parts.shards.take_timestamp_wishes();
         if !leaderships.is_empty() || parts.router.wants_timestamp() {
             parts.router.timestamp_requested();
             self.sent = Some(Sent::Timestamp(leaderships));
@@ -185,7 +185,7 @@ impl Scheduling {
     /// Reports a transaction that waits for a lock.
     fn report_wait<R>(&mut self, parts: &mut Parts<'_, R>) {
         if self.is_idle()
-            && let Some((job, wait)) = parts.shard.take_unreported_wait()
+            && let Some((job, wait)) = parts.shards.take_unreported_wait()
         {
             self.sent = Some(Sent::Wait(job, wait.key.clone()));
             parts.out.scheduler = Some(Request::Wait(wait));
@@ -198,7 +198,7 @@ impl Scheduling {
             |hot: &mut Hot| !matches!(hot, Hot::Split(.., from) if parts.now.ticks < *from);
         let Some(hot) = self.hot.take_if(|hot| self.sent.is_none() && is_due(hot)) else { return };
         let (Hot::Found(region, ref cut) | Hot::Split(region, ref cut, _)) = hot;
-        let regions = parts.shard.regions();
+        let regions = parts.shards.regions();
         // If the balance of leaders has moved a half already, a second move could bring both together again.
         let leads_cut = regions.region_of(cut).is_some_and(|it| regions.is_leader(it.id));
         if !regions.is_leader(region) || !leads_cut {
@@ -261,17 +261,17 @@ impl Scheduling {
             }
             (Some(Sent::Heartbeat(lost)), _) => self.changed.extend(lost),
             (Some(Sent::Timestamp(since)), Some(Response::Timestamps { first, .. })) => {
-                parts.shard.timestamp_issued(first, since);
+                parts.shards.timestamp_issued(first, since);
                 parts.router.timestamp_issued(Some(first));
             }
             (Some(Sent::Timestamp(_)), _) => parts.router.timestamp_issued(None),
             (Some(Sent::Wait(job, key)), Some(Response::Deadlock(cycle))) => {
-                parts.shard.deadlocked(job, key, cycle)
+                parts.shards.deadlocked(job, key, cycle)
             }
             (Some(Sent::Config(region, cut)), Some(Response::Config(config)))
                 if config.balance_flow =>
             {
-                growth.split(parts.shard, region, vec![cut.clone()]);
+                growth.split(parts.shards, region, vec![cut.clone()]);
                 self.hot = Some(Hot::Split(region, cut, parts.now.ticks + SPREAD_TICKS));
             }
             // A lost wait is sent again with the next one, and a region that stays hot is found again.
@@ -283,7 +283,7 @@ impl Scheduling {
         if heard.generation != self.generation {
             mark!("a new scheduler is told of all regions");
             self.generation = heard.generation;
-            self.changed.extend(led_regions(parts.shard.regions()));
+            self.changed.extend(led_regions(parts.shards.regions()));
         }
         growth.take_ids(heard.first_id, heard.ids);
         heard.steps.into_iter().for_each(|step| take_step(parts, growth, step));
@@ -291,9 +291,9 @@ impl Scheduling {
 }
 
 /// Takes a step of an operator, if it concerns the region as it is now.
-fn take_step<R>(Parts { router, shard, .. }: &mut Parts<'_, R>, growth: &mut Growth, step: Step) {
-    let (id, tag, stores) = (step.region, shard.next_tag(), router.stores());
-    let regions = shard.regions_mut();
+fn take_step<R>(Parts { router, shards, .. }: &mut Parts<'_, R>, growth: &mut Growth, step: Step) {
+    let (id, tag, stores) = (step.region, shards.next_tag(), router.stores());
+    let regions = shards.regions_mut();
     let region = regions.region(id).filter(|it| regions.is_leader(id) && it.epoch == step.epoch);
     let Some(region) = region else {
         mark!("a step of the scheduler comes too late");
@@ -321,7 +321,7 @@ fn take_step<R>(Parts { router, shard, .. }: &mut Parts<'_, R>, growth: &mut Gro
             PeerChange { peer, remove: true, ..change }
         }
         Action::Split { keys } if keys.is_empty() => return growth.halve(id),
-        Action::Split { keys } => return growth.split(shard, id, keys),
+        Action::Split { keys } => return growth.split(shards, id, keys),
         Action::Merge { source } => return regions.merge(tag, id, source, DEADLINE_TICKS),
         Action::TransferLeader { .. }
         | Action::AddLearner { .. }

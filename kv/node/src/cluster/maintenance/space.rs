@@ -7,7 +7,7 @@ use wal::GroupId;
 use super::Parts;
 use crate::cluster::members::{led_regions, transfer_away};
 use crate::cluster::room::{MEASURE_TICKS, Reaction, Room};
-use crate::cluster::shard::Regions;
+use crate::cluster::shards::Regions;
 use crate::ready::{Notice, RoomReport, Work};
 
 /// Maximum number of ticks between two purges of the log.
@@ -46,7 +46,7 @@ impl Space {
         if self.room.shortage().is_some() {
             self.lead_elsewhere(parts);
         }
-        let compactions = parts.shard.regions().compactions();
+        let compactions = parts.shards.regions().compactions();
         if (compactions != self.compactions || now.is_multiple_of(PURGE_TICKS)) && !self.is_purging
         {
             (self.compactions, self.is_purging) = (compactions, true);
@@ -71,7 +71,7 @@ impl Space {
     }
 
     fn measure<R>(&mut self, parts: &mut Parts<'_, R>) {
-        self.room.measures(parts.shard.proposed_bytes());
+        self.room.measures(parts.shards.proposed_bytes());
         parts.out.work.push(Work::MeasureRoom);
     }
 
@@ -85,7 +85,7 @@ impl Space {
             // They may be executed on other stores, but this one does not learn their outcome in time.
             Some(Reaction::GiveUpWrites) => {
                 let reason = "the disk of the leader became full".to_owned();
-                parts.shard.give_up_writes(&RequestError::Undetermined(reason));
+                parts.shards.give_up_writes(&RequestError::Undetermined(reason));
             }
             Some(Reaction::LeaveShortage) => {
                 mark!("there is room on the disk again");
@@ -96,13 +96,13 @@ impl Space {
     }
 
     /// Transfers leadership of the led regions whose transfer is due.
-    fn lead_elsewhere<R>(&mut self, Parts { router, shard, out, now }: &mut Parts<'_, R>) {
-        for (place, region) in led_regions(shard.regions()).into_iter().enumerate() {
+    fn lead_elsewhere<R>(&mut self, Parts { router, shards, out, now }: &mut Parts<'_, R>) {
+        for (place, region) in led_regions(shards.regions()).into_iter().enumerate() {
             let Some(turn) = self.room.next_turn(region, now.ticks) else { continue };
             if turn > 0 {
                 mark!("a store without room asks another one to lead");
             }
-            let (regions, stores) = (shard.regions_mut(), router.stores());
+            let (regions, stores) = (shards.regions_mut(), router.stores());
             let is_started =
                 transfer_away(regions, stores, (region, place + turn), &mut out.notices);
             self.room.transferred(region, turn, is_started, now.ticks);

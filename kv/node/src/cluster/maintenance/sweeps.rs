@@ -9,7 +9,7 @@ use proto::outcome::Time;
 use super::Parts;
 use crate::cluster::job::Now;
 use crate::cluster::members::led_regions;
-use crate::cluster::shard::Regions;
+use crate::cluster::shards::Regions;
 use crate::raw::codec::encode_sweep;
 use crate::raw::sweep::{Due, LedRange, SweepTask};
 use crate::ready::{Notice, Work};
@@ -47,12 +47,12 @@ impl Sweeps {
 
     /// Starts a search: periodically, and at once if the last one left some keys. While its removals are not applied,
     /// a search would find the same keys again.
-    pub(super) fn tick<R>(&mut self, Parts { router, shard, out, now }: &mut Parts<'_, R>) {
+    pub(super) fn tick<R>(&mut self, Parts { router, shards, out, now }: &mut Parts<'_, R>) {
         let is_due = self.has_more || now.ticks.is_multiple_of(SWEEP_TICKS);
-        if !is_due || self.is_running || shard.has_own_writes() || router.is_resolving() {
+        if !is_due || self.is_running || shards.has_own_writes() || router.is_resolving() {
             return;
         }
-        let regions = shard.regions();
+        let regions = shards.regions();
         let led = Arc::clone(self.led.get_or_insert_with(|| led_ranges(regions)));
         // Half of an entry leaves room for the last one found, and for the envelope.
         let bytes_max = regions.entry_bytes_max() / 2;
@@ -92,11 +92,11 @@ impl Sweeps {
         parts.router.resolve_abandoned(due.abandoned);
         if !due.stale.is_empty() {
             mark!("stale entries of expired keys are removed");
-            parts.shard.regions_mut().collect_stale(due.stale);
+            parts.shards.regions_mut().collect_stale(due.stale);
         }
         for (region, entries) in due.expired.into_iter().filter(|_| !is_paused) {
             mark!("expired keys are removed");
-            parts.shard.write_own(region, encode_sweep(&entries), DEADLINE_TICKS);
+            parts.shards.write_own(region, encode_sweep(&entries), DEADLINE_TICKS);
         }
         self.has_more = due.has_more;
     }

@@ -2,8 +2,8 @@
 //!
 //! ```text
 //!  readers of a round, by region
-//!    leader here    the shard confirms that it leads ─────────┐
-//!    leader there   ReadIndex ──> the shard awaits the index ──┴──> view ──> ReadTask
+//!    leader here    the shards confirm that it leads ─────────┐
+//!    leader there   ReadIndex ──> the shards await the index ──┴──> view ──> ReadTask
 //! ```
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use super::questions::ByRegion;
 use super::route::{not_leader, serves_reads};
 use super::{Admission, Router, refusal};
 use crate::cluster::job::{Job, Origin, Reader, ReaderOf, Slot, Via, Work};
-use crate::cluster::shard::{Regions, Shard, read_ts};
+use crate::cluster::shards::{Regions, Shards, read_ts};
 use crate::raw::command::Chunk;
 use crate::raw::error::engine_failure;
 use crate::raw::span::span_of;
@@ -33,7 +33,7 @@ impl<R> Router<R> {
     /// Begins a read of keys in one region, with the version of its epoch.
     pub(super) fn begin_read(
         &mut self,
-        shard: &mut Shard<R>,
+        shards: &mut Shards<R>,
         job: Job<R>,
         chunk: Arc<Chunk>,
         (region, version): (RegionId, u64),
@@ -41,7 +41,7 @@ impl<R> Router<R> {
         let (read_ts, deadline) = (read_ts(&chunk), job.deadline);
         let reader =
             Reader { of: ReaderOf::Commands(Box::new(job), chunk), version, read_ts, deadline };
-        if let Some(reader) = shard.read_if_confirmed(region, reader) {
+        if let Some(reader) = shards.read_if_confirmed(region, reader) {
             self.readers.entry(region).or_default().push(reader);
         }
     }
@@ -75,20 +75,20 @@ impl<R> Router<R> {
     }
 
     /// Requests the read indexes for the readers of this round, here or from the leaders.
-    pub(super) fn route_readers(&mut self, shard: &mut Shard<R>, admission: &Admission<'_>) {
+    pub(super) fn route_readers(&mut self, shards: &mut Shards<R>, admission: &Admission<'_>) {
         let mut questions: BTreeMap<StoreId, ByRegion<R>> = BTreeMap::new();
         for (region, mut readers) in std::mem::take(&mut self.readers) {
             let now = self.now.ticks;
             for reader in readers.extract_if(.., |reader| reader.deadline <= now) {
                 self.fail_reader(reader, RequestError::NoLeader);
             }
-            if shard.regions().is_leader(region) {
-                shard.confirm(region, readers);
+            if shards.regions().is_leader(region) {
+                shards.confirm(region, readers);
                 continue;
             }
-            shard.regions_mut().wake(region);
-            let is_here = serves_reads(&self.topology, shard.regions(), admission, region);
-            let readers = self.at_follower(shard.regions(), region, is_here, readers);
+            shards.regions_mut().wake(region);
+            let is_here = serves_reads(&self.topology, shards.regions(), admission, region);
+            let readers = self.at_follower(shards.regions(), region, is_here, readers);
             match self.topology.other_leader(region) {
                 _ if readers.is_empty() => {}
                 Some(leader) => questions.entry(leader).or_default().push((region, readers)),

@@ -13,7 +13,7 @@ use super::places::Places;
 use super::questions::{ByRegion, Forwarded};
 use super::wholes::Whole;
 use crate::cluster::job::{Job, Origin, Via, Work};
-use crate::cluster::shard::Shard;
+use crate::cluster::shards::Shards;
 use crate::raw::codec::{decode_chunk, decode_scan, encode_chunk, encode_scan};
 use crate::read_task::ScanProgress;
 
@@ -24,13 +24,13 @@ impl<R> Router<R> {
     /// Handles a message from another store.
     pub(in crate::cluster) fn step(
         &mut self,
-        shard: &mut Shard<R>,
+        shards: &mut Shards<R>,
         from: StoreId,
         message: StoreMessage,
     ) {
         self.heard(from);
         match message {
-            StoreMessage::Peer(message) => shard.regions_mut().step(message),
+            StoreMessage::Peer(message) => shards.regions_mut().step(message),
             StoreMessage::Forward { id, ticks, operations, relay } => {
                 let via = if relay { Via::Relay } else { Via::Store };
                 self.execute_forwarded((from, id), via, ticks, operations);
@@ -41,21 +41,21 @@ impl<R> Router<R> {
                 None => mark!("an answer comes to a question that nobody has"),
             },
             StoreMessage::ReadIndex { id, ticks, regions } => {
-                shard.regions_mut().hurry_commits(from);
+                shards.regions_mut().hurry_commits(from);
                 self.indexes_requested((from, id), ticks, regions);
             }
             StoreMessage::ReadIndexes { id, indexes } => {
                 let reads = self.questions.take_indexes(from, id).unwrap_or_default();
-                self.indexes_received(shard, from, reads, indexes);
+                self.indexes_received(shards, from, reads, indexes);
             }
             StoreMessage::Locate { keys } => {
-                let regions = self.topology.describe(shard.regions_mut(), &keys);
+                let regions = self.topology.describe(shards.regions_mut(), &keys);
                 if !regions.is_empty() {
                     self.out.messages.push((from, StoreMessage::Located { regions }));
                 }
             }
             StoreMessage::Located { regions } => {
-                if self.topology.located(shard.regions(), from, regions) {
+                if self.topology.located(shards.regions(), from, regions) {
                     mark!("a store learns where keys live");
                     self.unpark_all();
                 }
@@ -95,12 +95,12 @@ impl<R> Router<R> {
     /// Parks the requests of a message that was not sent.
     pub(in crate::cluster) fn unsent(
         &mut self,
-        shard: &mut Shard<R>,
+        shards: &mut Shards<R>,
         to: StoreId,
         message: &StoreMessage,
     ) {
         match message {
-            StoreMessage::Peer(message) => shard.regions_mut().message_lost(message),
+            StoreMessage::Peer(message) => shards.regions_mut().message_lost(message),
             StoreMessage::Forward { id, .. } => {
                 let Some(Forwarded { job, region, .. }) = self.questions.take_forward(to, *id)
                 else {
@@ -114,7 +114,7 @@ impl<R> Router<R> {
             StoreMessage::ReadIndex { id, .. } => {
                 let Some(reads) = self.questions.take_indexes(to, *id) else { return };
                 self.questions.count_unsent();
-                self.indexes_received(shard, to, reads, Vec::new());
+                self.indexes_received(shards, to, reads, Vec::new());
             }
             _ => {}
         }
@@ -243,7 +243,7 @@ impl<R> Router<R> {
     /// Handles read indexes from the leader of regions.
     fn indexes_received(
         &mut self,
-        shard: &mut Shard<R>,
+        shards: &mut Shards<R>,
         from: StoreId,
         reads: ByRegion<R>,
         indexes: Vec<Option<ReadIndex>>,
@@ -251,7 +251,7 @@ impl<R> Router<R> {
         let indexes = indexes.into_iter().chain(std::iter::repeat(None));
         for ((region, readers), index) in reads.into_iter().zip(indexes) {
             match index {
-                Some(index) => shard.await_index(region, index, readers),
+                Some(index) => shards.await_index(region, index, readers),
                 None => {
                     self.topology.leads_no_more(region, from);
                     readers.into_iter().for_each(|reader| self.parking.park_reader(region, reader));

@@ -21,7 +21,7 @@ use super::topology::Topology;
 use super::wholes::{Atomic, Whole};
 use crate::cluster::job::{Job, Origin, RoutedWrite, Via, Work};
 use crate::cluster::room::{Room, WriteDecision};
-use crate::cluster::shard::{Regions, Shard};
+use crate::cluster::shards::{Regions, Shards};
 use crate::cluster::split::{Place, Split, Target, Unplaced, place};
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::format::encode_range;
@@ -37,24 +37,24 @@ pub(in crate::cluster) struct Admission<'a> {
     pub(in crate::cluster) is_paused: bool,
 }
 
-/// The shard and the conditions of one round of routing.
+/// The shards and the conditions of one round of routing.
 struct Pass<'a, R> {
-    shard: &'a mut Shard<R>,
+    shards: &'a mut Shards<R>,
     admission: Admission<'a>,
 }
 
 impl<R> Router<R> {
     /// Routes the queued jobs and readers.
-    pub(in crate::cluster) fn route(&mut self, shard: &mut Shard<R>, admission: Admission<'_>) {
+    pub(in crate::cluster) fn route(&mut self, shards: &mut Shards<R>, admission: Admission<'_>) {
         if self.is_stopped {
             return self.stop();
         }
-        self.unpark_won(shard.regions());
-        let mut pass = Pass { shard, admission };
+        self.unpark_won(shards.regions());
+        let mut pass = Pass { shards, admission };
         while let Some(job) = self.queue.pop_front() {
             self.route_job(&mut pass, job);
         }
-        self.route_readers(pass.shard, &pass.admission);
+        self.route_readers(pass.shards, &pass.admission);
     }
 
     /// Queues again what is parked for regions that this store has begun to lead. Their writes become
@@ -103,7 +103,7 @@ impl<R> Router<R> {
             Ok(Place::Several(split)) => self.split(job, split),
             Ok(Place::Atomic(chunk)) => {
                 mark!("an atomic chunk has keys in several regions");
-                let id = HoldId { store: pass.shard.regions().id(), job: job.arrival };
+                let id = HoldId { store: pass.shards.regions().id(), job: job.arrival };
                 let (chunk, next) =
                     AtomicChunk::begin(id, chunk, self.topology.directory(), self.now);
                 let Job { origin, via, deadline, arrival, .. } = job;
@@ -126,13 +126,13 @@ impl<R> Router<R> {
         (id, epoch): (RegionId, Epoch),
     ) {
         // Not all clients of TiKV can fall back to two phases.
-        if pass.shard.lacks_timestamp(&chunk, id) {
+        if pass.shards.lacks_timestamp(&chunk, id) {
             return self.parking.park(id, job);
         }
-        let is_followed = follows_lock_scan(pass.shard.regions(), &chunk, (id, epoch));
-        let region = match pass.shard.regions().region(id).filter(|_| is_followed) {
+        let is_followed = follows_lock_scan(pass.shards.regions(), &chunk, (id, epoch));
+        let region = match pass.shards.regions().region(id).filter(|_| is_followed) {
             Some(region) => Ok(region),
-            None => led_here(pass.shard.regions_mut(), id),
+            None => led_here(pass.shards.regions_mut(), id),
         };
         let checked = region.and_then(|region| {
             let keys = span_of(chunk.commands.iter(), region);
@@ -154,14 +154,14 @@ impl<R> Router<R> {
     /// Routes commands whose keys are in one region.
     fn route_to(&mut self, pass: &mut Pass<'_, R>, job: Job<R>, chunk: Arc<Chunk>, target: Target) {
         let region = target.region;
-        if pass.shard.regions().is_leader(region) {
-            return match is_unreadable(pass.shard.regions(), &job, region) {
+        if pass.shards.regions().is_leader(region) {
+            return match is_unreadable(pass.shards.regions(), &job, region) {
                 true => self.parking.park(region, job),
                 false => self.execute(pass, job, chunk, target),
             };
         }
-        pass.shard.regions_mut().wake(region);
-        let regions = pass.shard.regions();
+        pass.shards.regions_mut().wake(region);
+        let regions = pass.shards.regions();
         if job.via == Via::Store {
             if regions.is_candidate(region) {
                 mark!("a forwarded request waits for votes");
@@ -175,7 +175,7 @@ impl<R> Router<R> {
             && !job.met_hold
             && serves_reads(&self.topology, regions, &pass.admission, region)
         {
-            return self.begin_read(pass.shard, job, chunk, (region, target.epoch.version));
+            return self.begin_read(pass.shards, job, chunk, (region, target.epoch.version));
         }
         let Some(next) = self.topology.way_to(regions, region, job.via) else {
             return self.parking.park(region, job);
@@ -191,7 +191,7 @@ impl<R> Router<R> {
         let Target { region, epoch, .. } = target;
         self.heat.record(region, &target.keys, chunk.commands.len());
         if chunk.is_read() {
-            return self.begin_read(pass.shard, job, chunk, (region, epoch.version));
+            return self.begin_read(pass.shards, job, chunk, (region, epoch.version));
         }
         if pass.admission.is_paused {
             return self.parking.park(region, job);
@@ -199,7 +199,7 @@ impl<R> Router<R> {
         match pass.admission.room.admits(region, &chunk, self.now.ticks) {
             WriteDecision::Admit => {
                 pass.admission.room.proposed(chunk.bytes() as u64);
-                pass.shard.write(Box::new(RoutedWrite { job, chunk, target }));
+                pass.shards.write(Box::new(RoutedWrite { job, chunk, target }));
             }
             WriteDecision::Wait => {
                 mark!("a write waits while a store with room is asked to lead");
@@ -207,7 +207,7 @@ impl<R> Router<R> {
             }
             WriteDecision::Refuse(shortage) => {
                 mark!("a write is refused for want of room");
-                let store = pass.shard.regions().id();
+                let store = pass.shards.regions().id();
                 self.finish(job.origin, Err(RequestError::DiskFull { store, shortage }));
             }
         }
@@ -249,7 +249,7 @@ impl<R> Router<R> {
             first: range.start,
             last: range.end.map_or(Bound::Unbounded, Bound::Excluded),
         };
-        match led_here(pass.shard.regions_mut(), id)
+        match led_here(pass.shards.regions_mut(), id)
             .and_then(|region| check_read(region, epoch, &keys))
         {
             Ok(()) => {
@@ -263,7 +263,7 @@ impl<R> Router<R> {
 
     /// Routes a scan: the next regions are read on this store, or the first one by its leader.
     fn route_scan(&mut self, pass: &mut Pass<'_, R>, job: Job<R>, scan: Scan, regions_max: usize) {
-        let (range, regions) = (scan.range(), pass.shard.regions());
+        let (range, regions) = (scan.range(), pass.shards.regions());
         let next = self.topology.directory().cover(&range, scan.direction, regions_max);
         let Some(first) = next.first().map(|region| region.id) else {
             let key = self.topology.directory().first_unknown(&range, scan.direction);
@@ -285,8 +285,8 @@ impl<R> Router<R> {
             return self
                 .begin_gather(Gather { job, read: Gathered::Scan { parts, rest } }, versions);
         }
-        pass.shard.regions_mut().wake(first);
-        let regions = pass.shard.regions();
+        pass.shards.regions_mut().wake(first);
+        let regions = pass.shards.regions();
         match self.topology.way_to(regions, first, job.via) {
             _ if job.via == Via::Store => {
                 self.finish(job.origin, Err(RequestError::Region(not_leader(regions, first))));
@@ -307,7 +307,7 @@ impl<R> Router<R> {
             last.end.is_empty() || all.end.as_ref().is_some_and(|end| *end <= last.end)
         });
         let is_here = |it: &&Region| {
-            serves_reads(&self.topology, pass.shard.regions(), &pass.admission, it.id)
+            serves_reads(&self.topology, pass.shards.regions(), &pass.admission, it.id)
         };
         if is_whole && known.iter().all(is_here) {
             let versions = known.iter().map(|region| (region.id, region.epoch.version)).collect();

@@ -16,7 +16,7 @@ use super::parking::Parking;
 use crate::cluster::ClusterOptions;
 use crate::cluster::directory::Directory;
 use crate::cluster::job::Via;
-use crate::cluster::shard::Regions;
+use crate::cluster::shards::Regions;
 use crate::cluster::stores::Stores;
 use crate::raw::format::encode_range;
 

@@ -169,10 +169,10 @@ pub(crate) fn count_held(view: &dyn View) -> engine::Result<usize> {
     entries.try_fold(0, |count, entry| entry.map(|_| count + 1))
 }
 
-/// Whether a key may be held.
-pub(crate) fn has_held(view: &dyn View) -> engine::Result<bool> {
-    let first = view.keys(Cf::Expiry, holds_range_all(), Direction::Forward).next();
-    Ok(first.transpose()?.is_some())
+/// Returns up to `limit` engine's keys that may be held in some column family, without reading a value.
+pub(crate) fn indexed_holds(view: &dyn View, limit: usize) -> engine::Result<Vec<Bytes>> {
+    let entries = view.keys(Cf::Expiry, holds_range_all(), Direction::Forward).take(limit);
+    entries.map(|entry| Ok(decode_expiry(&entry?).unwrap_or_default().1)).collect()
 }
 
 fn without_hold(value: Bytes) -> Bytes {

@@ -1,4 +1,4 @@
-//! The regions of a store, and the execution of requests in them: [`Shard`].
+//! The regions of a store, and the execution of requests in them: [`Shards`].
 //!
 //! ```text
 //!  write ──> behind older waiters? ──> watches ──> proposed ──> applied ──┬──> Event::Done
@@ -9,7 +9,7 @@
 //!  await_index ──> applied ────────────────────────────────┴──> view ──> Event::Permitted
 //! ```
 //!
-//! A shard does not route. Whatever it cannot execute comes back as an [`Event`], and each job comes back once.
+//! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once.
 
 mod commit_ts;
 mod confirmed;
@@ -47,7 +47,7 @@ pub(super) use self::commit_ts::{Leadership, read_ts};
 /// The raft groups of a store.
 pub(super) type Regions = Store<RawMachine>;
 
-/// The end of a job's stay in a shard.
+/// The end of a job's stay in the shards.
 #[derive(Debug)]
 pub(super) enum Event<R> {
     /// The job has this outcome.
@@ -70,7 +70,7 @@ pub(super) enum Event<R> {
 
 /// Regions, with the requests that are being executed in them.
 #[derive(Debug)]
-pub(super) struct Shard<R> {
+pub(super) struct Shards<R> {
     core: Core<R>,
     writes: Writes<R>,
     reads: Reads<R>,
@@ -89,8 +89,8 @@ struct Core<R> {
     events: Vec<Event<R>>,
 }
 
-impl<R> Shard<R> {
-    pub(super) fn new(regions: Regions, engine: Arc<dyn Engine>, life: u32) -> Shard<R> {
+impl<R> Shards<R> {
+    pub(super) fn new(regions: Regions, engine: Arc<dyn Engine>, life: u32) -> Shards<R> {
         let core = Core {
             regions,
             now: Now::default(),
@@ -100,7 +100,7 @@ impl<R> Shard<R> {
             holds: HoldQueue::default(),
             events: Vec::new(),
         };
-        Shard { core, writes: Writes::default(), reads: Reads::default() }
+        Shards { core, writes: Writes::default(), reads: Reads::default() }
     }
 
     /// Returns the raft groups.
@@ -108,7 +108,7 @@ impl<R> Shard<R> {
         &self.core.regions
     }
 
-    /// Returns the raft groups, for messages, reports and changes. Commands and reads go through the shard.
+    /// Returns the raft groups, for messages, reports and changes. Commands and reads go through the shards.
     pub(super) fn regions_mut(&mut self) -> &mut Regions {
         &mut self.core.regions
     }
@@ -140,7 +140,7 @@ impl<R> Shard<R> {
         self.core.regions.propose(proposal);
     }
 
-    /// Whether a command of [`Shard::write_own`] is in flight.
+    /// Whether a command of [`Shards::write_own`] is in flight.
     pub(super) fn has_own_writes(&self) -> bool {
         self.writes.has_own()
     }
@@ -157,7 +157,7 @@ impl<R> Shard<R> {
         index: ReadIndex,
         readers: Vec<Reader<R>>,
     ) {
-        self.reads.await_index(&self.core, region, index, readers);
+        self.reads.await_index(&mut self.core, region, index, readers);
     }
 
     /// Permits a reader whose timestamp has had a read index already; returns any other.
@@ -246,6 +246,9 @@ impl<R> Shard<R> {
     /// Returns the output of the raft groups, whose answers and permitted reads have become events.
     pub(super) fn ready(&mut self) -> raftstore::Ready<RawMachine> {
         let core = &mut self.core;
+        if self.reads.waiting_groups() > 0 {
+            core.regions.hurry_applier();
+        }
         let mut ready = core.regions.ready();
         for region in ready.region_changes.iter().chain(&ready.leader_changes) {
             core.commit_ts.leadership_changed(&core.regions, *region);
@@ -274,7 +277,7 @@ impl<R> Shard<R> {
         ready
     }
 
-    /// Takes the jobs that have left the shard.
+    /// Takes the jobs that have left the shards.
     pub(super) fn take_events(&mut self) -> Vec<Event<R>> {
         std::mem::take(&mut self.core.events)
     }

@@ -19,7 +19,7 @@ use super::{Core, Event, Regions};
 use crate::cluster::job::{Reader, ReaderOf};
 use crate::read_task::TimedView;
 
-/// The readers in a shard, except those that wait for a held key.
+/// The readers in the shards, except those that wait for a held key.
 #[derive(Debug)]
 pub(super) struct Reads<R> {
     /// Readers whose read index the raft store is to confirm, by tag.
@@ -172,13 +172,14 @@ impl<R> Reads<R> {
 
     pub(super) fn await_index(
         &mut self,
-        core: &Core<R>,
+        core: &mut Core<R>,
         region: RegionId,
         index: ReadIndex,
         readers: Vec<Reader<R>>,
     ) {
         if index.index > core.regions.readable_index(region) {
             mark!("a read waits until a read index of another store is applied");
+            core.regions.hurry_applier();
         }
         self.waiting.push(Waiting { region, index, since: core.now.ticks, readers });
     }

@@ -25,7 +25,7 @@ use crate::raw::watch::{involves_watches, without_watches};
 
 type Boxed<R> = Box<RoutedWrite<R>>;
 
-/// The writes in a shard, except those that wait for a held key.
+/// The writes in the shards, except those that wait for a held key.
 #[derive(Debug)]
 pub(super) struct Writes<R> {
     /// Writes in the raft store, by tag.

@@ -120,10 +120,10 @@ impl<R> LockQueue<R> {
 
     /// Takes the requests whose lock is gone, and points the edges of the others at the present holders.
     pub(super) fn release(&mut self, view: &mut RoundView, now: Now) -> Vec<Boxed<R>> {
-        let Some(Ok(view)) = std::mem::take(&mut self.is_due).then(|| view.get()) else {
+        if !std::mem::take(&mut self.is_due) {
             return Vec::new();
-        };
-        let (reader, mut holders) = (txn::Reader::new(&**view), HashMap::new());
+        }
+        let mut holders = HashMap::new();
         let executed = self.waiting.values().filter(|it| it.write.is_none());
         let mut taken: HashSet<Bytes> = executed.map(|it| it.wait.key.clone()).collect();
         let mut by_age: Vec<_> =
@@ -131,9 +131,7 @@ impl<R> LockQueue<R> {
         by_age.sort_by_key(|it| it.wait.waiter);
         let mut released = Vec::new();
         for Waiting { write, wait, unreported_since, .. } in by_age {
-            // The request itself will report a read error.
-            let holder_of = |key: &Bytes| Some(reader.lock(key).ok()??.start_ts);
-            match *holders.entry(wait.key.clone()).or_insert_with_key(holder_of) {
+            match *holders.entry(wait.key.clone()).or_insert_with_key(|key| view.locker(key)) {
                 None if taken.insert(wait.key.clone()) => released.extend(write.take()),
                 Some(holder) if holder == wait.waiter => released.extend(write.take()),
                 Some(holder) if holder != wait.holder => {
@@ -182,7 +180,7 @@ impl<R> LockQueue<R> {
         std::mem::take(&mut self.waiting).into_values().filter_map(|it| it.write).collect()
     }
 
-    /// Ends the turn of a job that leaves the shard.
+    /// Ends the turn of a job that leaves the shards.
     pub(super) fn leave(&mut self, arrival: u64) {
         self.is_due |= self.waiting.remove(&arrival).is_some();
     }

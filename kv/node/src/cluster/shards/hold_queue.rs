@@ -105,7 +105,7 @@ impl<R> HoldQueue<R> {
         released
     }
 
-    /// Ends the turn of a job that leaves the shard.
+    /// Ends the turn of a job that leaves the shards.
     pub(super) fn leave(&mut self, arrival: u64) {
         self.is_due |= self.turns.remove(&arrival).is_some();
     }

@@ -1,0 +1,349 @@
+//! The output of a raft group: messages, writes of the log, entries for the applier, and reads.
+
+use mark::mark;
+use proto::link::Follower;
+use proto::peer::{PeerBody, PeerMessage};
+use raft::{Body, Entries, Entry, HardState, Index, Message};
+
+use super::{Portion, Referral, Shard};
+use crate::entry::LogEntry;
+use crate::format::{self, MergeState};
+use crate::machine::StateMachine;
+use crate::merge::merge_commits;
+use crate::peer::{Installing, Peer};
+use crate::repair::Committed;
+use crate::task::Task;
+
+impl<M: StateMachine> Shard<'_, M> {
+    /// Collects the output of a region.
+    pub(super) fn collect(&mut self, peer: &mut Peer<M::Local>) {
+        let (config, now) = (self.shared.config, self.shared.now);
+        let mut failed = Vec::new();
+        if peer.proposals.is_batch() || !peer.node.is_leader() {
+            self.metrics.entries_proposed += peer.propose_gathered(config, now, &mut failed);
+        }
+        if peer.reads.has_gathered() && (peer.reads.is_batch() || !peer.node.is_leader()) {
+            self.state.read_token += 1;
+            peer.ask_reads(self.state.read_token, now, &mut failed);
+        }
+        self.fail(failed);
+        if peer.installing.is_none() && peer.node.has_ready() {
+            self.take_output(peer);
+        }
+        self.deliver_reads(peer);
+        if peer.node.storage_mut().take_wanted() {
+            self.refer(Referral::View(peer.region.id));
+        }
+        if peer.node.storage_mut().wants_entries() {
+            self.refer(Referral::LogRead(peer.region.id));
+        }
+        self.settle(peer);
+    }
+
+    /// Collects a portion of a raft group's output.
+    fn take_output(&mut self, peer: &mut Peer<M::Local>) {
+        // stage 2b
+        let region = peer.region.id;
+        let mut ready = std::mem::take(&mut self.state.scratch);
+        peer.node.ready_into(&mut ready);
+        self.note_role(peer, &ready);
+        for message in ready.messages.drain(..) {
+            self.send(peer, message);
+        }
+        let mut failed = Vec::new();
+        for read in ready.reads.drain(..) {
+            match read.result {
+                Ok(index) => peer.reads.confirmed(read.token, index),
+                Err(error) => {
+                    let error = peer.read_refusal(error);
+                    peer.reads.refused(read.token, &error, &mut failed);
+                }
+            }
+        }
+        self.fail(failed);
+        if !ready.committed.is_empty() {
+            let entries = std::mem::take(&mut ready.committed);
+            let last = entries.last().and_then(|run| run.last()).map(|entry| entry.index);
+            let locals = peer.proposals.take_locals(last.unwrap_or_default());
+            self.apply(peer, (entries, locals));
+        }
+        if let Some(error) = ready.storage_error {
+            self.alarm(region, format!("committed entries cannot be read: {error}"));
+        }
+        // A promise of this node to itself takes effect with the report that the portion is durable.
+        let own = peer.me.id;
+        let is_awaited = ready.report.is_some() || !ready.promises.is_empty() || ready.has_writes();
+        let promises = ready.promises.drain(..).filter(|it| it.to != own).collect();
+        match ready.snapshot.take() {
+            Some(snapshot) => {
+                let staged = peer.staged.as_ref().map(|meta| meta.state.region.clone());
+                let installing = Installing {
+                    last: snapshot.last,
+                    region: staged.unwrap_or_default(),
+                    number: ready.number,
+                    hard_state: peer.node.hard_state(),
+                    entries: std::mem::take(&mut ready.entries),
+                    repaired: std::mem::take(&mut ready.repaired),
+                    promises,
+                };
+                self.begin_install(peer, installing);
+            }
+            None => {
+                let changed = ready.hard_state.filter(|new| {
+                    // A commit index alone is not written: a leader repeats it.
+                    let old = peer.written;
+                    (new.term, new.vote) != (old.term, old.vote)
+                });
+                if changed.is_some() || !ready.entries.is_empty() || !ready.repaired.is_empty() {
+                    let state = peer.node.hard_state();
+                    self.write(peer, state, &ready.entries, &ready.repaired);
+                }
+                self.out.must_sync |= ready.must_sync;
+                if is_awaited {
+                    let (token, number) = (peer.token, ready.number);
+                    self.log.portions.push(Portion { region, peer: token, number, restored: None });
+                }
+                self.promise(peer, promises);
+            }
+        }
+        if peer.node.has_ready() && ready.storage_error.is_none() && peer.installing.is_none() {
+            self.dirty.insert(region);
+        }
+        self.state.scratch = ready;
+    }
+
+    /// Records a change of the leader.
+    fn note_role(&mut self, peer: &mut Peer<M::Local>, ready: &raft::Ready) {
+        if ready.soft_state.is_none() {
+            return;
+        }
+        self.out.leader_changes.push(peer.region.id);
+        let leads = peer.node.is_leader();
+        let is_changed = std::mem::replace(&mut peer.has_led, leads) != leads;
+        if leads && is_changed {
+            peer.clock.lead(self.shared.now);
+            self.metrics.elections_won += 1;
+            peer.silent_ticks = 0;
+        }
+        if is_changed && !leads && peer.node.leader().is_none() && self.shared.links.is_on() {
+            // Its followers would go on taking the link for a sign of their leader.
+            self.out.messages.extend(peer.to_others(&PeerBody::WakeUp));
+        }
+        if is_changed {
+            self.refer(Referral::Role(peer.region.id));
+            peer.hibernation.idle_ticks = 0;
+            let mut failed = Vec::new();
+            peer.proposals.retain(|index| peer.node.entry_term(index), &mut failed);
+            self.fail(failed);
+        }
+        match leads {
+            true => self.release_held(peer),
+            false => {
+                peer.outgoing.clear();
+                peer.repairing.clear();
+                peer.comparison = None;
+            }
+        }
+    }
+
+    /// Adds writes of a region to the batch.
+    pub(crate) fn write(
+        &mut self,
+        peer: &mut Peer<M::Local>,
+        state: HardState,
+        entries: &[Entries],
+        repaired: &[Entry],
+    ) {
+        // stage 2b
+        let group = format::group(peer.region.id);
+        let first = entries.iter().find_map(|run| run.first().map(|entry| entry.index));
+        // If the commit index became durable before the entries that it covers, a crash could commit
+        // the entries that they replace.
+        let commit = first.map_or(state.commit, |first| state.commit.min(first.prev()));
+        let commit = commit.max(peer.written.commit.min(state.commit));
+        if commit < state.commit {
+            mark!("a commit index is held back");
+        }
+        let state = HardState { commit, ..state };
+        self.log.batch.put(group, format::HARD_STATE_KEY, format::encode_hard_state(state));
+        peer.written = state;
+        if !repaired.is_empty() {
+            let end = first.map_or(peer.node.last().index, Index::prev);
+            for entry in repaired {
+                let own = [LogEntry(entry.clone())];
+                // The last entry may have another term than the damaged one, so it is appended like an
+                // entry that a leader overwrites.
+                let put = match entry.index == end {
+                    true => {
+                        mark!("the last entry is repaired");
+                        self.log.batch.append(group, &own)
+                    }
+                    false => {
+                        mark!("an entry is repaired in its place");
+                        self.log.batch.repair(group, &own)
+                    }
+                };
+                put.expect("one entry has no gap");
+            }
+            self.out.must_sync = true;
+        }
+        for run in entries {
+            let own: Vec<LogEntry> = run.iter().cloned().map(LogEntry).collect();
+            for part in parts(&own, self.shared.config.batch_bytes_max) {
+                self.log.roll(bytes_of(part), &mut self.out.logs, self.shared.config);
+                self.log.batch.append(group, part).expect("raft's entries follow each other");
+            }
+            peer.log_bytes += run.iter().map(Entry::size_bytes).sum::<u64>();
+        }
+        if let Some(first) = first {
+            peer.node.storage_mut().replaced_from(first);
+        }
+        let repaired: Vec<Index> = repaired.iter().map(|entry| entry.index).collect();
+        peer.node.storage_mut().repaired(&repaired);
+    }
+
+    /// Holds messages until the accumulating batch is durable.
+    pub(crate) fn promise(&mut self, peer: &Peer<M::Local>, promises: Vec<Message>) {
+        for message in promises {
+            if let Some(message) = addressed(peer, message, self.shared.now) {
+                self.log.promises.push(message);
+            }
+        }
+    }
+
+    /// Sends a message of a raft group.
+    fn send(&mut self, peer: &mut Peer<M::Local>, message: Message) {
+        if matches!(message.body, Body::Snapshot(_)) {
+            return self.refer(Referral::Snapshot(peer.region.id, Box::new(message)));
+        }
+        if let Some(message) = addressed(peer, message, self.shared.now) {
+            peer.hibernation.sent += 1;
+            if !self.defers(peer, &message) {
+                self.out.messages.push(message);
+            }
+        }
+    }
+
+    /// Defers a message that only tells a commit index. Returns whether it does.
+    fn defers(&mut self, peer: &Peer<M::Local>, message: &PeerMessage) -> bool {
+        let PeerBody::Raft(Message { body, to, term, .. }) = &message.body else { return false };
+        match body {
+            // Followers must apply a split or a change of members before they can take part in what follows.
+            Body::Commit { index } if peer.change.is_none() && peer.merge == MergeState::None => {
+                let follower = Follower::new(message.region, *to, *term);
+                let is_up = self.shared.links.is_up(message.to.store);
+                if is_up {
+                    self.refer(Referral::Commit(message.to.store, (follower, *index)));
+                }
+                is_up
+            }
+            Body::Append { .. } | Body::Commit { .. } => {
+                self.refer(Referral::CommitTold(message.to.store, message.region));
+                false
+            }
+            _ => false,
+        }
+    }
+
+    /// Hands committed entries to the applier, or keeps them back for a repair.
+    fn apply(&mut self, peer: &mut Peer<M::Local>, committed: Committed<M::Local>) {
+        let attempt = self.shared.config.snapshot_ticks;
+        let is_leader = peer.node.is_leader();
+        match &mut peer.repair {
+            Some(repair) if !is_leader && (repair.holds(attempt) || repair.is_installing) => {
+                repair.held.push(committed);
+            }
+            _ => self.hand_to_applier(peer, committed),
+        }
+    }
+
+    /// Hands committed entries to the applier. Those that end a merge go through the store, and so do later ones of
+    /// the same round.
+    pub(crate) fn hand_to_applier(
+        &mut self,
+        peer: &mut Peer<M::Local>,
+        committed: Committed<M::Local>,
+    ) {
+        if peer.referred > 0 || merge_commits(&committed.0).next().is_some() {
+            peer.referred += 1;
+            return self.refer(Referral::Merge(peer.region.id, committed));
+        }
+        self.out.tasks.push(peer.apply_task(committed));
+    }
+
+    /// Hands over the entries that were kept back.
+    pub(crate) fn release_held(&mut self, peer: &mut Peer<M::Local>) {
+        let held = peer.repair.as_mut().map(|repair| std::mem::take(&mut repair.held));
+        for committed in held.unwrap_or_default() {
+            self.hand_to_applier(peer, committed);
+        }
+    }
+
+    /// Begins to install a completely received snapshot.
+    fn begin_install(&mut self, peer: &mut Peer<M::Local>, installing: Installing) {
+        match peer.staged.take().filter(|staged| staged.last == installing.last) {
+            Some(meta) => {
+                self.out.tasks.push(Task::Install { meta: *meta });
+                peer.installing = Some(Box::new(installing));
+            }
+            // Raft receives a snapshot only after all its chunks.
+            None => unreachable!("a snapshot without chunks"),
+        }
+    }
+
+    /// Permits reads whose read index is applied.
+    fn deliver_reads(&mut self, peer: &mut Peer<M::Local>) {
+        // stage 2b
+        // During an installation the engine contains a part of the snapshot.
+        if peer.is_installing() {
+            return;
+        }
+        let mut failed = Vec::new();
+        for read in peer.reads.due(peer.applied.index) {
+            match peer.permit(read) {
+                Ok(permitted) => {
+                    self.metrics.reads += 1;
+                    self.out.reads.push(permitted);
+                }
+                Err(error) => failed.push((read.tag.tag, error)),
+            }
+        }
+        self.fail(failed);
+    }
+}
+
+/// Addresses a message of a raft group, sent at the time `now` of this store; `None` if the store of the
+/// receiver is unknown.
+fn addressed<L>(peer: &Peer<L>, message: Message, now: u64) -> Option<PeerMessage> {
+    let to = peer.find(message.to)?;
+    Some(PeerMessage {
+        region: peer.region.id,
+        from: peer.me,
+        to,
+        epoch: peer.region.epoch,
+        time: peer.clock.told(now),
+        body: PeerBody::Raft(message),
+    })
+}
+
+fn bytes_of(entries: &[LogEntry]) -> u64 {
+    entries.iter().map(|entry| entry.0.size_bytes()).sum()
+}
+
+/// Splits entries into parts of at most `bytes_max`, which a single entry may exceed.
+fn parts(entries: &[LogEntry], bytes_max: u64) -> Vec<&[LogEntry]> {
+    let mut parts = Vec::new();
+    let (mut start, mut bytes) = (0, 0);
+    for (at, entry) in entries.iter().enumerate() {
+        let size = entry.0.size_bytes();
+        if at > start && bytes + size > bytes_max {
+            parts.push(&entries[start..at]);
+            (start, bytes) = (at, 0);
+        }
+        bytes += size;
+    }
+    if start < entries.len() {
+        parts.push(&entries[start..]);
+    }
+    parts
+}
