@@ -13,7 +13,7 @@ WITH_ROCKSDB = $(HAS_LIBCLANG) && dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB
 WITH_ANY_ROCKSDB = $(HAS_LIBCLANG) && kv/engine/native/prebuilt.sh env
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test quick bench bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
+.PHONY: help run cluster test quick bench bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-shards bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
@@ -262,6 +262,10 @@ bench-counts: ## messages, entries, syncs and round trips per operation, the sam
 bench-regions: ## CPU per SET and per GET by the number of regions (REGIONS='1 100 1000' RUNS=3)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	kv/server/bench/regions.sh
+
+bench-shards: ## the share of each thread in a store's CPU (SHARDS='1 4' CLIENTS='64 1024' REGIONS=100)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	kv/server/bench/shards.sh
 
 bench-spread: ## how evenly transactions load the stores of a cluster (NODES=5 REGIONS=60)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client

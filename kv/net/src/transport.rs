@@ -227,7 +227,7 @@ impl<M: Payload> Peers<M> {
     }
 
     /// Keeps connections to a node at this `HOST:PORT` from now on, unless the configuration has another
-    /// address. To be called on the thread of the connections.
+    /// address.
     pub fn meet(&self, node: u64, address: &str) {
         self.others.meet(node, address);
     }

@@ -79,6 +79,11 @@ pub struct Config {
     #[arg(long, value_name = "N", default_value = "0", value_parser = values::count(0, 1024))]
     pub threads: usize,
 
+    /// Number of shards into which a store of a raft cluster divides its regions, at most 64; 0 means a quarter of the
+    /// cores, between 1 and 16. Under load, each has a thread for its raft groups and one for applying entries.
+    #[arg(long, value_name = "N", default_value = "0", value_parser = values::count(0, 64))]
+    pub shards: usize,
+
     /// Flags of the log.
     #[command(flatten)]
     pub log: LogConfig,

@@ -19,6 +19,7 @@ pub(crate) mod open;
 pub(crate) mod raft;
 pub(crate) mod scheduled;
 mod scrub;
+mod shards;
 pub(crate) mod solo;
 mod write;
 

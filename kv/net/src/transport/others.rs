@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use parking_lot::{Mutex, RwLock};
+use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 
 use super::lane::Lane;
@@ -18,6 +19,8 @@ const STRANGERS_MAX: usize = 64;
 
 /// All other nodes.
 pub(super) struct Others<M: Payload> {
+    /// The runtime of the connections.
+    runtime: Handle,
     pub(super) options: Arc<PeersOptions>,
     deliver: Deliver,
     metrics: Arc<PeerMetrics>,
@@ -77,11 +80,11 @@ impl<M: Payload> Others<M> {
         metrics: Arc<PeerMetrics>,
     ) -> Others<M> {
         let (known, members) = (RwLock::default(), Arc::default());
-        Others { options, deliver, metrics, known, members }
+        Others { runtime: Handle::current(), options, deliver, metrics, known, members }
     }
 
     /// Keeps connections to a node from now on. The configuration determines the address of a member;
-    /// of another node, its last greeting does. Called on the thread of the connections.
+    /// of another node, its last greeting does.
     pub(super) fn meet(&self, id: u64, address: &str) {
         if id == self.options.id {
             return;
@@ -102,7 +105,7 @@ impl<M: Payload> Others<M> {
             let members = Arc::clone(&self.members);
             let target = Target { kind, id, address: Arc::clone(&address), members };
             let run = outgoing::run(target, Arc::clone(lane), Arc::clone(&self.options), deliver);
-            tokio::spawn(run).abort_handle()
+            self.runtime.spawn(run).abort_handle()
         };
         let tasks = [
             Some(run(Kind::Messages, &messages, Arc::clone(&self.deliver))),

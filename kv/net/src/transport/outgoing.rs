@@ -124,7 +124,14 @@ async fn connect(
             // The handshake has verified the host.
             options.check(&hello, certificate.as_ref(), None).map_err(WireError::Refused)?;
             let is_member = options.members.contains_key(&target.id) || target.is_member();
-            options.policy.answered(&hello, is_member).map_err(WireError::Refused)?;
+            // The policy may write to a disk.
+            let (policy, greeting) = (Arc::clone(&options.policy), hello.clone());
+            let answered =
+                tokio::task::spawn_blocking(move || policy.answered(&greeting, is_member));
+            answered
+                .await
+                .unwrap_or_else(|error| Err(error.to_string()))
+                .map_err(WireError::Refused)?;
             Ok((reader, writer, hello))
         }
         PeerFrame::Refused(reason) => Err(WireError::Refused(reason)),

@@ -36,6 +36,8 @@ pub(super) enum Event {
     Persisted { number: u64, bytes: u64 },
     /// Tasks of `bytes` were executed.
     Applied { done: Report<Reply>, bytes: u64 },
+    /// Old entries were read for a follower.
+    LogRead(raftstore::LogReadDone),
     /// Request for the status.
     Inspect(oneshot::Sender<Inspection>),
     /// Request to transfer leadership of all regions, answered by the number of started transfers.

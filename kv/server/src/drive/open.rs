@@ -14,7 +14,7 @@ use raft::ReadMode;
 use raftstore::{Applier, LogEntry, Store};
 use wal::{Durability, RealFs, SharedWal, TailPolicy};
 
-use super::backend;
+use super::{backend, shards};
 use crate::HOW_TO_REPLACE;
 use crate::config::{Config, EngineKind, Join, Size};
 use crate::error::StartError;
@@ -118,10 +118,17 @@ pub(crate) fn open(
         log::warn!("an entry of the log is damaged, and is fetched again from another store";
             "region" => entry.group.0, "index" => entry.index);
     }
-    let applier = Applier::open(Arc::clone(&engine), RawMachine::default())?;
+    let mut applier = Applier::open(Arc::clone(&engine), RawMachine::default())?;
     let write = |batch| wal.write(batch, Durability::Synced).map(drop);
     let options = options_of(config).for_disk(batch_bytes_max, disk_bytes);
     let mut store = Store::open(options, wal.reader(), &report, engine.as_ref(), write)?;
+    store.defer_log_reads();
+    if let Some((groups, commands)) =
+        shards::start(config, "raft")?.zip(shards::start(config, "apply")?)
+    {
+        store.set_sharding(groups);
+        applier.set_sharding(commands);
+    }
     if store.is_new() {
         for region in (beginning.first)()? {
             store.bootstrap(region)?;

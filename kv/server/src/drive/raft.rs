@@ -8,12 +8,14 @@
 //!                                                        └──> workers: answers, read tasks
 //! ```
 //!
-//! The connections to the other stores are tasks of the raft thread itself, so that no message changes
-//! threads between its socket and the node.
+//! With one shard, the connections to the other stores are tasks of the raft thread itself, so that no message
+//! changes threads between its socket and the node. With several they have threads of their own, and the raft
+//! thread and the apply thread share large rounds with [more threads](super::shards).
 //!
 //! Invariants: the raft thread neither syncs the log nor applies entries; missed ticks are processed before
 //! requests, so that the lease of a thread that was suspended expires before a read is served.
 
+mod log_queue;
 mod notices;
 mod round;
 mod sender;
@@ -28,7 +30,7 @@ use net::transport::Peers;
 use parking_lot::Mutex;
 use proto::packet::Packet;
 use proto::peer::StoreId;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 
 use super::apply;
@@ -37,7 +39,7 @@ use super::metrics::ClusterMetrics;
 use super::open::{Opened, native_address};
 use super::scheduled;
 use super::scrub::Scrubber;
-use super::write;
+use super::{shards, write};
 use crate::clock::Clock;
 use crate::config::{Config, Sync};
 use crate::halt::Halt;
@@ -98,7 +100,9 @@ impl Cluster {
         // messages of all of them.
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let deliver = deliver(&inbox, announced);
-        let peers = Arc::new(Peers::start(runtime.handle(), listener, options, deliver)?);
+        let sockets = socket_threads(config)?;
+        let handle = sockets.as_ref().unwrap_or(&runtime).handle();
+        let peers = Arc::new(Peers::start(handle, listener, options, deliver)?);
         let (tasks, mut tasks_out) = mpsc::unbounded_channel();
         let (writes, mut writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
@@ -146,6 +150,7 @@ impl Cluster {
                 drop(tokio::spawn(raft.run()).await);
                 report.abort();
             });
+            drop(sockets);
         };
         let threads = vec![
             thread::Builder::new().name("raft".into()).spawn(run)?,
@@ -225,6 +230,19 @@ impl Cluster {
             let _ = thread.join();
         }
     }
+}
+
+/// Starts threads for the connections to other stores, with their encoding and TLS, if there are several shards.
+fn socket_threads(config: &Config) -> io::Result<Option<Runtime>> {
+    let threads = shards::count(config) / 2;
+    let start = || {
+        Builder::new_multi_thread()
+            .worker_threads(threads)
+            .thread_name("peers")
+            .enable_all()
+            .build()
+    };
+    (threads > 0).then(start).transpose()
 }
 
 /// Returns whether a write of the log waits for the disk.

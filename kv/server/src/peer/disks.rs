@@ -38,6 +38,8 @@ pub(crate) struct Disks {
     known: Mutex<BTreeMap<u64, u64>>,
     /// Numbers of the disks of stores that may become members, as they answered last.
     others: Mutex<BTreeMap<u64, u64>>,
+    /// Held while the file is written, for which no check waits.
+    saving: Mutex<()>,
 }
 
 impl Disks {
@@ -62,8 +64,12 @@ impl Disks {
             ));
         }
         let known = Mutex::new(others.iter().copied().collect());
-        let others = Mutex::default();
-        Ok(Disks { store, own: first.1, folder: Some(folder.to_owned()), known, others })
+        Ok(Disks {
+            own: first.1,
+            folder: Some(folder.to_owned()),
+            known,
+            ..Disks::forgetful(store)
+        })
     }
 
     /// Returns the store to which a folder belongs; `None` if it is new.
@@ -86,7 +92,14 @@ impl Disks {
     pub(crate) fn forgetful(store: u64) -> Disks {
         // 0 means that there is none.
         let own = rand::random::<u64>().max(1);
-        Disks { store, own, folder: None, known: Mutex::default(), others: Mutex::default() }
+        Disks {
+            store,
+            own,
+            folder: None,
+            known: Mutex::default(),
+            others: Mutex::default(),
+            saving: Mutex::default(),
+        }
     }
 
     /// Returns the number of this store's disk.
@@ -132,8 +145,9 @@ impl Disks {
 
     /// Remembers the disks of stores that are members from now on.
     pub(super) fn remember(&self, members: &[u64]) -> Result<(), String> {
-        let mut known = self.known.lock();
-        let mut more = known.clone();
+        let _saving = self.saving.lock();
+        let mut more = self.known.lock().clone();
+        let before = more.len();
         let mut others = self.others.lock();
         for store in members {
             if let Some(disk) = others.remove(store) {
@@ -141,9 +155,9 @@ impl Disks {
             }
         }
         drop(others);
-        if more.len() > known.len() {
+        if more.len() > before {
             self.save(&more).map_err(|error| format!("DISKS cannot be written: {error}"))?;
-            *known = more;
+            *self.known.lock() = more;
         }
         Ok(())
     }

@@ -85,7 +85,10 @@ fn clients_see_one_store_whatever_happens_to_it() {
 #[test]
 fn clients_see_one_store_while_its_regions_split_and_move() {
     let stores = if env("MINUTES", 0) == 0 { 4 } else { 5 };
-    run(Cluster::start_scheduled(3, stores, &[FLAGS, "--region-keys=3"]), &Phase::SCHEDULED);
+    run(
+        Cluster::start_scheduled(3, stores, &[FLAGS, "--region-keys=3", "--shards=2"]),
+        &Phase::SCHEDULED,
+    );
 }
 
 /// Starts clients, has things go wrong, and judges what the clients saw.

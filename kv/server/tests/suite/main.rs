@@ -27,6 +27,7 @@ mod resp;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
 mod rot;
+mod shards;
 mod shutdown;
 mod snapshots;
 mod strangers;

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use engine::Engine;
 use net::transport::Peers;
-use node::{EngineWrite, LogWrite, Node, Notice, RawMachine, Ready, Report, RoomReport, Work};
+use node::{EngineWrite, Node, Notice, RawMachine, Ready, Report, RoomReport, Work};
 use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::scheduler;
@@ -19,6 +19,7 @@ use raftstore::{ChunkTask, LogEntry, Task};
 use tokio::sync::mpsc;
 use wal::{DiskRoom, Durability, Fs, RealFs, SharedWal};
 
+use super::log_queue::LogQueue;
 use super::notices;
 use super::sender::Sender;
 use crate::clock::{Clock, running};
@@ -31,10 +32,8 @@ use crate::metrics::Metrics;
 use crate::pool::ThreadPool;
 use crate::service::{Answers, Reply};
 
-/// Limit in bytes of batches queued for the log, above which the node's output is not taken.
-const LOG_BYTES_MAX: u64 = 32 << 20;
-
-/// The same limit for entries queued for the applier. It is above the limit of one region.
+/// Limit in bytes of entries queued for the applier, above which the node's output is not taken. It is above the limit
+/// of one region.
 const APPLY_BYTES_MAX: u64 = 256 << 20;
 
 /// Limit in bytes of entries queued for the applier, above which it wakes the raft thread.
@@ -83,8 +82,8 @@ pub(super) struct RaftThread {
     next_tick: Duration,
     answers: Answers,
     sender: Sender,
-    /// Bytes queued for the log.
-    log_bytes: u64,
+    /// `None` for a leaderless store.
+    log: Option<LogQueue>,
     /// Bytes queued for the applier.
     apply_bytes: u64,
     /// Snapshot chunks delayed by the rate limit.
@@ -101,9 +100,16 @@ impl RaftThread {
         RaftThread {
             next_tick: running() + parts.tick,
             sender: Sender::new(Arc::clone(&parts.peers)),
+            log: parts.wal.clone().map(|wal| {
+                LogQueue::new(
+                    wal,
+                    parts.durability,
+                    Arc::clone(&parts.inbox),
+                    Arc::clone(&parts.metrics),
+                )
+            }),
             parts,
             answers: Answers::default(),
-            log_bytes: 0,
             apply_bytes: 0,
             chunks: VecDeque::new(),
             chunk_credit: 0,
@@ -123,8 +129,7 @@ impl RaftThread {
                 () = self.parts.inbox.filled() => {}
                 () = tokio::time::sleep(next_tick) => {}
             }
-            // The connections to other stores are tasks of this thread: messages that have arrived on
-            // them join this round.
+            // If the connections to other stores are tasks of this thread, their messages join this round.
             tokio::task::yield_now().await;
             self.round();
         }
@@ -169,7 +174,10 @@ impl RaftThread {
             }
             Event::Report(report) => node.report(report),
             Event::Persisted { number, bytes } => {
-                self.log_bytes -= bytes;
+                if let Some(log) = &mut self.log {
+                    let written = log.persisted(bytes);
+                    written.unwrap_or_else(|reason| node.report(Report::Failed(reason)));
+                }
                 // The report of the last batch covers all earlier ones.
                 if number > 0 {
                     node.report(Report::Persisted(number));
@@ -179,9 +187,11 @@ impl RaftThread {
                 self.apply_bytes -= bytes;
                 node.report(done);
             }
+            Event::LogRead(done) => node.log_read(done),
             Event::Inspect(answer) => {
                 if let Some(status) = node.status() {
-                    let (asks, log_bytes) = (node.asks(), self.log_bytes);
+                    let (asks, log_bytes) =
+                        (node.asks(), self.log.as_ref().map_or(0, LogQueue::bytes));
                     let _ = answer.send(Inspection { status, asks, log_bytes });
                 }
             }
@@ -236,7 +246,8 @@ impl RaftThread {
     fn process_output(&mut self, started: Instant) {
         self.has_more = false;
         while self.parts.node.has_ready() {
-            let is_full = self.log_bytes >= LOG_BYTES_MAX || self.apply_bytes >= APPLY_BYTES_MAX;
+            let is_full = self.log.as_ref().is_some_and(LogQueue::is_full)
+                || self.apply_bytes >= APPLY_BYTES_MAX;
             if is_full && !self.is_halted {
                 return;
             }
@@ -254,9 +265,12 @@ impl RaftThread {
         for (to, unsent) in self.sender.send(messages, self.parts.node.link_messages()) {
             self.parts.node.report(Report::Unsent(to, unsent));
         }
-        if let Some(log) = log {
-            self.write(log);
+        if let Some((write, log)) = log.zip(self.log.as_mut())
+            && let Err(reason) = log.write(write)
+        {
+            self.parts.node.report(Report::Failed(reason));
         }
+        self.read_log();
         if let Some(write) = ready.write
             && self.parts.writes.send(write).is_err()
         {
@@ -308,9 +322,12 @@ impl RaftThread {
     /// Tells the connections of new members. The disk is written only for those that are new to it.
     fn meet_members(&self, stores: &[StoreId]) {
         let stores: Vec<u64> = stores.iter().map(|store| store.0).collect();
-        if let Err(reason) = self.parts.peers.are_members(&stores) {
-            log::warn!("a member's disk is not remembered"; "reason" => reason);
-        }
+        let peers = Arc::clone(&self.parts.peers);
+        tokio::task::spawn_blocking(move || {
+            if let Err(reason) = peers.are_members(&stores) {
+                log::warn!("a member's disk is not remembered"; "reason" => reason);
+            }
+        });
     }
 
     /// Starts a read for another store.
@@ -326,36 +343,16 @@ impl RaftThread {
         }
     }
 
-    /// Submits batches to the log. Only the last one is waited for.
-    fn write(&mut self, log: LogWrite) {
-        let Some(wal) = &self.parts.wal else { return };
-        let last = log.batches.len().saturating_sub(1);
-        for (place, batch) in log.batches.into_iter().enumerate() {
-            let bytes = batch.bytes();
-            self.log_bytes += bytes;
-            let durability = match log.must_sync && place == last {
-                true => self.parts.durability,
-                false => Durability::Deferred,
-            };
-            let number = if place == last { log.number } else { 0 };
-            let inbox = Arc::clone(&self.parts.inbox);
-            let started = Instant::now();
-            let metrics = Arc::clone(&self.parts.metrics);
-            let done = move |result: wal::Result<wal::Lsn>| match result {
-                Ok(_) => {
-                    let took = started.elapsed().as_micros();
-                    metrics.log_write_us.observe(u64::try_from(took).unwrap_or(u64::MAX));
-                    inbox.push(Event::Persisted { number, bytes });
-                }
-                Err(error) => {
-                    let reason = format!("the log cannot be written: {error}");
-                    inbox.push(Event::Report(Report::Failed(reason)));
-                }
-            };
-            if let Err(error) = wal.submit(batch, durability, done) {
-                let reason = format!("the log takes no batch: {error}");
-                self.parts.node.report(Report::Failed(reason));
-            }
+    /// Starts the reads of old entries for lagging followers.
+    fn read_log(&mut self) {
+        let reads = self.parts.node.log_reads();
+        if reads.is_empty() {
+            return;
+        }
+        let inbox = Arc::clone(&self.parts.inbox);
+        let job = move || reads.into_iter().for_each(|read| inbox.push(Event::LogRead(read.run())));
+        if self.parts.pool.spawn(Box::new(job)).is_err() {
+            log::debug!("entries for a follower are read later: the pool is full");
         }
     }
 
