@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use net::Backoff;
 use proto::admin_answer::{AdminAnswer, StoreStatus};
-use proto::region::Located;
+use proto::region::{Located, NamedRegion};
 use proto::{InRegion, Message, Request, Response, admin, raw, scheduler};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
@@ -283,13 +283,18 @@ impl Client {
         call: Call<'_>,
         stage: &mut Stage,
     ) -> Option<Result<Answer>> {
-        if let Request::Raw(request) = request {
-            return self.attempt_in_region(request.key()?, request, call, stage).await;
-        }
-        let leader = self.leader_for(request)?;
+        let leader = match request {
+            Request::Raw(request) => match request.key() {
+                Some(key) => return self.attempt_in_region(key, request, call, stage).await,
+                // A batch is atomic, so it goes whole. The leader of its first key involves the other regions.
+                None => self.raw_leader(first_key(request)?, stage).await?.1.into(),
+            },
+            _ => self.leader_for(request)?,
+        };
         match self.attempt(&self.inner.servers.at(&leader), message, call, stage).await {
             Err(error) if error.may_repeat() || matches!(error, Error::Redirect { .. }) => {
                 self.inner.leaders.failed(&leader);
+                self.inner.regions.failed(&leader);
                 None
             }
             result => Some(result),
@@ -306,11 +311,7 @@ impl Client {
     ) -> Option<Result<Answer>> {
         let Inner { servers, regions, .. } = &*self.inner;
         for _ in 0..REDIRECTS_MAX {
-            let Some((region, leader)) = regions.of_key(key) else {
-                *stage = Stage::Waiting(None);
-                self.learn_region(key).await?;
-                continue;
-            };
+            let (region, leader) = self.raw_leader(key, stage).await?;
             let request = Request::InRegion(InRegion { region, request: request.clone() });
             let message = Message::Request(request);
             match self.attempt(&servers.at(&leader), &message, call, stage).await {
@@ -323,6 +324,16 @@ impl Client {
             }
         }
         None
+    }
+
+    /// Returns the region of a raw key and the address of its leader, which are looked up if need be.
+    async fn raw_leader(&self, key: &Bytes, stage: &mut Stage) -> Option<(NamedRegion, String)> {
+        if let Some(known) = self.inner.regions.of_key(key) {
+            return Some(known);
+        }
+        *stage = Stage::Waiting(None);
+        self.learn_region(key).await?;
+        self.inner.regions.of_key(key)
     }
 
     /// Looks up the region of a key, unless another lookup is in flight.
@@ -414,6 +425,17 @@ impl Inner {
             ))),
             _ => Ok(()),
         }
+    }
+}
+
+/// Returns the first key of a batch.
+fn first_key(request: &raw::Request) -> Option<&Bytes> {
+    match request {
+        raw::Request::BatchGet { keys, .. } | raw::Request::BatchDelete { keys, .. } => {
+            keys.first()
+        }
+        raw::Request::BatchPut { pairs, .. } => pairs.first().map(|(key, _)| key),
+        _ => None,
     }
 }
 

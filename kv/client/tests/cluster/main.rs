@@ -60,6 +60,10 @@ fn tests() -> Vec<Trial> {
             "no_store_forwards_the_steps_of_a_transaction",
             routing::no_store_forwards_the_steps_of_a_transaction,
         ),
+        test(
+            "no_store_forwards_a_batch_of_one_region",
+            routing::no_store_forwards_a_batch_of_one_region,
+        ),
         test("scaling_loses_nothing", scale::scaling_loses_nothing),
         test(
             "without_a_scheduler_the_stores_are_fixed",

@@ -1,4 +1,4 @@
-//! Transactions go straight to the leaders of their keys.
+//! Transactions and batches go straight to the leaders of their keys.
 
 use serde_json::Value;
 use testkit::{Wait, wait_until};
@@ -27,11 +27,27 @@ async fn write_all(client: &Client) {
     txn.commit().await.unwrap();
 }
 
+async fn put_batches(client: &Client) {
+    for key in KEYS {
+        let pair = |end: &str| (format!("{key}{end}").into(), "v".into());
+        client.raw().batch_put([pair("1"), pair("2")]).await.unwrap();
+    }
+}
+
 pub(crate) fn no_store_forwards_the_steps_of_a_transaction() {
+    is_not_forwarded("--txn", write_all);
+}
+
+pub(crate) fn no_store_forwards_a_batch_of_one_region() {
+    is_not_forwarded("", put_batches);
+}
+
+/// Lets each store lead one of the keys, of this kind, and waits until writes reach their leaders directly.
+fn is_not_forwarded(kind: &str, write: impl AsyncFn(&Client)) {
     let programs = Programs::new();
     let running = programs.start("");
     running.client("admin config merge_regions=false balance_leaders=false");
-    running.client("admin split 1 --txn --at h --at q");
+    running.client(&format!("admin split 1 {kind} --at h --at q"));
     let regions =
         || -> Vec<Value> { serde_json::from_str(&running.client("--json admin regions")).unwrap() };
     wait_until("it is split", || regions().len() == KEYS.len());
@@ -47,7 +63,7 @@ pub(crate) fn no_store_forwards_the_steps_of_a_transaction() {
         loop {
             let before = forwarded(&programs);
             for _ in 0..10 {
-                write_all(&client).await;
+                write(&client).await;
             }
             if forwarded(&programs) == before {
                 break;
