@@ -1,7 +1,9 @@
 //! Heartbeats, commit indexes and read confirmations by pair of stores.
 
-use proto::peer::RegionId;
+use proto::peer::{Peer, PeerBody, RegionId, StoreId};
+use proto::store::StoreMessage;
 use raft::ReadMode;
+use raftstore::PeerChange;
 
 use crate::cluster::{Cluster, STORES, WAL_CACHE_BYTES};
 use crate::hibernation::{found, get, put};
@@ -152,4 +154,25 @@ fn old_entries_for_a_lagging_follower_are_read_by_the_driver() {
     cluster.ticks(2);
     assert!(applied(&cluster, 2)[lagging as usize - 1] > last);
     assert_eq!(cluster.raft(lagging).metrics().snapshots_installed, 0);
+}
+
+/// A learner does not campaign, so its followers would wait for it as long as the link to its store is up.
+#[test]
+fn a_demoted_leader_is_replaced_though_its_first_notice_is_lost() {
+    let mut cluster = cluster(&STORES);
+    let old = cluster.leader(2);
+    let status = cluster.raft(old).status(RegionId(2)).unwrap();
+    let peer = Peer { learner: true, ..status.peer };
+    let change = PeerChange { epoch: status.region.epoch, peer, ..PeerChange::default() };
+    cluster.raft_mut(old).change_peer(1, RegionId(2), change, 100);
+    for _ in 0..10 {
+        STORES.iter().for_each(|store| cluster.drain(*store));
+        for (from, to, message) in std::mem::take(&mut cluster.messages) {
+            if !matches!(&message, StoreMessage::Peer(it) if it.body == PeerBody::WakeUp) {
+                cluster.node(to).step(StoreId(from), message);
+            }
+        }
+    }
+    assert!(!cluster.raft(old).is_leader(RegionId(2)));
+    cluster.until("another store leads", |cluster| is_led_without(cluster, 2, old));
 }

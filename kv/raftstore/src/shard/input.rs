@@ -132,7 +132,10 @@ impl<M: StateMachine> Shard<'_, M> {
                 self.active.insert(follower.region);
             }
             let (to, term, body) = (follower.peer, follower.term, Body::Commit { index });
+            // The index has waited for the heartbeat, so its leader may have stepped down since.
+            let is_in_doubt = peer.hibernation.is_in_doubt;
             self.step_raft(peer, (leader, 0), Message { from: leader, to, term, body });
+            peer.hibernation.is_in_doubt = is_in_doubt;
         }
     }
 

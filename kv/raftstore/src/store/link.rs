@@ -18,7 +18,7 @@
 //! |---|---|
 //! | a link goes down | followers of that store wake, and so do leaders that have lost their quorum |
 //! | a link comes up | leaders wake if their follower there lags; after a long outage they all send a heartbeat |
-//! | a leader steps down | it sends `WakeUp`, which puts it in doubt |
+//! | a leader steps down | it sends `WakeUp`, which puts it in doubt; a peer that does not campaign repeats that until there is a leader |
 //! | a request for votes, or [`Store::doubt_leader`] | the leader is in doubt until it is heard |
 //!
 //! Leases stay safe, since every skipped tick is counted (`raft::Node::skip_ticks`), and none twice.
@@ -158,6 +158,13 @@ impl<L> Peer<L> {
         let is_overdue =
             !is_committed && self.hibernation.unheard_ticks > 2 * config.heartbeat_ticks;
         !self.hibernation.is_in_doubt && !is_overdue && self.linked_leader(links).is_some()
+    }
+
+    /// Whether it is time to tell the others that this peer has no leader, since it does not campaign itself.
+    pub(super) fn is_waiting_in_vain(&self, config: &Config) -> bool {
+        self.node.role() == RoleKind::Follower
+            && self.node.leader().is_none()
+            && self.silent_ticks.is_multiple_of(2 * config.election_ticks)
     }
 
     /// Whether a covered peer may hibernate.

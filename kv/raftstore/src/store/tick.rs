@@ -54,6 +54,8 @@ impl<M: StateMachine> Store<M> {
         {
             mark!("a follower asks its leader for a heartbeat");
             self.out.messages.push(PeerMessage { to, ..peer.message(PeerBody::WakeUp) });
+        } else if self.links.is_on() && peer.is_waiting_in_vain(config) {
+            self.out.messages.extend(peer.to_others(&PeerBody::WakeUp));
         }
         peer.tick_joint(config);
         peer.node.storage_mut().tick(config.election_ticks);
