@@ -265,7 +265,16 @@ impl Shared {
         }
     }
 
-    /// Reads a value through a cache, or from the disk.
+    /// Reads a value through the cache, if one is given, or from the disk.
+    ///
+    /// `find` looks the key up in the index and returns its sequence number and location; `None`
+    /// means that the key is absent. On a cache miss, take the segment from `self.segments`, call
+    /// `read_value`, and cache the result. Pass a read error to `found_damaged` before returning
+    /// it.
+    ///
+    /// A merge may remove the segment between the two lookups. Call `find` again then: it returns
+    /// the new location. If it returns the same missing location twice, fail with `corrupt`. Take
+    /// no lock that a writer holds.
     fn read_with(
         &self,
         key: &[u8],
@@ -351,7 +360,14 @@ fn read_value(
     })
 }
 
-/// Fills `bytes` with a record, and checks it.
+/// Fills `bytes` with the record at `location`, and verifies it.
+///
+/// `bytes` has the record's exact length. With `nowait`, use `File::read_at_nowait` and treat a
+/// short read as `WouldBlock`; otherwise use `read_exact_at`. Wrap I/O errors with
+/// `Segment::failed`.
+///
+/// `Record::parse` verifies the checksum, given the segment's salt and `seq`. A bad checksum,
+/// another key or another length is `Segment::corrupt`: unverified bytes must never be returned.
 fn read_record(
     segment: &Segment,
     location: Location,
@@ -407,6 +423,10 @@ impl Engine for Bitcask {
         Ok(value.map_or(0, |value| (key.len() + value.len()) as u64))
     }
 
+    /// Returns a view of everything published so far.
+    ///
+    /// `Index::view` returns a pin, which keeps the view's versions in the index and in the
+    /// segments until it is dropped. Copy no data.
     fn view(&self) -> Result<Arc<dyn View>> {
         // stage 1b
         Ok(Arc::new(BitcaskView {
@@ -459,6 +479,10 @@ impl BitcaskView {
 }
 
 impl View for BitcaskView {
+    /// Reads a key as of the view's sequence number.
+    ///
+    /// Give `Shared::read` a lookup with `Index::get_at`; it repeats the lookup if a merge has
+    /// moved the value.
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
         // stage 1b
         self.shared.read(key, || self.pin.index.get_at(cf, key, self.pin.seq))
@@ -468,6 +492,11 @@ impl View for BitcaskView {
         self.shared.read_nowait(key, self.pin.index.get_at(cf, key, self.pin.seq))
     }
 
+    /// Iterates lazily over the pairs of a range as of the view's sequence number.
+    ///
+    /// `self.cursor` yields keys with their locations; read each value with `Shared::read`. The
+    /// cursor's location may be stale after a merge, so a repeated lookup must ask `Index::get_at`.
+    /// A failed read is an `Err` item.
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
         // stage 1b
         let mut cursor = self.cursor(cf, range, direction);
@@ -489,6 +518,7 @@ impl View for BitcaskView {
         }))
     }
 
+    /// Iterates lazily over the keys of a range with `self.cursor`, without reading the disk.
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         // stage 1b
         let mut cursor = self.cursor(cf, range, direction);

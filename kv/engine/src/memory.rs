@@ -41,6 +41,13 @@ impl Default for Memory {
 }
 
 impl Engine for Memory {
+    /// Applies a batch atomically. There is no disk, so the durability is ignored.
+    ///
+    /// `Plan::new` validates the batch, and reduces it to removed ranges and sorted points. Take
+    /// `Index::write`, then choose the sequence number after `Index::visible`. Remove the ranges
+    /// first, `apply` the points one column family at a time, and `publish` once at the end.
+    ///
+    /// Report each change to `self.usage`, and count the batch unless it is empty.
     fn write(&self, batch: Batch, _durability: Durability) -> Result<()> {
         // stage 1b
         let plan = Plan::new(batch)?;
@@ -71,16 +78,20 @@ impl Engine for Memory {
         Ok(())
     }
 
+    /// Returns the newest published value of a key, from `Index::get`.
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
         // stage 1b
         Ok(self.index.get(cf, key).map(|(_, value)| value))
     }
 
+    /// Returns the same as `get`, always as `Lookup::Ready`: nothing here can block.
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
         // stage 1b
         self.get(cf, key).map(Lookup::Ready)
     }
 
+    /// Returns a view of everything published so far. The pin from `Index::view` keeps its
+    /// versions.
     fn view(&self) -> Result<Arc<dyn View>> {
         // stage 1b
         Ok(Arc::new(MemoryView { pin: self.index.view() }))
@@ -110,6 +121,7 @@ struct MemoryView {
 }
 
 impl View for MemoryView {
+    /// Reads a key as of the pin's sequence number, with `Index::get_at`.
     fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
         // stage 1b
         Ok(self.pin.index.get_at(cf, key, self.pin.seq).map(|(_, value)| value))
@@ -119,6 +131,8 @@ impl View for MemoryView {
         self.get(cf, key).map(Lookup::Ready)
     }
 
+    /// Iterates lazily over the pairs of a range, with an `Index::cursor` at the pin's sequence
+    /// number.
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
         // stage 1b
         let mut cursor = self.pin.index.cursor(cf, self.pin.seq, range, direction);
@@ -127,6 +141,7 @@ impl View for MemoryView {
         }))
     }
 
+    /// Iterates like `iter`, but yields only the keys.
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         // stage 1b
         let mut cursor = self.pin.index.cursor(cf, self.pin.seq, range, direction);

@@ -181,7 +181,14 @@ impl<R> Solo<R> {
         std::mem::take(&mut self.out)
     }
 
-    /// Executes queued chunks in order as one group. Every read sees the writes before it.
+    /// Executes queued chunks in order as one group, and hands its batch to `begin_write`.
+    ///
+    /// Use one `Writer` for the whole group, so that each command sees the writes before it. Run
+    /// each chunk with `Writer::execute_chunk` and `Writer::execute`; a command's error becomes its
+    /// response (`Error::into_response`). Stop after `GROUP_CHUNKS_MAX` chunks or when the writer
+    /// `is_full`. While `self.alone` is above zero, take a single chunk and count it down.
+    ///
+    /// Copy the writer's `may_expire` back. Answer nobody here.
     fn begin_group(&mut self) {
         // stage 1b
         let count = match self.alone {
@@ -233,6 +240,10 @@ impl<R> Solo<R> {
         }
     }
 
+    /// Asks the driver to write a batch, and holds the group's responses until it reports back.
+    ///
+    /// Give the write the next `self.number`, remember it in `self.writing`, and put an
+    /// `EngineWrite` into `self.out`. An empty batch needs no write: call `written` at once.
     fn begin_write(
         &mut self,
         batch: Batch,
@@ -250,7 +261,16 @@ impl<R> Solo<R> {
         self.out.write = Some(EngineWrite { number, batch, durability });
     }
 
-    /// Handles the result of an engine write.
+    /// Handles the result of the engine write `number`; ignores any but the one in `self.writing`.
+    ///
+    /// - Success: answer each chunk with its responses in `self.out.answers`. If a sweep
+    ///   `has_more`, the next one is due.
+    /// - `DiskFull` for several chunks: put them back at the front of the queue, in order, and add
+    ///   their number to `self.alone`. A removal may still fit on its own.
+    /// - Any other failure: answer each chunk with `RequestError::Engine` (`engine_failure`). After
+    ///   `Io` or `Poisoned`, also `halt`.
+    ///
+    /// Every reply is answered exactly once.
     fn written(&mut self, number: u64, result: engine::Result<()>) {
         // stage 1b
         let Some(writing) = self.writing.take_if(|it| it.number == number) else { return };

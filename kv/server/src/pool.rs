@@ -72,7 +72,10 @@ impl JobLimit {
         Arc::new(JobLimit { jobs: AtomicUsize::new(0), jobs_max })
     }
 
-    /// Counts a job until its permit is dropped.
+    /// Counts a job until its permit is dropped, or returns `PoolFull` if `jobs_max` are counted
+    /// already.
+    ///
+    /// Many threads call this at once: the check and the increment must be one atomic step.
     fn enter(self: &Arc<JobLimit>) -> Result<JobPermit, PoolFull> {
         // stage 1c
         let entered = self.jobs.fetch_update(Ordering::AcqRel, Ordering::Acquire, |jobs| {
@@ -94,7 +97,9 @@ impl Drop for JobPermit {
     }
 }
 
-/// Runs a job. A panic ends only the job, and is logged.
+/// Runs a job, and then releases its permit.
+///
+/// A panic must end only the job, not the thread: catch it with `catch_unwind`, and log it.
 fn run(job: Job, permit: JobPermit) {
     // stage 1c
     if catch_unwind(AssertUnwindSafe(job)).is_err() {

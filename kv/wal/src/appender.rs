@@ -75,7 +75,22 @@ impl Appender {
         self.commit_or_keep(&mut batches, durability)
     }
 
-    /// Like `commit`, but leaves the batches unchanged if the disk is full.
+    /// Writes validated batches as one block, and returns its LSN. Leaves `batches` unchanged if
+    /// the disk is full, so that the caller can retry.
+    ///
+    /// 1. Fail if the log is poisoned (`Store::check_alive`), or with `TooLarge` if the sum of
+    ///    `Ops::bytes_max` exceeds `Options::batch_bytes_max`.
+    /// 2. If the index `wants_notes`, put the `unwritten_notes` that fit before the batches.
+    /// 3. `roll` unless the block `fits` the tail. Note whether the tail `is_fresh`.
+    /// 4. Build the block with `Tail::form`, which takes the items out of the batches, and write it
+    ///    at its header's offset. On failure, return the items with `give_back`, without the start
+    ///    item of a fresh tail or the notes, and map the error with `write_failed`.
+    /// 5. Set `unsynced`. For `Synced`, call `sync_data`.
+    /// 6. Only now `advance` the tail and update the shared state: add a fresh segment to
+    ///    `segments`, `apply` the items to the index, add the bytes to `recent`, and set `written`.
+    ///
+    /// For `Synced`, also set `synced` and call `seal_old`. `marked` says whether the block has no
+    /// items. Report the block's length to `earn_rewrite_credit`, and update the store's counters.
     pub(crate) fn commit_or_keep(
         &mut self,
         batches: &mut Vec<Ops>,
@@ -179,7 +194,10 @@ impl Appender {
         self.rewrite_credit = credit.min(options.rewrite_bytes_max.cast_signed());
     }
 
-    /// Makes everything up to a block durable, which it may be already.
+    /// Makes all blocks up to `lsn` durable, and returns the durable position.
+    ///
+    /// Does not touch the disk if `lsn` is at or below the state's `synced`. Fails with
+    /// `NotWritten` if it is above `written`. Otherwise calls `sync`.
     pub(crate) fn sync_to(&mut self, lsn: Lsn) -> Result<Lsn> {
         // stage 1d
         let (synced, last) = {
@@ -195,7 +213,11 @@ impl Appender {
         self.sync()
     }
 
-    /// Makes everything written durable.
+    /// Makes everything written durable, and returns the durable position.
+    ///
+    /// Fail if the log is poisoned (`Store::check_alive`). Call `sync_data` only if something is
+    /// `unsynced`. After it has succeeded, raise the state's `synced` to `written`, and call
+    /// `seal_old`.
     pub(crate) fn sync(&mut self) -> Result<Lsn> {
         // stage 1d
         self.store.check_alive()?;
@@ -224,6 +246,10 @@ impl Appender {
         Ok(())
     }
 
+    /// Syncs the current segment's file, and clears `unsynced`.
+    ///
+    /// A failed sync is never retried: call `Store::poison` and return `Error::Io`. Report the
+    /// duration, measured with `Fs::now`, to the counters' `synced`.
     fn sync_data(&mut self) -> Result<()> {
         // stage 1d
         let fs = &self.store.dir.fs;
@@ -239,8 +265,14 @@ impl Appender {
         Ok(())
     }
 
-    /// Rolls over to the next segment. Everything in the full one is durable first: the first block
-    /// of a segment is the evidence that the one before is complete.
+    /// Rolls over to the next segment.
+    ///
+    /// Make the full one durable first, and raise the state's `synced`: the first block of a
+    /// segment is the evidence that the one before is complete. Then take a prepared segment from
+    /// the pool, passing on `frees_space`; if that fails, the current segment stays in use.
+    ///
+    /// Replace the tail (`Tail::roll`) and the file. If the old tail has a `seal`, hand it to the
+    /// pool's `seal` with the old file.
     fn roll(&mut self, frees_space: bool) -> Result<()> {
         // stage 1d
         if self.unsynced {

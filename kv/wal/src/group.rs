@@ -200,7 +200,15 @@ impl Group {
         }
     }
 
-    /// Puts an entry where it belongs, replacing it if it is there.
+    /// Puts an entry at its index, and moves `usage` from the slot that it replaces, if any, to the
+    /// new one.
+    ///
+    /// - The group is empty, or the index is just after the last entry: append it.
+    /// - The index is just before the first entry: prepend it. Replay meets rewritten entries late.
+    /// - The index is present: replace its slot. The term stays the same.
+    /// - Otherwise there is a gap: keep it in `strays`.
+    ///
+    /// Keep `first` right, and `terms` at one item for each run of equal terms.
     pub(crate) fn insert(&mut self, index: u64, term: u64, slot: Slot, usage: &mut Usage) {
         // stage 1d
         usage.add(slot.seq, slot.bytes());
@@ -243,7 +251,11 @@ impl Group {
         }
     }
 
-    /// Removes the entries from `index` on.
+    /// Removes the entries from `index` on, with their runs in `terms` and their strays
+    /// (`drop_strays`).
+    ///
+    /// Subtract each removed slot's bytes from `usage`. The index may lie outside the group's
+    /// bounds.
     pub(crate) fn truncate(&mut self, index: u64, usage: &mut Usage) {
         // stage 1d
         while self.bounds().is_some_and(|(_, last)| last >= index) {
@@ -256,7 +268,10 @@ impl Group {
         self.drop_strays(|stray| stray >= index, usage);
     }
 
-    /// Removes the entries below `index`.
+    /// Removes the entries below `index`, strays included (`drop_strays`), and advances `first`.
+    ///
+    /// Subtract each removed slot's bytes from `usage`. `terms` must still cover the new first
+    /// entry. Shrink `slots` when most of its capacity is unused.
     pub(crate) fn compact(&mut self, index: u64, usage: &mut Usage) {
         // stage 1d
         while self.bounds().is_some_and(|(first, _)| first < index) {
@@ -312,7 +327,10 @@ impl Group {
         missing
     }
 
-    /// Sets a key.
+    /// Sets a key, written in segment `seq`. `keys` stays sorted, with each key once.
+    ///
+    /// Add the new `KeyValue` to `usage`, and subtract the one that it replaces from its own
+    /// segment.
     pub(crate) fn put(&mut self, key: &[u8], value: &[u8], seq: u32, usage: &mut Usage) {
         // stage 1d
         let new = KeyValue::new(key, value, seq);
@@ -331,7 +349,7 @@ impl Group {
         }
     }
 
-    /// Removes a key.
+    /// Removes a key, if it is there, and subtracts its bytes from its segment in `usage`.
     pub(crate) fn delete(&mut self, key: &[u8], usage: &mut Usage) {
         // stage 1d
         if let Ok(at) = self.keys.binary_search_by(|kv| kv.key().cmp(key)) {

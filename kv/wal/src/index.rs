@@ -198,7 +198,15 @@ impl Index {
     }
 }
 
-/// Validates a run and returns the group's bounds after it.
+/// Validates a non-empty run against a group's first and last index, and returns the bounds after
+/// it.
+///
+/// An `Append` may start anywhere in an empty group. Otherwise it must start between `first` and
+/// `last + 1`, or fail with `Gap`; it replaces the rest of the log, so its last entry becomes the
+/// group's.
+///
+/// Any other kind rewrites existing entries and leaves the bounds alone. It fails with `Compacted`
+/// if it starts below them, and with `Unavailable` if it ends above them or the group is empty.
 fn check_run(run: &Run, bounds: Option<(u64, u64)>) -> Result<(u64, u64)> {
     // stage 1d
     let (group, index) = (run.group, run.first);
@@ -218,6 +226,11 @@ fn check_run(run: &Run, bounds: Option<(u64, u64)>) -> Result<(u64, u64)> {
     }
 }
 
+/// Applies a run whose payload starts at `offset` of segment `seq` to a group.
+///
+/// `Run::placed` yields what `Slot::new` needs for each entry; the slots of a `Faulty` run are
+/// faulty. An `Append` replaces the log's suffix (`Group::append_run`). Other kinds only move
+/// entries (`Group::insert`), and must not truncate.
 fn apply_run(group: &mut Group, run: &Run, seq: u32, offset: u64, usage: &mut Usage) {
     // stage 1d
     let faulty = run.kind == RunKind::Faulty;

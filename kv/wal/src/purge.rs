@@ -39,6 +39,15 @@ pub(crate) struct PurgePlan {
 }
 
 /// Plans a purge of the segments before `current`, with `credit` bytes for rewriting.
+///
+/// Start from `wanted_limit`. If no live data lies below it, that is the whole plan. Otherwise,
+/// groups that hold more than `straggler_bytes_max` there (`held_below`) go into `blocked_by`,
+/// whether or not anything is rewritten, and the purge stops at the oldest segment that one of them
+/// needs.
+///
+/// A log above twice `purge_bytes` is purged regardless of them, with `rewrite_bytes_max` as its
+/// budget instead of `credit`. `affordable_limit` gives the final limit; `rewrite` lists the groups
+/// with data below it, in descending order.
 pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) -> PurgePlan {
     // stage 1d
     let total: u64 = state.segments.values().map(|segment| segment.bytes).sum();
@@ -63,7 +72,9 @@ pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) 
     PurgePlan { limit, rewrite, budget, blocked_by }
 }
 
-/// Returns each group's live bytes below segment `limit`, and its oldest segment.
+/// Returns each group's live bytes in the segments below `limit`, and the oldest of those segments.
+///
+/// Count both `Group::entries` and `Group::keys`. Leave out groups that have nothing there.
 fn held_below(state: &State, limit: u32) -> BTreeMap<GroupId, (u64, u32)> {
     // stage 1d
     let mut held: BTreeMap<GroupId, (u64, u32)> = BTreeMap::new();
@@ -79,7 +90,12 @@ fn held_below(state: &State, limit: u32) -> BTreeMap<GroupId, (u64, u32)> {
     held
 }
 
-/// Returns the segment below which to purge for the log to reach its target size.
+/// Returns the segment below which to purge for the log to shrink from `total` bytes to
+/// `purge_bytes`.
+///
+/// Go through the segments from the oldest, never including `current`. A segment without live bytes
+/// (`Usage::of`) can always go; stop at the first live one once the rest is small enough. Returns
+/// `state.first_seq` if nothing should go.
 fn wanted_limit(state: &State, current: u32, total: u64, options: &Options) -> u32 {
     // stage 1d
     let mut left = total;
@@ -94,8 +110,11 @@ fn wanted_limit(state: &State, current: u32, total: u64, options: &Options) -> u
     limit
 }
 
-/// Returns the purge limit that `budget` allows: whole segments, but at least one with live data,
-/// so that even a segment over the budget is eventually freed.
+/// Returns the highest limit, up to `free`, for which the live bytes below it fit `budget`.
+///
+/// Count whole segments from the oldest, but always include the first one with live data, so that
+/// even a segment over the budget is eventually freed. Returns `state.first_seq` if there is no
+/// segment below `free`.
 fn affordable_limit(state: &State, free: u32, budget: u64) -> u32 {
     // stage 1d
     let mut cost = 0;

@@ -58,7 +58,12 @@ pub(crate) struct Recovered {
 
 /// Recovers the log in a folder without changing it.
 ///
-/// `given_up` are blocks that the user has just given up, beside those that the log says were.
+/// `judge_all` scans the segments and judges their blocks. `given_up` are the blocks that the user
+/// has just given up, besides those that the log records as given up. Call `sync_kept` before
+/// `replay`: after a killed process, kept blocks may exist only in the page cache.
+///
+/// Complete the report: add each scan's `only_in_footer` to `repaired`, and set `took` with
+/// `Fs::now`.
 pub(crate) fn recover(
     dir: &Dir,
     options: &Options,

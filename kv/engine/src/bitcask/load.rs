@@ -93,7 +93,12 @@ impl Ranges {
         Ranges { ahead: ranges, here: BinaryHeap::new(), cf: Cf::Default }
     }
 
-    /// The newest removal of a key, asked for keys in ascending order.
+    /// Returns the sequence number of the newest range tombstone that covers a key, or 0 if none
+    /// does.
+    ///
+    /// Calls come in ascending order of column family and key, so one sweep is enough: ranges move
+    /// from `ahead` to `here` as their starts are reached, and leave `here` once they have ended. A
+    /// range includes its start, excludes its end, and covers only its own column family.
     fn newest(&mut self, cf: Cf, key: &[u8]) -> u64 {
         // stage 1a
         if cf != self.cf {
@@ -134,8 +139,16 @@ fn common_prefixes(runs: &[(NonZeroU32, Run)]) -> [usize; Cf::ALL.len()] {
     })
 }
 
-/// Builds the index of all sorted runs, in which everything up to `visible` can be seen. Calls
-/// `live` with the segment and size of each record that counts.
+/// Builds the index from the sorted runs of all segments, with every batch up to `visible`
+/// published.
+///
+/// Merge the runs with a heap of `Next` (see `common_prefixes`), which yields keys in ascending
+/// order and the newest record of each key first. Only that record counts. It is live if it is a
+/// put and no newer range tombstone covers it (`Ranges::newest`); a range tombstone of the same
+/// batch does not hide it.
+///
+/// Add each live record to a `Loader` and to `usage`, and call `live` with its segment and its size
+/// in bytes.
 pub(super) fn load(
     runs: &[(NonZeroU32, Run)],
     visible: u64,

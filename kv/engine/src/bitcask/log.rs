@@ -112,6 +112,19 @@ impl Shared {
         }
     }
 
+    /// Commits a group of requests with one write and at most one sync.
+    ///
+    /// Fail if the engine is poisoned (`check_poison`). Otherwise the order is `make_room`,
+    /// `append`, sync, `apply`: readers must not see a batch before it is as durable as requested.
+    /// A request without a draft is a flush, and only asks for the sync.
+    ///
+    /// - If any request is `Always`, call `sync_log` up to the group's last sequence number.
+    /// - Otherwise, if any is `Interval`, schedule a sync with `await_sync`.
+    ///
+    /// Only after all of that has succeeded, advance `log.last_seq` (by one for each draft),
+    /// `log.end` and `log.segment.end`, and count the batches and bytes in `self.counters`. Once
+    /// more than `SYNC_AHEAD_BYTES` lie past `log.sync_begun`, move that mark and call
+    /// `self.signal.sync_ahead`.
     fn commit_group(&self, log: &mut Log, group: &[Arc<Request<Draft>>]) -> Result<()> {
         // stage 1a
         self.check_poison()?;
@@ -185,7 +198,16 @@ impl Shared {
         unreachable!("the last length is the one that is needed")
     }
 
-    /// Writes the frames of a group.
+    /// Writes one frame for each draft at `log.end`, with a single write call.
+    ///
+    /// `Draft::finish` encodes a frame into `log.buffer`. Its `Seal` holds the segment's salt, the
+    /// frame's offset in the file, its sequence number (counting up from `log.last_seq + 1`) and
+    /// `log.durable`. Leave `log.end` and `log.last_seq` to the caller.
+    ///
+    /// A failed write poisons the engine, except for `DiskFull`: then, holding `self.syncing`,
+    /// truncate the file to `log.end` and sync it, so that a partial write cannot pass for a batch
+    /// after a crash. Reset `log.allocated` and return the error; poison only if that cleanup
+    /// fails.
     fn append(&self, log: &mut Log, drafts: &[&Draft]) -> Result<()> {
         // stage 1a
         if drafts.is_empty() {
@@ -217,6 +239,9 @@ impl Shared {
     }
 
     /// Syncs the newest segment, which makes all batches up to `seq` durable.
+    ///
+    /// Does nothing if they are durable already. Advance `log.durable` and clear
+    /// `log.waiting_since` only after `sync_segment` has succeeded.
     pub(super) fn sync_log(&self, log: &mut Log, seq: u64) -> Result<()> {
         // stage 1a
         if log.durable >= seq {
@@ -228,8 +253,11 @@ impl Shared {
         Ok(())
     }
 
-    /// Syncs a segment, one sync at a time: with two concurrent syncs, the OS may report the loss of both writes to
-    /// only one.
+    /// Syncs a segment's file, and counts the sync in `self.counters`.
+    ///
+    /// Hold `self.syncing` throughout: of two concurrent syncs, the OS may report a lost write to
+    /// only one. Call `check_poison` under that lock. A failed sync is never retried: wrap it with
+    /// `Segment::sync_failed` and `poison` the engine.
     fn sync_segment(&self, segment: &Segment) -> Result<()> {
         // stage 1a
         let _syncing = self.syncing.lock();
@@ -292,7 +320,21 @@ impl Shared {
         Ok(())
     }
 
-    /// Ends the newest segment and begins the next one.
+    /// Seals the newest segment and starts the next one.
+    ///
+    /// The order makes every crash recoverable:
+    ///
+    /// 1. Create the file with `Segment::create`, numbered by `next_id`. Its head has
+    ///    `Origin::Log`, the next sequence number as `first_seq`, `log.durable`, and a `clean_seq`
+    ///    of 0.
+    /// 2. `seal` the old segment, holding `self.syncing` and after `check_poison`. This makes all
+    ///    its batches durable.
+    /// 3. Add the new segment to the manifest (`Folder::write_manifest`), then to `self.listed`.
+    /// 4. Record the old segment's `last_seq`, add the new one to `self.segments`, replace `log`
+    ///    (`Log::new`), and wake the merge thread (`self.signal.merge`).
+    ///
+    /// If step 2 or 3 fails with `DiskFull`, `unseal` keeps the old segment writable; any other
+    /// failure there poisons the engine. Keep the new file once a manifest on disk may name it.
     pub(super) fn roll(&self, log: &mut Log) -> Result<()> {
         // stage 1a
         let head = SegmentHead {
@@ -349,7 +391,16 @@ impl Shared {
         }
     }
 
-    /// Changes the index by a group that was written at the end of the log, and publishes it.
+    /// Applies a written group to the index, and publishes it to readers.
+    ///
+    /// The first frame starts at `log.end` and has the sequence number `log.last_seq + 1`. Take
+    /// `Index::write`. For each draft, remove its `ranges` first (`delete_range`), then `apply` its
+    /// `slots`, one column family at a time: a put maps to its `Location`, a tombstone to `None`.
+    /// Call `publish` once, at the end, so that no reader sees part of a batch.
+    ///
+    /// Merges depend on the byte counts. A put adds to the segment's `puts` and `live`; a
+    /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
+    /// version to `superseded` and each change to `self.usage`.
     fn apply(&self, log: &Log, drafts: &[&Draft]) {
         // stage 1a
         if drafts.is_empty() {

@@ -414,7 +414,18 @@ impl Shared {
         }
     }
 
-    /// Returns whether the merge is done.
+    /// Runs one slice of the merge's current phase. Returns whether the merge is done.
+    ///
+    /// - `Copy`: call `copy_slice`.
+    /// - `Seal`: call `sync_all` first, because a dropped record must not be lost together with the
+    ///   unsynced write that replaced it. If nothing was copied, go straight to `Commit`. Otherwise
+    ///   `seal` the output, sort `moved.run`, write the hint (`hint::write`) unless `is_short`, set
+    ///   the output's `end`, `puts` and `removals`, add it to `self.segments`, and go to
+    ///   `Relocate`.
+    /// - `Relocate`: call `relocate`; go to `Commit` after the last item.
+    /// - `Commit`: call `commit_merge`, which switches the manifest and removes the inputs.
+    ///
+    /// The output must be in `self.segments` before the index points into it.
     fn advance(&self, merge: &mut Merge) -> Result<bool> {
         // stage 1a
         match &mut merge.phase {
@@ -456,8 +467,12 @@ impl Shared {
         Ok(false)
     }
 
-    /// Whether a removal at `seq` in one of the inputs is still needed: for a put that a view keeps
-    /// in the new segment, or one in another segment.
+    /// Returns whether a tombstone with sequence number `seq` must be copied to the output.
+    ///
+    /// It must while an older put of its key may survive, or that put would come back at the next
+    /// start. The put may be in the output, kept for a view, if `seq` is above
+    /// `output.head.clean_seq`. It may also be in any segment that is not an input: ask
+    /// `Segment::holds_nothing_before`.
     fn keeps_removal(&self, inputs: &[Arc<Segment>], output: &Segment, seq: u64) -> bool {
         // stage 1a
         if seq > output.head.clean_seq {
@@ -468,6 +483,17 @@ impl Shared {
         !others.all(|s| s.holds_nothing_before(seq))
     }
 
+    /// Copies the needed records from about `merge_slice_bytes` of the current input to the output.
+    ///
+    /// `Scanner::next` reads one frame. Keep a put if `is_put_needed`, and a tombstone if
+    /// `keeps_removal`. Collect a frame's survivors with `Copy::push`, and close the frame with
+    /// `finish_copy` under its original sequence number. Report each survivor to `Moved::copied`,
+    /// with `record.offset` changed from its offset in the frame to its offset in the old file.
+    ///
+    /// When the scanner yields no frame, either the input is finished (`Scanner::is_sealed`), so go
+    /// on to the next one, or it is damaged, so call `copy_damaged`. After the last input, the
+    /// phase becomes `Seal`. Write with `write_output`, advance `merge.end`, and sync the output
+    /// every `SYNC_BYTES`. Do not change the index here.
     fn copy_slice(&self, merge: &mut Merge) -> Result<()> {
         // stage 1a
         let Merge { inputs, horizon, output, end, synced, phase } = merge;
@@ -547,7 +573,15 @@ impl Shared {
         Ok(())
     }
 
-    /// Changes the index for the next copied records.
+    /// Points the index at the copies of up to `RELOCATIONS_MAX` items from `next` on, and advances
+    /// `next`.
+    ///
+    /// Only puts move. An item of `moved.run` has its new offset, and `moved.puts` maps that to the
+    /// old location. Pass the `Move`s of one column family at a time to the index writer's
+    /// `relocate`, which skips versions that are gone, so a later write wins.
+    ///
+    /// Its callback says whether the moved version is the key's newest. If so, move the record's
+    /// bytes from the old segment's `live` to the output's.
     fn relocate(&self, output: &Segment, moved: &Moved, next: &mut usize) {
         // stage 1a
         let end = (*next + RELOCATIONS_MAX).min(moved.run.items.len());

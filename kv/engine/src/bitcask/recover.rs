@@ -68,8 +68,16 @@ pub(super) enum Verdict {
     Corrupt(usize, String),
 }
 
-/// Decides about log segments in order: the first batch that each was made for, and its scan.
-/// Batches up to `merged` were durable when a merge was done.
+/// Decides whether the log segments are whole, have a torn tail, or are corrupt. Does no I/O.
+///
+/// `scans` has each segment's first sequence number and its scan, in order. Batches up to `merged`
+/// are known to have been durable. The module's table has the rules; for a segment, `next` is
+/// `scan.last_seq + 1`.
+///
+/// A segment is fine if it is sealed and has a successor, if it is open and its successor starts at
+/// `next`, or if it is the last one, undamaged, and `merged` is below `next`. The first segment
+/// that is not fine decides: `Corrupt` if its scan, a later scan or `merged` says that `next` was
+/// durable, and `Cut` otherwise.
 pub(super) fn judge(scans: &[(u64, &Scan)], merged: u64) -> Verdict {
     // stage 1a
     for (i, (_, scan)) in scans.iter().enumerate() {
@@ -112,7 +120,19 @@ struct Log {
     unproven: Vec<(u64, u64)>,
 }
 
-/// Reads all segments of the folder, whose lock is held.
+/// Rebuilds the engine's state from a folder whose lock is held. A new folder has no segments.
+///
+/// 1. Read the manifest, delete the files that it does not list (`Folder::sweep`), and sync the
+///    folder.
+/// 2. Open each listed segment for writing. Get its keys from `hint::read`, or from `read` if it
+///    has no hint. A merged segment must pass `check_merged`.
+/// 3. Pass the log segments to `cut`, with the highest `clean_seq` of any merged segment, and take
+///    the dropped ones off the list.
+/// 4. Build the index from the runs of all remaining segments with `load`.
+///
+/// Restore each segment's `end`, `last_seq`, `live`, `puts` and `removals`: merges depend on them.
+/// `Recovered::open` is the last log segment unless it is sealed, and `last_seq` is the highest
+/// sequence number in any segment.
 pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     // stage 1a
     let mut listed = folder.read_manifest()?;
@@ -197,8 +217,15 @@ fn check_merged(segment: &Segment, scan: &Scan) -> Result<()> {
     }
 }
 
-/// Cuts what was never durable, seals what should be, and makes the rest durable. Batches up to
-/// `merged` are known to be. Returns the segments that were dropped.
+/// Truncates a torn tail, and makes everything that is kept durable. Returns the dropped segments.
+///
+/// Ask `judge`, passing on `merged`. `Corrupt` is an error (`Segment::corrupt`), and changes no
+/// file. For `Cut`, log a warning, truncate that segment to `scan.end`, mark it open, and drop all
+/// later ones from `logs`. Sync the truncation before the manifest stops listing them.
+///
+/// Then `seal` every open segment but the newest. Frames that no scan proves durable
+/// (`Log::unproven`) may exist only in the page cache: `rewrite` each segment from its first such
+/// frame on. Finally `sync` the newest segment.
 fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<Vec<NonZeroU32>> {
     // stage 1a
     let scans: Vec<_> = logs.iter().map(|log| (log.segment.head.first_seq, &log.scan)).collect();

@@ -252,7 +252,11 @@ impl Memtable {
         }
     }
 
-    /// The newest version of a key up to `seq`: its number, and the value if it is a put.
+    /// Returns the newest version of a key up to `seq`: its sequence number, and its value or
+    /// `None` for a tombstone.
+    ///
+    /// `seek` finds the first node at or after that position, which may be `END` or belong to
+    /// another key (`Node::compare_key`). Range tombstones are the caller's job.
     pub(super) fn get(&self, cf: Cf, probe: &Probe, seq: u64) -> Option<(u64, Option<Bytes>)> {
         // stage 1e
         let at = self.seek(&self.lists[cf.index()], probe, seq);
@@ -381,7 +385,14 @@ pub(super) struct Writer<'a> {
 }
 
 impl Writer<'_> {
-    /// Puts a batch in, which is newer than all that are there. Its versions are not published.
+    /// Adds a batch that is newer than all others here. The caller publishes its versions.
+    ///
+    /// Add each removed range to its list's `ranges` (`Ranges::with` returns a new set to store),
+    /// and add the growth of `Ranges::removals` to the table's `removals`. `insert` each point,
+    /// tombstones included.
+    ///
+    /// Then update the table's `bytes` from the arena's tail, and store `last_seq` last, with
+    /// release ordering: flushes depend on both.
     pub(super) fn apply(&mut self, plan: &Plan, seq: u64) {
         // stage 1e
         let table = self.table;

@@ -26,7 +26,10 @@ impl Merger {
         merger
     }
 
-    /// Whether a source is to be read before another.
+    /// Returns whether the source at heap position `a` must be read before the one at `b`.
+    ///
+    /// Forward, keys ascend and the versions of one key go from newest to oldest. Backward is the
+    /// exact reverse, versions included.
     #[inline]
     fn is_before(&self, a: usize, b: usize) -> bool {
         // stage 1e
@@ -86,7 +89,10 @@ impl Merger {
         self.heap[0].value()
     }
 
-    /// Advances by one version. After an error it must not be used any more: it lacks a source.
+    /// Advances by one version: steps the top source, removes it if it is exhausted, and restores
+    /// the heap with `sink`.
+    ///
+    /// After an error the merger must not be used again, because it lacks a source.
     #[inline]
     pub(super) fn advance(&mut self) -> Result<()> {
         // stage 1e

@@ -152,6 +152,14 @@ fn removes_much(table: &Table) -> bool {
     !facts.ranges.is_empty() || facts.deletes * 2 > facts.puts + facts.deletes
 }
 
+/// Returns the compaction of level 0, if one is due.
+///
+/// It is due at `level0_tables` tables. `below_level0` gives the target level and the overlapping
+/// tables there. Returns `None` unless all inputs `are_free`. The inputs are all of level 0, in
+/// order, and then those below; the score is the number of tables divided by `level0_tables`.
+///
+/// The tables can move without being rewritten if they overlap neither each other nor anything
+/// below, and `may_move` agrees.
 fn level0(tree: &Tree, options: &Options, base: usize, deepest: usize) -> Option<Pick> {
     // stage 1e
     let tables = tree.level(0);
@@ -193,7 +201,11 @@ fn may_move(tables: &[Arc<Table>], to: usize, deepest: usize) -> bool {
     to < deepest || tables.iter().all(|table| table.facts.is_clean())
 }
 
-/// The tables of a level that overlap with others.
+/// Returns the tables of a level that overlap the whole span of `tables`, gaps between them
+/// included.
+///
+/// The span runs from the lowest `facts.low` to the highest `facts.high`, where `None` means
+/// unbounded. Ask `Tree::overlapping`. No tables have no span.
 fn overlapping(tree: &Tree, level: usize, tables: &[Arc<Table>]) -> Vec<Arc<Table>> {
     // stage 1e
     let Some(low) = tables.iter().map(|table| &table.facts.low).min() else { return Vec::new() };

@@ -200,7 +200,19 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Rewrites all versions of the next key, and returns how many bytes they have.
+    /// Consumes all versions of the merger's current key, and writes those that are still needed.
+    /// Returns the approximate bytes read, at least 1.
+    ///
+    /// If the current table has reached `table_bytes`, call `end_before` first: a key's versions
+    /// must stay in one table. `create` a table only when there is a version to `push`.
+    ///
+    /// Ask one `Horizon::needed` about the versions from newest to oldest. Before each, also give
+    /// it the newer range tombstones of the key (`self.ranges.of`), which hide the version from
+    /// their readers. Drop a needed tombstone too if it is at or below `Horizon::oldest` and not
+    /// `Below::may_hold`.
+    ///
+    /// Optionally, a version at or below `oldest` gets sequence number 0, but only if
+    /// `Below::is_empty` and no range tombstone covers the key.
     fn next_key(&mut self, number: &impl Fn() -> u64) -> Result<usize> {
         // stage 1e
         let mut key = std::mem::take(&mut self.key);

@@ -99,7 +99,15 @@ impl Table {
         (size_of::<Table>() + self.groups.bytes() + self.facts.ranges.len() * 100) as u64
     }
 
-    /// Returns the newest version of a key up to `seq`: its number, and the value if it is a put.
+    /// Returns the newest version of a key up to `seq`: its sequence number, and its value or
+    /// `None` for a tombstone.
+    ///
+    /// `self.groups.search` finds the first group that may have the key; load it with `group`. If
+    /// its Bloom filter rules out `hash`, read no block. Otherwise search the group's `index`, load
+    /// the block with `entries`, and pass the result of `Entries::get` through `sound`.
+    ///
+    /// `Found::Beyond` means that the key's versions may continue in the next block, which may be
+    /// in the next group. Range tombstones are the caller's job.
     pub(super) fn get(
         &self,
         access: Access<'_>,

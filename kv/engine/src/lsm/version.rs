@@ -126,7 +126,15 @@ impl Version {
         &self.trees[cf.index()]
     }
 
-    /// The value of a key; `None` if it has none, or was removed.
+    /// Returns the value of a key as of `wanted.seq`; `None` if it is absent or deleted.
+    ///
+    /// Search from newest to oldest: the memtables, each table of level 0 that spans the key, then
+    /// the one candidate in each deeper level (`first_reaching`). `Memtable::may_hold` and
+    /// `Table::get` take the key's `filter::hash`.
+    ///
+    /// The first place with a version or a covering range tombstone (`Ranges::newest`, 0 if none)
+    /// decides. A tombstone ends the search with `None`. A range tombstone hides only versions with
+    /// a lower sequence number, not a put of its own batch. Pass values from tables through `lean`.
     pub(super) fn get(&self, wanted: Wanted<'_>, access: Access<'_>) -> Result<Option<Bytes>> {
         // stage 1e
         let Wanted { cf, key, seq } = wanted;

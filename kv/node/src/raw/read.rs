@@ -103,7 +103,17 @@ pub(crate) fn run_nowait<S: Source + ?Sized>(
     Some(value.map_or_else(Error::into_response, |value| answer_one(read, value, now)))
 }
 
-/// Executes a read on a source.
+/// Executes a read on a source. Expired keys count as absent: look keys up with `alive`.
+///
+/// - `Get`, `Ttl`: `answer_one` builds the response.
+/// - `GetMany`: `Values`, in the order of the keys; `Failure::TooMuch` once they exceed
+///   `ANSWER_BYTES_MAX`.
+/// - `Exists`: the `Count` of the keys that exist; a repeated key counts each time.
+/// - `Size`: the `Count` from `Source::count`.
+///
+/// The rest need a view (`Source::with_view`) and have helpers: `CountRange` (`count_keys`) and
+/// `BeginWalk` (`walk::level`) return a `Count` for their `encode_range`, `Walk` (`walk::walk`)
+/// returns a `Page`, and `Txn` goes to `read_txn`.
 pub(crate) fn run<S: Source + ?Sized>(source: &S, read: &Read, now: Time) -> Result<Response> {
     // stage 1b
     match read {
@@ -190,7 +200,9 @@ fn answer_one(read: &Read, value: Option<Value>, now: Time) -> Response {
     }
 }
 
-/// Returns the value of a user's key, if it exists and has not expired.
+/// Returns the value of a user's key, or `None` if it is absent or has expired at `now`.
+///
+/// `key_of` turns the user's key into the engine's; `decode_alive` interprets what is stored.
 pub(crate) fn alive<S: Source + ?Sized>(
     source: &S,
     cf: Cf,
@@ -201,7 +213,8 @@ pub(crate) fn alive<S: Source + ?Sized>(
     decode_alive(source.get(cf, &key_of(user_key)?)?, now)
 }
 
-/// Decodes a stored value, if it exists and has not expired.
+/// Decodes a stored value with `decode_value`. Returns `None` if there is none, or if it has
+/// expired (`Value::is_alive`). Bytes that do not decode are an error.
 pub(crate) fn decode_alive(stored: Option<Bytes>, now: Time) -> Result<Option<Value>> {
     // stage 1b
     let Some(stored) = stored else { return Ok(None) };

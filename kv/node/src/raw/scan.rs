@@ -87,7 +87,11 @@ pub(crate) struct Page {
     pub(crate) has_more: bool,
 }
 
-/// Reads one page of a range.
+/// Reads one page of a range, in the scan's direction.
+///
+/// Iterate over `Scan::range`, decode with `decode_pair`, skip expired keys, and let `collect`
+/// apply the limits. The page holds user keys; with `keys_only` its values are empty. Such a scan
+/// need not read values at all if `expired_keys` returns the set to skip.
 ///
 /// # Errors
 /// If the view cannot be read.
@@ -120,7 +124,11 @@ fn decode_pair((key, value): (Bytes, Bytes)) -> Result<(Bytes, format::Value)> {
     Ok((decode_key(&key), decode_value(&value)?))
 }
 
-/// Collects pairs until a limit is reached.
+/// Collects pairs into a page until a limit is reached, and passes on the first error.
+///
+/// The page is full once it has `pairs_max` pairs, or once its keys and values exceed `bytes_max`;
+/// the pair that crosses the byte limit is included. Set `has_more` only if another pair really
+/// follows.
 fn collect(pairs: impl Iterator<Item = Result<(Bytes, Bytes)>>, scan: &Scan) -> Result<Page> {
     // stage 1b
     let mut page = Page::default();

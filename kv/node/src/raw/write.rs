@@ -200,7 +200,10 @@ impl Writer<'_> {
         Ok((key, value))
     }
 
-    /// Sets a key without knowledge of its present value.
+    /// Sets a key unconditionally. The caller has checked the value's length.
+    ///
+    /// Encode the key with `key_of`, get the old value from `overwritten` (its expiry may need
+    /// cleaning up), and call `replace`.
     fn put(&mut self, cf: Cf, user_key: &[u8], value: &[u8], expiry: Expiry) -> Result<()> {
         // stage 1b
         let key = key_of(user_key)?;
@@ -232,6 +235,9 @@ impl Writer<'_> {
     }
 
     /// Sets many keys, all or none.
+    ///
+    /// The batch cannot be rolled back, so do everything that can fail for all pairs before the
+    /// first `put`: `key_of`, `check_value`, and the read in `overwritten`.
     fn put_many(&mut self, cf: Cf, pairs: &[(Bytes, Bytes)], expiry: Expiry) -> Result<()> {
         // stage 1b
         for (key, value) in pairs {
@@ -259,7 +265,12 @@ impl Writer<'_> {
         Ok(Response::Changed(true))
     }
 
-    /// Sets a key if the condition holds.
+    /// Sets a key if the condition `holds` for its current value; an expired value counts as
+    /// absent.
+    ///
+    /// Check the value's length first. Read with `stored`, which sees the group's earlier writes,
+    /// and give `replace` the stored value even if it has expired. Returns `Response::Stored` with
+    /// the previous live value, whether or not the key was set.
     fn put_if(
         &mut self,
         cf: Cf,
@@ -281,7 +292,9 @@ impl Writer<'_> {
         Ok(Response::Stored { stored: stored_now, previous })
     }
 
-    /// Removes keys and counts those that were there.
+    /// Removes keys, and returns the `Count` of those that existed. A repeated key counts once.
+    ///
+    /// `look` up all keys before the first `remove`, since a lookup can fail.
     fn delete(&mut self, cf: Cf, user_keys: &[Bytes]) -> Result<Response> {
         // stage 1b
         let mut found = BTreeMap::new();
@@ -299,8 +312,11 @@ impl Writer<'_> {
         Ok(Response::Count(count))
     }
 
-    /// Removes a range. Entries of keys that would have expired stay behind as stale, unless all
-    /// keys of the column family go.
+    /// Removes the keys from `start` to before `end` with one range tombstone, and returns `Done`.
+    ///
+    /// Check both bounds with `key_of`, and encode them with `encode_range`. Entries in
+    /// `Cf::Expiry` stay behind as stale, unless the range is the whole column family: then remove
+    /// `expiry_range_all` too.
     fn delete_range(&mut self, cf: Cf, start: &[u8], end: Option<&[u8]>) -> Result<Response> {
         // stage 1b
         key_of(start)?;
@@ -312,7 +328,11 @@ impl Writer<'_> {
         Ok(Response::Done)
     }
 
-    /// Adds to a number.
+    /// Adds `delta` to a decimal integer, keeps the key's expiry, and returns the sum as `Integer`.
+    ///
+    /// An absent key counts as 0. Fails with `NotInteger` if `integer::parse` rejects the value,
+    /// and with `Overflow` if the sum does not fit. Use `look`, `integer::format` and
+    /// `replace_data`.
     fn add(&mut self, cf: Cf, user_key: &[u8], delta: i64) -> Result<Response> {
         // stage 1b
         let (key, before) = self.look(cf, user_key)?;
@@ -325,7 +345,10 @@ impl Writer<'_> {
         Ok(Response::Integer(sum))
     }
 
-    /// Adds bytes at the end of a value.
+    /// Appends bytes to a value, keeps the key's expiry, and returns the new length as `Count`.
+    ///
+    /// An absent key counts as empty. The new length must pass `check_value`. Use `look` and
+    /// `replace_data`.
     fn append(&mut self, cf: Cf, user_key: &[u8], tail: &[u8]) -> Result<Response> {
         // stage 1b
         let (key, before) = self.look(cf, user_key)?;
@@ -339,7 +362,11 @@ impl Writer<'_> {
         Ok(Response::Count(len as u64))
     }
 
-    /// Changes when a key expires, if it exists and the condition holds.
+    /// Changes when a key expires, with `change_expiry`. Returns `Changed` with whether it did.
+    ///
+    /// Nothing changes if the key is absent, if `Never` is asked of a key without an expiry, or if
+    /// `When::holds` is false. That method compares absolute times, so convert `After` to `At`
+    /// first.
     fn set_expiry(
         &mut self,
         cf: Cf,
@@ -376,8 +403,15 @@ impl Writer<'_> {
         self.replace(cf, key, before, data, Expiry::Keep);
     }
 
-    /// Sets an engine's key, given its present value, and updates [`Cf::Expiry`]. A key whose expiry has
-    /// passed is removed instead.
+    /// Adds a put of an engine key to `self.overlay.batch`, and keeps `Cf::Expiry` in step.
+    ///
+    /// `stored` is the key's current value, expired or not. `After` counts from `self.now`. `Keep`
+    /// keeps the old expiry unless it has passed. If the new expiry is at or before `self.now`,
+    /// delete the key instead; otherwise store `encode_value`.
+    ///
+    /// A key with an expiry has an empty entry in `Cf::Expiry` under `encode_expiry`. Delete the
+    /// old entry and add the new one when the expiry changes, and set `may_expire` when adding one.
+    /// Add the length of the key and data to `self.bytes`.
     pub(crate) fn replace(
         &mut self,
         cf: Cf,

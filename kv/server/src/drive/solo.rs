@@ -160,8 +160,14 @@ impl SoloDrive {
         outcomes
     }
 
-    /// Executes requests as one group. After a panic the state of the node and the engine is unknown: no
-    /// further write is executed, and the node's requests are dropped, which answers them.
+    /// Executes requests as one group, and returns their outcomes.
+    ///
+    /// Give the node the clock (`set_time`, `set_ahead`) and every request. Then call
+    /// `process_ready` until each request has an outcome or the node has nothing ready.
+    ///
+    /// Catch a panic: the state of the node and the engine is unknown after it. Set `is_stopped`,
+    /// call `self.halt.halt`, and replace the node with an empty one; dropping the old node answers
+    /// its requests. Once stopped, answer every request with `RequestError::Stopped`.
     fn run_or_stop(&self, owned: &mut Owned, requests: Vec<Request<Reply>>) -> Outcomes {
         // stage 1c
         if owned.is_stopped {
@@ -191,7 +197,14 @@ impl SoloDrive {
         })
     }
 
-    /// Processes the node's output. Returns the number of writes.
+    /// Carries out one `Node::ready`. Returns the number of writes in its batch, or 0 without one.
+    ///
+    /// Add its `answers` to `outcomes`, and those of its `reads` after running them here. Log a
+    /// `Notice::SweepFailed`, and pass `stop` on to `self.halt`.
+    ///
+    /// Give its `write` to the engine, record the result with `set_failure`, and report it to the
+    /// node with `Report::Written`, also if it failed. The node releases that group's answers in
+    /// its next `ready`.
     fn process_ready(&self, node: &mut Node<Reply>, outcomes: &mut Outcomes) -> usize {
         // stage 1c
         let Ready { write, reads, answers, notices, stop, .. } = node.ready();
@@ -272,9 +285,15 @@ fn deliver(outcomes: Outcomes) {
 }
 
 impl Driver for SoloDrive {
-    /// Executes a round on the worker's own thread or on the write thread. A round that waits for a sync
-    /// goes to the write thread, unless waiting delays no other client, a group is quick, and no group
-    /// is being executed with which it could share a sync.
+    /// Executes a round on the caller's thread, or queues it for the write thread. Returns the
+    /// number of requests queued.
+    ///
+    /// At `Interval` and `Never` no write waits for a sync: lock the node, `run` the round and
+    /// `deliver` its outcomes. At `Always`, do so only if the round `may_wait`, `group_time` is at
+    /// most `QUICK`, and the node's lock is free right now.
+    ///
+    /// Otherwise add the round to `self.queue`, where it can share a sync with others, and signal
+    /// `self.changed` once the queue has `wanted` requests.
     fn submit(&self, round: Round) -> usize {
         // stage 1c
         let Round { requests, may_wait } = round;
@@ -359,7 +378,14 @@ impl Loop<'_> {
         }
     }
 
-    /// Waits for the next group, which is empty if a tick is due. Returns `None` if the thread must end.
+    /// Waits for the next group of requests, and takes it from the queue.
+    ///
+    /// Wait on `changed` for the first round, with `queue.wanted` at 1. Returns an empty group if
+    /// `next_tick` comes first, and `None` once the queue is both stopping and empty.
+    ///
+    /// Then let the group fill: wait for as many requests as the last group had (`self.last`), for
+    /// at most half of `group_time` and at most `GATHER_MAX`. Take whole rounds, in order, until
+    /// the group reaches `GROUP_MAX`, and update `queue.requests` and `self.last`.
     fn next_group(&mut self) -> Option<Vec<Request<Reply>>> {
         // stage 1c
         let drive = self.drive;
@@ -392,7 +418,9 @@ impl Loop<'_> {
         Some(group)
     }
 
-    /// Executes a group, and sends the answers to the workers.
+    /// Executes a group with `SoloDrive::run`, and sends the outcomes to the workers.
+    ///
+    /// Collect them in `Answers` and `flush` once, so that each worker is woken once for the group.
     fn execute(&self, requests: Vec<Request<Reply>>) {
         // stage 1c
         let outcomes = self.drive.run(self.drive.owned.lock(), requests);

@@ -40,6 +40,11 @@ impl NaivePool {
 }
 
 impl ThreadPool for NaivePool {
+    /// Starts a thread for a job, if `JobLimit::enter` admits it. Never waits for a running job.
+    ///
+    /// The new thread waits for a slot (`Slots::take`), and holds it during `run`. A thread that
+    /// cannot be started is `PoolFull` too. Keep the handle in `self.threads` for `drop`, and join
+    /// finished threads so that the list does not grow.
     fn spawn(&self, job: Job) -> Result<(), PoolFull> {
         // stage 1c
         let permit = self.limit.enter()?;
@@ -66,7 +71,10 @@ impl ThreadPool for NaivePool {
 }
 
 impl Slots {
-    /// Waits until a job may run.
+    /// Waits until a slot is free, and takes it. Dropping the `Slot` returns it and signals
+    /// `freed`.
+    ///
+    /// Check the count again after each wake-up: another thread may have been faster.
     fn take(&self) -> Slot<'_> {
         // stage 1c
         let mut free = self.free.lock();

@@ -18,7 +18,10 @@ pub struct SharedQueuePool {
 }
 
 impl SharedQueuePool {
-    /// Creates a pool and starts its threads.
+    /// Creates a pool and starts its threads, each running `work` on one shared channel.
+    ///
+    /// Treat a `threads` or `jobs_max` of 0 as 1. The channel can be unbounded, since `JobLimit`
+    /// bounds the jobs. Keep every thread's handle: `drop` joins them.
     ///
     /// # Errors
     /// If threads cannot be started.
@@ -40,7 +43,9 @@ impl SharedQueuePool {
     }
 }
 
-/// Runs jobs until the pool is dropped and the queue is empty.
+/// Runs jobs with `run` until the pool is dropped and the queue is empty, and then returns.
+///
+/// Block while there is no job; never poll.
 fn work(jobs: &Receiver<(Job, JobPermit)>) {
     // stage 1c
     while let Ok((job, permit)) = jobs.recv() {
@@ -49,6 +54,8 @@ fn work(jobs: &Receiver<(Job, JobPermit)>) {
 }
 
 impl ThreadPool for SharedQueuePool {
+    /// Queues a job with its permit from `JobLimit::enter`. Never blocks: a full pool returns
+    /// `PoolFull`.
     fn spawn(&self, job: Job) -> Result<(), PoolFull> {
         // stage 1c
         let permit = self.limit.enter()?;

@@ -41,7 +41,14 @@ pub(crate) enum Verdict {
     Ambiguous,
 }
 
-/// Judges a block.
+/// Judges a block. It describes itself if both its `header` and its `index` are good.
+///
+/// A `durable` block is never truncated. It is `Lost` if it neither describes itself nor is
+/// `named`, and otherwise `Unchained` without `chain`. Past those checks, a bad `payload` is
+/// `Faulty`, and a good one is `Intact`, or `Repaired` if the description came from the mirror.
+///
+/// Any other block is `Torn` unless it describes itself and has `chain`. If it does, it is `Intact`
+/// with a good `payload`, and `Ambiguous` with a bad one.
 pub(crate) fn decide(evidence: Evidence) -> Verdict {
     // stage 1d
     let Evidence { header, index, payload, chain, named, durable } = evidence;

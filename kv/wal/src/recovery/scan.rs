@@ -212,7 +212,15 @@ fn read_footer(
     Ok((Some(trailer), summaries))
 }
 
-/// Finds the blocks from the first to the last good header.
+/// Finds every block with a good header in a segment, in file order, starting at `HEADER_BYTES`.
+///
+/// A header is good if `BlockHeader::decode` accepts it, it has this segment's `uid` and its own
+/// offset, and the block ends within the file. Its index follows it: `BlockHeader::items` decodes
+/// that, or returns `None`. Leave `bad` as `None`, and go on at the block's `end`.
+///
+/// Do not stop at a bad header: step forward by `align`, because a later block may prove that the
+/// damaged one was durable. Setting `pages.piece_bytes` to `SMALL_PIECE` after a long payload saves
+/// reads.
 fn walk(pages: &mut PageReader<'_>, uid: u64, align: u64) -> io::Result<Vec<Found>> {
     // stage 1d
     let mut blocks = Vec::new();
