@@ -19,8 +19,11 @@ use proto::txn::keys::{decode_key, encode_key, end};
 /// Bytes of a timestamp in a key.
 const TIMESTAMP_BYTES: usize = 8;
 
-/// Returns the key of a version: of a record with its commit timestamp, or of a value with the start
-/// timestamp of its transaction.
+/// Returns the engine key of a version: of a write record at its commit timestamp, or of a long
+/// value at its transaction's start timestamp.
+///
+/// It is `encode_key` of the user's key, followed by the timestamp, inverted and big-endian, so
+/// that newer versions sort first.
 #[must_use]
 pub fn version_key(user_key: &[u8], ts: Timestamp) -> Bytes {
     // stage 4a
@@ -29,7 +32,9 @@ pub fn version_key(user_key: &[u8], ts: Timestamp) -> Bytes {
     key.freeze()
 }
 
-/// Splits the key of a version into the encoded key and the timestamp.
+/// Splits the key of a version into the key, still encoded, and the timestamp.
+///
+/// A key that is too short to hold a timestamp is an `invalid` error, never a panic.
 pub(crate) fn split_version(key: &Bytes) -> engine::Result<(Bytes, Timestamp)> {
     // stage 4a
     let Some((encoded, inverted)) = key.split_last_chunk::<TIMESTAMP_BYTES>() else {
@@ -46,7 +51,10 @@ pub(crate) fn user_key(encoded: &[u8]) -> engine::Result<Bytes> {
     }
 }
 
-/// Returns the range of a key's versions from `newest` to the oldest one.
+/// Returns the range of a key's versions from `newest` down to timestamp 0, both included.
+///
+/// A `Range` excludes its end, so the end must lie just past the version at 0, and before any
+/// version of another key.
 pub(crate) fn versions_range(user_key: &[u8], newest: Timestamp) -> Range {
     // stage 4a
     let start = version_key(user_key, newest);

@@ -22,10 +22,13 @@ impl<'a> Reader<'a> {
         Reader { view }
     }
 
-    /// Returns the lock of a key.
+    /// Returns the lock of a key, whichever transaction holds it.
+    ///
+    /// It is in `Cf::Lock` under `encode_key`, without a timestamp. Bytes that `Lock::decode`
+    /// rejects are an `invalid` error.
     ///
     /// # Errors
-    /// If the engine cannot be read, or what it has is not valid; so do all methods here.
+    /// If the engine cannot be read, or its data is not valid; so do all methods here.
     pub fn lock(&self, key: &[u8]) -> engine::Result<Option<Lock>> {
         // stage 4a
         let Some(bytes) = self.view.get(Cf::Lock, &encode_key(key))? else { return Ok(None) };
@@ -55,7 +58,10 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Returns the newest record of a key, of whatever kind.
+    /// Returns the newest write record of a key with its timestamp. Every kind counts, rollbacks
+    /// included.
+    ///
+    /// `records` iterates from newest to oldest, and `ReadPoint::LATEST` is above all timestamps.
     ///
     /// # Errors
     /// As [`Reader::lock`].
@@ -64,7 +70,12 @@ impl<'a> Reader<'a> {
         self.records(key, ReadPoint::LATEST).next().transpose()
     }
 
-    /// Returns the record of a transaction, with its commit timestamp; of a rollback, with `start_ts`.
+    /// Returns the write record of the transaction `start_ts` on a key, with the timestamp at which
+    /// it is stored: the commit timestamp, or `start_ts` for a rollback.
+    ///
+    /// Search `records` from the newest; none below `start_ts` can match. If another transaction's
+    /// record stands exactly at `start_ts` and `has_rollback`, return a new `Rollback` record
+    /// instead of it.
     ///
     /// # Errors
     /// As [`Reader::lock`].
@@ -88,7 +99,10 @@ impl<'a> Reader<'a> {
         Ok(None)
     }
 
-    /// Returns the value that was committed last at `ts` or before, whatever is locked.
+    /// Returns the newest value committed at or before `ts`. Ignores locks.
+    ///
+    /// In `records`, the first `Put` (see `value_of`) or `Delete` decides. Skip `Lock` and
+    /// `Rollback` records, which change no value.
     ///
     /// # Errors
     /// As [`Reader::lock`].
@@ -110,7 +124,10 @@ impl<'a> Reader<'a> {
         self.value(key, record.short_value.as_ref(), record.start_ts)
     }
 
-    /// Returns a value that is either short, or stored under the start timestamp of its transaction.
+    /// Returns `short_value` if there is one, and otherwise the long value in `Cf::Default` at
+    /// `start_ts`.
+    ///
+    /// A missing long value is an `invalid` error, not an absent key.
     pub(crate) fn value(
         &self,
         key: &[u8],
@@ -145,19 +162,25 @@ impl<'a> MvccTxn<'a> {
         MvccTxn { reader: Reader::new(view), start_ts, batch: Batch::new() }
     }
 
-    /// Sets the lock of a key.
+    /// Adds a put of the key's lock to the batch: `Lock::encode`, in `Cf::Lock` under `encode_key`.
+    ///
+    /// It replaces any existing lock; the caller checks whose that is.
     pub fn put_lock(&mut self, key: &[u8], lock: &Lock) {
         // stage 4a
         self.batch.put(Cf::Lock, encode_key(key), lock.encode());
     }
 
-    /// Removes the lock of a key.
+    /// Adds a delete of the key's lock to the batch. The caller checks whose lock it is.
     pub fn delete_lock(&mut self, key: &[u8]) {
         // stage 4a
         self.batch.delete(Cf::Lock, encode_key(key));
     }
 
-    /// Stores a new value: a short one is returned, to be put into the lock or the record.
+    /// Stores a new value of this transaction.
+    ///
+    /// A value of at most `SHORT_VALUE_BYTES_MAX` bytes, even an empty one, is returned for the
+    /// caller to inline in the lock or record. A longer one goes to `Cf::Default` under the
+    /// `version_key` at `start_ts`, and the result is `None`.
     pub fn put_value(&mut self, key: &[u8], value: &Bytes) -> Option<Bytes> {
         // stage 4a
         if value.len() <= SHORT_VALUE_BYTES_MAX {
@@ -167,13 +190,16 @@ impl<'a> MvccTxn<'a> {
         None
     }
 
-    /// Removes a value that is stored apart.
+    /// Adds a delete of this transaction's long value in `Cf::Default` to the batch.
     pub fn delete_value(&mut self, key: &[u8]) {
         // stage 4a
         self.batch.delete(Cf::Default, version_key(key, self.start_ts));
     }
 
-    /// Adds a record. If a transaction was rolled back that began at this timestamp, the record keeps that.
+    /// Adds a write record to `Cf::Write` at `commit_ts`.
+    ///
+    /// A record that is already there (`record_at`) is the rollback of a transaction that started
+    /// at that timestamp. Replace it, but set `has_rollback` so that the rollback is not forgotten.
     ///
     /// # Errors
     /// As [`Reader::lock`].
@@ -189,8 +215,10 @@ impl<'a> MvccTxn<'a> {
         Ok(())
     }
 
-    /// Adds a record that the transaction was rolled back, so that a late prewrite fails. A record of another
-    /// transaction that was committed at this timestamp stays.
+    /// Adds a `Rollback` record at `start_ts`, so that a late prewrite of this transaction fails.
+    ///
+    /// If another transaction has committed at exactly that timestamp (`record_at`), keep its
+    /// record and set `has_rollback` in it instead. Leaves the lock and the value alone.
     ///
     /// # Errors
     /// As [`Reader::lock`].
@@ -204,7 +232,9 @@ impl<'a> MvccTxn<'a> {
         Ok(())
     }
 
-    /// Returns the record at a timestamp.
+    /// Returns the write record stored at exactly `ts`, with one lookup in the reader's view.
+    ///
+    /// Bytes that `Record::decode` rejects are an `invalid` error.
     fn record_at(&self, key: &[u8], ts: Timestamp) -> engine::Result<Option<Record>> {
         // stage 4a
         let Some(bytes) = self.reader.view.get(Cf::Write, &version_key(key, ts))? else {

@@ -28,7 +28,10 @@ pub fn read(view: &dyn View, read: &Read) -> engine::Result<Response> {
     })
 }
 
-/// Reads a key.
+/// Reads a key at `point`, respecting its lock.
+///
+/// If the key is locked, ask `meet`: `Stop` fails with `KeyError::Locked` (`Lock::info`), and
+/// `Through` returns the `locked_value`. Without a lock, or `Past` it, use `Reader::get`.
 fn get(reader: Reader<'_>, key: &Bytes, point: &ReadPoint) -> Result<Option<Bytes>> {
     // stage 4b
     if let Some(lock) = reader.lock(key)? {

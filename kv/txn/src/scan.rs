@@ -114,7 +114,15 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Takes all that is stored of a key, which is the next one.
+    /// Consumes the lock and all write records of the key `encoded`, which `peek` has just
+    /// returned.
+    ///
+    /// They are at the front of `self.locks` and `self.records`, and their keys start with
+    /// `encoded`; either may be missing. Leave the next key's items in place, and pass on read
+    /// errors.
+    ///
+    /// Returns the lock, and the newest record at or before `point.ts` that `is_visible`. A forward
+    /// scan meets the newest record first, and a backward scan meets it last.
     fn take(&mut self, encoded: &Bytes, point: &ReadPoint) -> engine::Result<Found> {
         // stage 4c
         let is_here = |pair: &engine::Result<(Bytes, Bytes)>| match pair {
@@ -140,7 +148,17 @@ impl<'a> Cursor<'a> {
     }
 }
 
-/// Executes a [`Read::Scan`]. If it meets locks, it fails with all of them, up to its limit.
+/// Executes a [`Read::Scan`], treating each key as a get would.
+///
+/// Walk a `Cursor` over `range_of` the bounds with `peek` and `take`; `user_key` decodes a key. For
+/// a lock, `meet` decides: `Stop` adds a `KeyError::Locked` and goes on, and `Through` uses
+/// `locked_value`. Otherwise a `Put` record has a value (`Reader::value_of`). With `keys_only`,
+/// values are empty.
+///
+/// Stop before the next key once pairs and locks together reach `limit`, or the pairs reach
+/// `PART_BYTES`. `next` is then that key, or its `successor` in a reverse scan, where it becomes
+/// the exclusive end. It is `None` if the range is exhausted. If any lock stopped the scan, fail
+/// with all of them instead.
 pub(crate) fn scan(reader: Reader<'_>, read: &Read) -> Result<Response> {
     // stage 4c
     let Read::Scan { start, end, limit, reverse, keys_only, point } = read else {

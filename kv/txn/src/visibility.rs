@@ -17,7 +17,18 @@ pub(crate) enum Meeting {
     Stop,
 }
 
-/// Decides what a lock means to a read.
+/// Decides what a lock on `key` means to a read. It reads nothing itself.
+///
+/// The read goes `Past` the lock if any of these holds:
+///
+/// - The lock changes no value: its kind is `Lock` or `Pessimistic`.
+/// - Its `min_commit_ts` is above the read's timestamp.
+/// - Its `start_ts` is in `point.ignored`.
+/// - The read is at `ReadPoint::LATEST`, and this is the primary lock of a two-phase commit (no
+///   `secondaries`), which proves that the transaction has not committed.
+///
+/// Otherwise it reads `Through` the lock if its `start_ts` is in `point.committed`, and must `Stop`
+/// if not.
 pub(crate) fn meet(key: &[u8], lock: &Lock, point: &ReadPoint) -> Meeting {
     // stage 4b
     let changes_key = matches!(lock.kind, LockKind::Put | LockKind::Delete);

@@ -38,7 +38,9 @@ pub fn table_prefix(table: u64) -> Vec<u8> {
     [b"t", &ordered(table.cast_signed())[..]].concat()
 }
 
-/// Returns the key of a row. With an empty handle, it is the prefix of all rows.
+/// Returns the key of a row: the `table_prefix`, the bytes `_r`, and the already encoded handle.
+///
+/// With an empty handle, it is the prefix of all rows.
 #[must_use]
 pub fn row_key(table: u64, handle: &[u8]) -> Vec<u8> {
     // stage 4d
@@ -49,7 +51,8 @@ pub(crate) fn is_row_key(key: &[u8]) -> bool {
     key.starts_with(b"t") && key.get(..ROW_PREFIX_BYTES).is_some_and(|it| it.ends_with(b"_r"))
 }
 
-/// Returns the prefix of the entries of an index.
+/// Returns the prefix of an index's entries: the `table_prefix`, the bytes `_i`, and the index's id
+/// as an `ordered` 64-bit integer.
 #[must_use]
 pub fn index_prefix(table: u64, index: u32) -> Vec<u8> {
     // stage 4d
@@ -153,13 +156,18 @@ pub(crate) fn invert(bytes: &mut [u8]) {
     bytes.iter_mut().for_each(|byte| *byte = !*byte);
 }
 
-/// Returns bytes that have the order of signed integers.
+/// Encodes a signed integer so that the bytes sort as the numbers do; the module has the format.
+///
+/// Negative numbers must come first. Adds no type tag.
 fn ordered(int: i64) -> [u8; 8] {
     // stage 4d
     (int.cast_unsigned() ^ SIGN_BIT).to_be_bytes()
 }
 
-/// Returns bytes that have the order of finite doubles. Both zeros are equal.
+/// Encodes a finite double so that the bytes sort as the numbers do; the module has the format.
+///
+/// Start from `f64::to_bits`, which orders negative numbers backwards. `-0.0` and `0.0` must have
+/// the same encoding. Adds no type tag.
 fn ordered_double(double: f64) -> [u8; 8] {
     // stage 4d
     if double < 0.0 { !double.to_bits() } else { double.to_bits() | SIGN_BIT }.to_be_bytes()

@@ -21,7 +21,11 @@ impl KeyRange {
         KeyRange { end: successor(prefix.clone()), start: prefix }
     }
 
-    /// Returns the keys whose first value is within the bounds, and not null. More values may follow it.
+    /// Returns the range of keys whose first value is within the bounds, and not null.
+    ///
+    /// More values may follow the first, so including or excluding a bound applies to every key
+    /// with that prefix: use `key::encode` and `successor`. An unbounded start lies after all
+    /// nulls. No type tag is `0xff`, which can serve as an unbounded end.
     #[must_use]
     pub fn between(low: Bound<&Value>, high: Bound<&Value>) -> KeyRange {
         // stage 4d
@@ -45,7 +49,10 @@ impl KeyRange {
     }
 }
 
-/// Returns the least bytes above all that begin with `prefix`; empty if there are none.
+/// Returns the smallest byte string above all that begin with `prefix`.
+///
+/// Trailing `0xff` bytes cannot be incremented. The result is empty if the prefix has no other
+/// byte.
 #[must_use]
 pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     // stage 4d
@@ -58,7 +65,10 @@ pub fn successor(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix
 }
 
-/// Sorts ranges, and merges those that overlap. Neighbours stay apart, so that points remain points.
+/// Sorts ranges, drops the empty ones, and merges those that overlap.
+///
+/// One range may lie wholly inside another. Ranges that only touch stay apart, so that point
+/// lookups remain point lookups.
 #[must_use]
 pub fn union(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
     // stage 4d
@@ -74,7 +84,10 @@ pub fn union(mut ranges: Vec<KeyRange>) -> Vec<KeyRange> {
     ranges
 }
 
-/// Returns the keys that are in both lists, each of which is sorted and without overlaps.
+/// Returns the keys that are in both lists, as sorted, non-empty ranges.
+///
+/// Each list is sorted and has no overlaps, so one pass is enough. A range may overlap several of
+/// the other list.
 #[must_use]
 pub fn intersection(mut left: &[KeyRange], mut right: &[KeyRange]) -> Vec<KeyRange> {
     // stage 4d

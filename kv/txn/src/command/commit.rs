@@ -8,7 +8,9 @@ use crate::lock::Lock;
 use crate::mvcc::MvccTxn;
 use crate::record::Record;
 
-/// Commits keys of the transaction.
+/// Commits each key with `commit`, and returns `Done`.
+///
+/// Stop at the first error; `execute` discards the batch of a failed command.
 pub(super) fn commit_keys<'a>(
     txn: &mut MvccTxn<'_>,
     keys: impl Iterator<Item = &'a Bytes>,
@@ -21,7 +23,13 @@ pub(super) fn commit_keys<'a>(
     Ok(Response::Done)
 }
 
-/// Commits a key of the transaction. Does nothing if it is already committed.
+/// Commits one key of the transaction: replaces its lock with a write record (`put_commit`).
+///
+/// Fails with `CommitTsExpired` if `commit_ts` is below the lock's `min_commit_ts`.
+///
+/// If the key has no lock of this transaction, ask `Reader::record_of`. A commit record means a
+/// retry: succeed and write nothing. A rollback or no record is `LockNotFound`. Never touch another
+/// transaction's lock.
 pub(super) fn commit(txn: &mut MvccTxn<'_>, key: &Bytes, commit_ts: Timestamp) -> Result<()> {
     // stage 4b
     let (start_ts, key) = (txn.start_ts, key.clone());
@@ -40,7 +48,11 @@ pub(super) fn commit(txn: &mut MvccTxn<'_>, key: &Bytes, commit_ts: Timestamp) -
     Ok(())
 }
 
-/// Adds the record of what a lock was for.
+/// Adds the write record for a lock at `commit_ts`, with `MvccTxn::put_record`. Leaves the lock
+/// alone.
+///
+/// The record has the lock's kind, `start_ts` and `short_value`. A `Pessimistic` lock gets no
+/// record: it was never prewritten, so the transaction did not change the key.
 pub(super) fn put_commit(
     txn: &mut MvccTxn<'_>,
     key: &Bytes,

@@ -6,8 +6,16 @@ use proto::txn::{ConflictReason, KeyError, ReadPoint, RecordKind, Timestamp};
 use crate::error::{Error, Result};
 use crate::mvcc::MvccTxn;
 
-/// Fails if another transaction was committed on the key after `seen`, up to which this one has seen it: for
-/// the given reason. Fails too if this one was rolled back there.
+/// Fails with `WriteConflict` if the transaction may not write `key`. Looks only at write records.
+///
+/// - Another transaction committed after `seen`: fail with the given `reason`. A `Lock` record
+///   counts; a `Rollback` does not, and neither does a commit at exactly `seen`.
+/// - This transaction was rolled back, so the record at `txn.start_ts` is a `Rollback` or
+///   `has_rollback`: fail with `ConflictReason::RolledBack`.
+///
+/// Report the newest such record, with its `start_ts` and the timestamp at which it is stored.
+/// `seen` is `start_ts` for a prewrite, but later for a pessimistic lock, so search
+/// `Reader::records` all the way down to `start_ts`.
 pub(super) fn check_conflict(
     txn: &MvccTxn<'_>,
     key: &Bytes,

@@ -24,7 +24,24 @@ enum Found {
     Committed(Timestamp),
 }
 
-/// Executes a prewrite. All keys are checked before the first one is locked.
+/// Executes a prewrite: checks all keys, and then locks them or, in one phase, commits them.
+///
+/// `check` each key once; the last mutation of a repeated key counts. If any is `Committed`, return
+/// `Prewritten` with that `commit_ts` and write nothing. Otherwise collect the key errors of all
+/// keys into one `Error::Keys`. Keys that are `Prewritten`, and those of `Op::CheckNotExists`, get
+/// no new lock.
+///
+/// Pass the free keys' pessimistic locks to `earliest_commit`, and its result to
+/// `choose_commit_ts`. The `Plan`'s `min_commit_ts` is the chosen timestamp, or else the earliest.
+/// Then, with `Plan::lock` for each free key:
+///
+/// - `OnePhase`, with a chosen timestamp and no key `Prewritten`: store no lock. `put_commit` at
+///   that timestamp, delete the key's pessimistic lock, and return the timestamp as `commit_ts`.
+/// - `Async`, with a chosen timestamp: give the plan the request's `secondaries`, and `put_lock`.
+/// - Otherwise two phases: `put_lock`, without `secondaries`.
+///
+/// In the last two cases `commit_ts` is `None`, and `min_commit_ts` is `async_commit_ts` over both
+/// the new locks and the `Prewritten` ones; a lock is asynchronous if it has `secondaries`.
 pub(super) fn prewrite(
     txn: &mut MvccTxn<'_>,
     request: &Prewrite,
@@ -77,8 +94,11 @@ pub(super) fn prewrite(
     Ok(Response::Prewritten { min_commit_ts, commit_ts: None })
 }
 
-/// Checks whether a key may be locked. A transaction that was committed here finds all kinds of obstacles,
-/// newer versions among them, and none of them matters.
+/// Checks whether the transaction may lock a key, allowing for a retry after its commit.
+///
+/// Returns the result of `check_key`, unless that is a key error and this transaction has already
+/// committed the key (`Reader::record_of`, not a rollback). Then it is `Found::Committed`, even if
+/// there is a newer write or another lock. Engine errors pass through.
 fn check(txn: &MvccTxn<'_>, mutation: &Mutation) -> Result<Found> {
     // stage 4b
     let obstacle = match check_key(txn, mutation) {
@@ -93,6 +113,16 @@ fn check(txn: &MvccTxn<'_>, mutation: &Mutation) -> Result<Found> {
     }
 }
 
+/// Checks a key's lock and write records for obstacles to a prewrite. Writes nothing.
+///
+/// - Its own lock from an earlier prewrite: `Prewritten`, with no further checks.
+/// - Its own `Pessimistic` lock: `Free` with that lock, which the prewrite must replace. Skip the
+///   conflict check; nobody could write the key meanwhile.
+/// - No lock of its own, although the mutation `is_locked`: `LockNotFound`.
+/// - Another transaction's lock: `Locked`.
+/// - No lock: `Free`, if `check_conflict` passes at `start_ts` with `ConflictReason::Optimistic`.
+///
+/// A key must also pass `check_existence` to be `Free`.
 fn check_key(txn: &MvccTxn<'_>, mutation: &Mutation) -> Result<Found> {
     // stage 4b
     let Mutation { key, is_locked, .. } = mutation;
@@ -167,7 +197,15 @@ struct Plan<'a> {
 }
 
 impl Plan<'_> {
-    /// Stores the new value of a key, and returns the key's lock.
+    /// Stores the mutation's value, and returns the key's lock without storing it.
+    ///
+    /// `Put` and `Insert` make a `Put` lock with the `short_value` from `MvccTxn::put_value`.
+    /// `Delete` makes a `Delete` lock, and the rest a `Lock` lock. `min_commit_ts` comes from the
+    /// plan, and the other fields from the request, except that a `pessimistic` lock's `ttl_ms` is
+    /// kept if it is longer: heartbeats may have extended it.
+    ///
+    /// In an asynchronous commit, the primary key's lock lists the `secondaries`, and every other
+    /// lock has an empty list. Otherwise they are `None`.
     fn lock(&self, txn: &mut MvccTxn<'_>, mutation: &Mutation, pessimistic: Option<&Lock>) -> Lock {
         // stage 4b
         let Prewrite { primary, start_ts, ttl_ms, for_update_ts, .. } = self.request;

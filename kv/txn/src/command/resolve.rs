@@ -10,7 +10,15 @@ use crate::keys::{invalid, user_key};
 use crate::lock::Lock;
 use crate::mvcc::MvccTxn;
 
-/// Commits or rolls back the locks of some transactions, of the first `limit` locks in the range.
+/// Commits or rolls back the locks of the listed transactions, among the first `limit` locks in
+/// `range`.
+///
+/// `txns` pairs each start timestamp with a commit timestamp (`commit`) or with `None`
+/// (`roll_back_lock`). Both helpers act for `txn.start_ts`, so set it for each lock. Locks of other
+/// transactions stay, but count towards `limit`.
+///
+/// Iterate over `Cf::Lock` in the reader's view. Returns `Response::Next` with the `user_key` of
+/// the first lock that was not examined, or with `None` if there is none.
 pub(super) fn resolve_locks(
     txn: &mut MvccTxn<'_>,
     range: Range,

@@ -7,7 +7,9 @@ use crate::error::Result;
 use crate::lock::Lock;
 use crate::mvcc::MvccTxn;
 
-/// Rolls back keys of the transaction.
+/// Rolls back each key with `roll_back`, and returns `Done`.
+///
+/// Stop at the first error; `execute` discards the batch of a failed command.
 pub(super) fn roll_back_keys<'a>(
     txn: &mut MvccTxn<'_>,
     keys: impl Iterator<Item = &'a Bytes>,
@@ -19,7 +21,14 @@ pub(super) fn roll_back_keys<'a>(
     Ok(Response::Done)
 }
 
-/// Rolls back a key of the transaction. It fails if the key is committed.
+/// Rolls back one key of the transaction.
+///
+/// If the key has this transaction's lock, call `roll_back_lock`. Otherwise leave any lock alone,
+/// and ask `Reader::record_of`:
+///
+/// - Already rolled back: succeed, and write nothing.
+/// - Committed: fail with `KeyError::Committed`.
+/// - No record: `put_rollback` anyway, because the prewrite may still be in flight.
 fn roll_back(txn: &mut MvccTxn<'_>, key: &Bytes) -> Result<()> {
     // stage 4c
     if let Some(lock) = txn.reader.lock(key)?.filter(|lock| lock.start_ts == txn.start_ts) {
@@ -36,7 +45,10 @@ fn roll_back(txn: &mut MvccTxn<'_>, key: &Bytes) -> Result<()> {
     }
 }
 
-/// Rolls back a key that has this lock of the transaction.
+/// Rolls back a key that holds `lock`, which is this transaction's.
+///
+/// Deletes the lock, and the long value if it is a `Put` without a `short_value`. Leaves a rollback
+/// record (`put_rollback`), so that a repeated prewrite cannot lock the key again.
 pub(super) fn roll_back_lock(txn: &mut MvccTxn<'_>, key: &Bytes, lock: &Lock) -> Result<()> {
     // stage 4c
     if lock.kind == LockKind::Put && lock.short_value.is_none() {

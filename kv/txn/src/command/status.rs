@@ -11,7 +11,10 @@ use crate::error::Result;
 use crate::lock::Lock;
 use crate::mvcc::MvccTxn;
 
-/// Finds out what became of a transaction, and rolls it back if it has expired.
+/// Returns the `Response::Status` of a transaction, as decided at `question.primary`.
+///
+/// If that key has this transaction's lock, `check_lock` decides. Otherwise `check_record` does,
+/// also if another transaction has locked the key.
 pub(super) fn check_txn_status(
     txn: &mut MvccTxn<'_>,
     question: &CheckTxnStatus,
@@ -25,7 +28,20 @@ pub(super) fn check_txn_status(
     Ok(Response::Status { status, action })
 }
 
-/// Decides by the lock of the primary key.
+/// Decides the status of a transaction that still holds its lock. The first case that applies:
+///
+/// 1. The lock names another primary key: fail with `PrimaryMismatch`.
+/// 2. It has `secondaries`, and `force_two_phase` is not set: `Locked`, with no action. An
+///    asynchronous commit may be committed however old its lock is; its other keys decide.
+/// 3. It has expired at `current_ts` (`LockInfo::is_expired`): `RolledBack`. Normally call
+///    `roll_back_lock`, for `TtlExpireRollback`. With `resolves_pessimistic`, only delete a
+///    `Pessimistic` lock, for `TtlExpirePessimisticRollback`.
+/// 4. `caller_ts` is zero: `Locked`, with no action.
+/// 5. Otherwise `Locked`, with `MinCommitTsPushed`. Unless `caller_ts` is `ReadPoint::LATEST`, make
+///    sure that the stored lock's `min_commit_ts` is above it: raise it to `caller_ts.next()`, and
+///    never lower it.
+///
+/// `Locked` carries the lock as it is afterwards, and its secondaries, if any.
 fn check_lock(
     txn: &mut MvccTxn<'_>,
     question: &CheckTxnStatus,
@@ -62,7 +78,14 @@ fn check_lock(
     Ok((status, StatusAction::MinCommitTsPushed))
 }
 
-/// Decides by the record of the primary key, which has no lock of the transaction.
+/// Decides the status of a transaction that has no lock on its primary key, by `Reader::record_of`.
+///
+/// A record means `Committed` or `RolledBack`, with no action. Without one, the prewrite may still
+/// be in flight:
+///
+/// - Fail with `TxnNotFound` unless `rollback_if_absent` is set.
+/// - With `resolves_pessimistic`, write nothing: `RolledBack` and `LockNotExistDoNothing`.
+/// - Otherwise `put_rollback`: `RolledBack` and `LockNotExistRollback`.
 fn check_record(
     txn: &mut MvccTxn<'_>,
     question: &CheckTxnStatus,
