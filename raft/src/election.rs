@@ -23,7 +23,16 @@ impl<S: Storage> Raft<S> {
         self.campaign(if pre_vote { Campaign::PreVote } else { Campaign::Election })
     }
 
-    /// Starts an election, or asks whether one could be won.
+    /// Starts an election, or a pre-vote that asks whether one could be won.
+    ///
+    /// After the checks, `become_pre_candidate` for a pre-vote, and `become_candidate` in the next
+    /// term otherwise. Send each other voter, in ascending order, a `RequestPreVote` or
+    /// `RequestVote` with the log's last entry; `transfer` is set for `Campaign::Transfer`. Use
+    /// `State::send_in` with the next term, which a pre-candidate has not entered.
+    ///
+    /// Do not count this node's vote here. Send it to itself, as a response with `Vote::GRANTED`,
+    /// which arrives once it is durable. The one exception is a pre-vote with `config.slow_disks`:
+    /// pass that straight to `on_vote_response`, after the requests.
     pub(crate) fn campaign(&mut self, campaign: Campaign) -> Result<(), CampaignError> {
         if matches!(self.role, Role::Leader(_)) {
             return Err(CampaignError::AlreadyLeader);
@@ -100,7 +109,10 @@ impl<S: Storage> Raft<S> {
         self.role = Role::PreCandidate(Votes::default());
     }
 
-    /// Begins a new term with a vote for this node.
+    /// Becomes a candidate in the new `term`: calls `reset`, and sets `state.vote` to this node.
+    ///
+    /// The role starts with empty `Votes`, because the node's own vote counts only once it is
+    /// durable.
     fn become_candidate(&mut self, term: crate::types::Term) {
         // stage 2aa
         self.reset(term);
@@ -108,11 +120,21 @@ impl<S: Storage> Raft<S> {
         self.role = Role::Candidate(Votes::default());
     }
 
-    /// Answers a request for a vote or for a pre-vote. The term gate has let it pass: its term is
-    /// ours, or it is a pre-vote for a later one.
+    /// Answers a request for a vote or a pre-vote. Its term is ours, or it is a pre-vote for a
+    /// later one.
     ///
-    /// A vote is granted at most once per term, to a log at least as up-to-date as this one, and resets the
-    /// election timer. `transfer` means that the leader requested the election, which overrides any lease.
+    /// Grant it if the candidate's log `is_up_to_date` and one of these holds:
+    ///
+    /// - This node has voted for the same candidate already; the answer may have been lost.
+    /// - It has not voted, knows no leader, and does not owe a lease (`State::owes_lease`). A
+    ///   `transfer` overrides the lease.
+    /// - It is a pre-vote for a later term, and this node is not writing a vote
+    ///   (`State::is_voting`).
+    ///
+    /// Learners vote too. Granting a real vote sets `state.vote` and `state.awaited`, and restarts
+    /// the election timer; a pre-vote changes nothing. Always answer, with `State::vote` in the
+    /// matching response and `State::send_in`: a grant carries the request's term, and a refusal
+    /// ours.
     pub(crate) fn on_vote_request(&mut self, message: &Message, last: EntryId, transfer: bool) {
         // stage 2aa
         let state = &mut self.state;
@@ -147,11 +169,21 @@ impl<S: Storage> Raft<S> {
         state.send_in(term, candidate, body);
     }
 
-    /// Counts a vote response. The node becomes leader on a majority, and follower once a majority is impossible.
+    /// Counts a vote for a candidate, or a pre-vote for a pre-candidate. Other responses do not
+    /// count.
     ///
-    /// The majority must include this node's own vote, which arrives here once it is durable. Otherwise a
-    /// leader could lose its term in a crash, win the same term again from voters that repeat their
-    /// responses, and reuse an index for a different entry.
+    /// Use `Votes::record` and `Votes::result`. A won election calls `become_leader`, a won
+    /// pre-vote starts a `campaign`, and a lost one of either kind calls `become_follower` in the
+    /// same term.
+    ///
+    /// An election is not won without this node's own vote (`Votes::has_answer`), which arrives
+    /// here once it is durable. Otherwise a leader could lose its term in a crash, win the same
+    /// term again from voters that repeat their responses, and reuse an index for a different
+    /// entry.
+    ///
+    /// From stage 3a on, a response that does not win also reports `vote.committed`: to
+    /// `Votes::note_committed` if it is granted and the election is still open, and otherwise to
+    /// `learn_committed_change`, even if it does not count.
     pub(crate) fn on_vote_response(&mut self, voter: NodeId, vote: Vote, pre_vote: bool) {
         self.tell_committed(voter, vote);
         // stage 2aa
@@ -202,13 +234,18 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Learns from an answer that a membership change of our log is committed; returns whether so.
+    /// Learns from a vote response that a membership change in our log is committed. Returns
+    /// whether it did.
     ///
-    /// Changes take effect when applied, so the last leader may have left the group by a change that
-    /// the others hold but do not know to be committed. They then ask a quorum that is no longer one.
-    /// Of {1,2}, node 1 removes itself, commits, and knows it alone; node 2 needs the vote of 1, whose
-    /// log may be longer and which is no candidate any more. The answer tells 2 what is committed, and
-    /// it goes on alone.
+    /// That needs `committed` to be above our commit index, to be in our log (`RaftLog::matches`),
+    /// and to cover a change (`RaftLog::has_change`). A leader never learns this way. Commit up to
+    /// there, and become a follower if not one already: a node with an unapplied change must not
+    /// campaign.
+    ///
+    /// Changes take effect when applied, so without this a group could wait for a quorum that no
+    /// longer exists. Of {1,2}, node 1 removes itself, and alone knows that this is committed. Node
+    /// 2 needs its vote, which it refuses if its log is longer. The refusal tells node 2 what is
+    /// committed, and it goes on alone.
     fn learn_committed_change(&mut self, committed: EntryId) -> bool {
         // before 3a: false
         let log = &mut self.state.log;

@@ -82,7 +82,17 @@ impl Leader {
         self.progress.iter().position(|progress| progress.id == id)
     }
 
-    /// Advances time by one tick; returns whether this node is still the leader.
+    /// Advances a leader by one tick. Returns `false` if it must step down.
+    ///
+    /// Tick `self.reads`, and call `broadcast_heartbeat` every `heartbeat_ticks`, counted in
+    /// `heartbeat_elapsed`.
+    ///
+    /// The caller advances `election_elapsed`; restart it whenever it reaches `election_ticks`. At
+    /// that point, with `config.check_quorum`, step down unless `quorum_active`, and clear
+    /// `recent_active` of all other members for the next interval.
+    ///
+    /// From stage 2c on, call `doubt_snapshots` with `config.snapshot_ticks` on every tick. From 3a
+    /// on, call `abort_transfer` at the end of each election interval.
     pub(crate) fn tick<S: Storage>(&mut self, state: &mut State<S>) -> bool {
         // stage 2aa
         self.heartbeat_elapsed += 1;
@@ -126,7 +136,9 @@ impl Leader {
             && !state.membership.voters.is_joint()
     }
 
-    /// Goes back to probing followers whose snapshot has been in flight for too long.
+    /// Ages each snapshot in flight by one tick, and goes back to probing
+    /// (`Progress::become_probe`) once its `snapshot_age` reaches `patience`. A snapshot can be
+    /// lost without any report.
     fn doubt_snapshots(&mut self, patience: u32) {
         // stage 2c
         for progress in &mut self.progress {
@@ -144,7 +156,11 @@ impl Leader {
         state.membership.voters.vote_result(active) == VoteResult::Won
     }
 
-    /// Begins a round of heartbeats.
+    /// Sends a `Heartbeat` to every other member, numbered by `self.reads.begin_round`.
+    ///
+    /// Its commit index must not exceed that member's `matched`, since the member's log may differ
+    /// beyond it. Record it in `sent_commit`. The leader's own `Progress::round` becomes the new
+    /// round at once.
     pub(crate) fn broadcast_heartbeat<S: Storage>(&mut self, state: &mut State<S>) {
         // stage 2aa
         let round = self.reads.begin_round();
@@ -160,7 +176,13 @@ impl Leader {
         }
     }
 
-    /// Records a member's response to a heartbeat round.
+    /// Records a member's response to a heartbeat. Ignores senders without a `place`.
+    ///
+    /// Mark the member `recent_active`, and clear `paused`: what was sent may have been lost. Raise
+    /// its `round`, unless the response names one that has not begun (`self.reads.round`).
+    ///
+    /// From stage 2ab on, call `send_append` with `even_empty` if the member lacks entries or is
+    /// being probed; this is how lost appends are retransmitted. Then call `confirm_reads`.
     pub(crate) fn on_heartbeat_response<S: Storage>(
         &mut self,
         state: &mut State<S>,

@@ -303,7 +303,8 @@ impl<S: Storage> Node<S> {
         due || !state.reads.is_empty() || state.log.has_unhanded_snapshot() || self.has_new_states()
     }
 
-    /// Whether the caller was not told of the present term, vote, commit index, role or leader.
+    /// Returns whether the hard or the soft state differs from the one last reported (`told_hard`,
+    /// `told_soft`). It must be false right after `tell_states`, or the driver's loop never ends.
     fn has_new_states(&self) -> bool {
         // before 2ac: false
         self.raft.state.hard_state() != self.told_hard || self.raft.soft_state() != self.told_soft
@@ -352,7 +353,13 @@ impl<S: Storage> Node<S> {
         acknowledges.then(|| (state.term, state.log.last().index))
     }
 
-    /// Fills in the states that changed.
+    /// Puts the soft and the hard state into `ready`, each only if it has changed, and remembers
+    /// them as told.
+    ///
+    /// Set `must_sync` if the term or the vote has changed, or if there are `entries` or `repaired`
+    /// entries; a new commit index alone needs no sync. When the term or the vote changes, also
+    /// record this `Ready`'s number in `vote_number`, so that `persisted` knows when the vote is
+    /// durable.
     fn tell_states(&mut self, ready: &mut Ready) {
         // stage 2ac
         let soft = self.raft.soft_state();
@@ -465,6 +472,8 @@ impl<S: Storage> Node<S> {
     }
 
     /// Records that all work of a `Ready` is done: written, durable and applied.
+    ///
+    /// Calls `persisted` with its number, and then `applied` if it has a `last_committed` entry.
     pub fn advance(&mut self, ready: &Ready) {
         // stage 2ac
         self.persisted(ready.number);

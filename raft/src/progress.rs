@@ -92,7 +92,10 @@ impl Progress {
         self.enter(ProgressState::Replicate, self.matched.next());
     }
 
-    /// Waits for a snapshot that ends at `index`.
+    /// Enters the `Snapshot` state for a snapshot that ends at `index`, with `enter`.
+    ///
+    /// Replication will resume just after `index`. The snapshot carries its own commit index, so
+    /// that is the new `sent_commit`, and `snapshot_age` starts at zero.
     pub fn become_snapshot(&mut self, index: Index) {
         // stage 2c
         self.enter(ProgressState::Snapshot(index), index.next());
@@ -107,9 +110,10 @@ impl Progress {
         self.inflights.reset();
     }
 
-    /// Records that the log matches up to `index`; returns whether `matched` advanced.
+    /// Records that the member's log matches up to `index`. Returns whether `matched` advanced.
     ///
-    /// Stale and duplicate responses are ignored: `matched` never decreases here.
+    /// A stale or duplicate response changes nothing. Otherwise keep `next` above `matched`,
+    /// without ever lowering it, and clear `paused`.
     pub fn maybe_update(&mut self, index: Index) -> bool {
         // stage 2ab
         if index <= self.matched {
@@ -121,11 +125,16 @@ impl Progress {
         true
     }
 
-    /// Records a rejection at `rejected`, with a guess of the last index that matches; returns whether it
-    /// is new information, in which case a probe should follow.
+    /// Records the rejection of an append whose `prev` was at `rejected`. `hint` is the last index
+    /// that may match. Returns whether this is news, in which case a probe should follow.
     ///
-    /// A late rejection must not bring `next` to or below `matched`: sending what is known to
-    /// match would let an old message of ours look like progress lost.
+    /// - In `Replicate`, a rejection at or below `matched` is stale. Otherwise `next` goes back to
+    ///   just after `matched`.
+    /// - In other states, only a rejection of the index just before `next` counts. `next` goes back
+    ///   to `rejected` or to just after `hint`, whichever is lower, and `paused` is cleared. If
+    ///   `next` does not move, return `false`, or the same probe would repeat for ever.
+    ///
+    /// `next` must stay above `matched`, and `sent_commit` below `next`.
     pub fn maybe_decrease(&mut self, rejected: Index, hint: Index) -> bool {
         // stage 2ab
         if self.state == ProgressState::Replicate {
@@ -169,7 +178,13 @@ impl Progress {
         !known
     }
 
-    /// Records an append message of `count` entries and `bytes`.
+    /// Records that an append with `count` entries and `bytes` was sent.
+    ///
+    /// - `Replicate` does not wait for the answer. If there were entries, advance `next` past them
+    ///   and `Inflights::add` their last index. Pause exactly if the window `is_full` under
+    ///   `limits`.
+    /// - `Probe` allows one append at a time: pause if it had entries, and leave `next` alone.
+    /// - `Snapshot` changes nothing.
     pub fn sent_entries(&mut self, count: usize, bytes: u64, limits: (usize, u64)) {
         // stage 2ab
         match self.state {

@@ -29,8 +29,10 @@ pub enum Proposed {
 }
 
 impl Proposed {
-    /// Returns whether `applied`, the entry applied at the proposal's index, is this proposal. `None` if
-    /// `applied` has another index or the proposal was forwarded.
+    /// Returns whether `applied`, the entry applied at the proposal's index, is this proposal.
+    ///
+    /// Compare the terms: another leader may have put another entry at the same index. Returns
+    /// `None` if `applied` has another index or the proposal was forwarded.
     pub fn outcome(&self, applied: EntryId) -> Option<bool> {
         // stage 2ab
         match self {
@@ -58,6 +60,11 @@ impl<S: Storage> Raft<S> {
         }
     }
 
+    /// Handles a proposal on a follower: sends it to the leader as `Body::Propose`, and returns
+    /// `Forwarded`.
+    ///
+    /// Fails with `NoLeader` if none is known, and with `NotLeader` if `config.forward_proposals`
+    /// is off.
     fn forward(&mut self, payloads: Vec<Payload>) -> Result<Proposed, ProposeError> {
         // stage 2ab
         let leader = self.state.leader.ok_or(ProposeError::NoLeader)?;
@@ -68,7 +75,10 @@ impl<S: Storage> Raft<S> {
         Ok(Proposed::Forwarded { leader })
     }
 
-    /// Takes a membership change, which only a leader can judge.
+    /// Proposes a membership change through `Leader::propose`, as one `Payload::Change`.
+    ///
+    /// Only a leader can validate a change, so it is never forwarded: other roles fail with
+    /// `NotLeader`, or with `NoLeader` if they know none.
     pub(crate) fn propose_change(&mut self, change: Change) -> Result<EntryId, ProposeError> {
         // stage 3a
         match (&mut self.role, self.state.leader) {
@@ -82,6 +92,20 @@ impl<S: Storage> Raft<S> {
 }
 
 impl Leader {
+    /// Appends payloads to the leader's log, all or none, and returns the id of the last entry.
+    ///
+    /// It fails with:
+    ///
+    /// - `NotMember` if this node has left the membership, and `Transferring` if there is a
+    ///   `transferee`.
+    /// - The error of `check_change` for a `Payload::Change`. An accepted change becomes the
+    ///   `pending_change`, also for later payloads of the same call.
+    /// - `BatchSize` for no payloads, or more than `BATCH_ENTRIES_MAX`.
+    /// - The error of `over_quota` for the sum of their `len_bytes`.
+    ///
+    /// Append with `RaftLog::push`; `RaftLog::retract` undoes that on an error. On success, add the
+    /// bytes to `uncommitted_bytes`, and call `appended` and `replicate`. Do not advance the
+    /// leader's own `matched`: its entries count only once they are durable.
     fn propose<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -162,7 +186,13 @@ impl Leader {
     }
 }
 
-/// Checks whether a membership change may be proposed now.
+/// Checks whether a membership change may be proposed now. Anything may without
+/// `config.validate_changes`.
+///
+/// Fails with `PendingAt` while `pending` is above the applied index: two changes at a time could
+/// give two disjoint majorities. In a joint configuration, a change with steps is `AlreadyJoint`;
+/// outside one, a change without steps is `NotJoint`. Otherwise `Change::apply` on the current
+/// membership decides.
 fn check_change<S: Storage>(
     state: &State<S>,
     pending: Index,

@@ -46,6 +46,11 @@ impl<S: Storage> Raft<S> {
     }
 
     /// Advances time by one tick.
+    ///
+    /// A node that does not lead campaigns once `election_elapsed` reaches `election_timeout`,
+    /// provided that it is `promotable` and, asked last, not `is_given_time`. It restarts
+    /// `election_elapsed`, and calls `campaign` with `PreVote` if `config.pre_vote` is set, or else
+    /// with `Election`. A refused campaign is retried after the next timeout.
     pub(crate) fn tick(&mut self) {
         self.state.election_elapsed = self.state.election_elapsed.saturating_add(1);
         self.state.leader_unheard = self.state.leader_unheard.saturating_add(1);
@@ -150,8 +155,12 @@ impl<S: Storage> Raft<S> {
         Ok(())
     }
 
-    /// Compares the message's term with ours (section 5.1). An older one is answered or dropped. A later
-    /// one makes this node a follower in that term; of the sender, if only a leader sends such a message.
+    /// Compares the message's term with ours (section 5.1), and says whether to handle the message.
+    ///
+    /// - An older term: `answer_old_term` decides.
+    /// - A later term: `become_follower` in it, and pass. The sender is the new leader only if the
+    ///   body `is_from_leader`.
+    /// - Our term: pass.
     fn gate(&mut self, message: &Message) -> Gate {
         if message.body.is_termless() {
             return Gate::Pass;
@@ -237,8 +246,11 @@ impl<S: Storage> Raft<S> {
         Gate::Done
     }
 
-    /// Records contact with the leader of our term. A term has only one leader, so a candidate steps down
-    /// (section 5.2) and a leader rejects the message.
+    /// Records contact with the leader of our term.
+    ///
+    /// A follower restarts its election timer and calls `set_leader`. A candidate or pre-candidate
+    /// calls `become_follower` (section 5.2). Both reset `leader_unheard`, on which leases depend.
+    /// A leader fails with `StepError::Malformed`, since a term has only one.
     fn follow(&mut self, leader: NodeId) -> Result<(), StepError> {
         // stage 2aa
         match self.role {
@@ -255,7 +267,9 @@ impl<S: Storage> Raft<S> {
         Ok(())
     }
 
-    /// Becomes a follower in `term`, leaving the current role and resetting the election timer.
+    /// Becomes a follower of `leader`, if one is known, in `term`.
+    ///
+    /// Call `reset` first, while the old role is still in place, and then `State::set_leader`.
     pub(crate) fn become_follower(&mut self, term: Term, leader: Option<NodeId>) {
         // stage 2aa
         self.reset(term);
@@ -264,6 +278,9 @@ impl<S: Storage> Raft<S> {
     }
 
     /// Becomes the leader of the current term.
+    ///
+    /// `reset`, make this node its own leader (`State::set_leader`), and take the role with a
+    /// `Leader::new`. From stage 2ab on, also append the term's no-op with `Leader::open_term`.
     pub(crate) fn become_leader(&mut self) {
         // stage 2aa
         self.reset(self.state.term);
@@ -275,8 +292,10 @@ impl<S: Storage> Raft<S> {
         self.role = Role::Leader(Box::new(leader));
     }
 
-    /// Leaves the current role, advances to `term` if it is higher, clears the known leader and draws a new
-    /// election timeout.
+    /// Prepares a change of role; the caller sets the new one.
+    ///
+    /// Calls `leave_role`, enters `term` (`State::enter_term`), clears the known leader
+    /// (`State::set_leader`), and draws a new election timeout.
     pub(crate) fn reset(&mut self, term: Term) {
         // stage 2aa
         self.leave_role();

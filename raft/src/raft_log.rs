@@ -201,13 +201,18 @@ impl<S: Storage> RaftLog<S> {
     }
 
     /// Returns whether a log that ends at `last` is at least as up-to-date as this one (5.4.1).
+    ///
+    /// The later last term wins. Only between equal terms does the longer log win.
     pub(crate) fn is_up_to_date(&self, last: EntryId) -> bool {
         // stage 2aa
         last >= self.last
     }
 
-    /// Returns the last entry at or before `index` whose term is not above `term`: the latest that
-    /// can match a log whose entry there has `term`. One probe skips a whole term of conflicts.
+    /// Returns the last entry at or before `index` whose term is not above `term`.
+    ///
+    /// That is the latest entry that can match a log which has `term` at `index`, so one probe
+    /// skips a whole term of conflicts. If the search reaches an index whose term cannot be read,
+    /// return that index with term 0. If it finds nothing, return the default id.
     pub(crate) fn conflict_hint(&self, index: Index, term: Term) -> EntryId {
         // stage 2ab
         let mut index = index;
@@ -275,10 +280,14 @@ impl<S: Storage> RaftLog<S> {
         self.tail.reserve(count);
     }
 
-    /// Takes entries of a leader whose `prev` matches here; returns the last index that now matches.
+    /// Merges a leader's entries, whose `prev` matches here. Returns the index of the last of them,
+    /// or of `prev` if there are none.
     ///
-    /// Only a conflict cuts the log off. An append may be late: were everything after its entries
-    /// dropped, a delayed message would delete entries that are acknowledged since.
+    /// Skip the entries that the log has already (`is_ours`), and pass the rest to `replace_from`
+    /// (`Entries::cut` takes a part). If none is new, change nothing: the append may be late, and
+    /// truncating would delete entries that were acknowledged since.
+    ///
+    /// A conflict at or below the commit index is `StepError::Violation`.
     pub(crate) fn merge(&mut self, prev: EntryId, entries: &Entries) -> Result<Index, StepError> {
         // stage 2ab
         let matched = prev.index.plus(entries.len() as u64);
@@ -298,6 +307,14 @@ impl<S: Storage> RaftLog<S> {
         Ok(matched)
     }
 
+    /// Replaces the log from `from` on with `entries`, which are not empty. `from` may be just past
+    /// the end.
+    ///
+    /// If that removes entries, call `Tail::truncate_from`, and forget all that refers to them:
+    /// lower `stable` and `handed` to just before `from`, drop their indexes from `faulty`,
+    /// `repairing` and `repaired`, and clear `gathered`.
+    ///
+    /// Append with `Tail::push_batch`, and update `last`.
     fn replace_from(&mut self, from: Index, entries: Entries) {
         // stage 2ab
         if from <= self.last.index {
@@ -584,7 +601,12 @@ impl<S: Storage> RaftLog<S> {
 
     // Snapshots.
 
-    /// Replaces the log by a snapshot of committed state.
+    /// Replaces the whole log with a snapshot, which stays pending until it is durable.
+    ///
+    /// The log is empty afterwards: a new `Tail` starts just after the snapshot, and `last`,
+    /// `stable`, `handed`, `committed` and `searched` are at its last entry. Clear `faulty`,
+    /// `repaired`, `repairing` and `gathered`. Keep the snapshot, as not handed out yet. `applied`
+    /// moves only in `snapshot_stored`.
     pub(crate) fn restore(&mut self, snapshot: Box<Snapshot>) {
         // stage 2c
         let last = snapshot.last;
@@ -621,8 +643,13 @@ impl<S: Storage> RaftLog<S> {
         self.snapshot.as_deref().cloned()
     }
 
-    /// Records that the snapshot up to `index` is durable, and with it applied; returns its
-    /// membership, unless a newer snapshot has taken its place.
+    /// Records that the snapshot up to `index` is durable, and with it applied.
+    ///
+    /// If that is the pending snapshot, clear it and `snapshot_handed`, and return its membership.
+    /// If a newer one has taken its place, keep that and return `None`.
+    ///
+    /// Either way, call `applied_to`, and empty and unpause `in_apply`: entries that were being
+    /// applied are covered.
     pub(crate) fn snapshot_stored(&mut self, index: Index) -> Option<Membership> {
         // stage 2c
         let stored = self.snapshot.take_if(|snapshot| snapshot.last.index == index);

@@ -30,8 +30,19 @@ impl Leader {
         }
     }
 
-    /// Sends one append to a member, if it may be sent anything; `even_empty` sends one without
-    /// entries too. Returns whether something was sent.
+    /// Sends at most one `Append` to the member at `place`. Returns whether anything was sent.
+    ///
+    /// Send nothing if it `is_paused`, or if there are no entries for it and `even_empty` is not
+    /// set. The message has the entry before `next` as `prev`, our commit index, and the entries
+    /// from `next` on (`RaftLog::slice_nowait`, within `message_bytes_max`). It has no entries if
+    /// the member is in `Replicate` with a full window; the limits are `inflight_messages_max` and
+    /// `inflight_bytes_max`.
+    ///
+    /// If `slice_nowait` returns `None`, storage is still reading: send nothing. If the entries or
+    /// the term of `prev` cannot be read, fall back to `send_snapshot`.
+    ///
+    /// Record the message with `Progress::sent_entries`, and its commit index in `sent_commit`;
+    /// with `SendPolicy::Coalesce`, keep that below `next`.
     pub(crate) fn send_append<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -81,7 +92,9 @@ impl Leader {
         true
     }
 
-    /// Sends whatever the window allows to one member.
+    /// Calls `send_append` for one member until it has nothing more to send, without empty appends.
+    ///
+    /// Does nothing for the leader itself.
     fn send_all<S: Storage>(&mut self, state: &mut State<S>, place: usize) {
         // stage 2ab
         if self.progress[place].id != state.id() {
@@ -101,8 +114,11 @@ impl Leader {
             })
     }
 
-    /// Sends the coalesced appends, and the commit index to members that have the entries but do not know
-    /// that they are committed.
+    /// Sends the appends that were deferred until this `Ready`, with `send_all` for each member.
+    ///
+    /// A follower in `Replicate` may then have entries without knowing that they are committed. If
+    /// the lower of its `matched` and our commit index is above its `sent_commit`, send that in a
+    /// `Body::Commit`, and record it. Afterwards `has_due` must be false.
     pub(crate) fn flush<S: Storage>(&mut self, state: &mut State<S>) {
         if !std::mem::take(&mut self.due) {
             return;
@@ -123,6 +139,19 @@ impl Leader {
         }
     }
 
+    /// Handles the acknowledgement of a member, which may be the leader itself. Ignores other
+    /// senders.
+    ///
+    /// An index beyond our log is `StepError::Malformed`. Mark the member `recent_active`. Stop
+    /// there unless `Progress::maybe_update` advances, or the member is being probed and confirms
+    /// exactly its `matched`. Then, by its state:
+    ///
+    /// - `Probe`: `become_replicate`.
+    /// - `Replicate`: free the window up to the index (`Inflights::free_to`).
+    /// - `Snapshot`: `become_replicate` if the log still has the entry after `matched`, whichever
+    ///   snapshot got it there.
+    ///
+    /// Finish with `after_progress`.
     fn on_append_accepted<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -158,7 +187,15 @@ impl Leader {
         Ok(())
     }
 
-    /// Advances commit, replication and any transfer after an acknowledgement.
+    /// Advances the commit index and replication after an acknowledgement of the member at `place`.
+    ///
+    /// Call `maybe_commit`, and `open_reads` if that commits. With `SendPolicy::Coalesce`, only set
+    /// `self.due`: `flush` will send.
+    ///
+    /// With `Immediate`, call `replicate` after a commit, and otherwise `send_append`, even empty,
+    /// to a follower that `can_bump_commit`. Then `send_all` to this member.
+    ///
+    /// From stage 3a on, finish with `hand_over_if_ready`.
     fn after_progress<S: Storage>(&mut self, state: &mut State<S>, place: usize) {
         // stage 2ab
         // Acknowledging already committed entries cannot advance the commit index.
@@ -184,10 +221,13 @@ impl Leader {
         self.hand_over_if_ready(state, place);
     }
 
-    /// Commits what a majority has, if it is of this term; returns whether anything was.
+    /// Commits the highest index that a majority has, if its entry is of this term. Returns whether
+    /// the commit index rose.
     ///
-    /// An entry of an earlier term on a majority is not safe by that (section 5.4.2, figure 8): a
-    /// node with a later-term entry in its place could still be elected and overwrite it.
+    /// Ask the voters' `committed_index` about each member's `matched`, and use
+    /// `RaftLog::commit_to`. An entry of an earlier term is not safe just because a majority has it
+    /// (section 5.4.2, figure 8): a node with a later entry in its place could still be elected and
+    /// overwrite it.
     pub(crate) fn maybe_commit<S: Storage>(&mut self, state: &mut State<S>) -> bool {
         // stage 2ab
         let index = state
@@ -204,6 +244,15 @@ impl Leader {
         own_term && state.log.commit_to(index)
     }
 
+    /// Handles a member's rejection of an append, and marks it `recent_active`. Ignores other
+    /// senders.
+    ///
+    /// If the member reports a `damaged` entry, give `Progress::damaged_after` the hint's index,
+    /// capped at our last one. Otherwise improve the hint with our own `RaftLog::conflict_hint`,
+    /// unless its term is 0, and give it to `Progress::maybe_decrease`.
+    ///
+    /// If either says that this is news, probe: leave `Replicate` with `become_probe`, and call
+    /// `send_append` with `even_empty`. A stale rejection sends nothing.
     pub(crate) fn on_append_rejected<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -253,7 +302,20 @@ impl<S: Storage> Raft<S> {
 
     // The follower's side.
 
-    /// Handles entries from the leader of our term.
+    /// Handles an append from the leader of our term, and answers it with one message.
+    ///
+    /// Pass it through `RaftLog::fetch` first, which handles damaged entries. For `Fetched::Asks`,
+    /// answer with a `damage_report` that rejects `prev`. Otherwise go on with the `prev` and
+    /// entries that it returns:
+    ///
+    /// - `prev` is below our commit index: the message is late. After `check_committed`,
+    ///   acknowledge the commit index.
+    /// - Our log lacks `prev` (`RaftLog::matches`): send `AppendRejected`, with the `conflict_hint`
+    ///   from `prev` or from our last index, whichever is lower.
+    /// - Otherwise `merge` the entries, and acknowledge the index that it returns. Commit up to
+    ///   `commit`, but not past that index: entries beyond it may not be the leader's.
+    ///
+    /// Cap every index with `acknowledgeable` before you `acknowledge` it.
     pub(crate) fn on_append(
         &mut self,
         from: NodeId,
@@ -294,8 +356,11 @@ impl<S: Storage> Raft<S> {
         Ok(())
     }
 
-    /// Acknowledges entries up to `index`; with coalescing, a later acknowledgement takes the place
-    /// of an earlier one that has not left.
+    /// Sends `AppendAccepted` up to `index`. `State::send` holds it back until the entries are
+    /// durable.
+    ///
+    /// With `SendPolicy::Coalesce`, if the last message in `state.promises` is an acknowledgement
+    /// for the same receiver and term, raise its index instead of adding another.
     fn acknowledge(&mut self, to: NodeId, index: Index) {
         // stage 2ab
         if self.state.config.send == SendPolicy::Coalesce
@@ -309,7 +374,11 @@ impl<S: Storage> Raft<S> {
         self.state.send(to, Body::AppendAccepted { index });
     }
 
-    /// Answers a heartbeat, and commits as far as it says.
+    /// Commits up to `commit`, and answers with a `HeartbeatResponse` for the same round.
+    ///
+    /// The leader has capped `commit` at what this node is known to match. If the log has a
+    /// `first_faulty` entry, also send a `damage_report` that rejects it, with `RaftLog::intact`:
+    /// an idle leader would otherwise never hear of the damage.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, commit: Index, round: u64) {
         // stage 2aa
         let state = &mut self.state;

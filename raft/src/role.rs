@@ -53,8 +53,10 @@ impl Role {
 }
 
 impl Votes {
-    /// Records an answer. The network may deliver it twice, so it is kept by voter: were messages
-    /// counted, one voter could elect a leader.
+    /// Records a voter's answer, unless it has answered before.
+    ///
+    /// The network may deliver a message twice. If messages were counted instead of voters, one
+    /// voter could elect a leader.
     pub(crate) fn record(&mut self, voter: NodeId, granted: bool) {
         // stage 2aa
         if self.answers.iter().all(|(id, _)| *id != voter) {
@@ -80,7 +82,8 @@ impl Votes {
         self.committed
     }
 
-    /// Returns the state of the vote.
+    /// Returns the state of the election: `vote_result` of the membership's voters, over the
+    /// recorded answers.
     pub(crate) fn result(&self, membership: &Membership) -> VoteResult {
         // stage 2aa
         membership

@@ -11,7 +11,12 @@ use crate::storage::Storage;
 use crate::types::{Index, NodeId};
 
 impl Leader {
-    /// Sends a snapshot to a member, if it was heard lately and there is one.
+    /// Sends a snapshot to the member at `place`, and calls `Progress::become_snapshot`. Returns
+    /// whether it did.
+    ///
+    /// Send nothing if the member is not `recent_active`, since it may be down; if
+    /// `RaftLog::snapshot` has none ready; or if the snapshot ends at or below `matched`. A later
+    /// append tries again.
     pub(crate) fn send_snapshot<S: Storage>(&mut self, state: &mut State<S>, place: usize) -> bool {
         // stage 2c
         let progress = &mut self.progress[place];
@@ -57,7 +62,10 @@ impl Leader {
 }
 
 impl<S: Storage> Raft<S> {
-    /// Handles a snapshot from the leader of our term.
+    /// Handles a snapshot from the leader of our term, with `restore`.
+    ///
+    /// Always answer with `AppendAccepted`: up to the snapshot's last index if it was restored, and
+    /// up to our commit index if not, capped by `acknowledgeable`.
     pub(crate) fn on_snapshot(
         &mut self,
         from: NodeId,
@@ -74,8 +82,8 @@ impl<S: Storage> Raft<S> {
 
     /// Records that the snapshot up to `index` is durable, and with it applied.
     ///
-    /// The membership comes with the snapshot whole: what the replaced entries had said of it is gone
-    /// with them. It takes effect only now, because entries handed out before the snapshot may still
+    /// Adopt the membership that `RaftLog::snapshot_stored` returns, if any, in place of the whole
+    /// old one. It takes effect only now, because entries handed out before the snapshot may still
     /// be applied until then, and their changes belong to the older membership.
     pub(crate) fn snapshot_stored(&mut self, index: Index) {
         // stage 2c
@@ -84,7 +92,16 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Replaces the log by a snapshot; returns whether that was needed.
+    /// Replaces the log with a snapshot (`RaftLog::restore`) if that is needed. Returns whether it
+    /// did.
+    ///
+    /// Ignore a snapshot at or below the commit index, which would undo committed entries. If the
+    /// log `matches` its last entry, only commit up to there: later entries may have been
+    /// acknowledged, and must stay.
+    ///
+    /// A log with a `first_faulty` entry has one rule instead: restore exactly if the snapshot
+    /// reaches its last index. Never refuse a snapshot because it does not list this node; the
+    /// change that adds it may follow.
     fn restore(&mut self, snapshot: Box<Snapshot>) -> bool {
         // stage 2c
         let log = &mut self.state.log;

@@ -92,7 +92,9 @@ impl<S: Storage> State<S> {
         HardState { term: self.term, vote: self.vote, commit: self.log.committed() }
     }
 
-    /// Goes to `term`, which is the present one or a later one. A new term begins without a vote.
+    /// Advances to `term` if it is higher than the current one, and clears the vote.
+    ///
+    /// For the current term nothing changes: forgetting the vote would allow a second one.
     pub(crate) fn enter_term(&mut self, term: Term) {
         // stage 2aa
         if term > self.term {
@@ -133,8 +135,10 @@ impl<S: Storage> State<S> {
         self.leader = leader;
     }
 
-    /// Starts the election clock anew, with a new random timeout (section 5.2): equal timeouts
-    /// would split votes again and again.
+    /// Restarts the election timer with a new random timeout (section 5.2).
+    ///
+    /// Draw it uniformly from `election_ticks` up to, but excluding, twice that: equal timeouts
+    /// would split the vote again and again. Use only `self.rng`, so that a seed replays a run.
     pub(crate) fn draw_election_timeout(&mut self) {
         // stage 2aa
         self.election_elapsed = 0;

@@ -180,7 +180,13 @@ impl<M: StateMachine> Applier<M> {
         }
     }
 
-    /// Writes the accumulated batch, which is kept if the disk is full, and takes the views that are due after it.
+    /// Writes `self.group.batch` to the engine at the group's durability, unless it is empty.
+    ///
+    /// On an error leave the group untouched, so that a full disk can be retried. On success reset
+    /// its `batch`, `bytes`, `regions` and `durability` (to `Never`), but keep `done`.
+    ///
+    /// Then drain `compared`: for each region, `take_snapshot` with id 0, and add a
+    /// `Done::Checksum` if there is a source.
     fn write(&mut self) -> Result<()> {
         // stage 2b
         let group = &mut self.group;
@@ -252,8 +258,26 @@ impl<M: StateMachine> Applier<M> {
         }
     }
 
-    /// Applies entries of a region, up to the first region-wide entry, or until the batch is large. Returns the
-    /// remaining entries, which execute on the changed region, or after the batch.
+    /// Applies committed entries of a region into `self.group`. Returns the entries that are left,
+    /// if any.
+    ///
+    /// Drop the entries of a region that is `damaged` or unknown. Work on a copy of its
+    /// `AppliedRegion`, and skip entries at or below its applied index, so that each is applied
+    /// once.
+    ///
+    /// - A `Payload::Normal` that is not `is_of_region` holds commands, or is a no-op. Advance the
+    ///   applied id, and give it to `CommandRun::add` with its local parts from `locals`.
+    /// - Any other entry concerns the whole region. First `execute` the commands before it; if all
+    ///   of them ran, call `execute_alone`. Then stop. The entries after it are left for the next
+    ///   call, or dropped if `execute_alone` returns `false`.
+    ///
+    /// `execute` the remaining commands at the end. If it hands entries back, return their local
+    /// parts to `locals`, and leave all of `entries` for the next call, which skips the applied
+    /// ones.
+    ///
+    /// If the applied id has moved, `put_applied` into the same batch as the data, add the region
+    /// to `group.regions`, and store the copy. Always add a `Done::Applied` with the last applied
+    /// id, the region's time, the outcomes and the changes.
     fn apply(
         &mut self,
         entered: EntriesToApply<M::Local>,
@@ -357,7 +381,18 @@ impl<M: StateMachine> Applier<M> {
         Some(changed)
     }
 
-    /// Divides a region. The new ones begin where its keys are, at its time.
+    /// Applies a split entry, and returns its result as `changed` with `ChangeKind::Split`.
+    ///
+    /// It is refused, with no new regions, during a merge (`MergeState::check_none`), if
+    /// `Split::decode` fails (`ServerIsBusy`), or if `Split::divide` does. Every replica must
+    /// decide alike, so look only at the entry and `loaded`.
+    ///
+    /// Otherwise shrink the region in `loaded`; the caller stores it. Each new region starts at
+    /// `FIRST`, with its parent's time and `horizon`: `put_region` and `put_applied` it into the
+    /// group's batch, and add it to `self.regions`.
+    ///
+    /// That batch must be `Durability::Always`. If it were lost, the parent's earlier entries would
+    /// be applied again, on top of what the new regions have written.
     fn split(&mut self, entry: &Entry, data: &[u8], loaded: &mut AppliedRegion) -> Changed {
         // stage 3b
         let invalid =
@@ -386,7 +421,12 @@ impl<M: StateMachine> Applier<M> {
         changed(entry, ChangeKind::Split(new), refused, &loaded.state)
     }
 
-    /// Takes a view of a region.
+    /// Takes a view of the engine as the source of the snapshot with id `snapshot`; `None` for an
+    /// unknown region.
+    ///
+    /// The caller has written the group's batch, so the view and `self.regions` show the same
+    /// moment. The `SnapshotMeta` has the region's applied id, time and state. The ranges are
+    /// `range_of` the region in each of `M::FAMILIES`.
     fn take_snapshot(&self, region: RegionId, snapshot: u64) -> Result<Option<Source>> {
         // stage 2c
         let view = self.engine.view()?;
@@ -425,7 +465,14 @@ fn changed(
     Changed { id: entry.id(), kind, refused, region, merge }
 }
 
-/// The region after a membership change.
+/// Returns a region's state after a membership change, or the reason to refuse it on every replica.
+///
+/// `change.context` is a packed `PeerChange`. Refuse during a merge (`MergeState::check_none`), and
+/// with `EpochNotMatch` if its `conf_ver` is not the region's. A context that does not unpack, or
+/// an error of `Change::apply`, is `ServerIsBusy`.
+///
+/// Otherwise take the new membership, and remove, add or replace the peer in `region.peers`, which
+/// stays sorted by id. Raise `conf_ver` by one, and keep the `horizon`.
 fn try_change(change: &Change, state: &RegionState) -> CommandResult<RegionState> {
     // stage 3b
     let refuse = |reason: String| RegionError::ServerIsBusy { reason };

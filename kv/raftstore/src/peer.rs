@@ -370,8 +370,20 @@ impl<L> Peer<L> {
         Ok(())
     }
 
-    /// Proposes the queued commands, several per entry, at the time `now` of this store. Returns the
+    /// Proposes the commands in `proposals.gathered`, in order and several per entry. Returns the
     /// number of entries.
+    ///
+    /// An entry is an `Envelope` of commands with the same epoch version, stamped with the region's
+    /// time (`self.clock.read(now)`). It takes at least one command, and more within both
+    /// `GROUP_BYTES_MAX` and `config.entry_bytes_max`; each costs `COMMAND_OVERHEAD_BYTES` besides
+    /// its length. By the result of `propose`:
+    ///
+    /// - Accepted: record its tags and local parts, in order, with `Proposals::proposed`.
+    /// - `QuotaExceeded`: put the commands back at the front, in order, and stop for now.
+    /// - Any other error: add each tag to `failed` with the `refusal`, and tell
+    ///   `Proposals::failed`.
+    ///
+    /// No tag may be lost.
     pub(crate) fn propose_gathered(
         &mut self,
         config: &Config,
@@ -444,7 +456,14 @@ impl<L> Peer<L> {
         }
     }
 
-    /// Requests a read index for the queued reads, at the time `now` of this store.
+    /// Requests one read index for all queued reads, with `Node::read_index` under `token`.
+    ///
+    /// Only a leader that is not `is_merged_away` asks; treat anything else as
+    /// `ReadError::NoLeader`. A follower's request could be answered after a restart, when tokens
+    /// are reused.
+    ///
+    /// On success call `Reads::asked` with the region's time (`self.clock.read(now)`). Otherwise
+    /// call `Reads::refuse_gathered` with the `read_refusal`.
     pub(crate) fn ask_reads(&mut self, token: u64, now: u64, failed: &mut Vec<Failed>) {
         // stage 2b
         // Only on the leader: a follower's request could be answered after a restart, when tokens are
@@ -481,6 +500,13 @@ impl<L> Peer<L> {
     }
 
     /// Returns the index up to which the log should be truncated now, if any.
+    ///
+    /// A log that `is_blocking` the wal goes up to the applied index. A long one keeps its newest
+    /// applied entries: half of them, and at most half of `log_entries_max`. It also keeps those
+    /// after `needed_by_followers`, unless it exceeds twice `log_entries_max` or twice
+    /// `log_bytes_max`.
+    ///
+    /// The result is above the truncated index, and never above the applied one.
     pub(crate) fn compaction_due(&self, config: &Config) -> Option<Index> {
         let (applied, truncated) = (self.applied.index, self.node.storage().truncated.index);
         let entries = applied.0.saturating_sub(truncated.0);

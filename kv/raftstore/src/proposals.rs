@@ -97,7 +97,15 @@ impl<L> Proposals<L> {
         self.len -= count;
     }
 
-    /// Answers the commands of an applied entry. Other proposals at its index or before are overtaken.
+    /// Answers the commands of the applied entry `id` with `outcomes`, which are in the order of
+    /// the commands.
+    ///
+    /// Proposals at earlier indexes are `overtaken`. So is one at this index with another term: the
+    /// outcomes belong to another leader's commands. There may be no proposal at all, as on a
+    /// follower.
+    ///
+    /// Skip tags that are `None`, which have timed out, but keep the others aligned with their
+    /// outcomes. Decrease `len` for each answer.
     pub(crate) fn applied<R>(
         &mut self,
         id: EntryId,
@@ -122,7 +130,11 @@ impl<L> Proposals<L> {
         }
     }
 
-    /// Answers proposals up to `index` that can no longer be applied.
+    /// Removes the proposals up to and including `index`, and answers their open tags with
+    /// `StaleCommand`.
+    ///
+    /// Other entries were applied in their place, so they will never be applied, and a retry is
+    /// safe. Decrease `len` for each answer.
     pub(crate) fn overtaken<R>(
         &mut self,
         index: Index,
@@ -138,8 +150,12 @@ impl<L> Proposals<L> {
         }
     }
 
-    /// Fails proposals whose entry is no longer in the log. They are undetermined: another store may
-    /// still have the entry, become leader, and commit it.
+    /// Fails the proposals whose entry is no longer in the log, as `term_of` tells. They form a
+    /// suffix.
+    ///
+    /// Their open tags go into `failed` as `RegionError::Undetermined`, never as `StaleCommand`:
+    /// another store may still have the entry, become leader, and commit it. Decrease `len` for
+    /// each.
     pub(crate) fn retain(
         &mut self,
         term_of: impl Fn(Index) -> Option<Term>,

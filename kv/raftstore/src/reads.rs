@@ -95,7 +95,11 @@ impl Reads {
         failed.extend(self.gathered.drain(..).map(|read| (read.tag.tag, error.clone())));
     }
 
-    /// Takes the reads whose read index is at most `applied`.
+    /// Removes and returns the `confirmed` reads whose read index is at most `applied`, and
+    /// decreases `len`.
+    ///
+    /// The others keep waiting: the engine may still lack a write that was acknowledged before
+    /// them.
     pub(crate) fn due(&mut self, applied: Index) -> Vec<ReadRequest> {
         // stage 2b
         let mut due = Vec::new();

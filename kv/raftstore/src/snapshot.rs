@@ -89,7 +89,16 @@ impl Cursor {
         Cursor { source, place: 0, start: None, cut: None, number: 0, crc: 0, chunk_bytes }
     }
 
-    /// Reads the next chunk.
+    /// Reads the next chunk, of about `chunk_bytes`, from the source's view.
+    ///
+    /// Begin with the rest of a `cut` value, if there is one. Then `put` the pairs of the source's
+    /// ranges in order, resuming at `place` and `start`. Stop once the chunk is full, keeping the
+    /// next key in `start`, or once `put` has cut a value; it sets `start` itself then. Every pair
+    /// must be sent exactly once.
+    ///
+    /// Chunks are numbered from 0. `crc` is the running CRC-32C of all data so far
+    /// (`crc32c_append`), and `last` is set when no range and no cut value is left. `message` stays
+    /// `None`.
     fn read(&mut self) -> engine::Result<SnapshotChunk> {
         // stage 2c
         let source = Arc::clone(&self.source);

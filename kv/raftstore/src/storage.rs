@@ -167,6 +167,10 @@ impl Storage for PeerStorage {
         Ok(InitialState { hard_state, membership, faulty: self.faulty.clone() })
     }
 
+    /// Reads durable entries from `lo` to before `hi`, within `max_bytes` but at least one.
+    ///
+    /// `check` fails for a `lo` outside the log, `wanted` bounds the range, and the function `read`
+    /// fetches it from the wal.
     fn entries(&self, lo: Index, hi: Index, max_bytes: u64) -> Result<Entries, StorageError> {
         // stage 2b
         self.check(lo)?;
@@ -205,6 +209,11 @@ impl Storage for PeerStorage {
         None
     }
 
+    /// Returns the term of an entry, from the wal's index in memory (`self.reader.term`).
+    ///
+    /// The last truncated entry still has a term, in `self.truncated`: raft needs it as `prev`. Any
+    /// other index must pass `check`. An entry in `faulty` is `StorageError::Faulty` unless
+    /// `knows_terms`, and one that the wal lacks is `Unavailable`.
     fn term(&self, index: Index) -> Result<Term, StorageError> {
         // stage 2b
         if index == self.truncated.index {
@@ -219,11 +228,14 @@ impl Storage for PeerStorage {
         term.map(Term).ok_or(StorageError::Unavailable { last: self.last_index() })
     }
 
+    /// Returns the index after the last truncated entry, even if the log is empty.
     fn first_index(&self) -> Index {
         // stage 2b
         self.truncated.index.next()
     }
 
+    /// Returns the last index of this region's group in the wal, or the last truncated one if that
+    /// is higher or the group has no entries.
     fn last_index(&self) -> Index {
         // stage 2b
         let last = self.reader.last_index(self.group()).map_or(Index(0), Index);

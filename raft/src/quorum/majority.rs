@@ -59,7 +59,9 @@ impl Majority {
 
     /// Returns the highest index that more than half of the voters have reached.
     ///
-    /// A voter that `reached` does not know counts as zero. The empty set has reached everything.
+    /// A voter that `reached` does not know counts as zero. An empty set has reached
+    /// `Index(u64::MAX)`. Mind even sizes: a majority of four is three. This runs for most
+    /// acknowledgements, so avoid allocating for up to `STACK_VOTERS` voters.
     pub fn committed_index(&self, reached: impl Fn(NodeId) -> Option<Index>) -> Index {
         // stage 2ab
         let count = self.voters.len();
@@ -88,6 +90,9 @@ impl Majority {
     }
 
     /// Returns the state of a vote. `vote` is `None` for a voter that has not answered.
+    ///
+    /// It is `Won` once more than half of the voters have granted it, `Lost` once that is no longer
+    /// possible, and `Pending` in between. An empty set has won.
     pub fn vote_result(&self, vote: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         // stage 2aa
         if self.voters.is_empty() {

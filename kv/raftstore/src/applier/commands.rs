@@ -40,8 +40,16 @@ enum Kind {
 }
 
 impl<L> CommandRun<L> {
-    /// Adds the commands of an entry, with what this store kept beside them. `loaded` is the state after
-    /// it.
+    /// Adds the commands of an entry, each with its local part, if there is one.
+    /// `loaded.applied.id` is already this entry's.
+    ///
+    /// An entry that `Envelope::decode` rejects, such as a no-op, adds nothing. If the envelope's
+    /// epoch version is not the region's, the region has changed since the proposal: record
+    /// `Kind::Refused`, and add no commands.
+    ///
+    /// Otherwise advance `loaded.applied.time` to the envelope's time, never backwards. Add each
+    /// command as `Timed` with that time, the first with `begins_entry`, and record `Kind::Run`.
+    /// Either kind is recorded with the applied state after the entry.
     pub(super) fn add(
         &mut self,
         (data, locals): (&Bytes, Vec<Option<L>>),
@@ -68,8 +76,20 @@ impl<L> CommandRun<L> {
 }
 
 impl<M: StateMachine> Applier<M> {
-    /// Executes the collected commands. If the batch becomes large, the last entries are not executed:
-    /// returns them, with their local parts.
+    /// Executes and empties `pending`, and adds the outcomes of each entry to `done`, in order.
+    ///
+    /// Pass all commands to one `StateMachine::execute`; return its error, and never turn that into
+    /// a command's outcome. Append its batch to the group's, and count it in `group.bytes` and
+    /// `done.written` (`Written::of`). If it raises the `horizon`, update `loaded.state` and
+    /// `put_region`.
+    ///
+    /// An entry of `Kind::Run` takes its number of responses. One of `Kind::Refused` gets
+    /// `EpochNotMatch` with the current region for each command.
+    ///
+    /// If its batch grows large, the machine stops between two entries and returns the `rest`. The
+    /// first entry without responses and all after it then get no outcome, and `loaded.applied`
+    /// goes back to the last entry that has one. Returns those unexecuted entries of `Kind::Run`,
+    /// with their local parts.
     pub(super) fn execute(
         &mut self,
         pending: &mut CommandRun<M::Local>,

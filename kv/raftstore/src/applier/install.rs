@@ -24,7 +24,12 @@ use crate::machine::{StateMachine, range_of};
 use crate::snapshot::{Pair, take_pair};
 
 impl<M: StateMachine> Applier<M> {
-    /// Installs a snapshot whose chunks are staged.
+    /// Installs a snapshot whose chunks are staged in the engine.
+    ///
+    /// First `flush` the engine, so that the chunks are durable. Then write the mark with
+    /// `Durability::Always`: the packed `meta`, in `Cf::Raft` under `format::region_key` with
+    /// `b'i'`. Only then call `install_marked`. No old data may be touched before the mark is
+    /// durable.
     pub(super) fn install(&mut self, meta: &SnapshotMeta) -> Result<()> {
         // stage 2c
         let region = meta.state.region.id;
@@ -50,7 +55,18 @@ impl<M: StateMachine> Applier<M> {
         Ok(())
     }
 
-    /// Installs a snapshot after its mark is durable.
+    /// Installs a snapshot whose mark is durable. A restart may repeat it, so it must be
+    /// idempotent.
+    ///
+    /// 1. `remove_data` of the region's old range, if it has one (`state_of`), and of its new
+    ///    range.
+    /// 2. Write the staged chunks (`format::staged_keys`) in order, each decoded by `put_chunk`
+    ///    with one shared `cut` buffer. These writes need no sync.
+    /// 3. In one batch with `Durability::Always`, delete the mark and `format::all_staged_keys`,
+    ///    and `put_region` and `put_applied` as of the snapshot.
+    ///
+    /// Then update `self.regions`, take the region out of `self.damaged`, and `reset` the state
+    /// machine.
     fn install_marked(&mut self, meta: &SnapshotMeta) -> Result<()> {
         // stage 2c
         let state = &meta.state;

@@ -139,7 +139,14 @@ impl<M: StateMachine> Shard<'_, M> {
         }
     }
 
-    /// Tells a raft group that a portion of its output is durable.
+    /// Tells a raft group that a portion of its output is durable, with `Node::persisted`.
+    ///
+    /// Ignore a portion whose token is not `peer.token`: it belongs to an earlier peer of the
+    /// region. If it `restored` a snapshot, call the storage's `truncated_to` first.
+    ///
+    /// Mark the region `dirty`, since raft may now win an election or commit. If
+    /// `Node::awaited_leader` has changed, add the region to `self.out.leader_changes`, so that the
+    /// router hears of it.
     fn persisted(&mut self, peer: &mut Peer<M::Local>, portion: &Portion) {
         // stage 2b
         if peer.token != portion.peer {
@@ -163,7 +170,14 @@ impl<M: StateMachine> Shard<'_, M> {
         }
     }
 
-    /// Answers the commands of applied entries. Returns `false` if an installed snapshot covers the entries.
+    /// Answers the commands of applied entries into `self.out.answers`.
+    ///
+    /// Drain `applied.outcomes` into `Proposals::applied`. Then call `Proposals::overtaken` up to
+    /// `applied.last`, because entries such as a new leader's no-op have no outcome. Count the
+    /// newly applied entries in `metrics.entries_applied`.
+    ///
+    /// Returns whether `applied.last` is beyond `peer.applied`; it is not if an installed snapshot
+    /// covers the entries. Leave `peer.applied` to `advance`.
     pub(crate) fn answer_commands(
         &mut self,
         peer: &mut Peer<M::Local>,
@@ -179,7 +193,12 @@ impl<M: StateMachine> Shard<'_, M> {
         applied.last.index > peer.applied.index
     }
 
-    /// Records how far a region is applied.
+    /// Records how far a region is applied: in `peer.applied`, in its clock
+    /// (`RegionClock::executed`), and in raft (`Node::applied`).
+    ///
+    /// Mark the region `dirty`, since reads may be due. If `peer.log_bytes` exceeds
+    /// `log_bytes_max`, `refer` a `Referral::Compaction`: large values fill a log long before the
+    /// periodic check.
     pub(crate) fn advance(&mut self, peer: &mut Peer<M::Local>, applied: &Applied<M::Response>) {
         // stage 2b
         peer.applied = applied.last;

@@ -40,7 +40,29 @@ impl<M: StateMachine> Shard<'_, M> {
         self.settle(peer);
     }
 
-    /// Collects a portion of a raft group's output.
+    /// Takes one `raft::Ready` from the peer, and distributes its work. Nothing here does I/O.
+    ///
+    /// Fill `self.state.scratch` with `Node::ready_into`, and put it back at the end to reuse its
+    /// buffers.
+    ///
+    /// 1. Call `note_role`, and `send` each of the `messages`.
+    /// 2. Pass each read outcome to `Reads::confirmed`, or to `Reads::refused` with the
+    ///    `read_refusal`; `fail` answers the refused ones.
+    /// 3. Hand `committed` entries to `apply`, with `Proposals::take_locals` up to their last
+    ///    index. Raise an `alarm` for a `storage_error`.
+    /// 4. Call `write` with the node's current hard state if there are `entries` or `repaired`
+    ///    entries, or if the term or vote differs from `peer.written`. A commit index alone is not
+    ///    written. Carry `must_sync` over to `self.out`; never clear it.
+    /// 5. If the `Ready` has writes, a `report` or any promise, even one to this peer itself, add a
+    ///    `Portion` to `self.log.portions`, so that raft hears when it is durable.
+    /// 6. Hold the promises to other peers back with `promise`. Raft delivers those to itself.
+    ///
+    /// With a `snapshot`, steps 4 to 6 must wait for its installation (stage 2c). Instead, call
+    /// `begin_install` with an `Installing` that holds the region of `peer.staged`, the current
+    /// hard state, the entries, and the promises to other peers.
+    ///
+    /// Mark the region `dirty` again if the node still `has_ready`, unless it is installing or had
+    /// a storage error.
     fn take_output(&mut self, peer: &mut Peer<M::Local>) {
         // stage 2b
         let region = peer.region.id;
@@ -146,7 +168,21 @@ impl<M: StateMachine> Shard<'_, M> {
         }
     }
 
-    /// Adds writes of a region to the batch.
+    /// Adds a region's hard state and entries to `self.log.batch`, in the wal group
+    /// `format::group`.
+    ///
+    /// The hard state goes first, under `format::HARD_STATE_KEY`, and into `peer.written`. The
+    /// entries may land in later batches, so cap its commit index just before the first of them:
+    /// otherwise a crash could commit the entries that they replace. Do not lower it below the
+    /// commit index already written.
+    ///
+    /// Write each `repaired` entry in place with `LogBatch::repair`, and set `must_sync`. The
+    /// exception is the last entry before `entries`, or of the log if there are none: its term may
+    /// differ, so `append` it.
+    ///
+    /// Append `entries` as `LogEntry`s, split by `parts`, calling `NextWrite::roll` before each
+    /// part. Add their size to `peer.log_bytes`. Finally tell the peer's storage with
+    /// `replaced_from` and `repaired`.
     pub(crate) fn write(
         &mut self,
         peer: &mut Peer<M::Local>,
@@ -291,7 +327,11 @@ impl<M: StateMachine> Shard<'_, M> {
         }
     }
 
-    /// Permits reads whose read index is applied.
+    /// Releases the reads whose read index is applied (`Reads::due` at `peer.applied`).
+    ///
+    /// Each goes through `Peer::permit`, which checks the epoch again: add it to `self.out.reads`
+    /// and count it in `metrics.reads`, or `fail` it. Release none while the peer `is_installing`,
+    /// because the engine then holds part of a snapshot.
     fn deliver_reads(&mut self, peer: &mut Peer<M::Local>) {
         // stage 2b
         // During an installation the engine contains a part of the snapshot.

@@ -36,7 +36,13 @@ pub(crate) enum ChunkVerdict {
 }
 
 impl Incoming {
-    /// Begins reception with the first chunk; `None` if the chunk is not a valid first one.
+    /// Starts receiving a snapshot; `None` if `chunk` is not a valid first chunk. The caller then
+    /// passes the chunk to `take`.
+    ///
+    /// It must have number 0, and a `Body::Snapshot` message from `from` whose data unpacks to a
+    /// `SnapshotMeta`. That must agree with the chunk's snapshot id, with the message's last entry
+    /// and membership, and with `region`, and its region must have peers. Nothing from the network
+    /// may cause a panic.
     pub(crate) fn begin(from: NodeId, region: RegionId, chunk: &SnapshotChunk) -> Option<Incoming> {
         // stage 2c
         let message = chunk.message.clone()?;
@@ -61,7 +67,15 @@ impl Incoming {
         })
     }
 
-    /// Receives a chunk of this snapshot.
+    /// Verifies a chunk of this snapshot, and says what to do with it.
+    ///
+    /// `Ignore` any chunk but number `next`. `Refuse` one whose running CRC-32C is wrong, whose
+    /// data fails `is_chunk`, or that is the last but leaves a value `cut`. Otherwise advance `crc`
+    /// and `next`, reset `silent_ticks`, and return `Keep`, or `Complete` with the raft message for
+    /// the last chunk.
+    ///
+    /// Any chunk with a message, even a duplicate, raises the kept message's term to its own: the
+    /// leader may have been re-elected.
     pub(crate) fn take(&mut self, chunk: &SnapshotChunk) -> ChunkVerdict {
         // stage 2c
         if let Some(message) = &chunk.message {

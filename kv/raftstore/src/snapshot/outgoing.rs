@@ -68,7 +68,10 @@ impl Outgoing {
         }
     }
 
-    /// Returns the task that reads the next chunk, if the window allows one.
+    /// Returns the task that reads the next chunk, and moves the cursor into it.
+    ///
+    /// Returns `None` if all chunks are read, if `window` chunks are unacknowledged, or if another
+    /// task has the cursor.
     pub(crate) fn next_task(&mut self) -> Option<ChunkTask> {
         // stage 2c
         if self.is_read || self.unacked.len() >= self.window {
@@ -78,7 +81,11 @@ impl Outgoing {
         Some(ChunkTask { region: self.region, to: Some(self.to), attempt: self.attempt, cursor })
     }
 
-    /// Adds a chunk that was read, and returns it for sending; `None` if the receiver has it from an earlier transfer.
+    /// Takes back the cursor with the chunk that it has read, and returns the chunk for sending.
+    ///
+    /// Note in `is_read` whether it is the last. Returns `None` for a chunk below `next`, which the
+    /// receiver has from an earlier transfer, unless it is the last. Chunk 0 carries the raft
+    /// `message`. Keep a copy of each sent chunk in `unacked`.
     pub(crate) fn read(
         &mut self,
         cursor: Cursor,
@@ -98,7 +105,12 @@ impl Outgoing {
         Some(chunk)
     }
 
-    /// Handles an acknowledgement; returns whether the snapshot is complete.
+    /// Handles the receiver's report that it has all chunks below `next`. Returns whether all are
+    /// read and acknowledged.
+    ///
+    /// Drop those chunks from `unacked`, never lower `self.next`, and reset `silent_ticks`.
+    /// Progress also resets `resend_ticks`. A repeated `next` means that a chunk arrived out of
+    /// order, so make the next tick resend.
     pub(crate) fn acked(&mut self, next: u32) -> bool {
         // stage 2c
         self.silent_ticks = 0;
@@ -115,7 +127,12 @@ impl Outgoing {
         self.is_read && self.unacked.is_empty()
     }
 
-    /// Advances the clock by one tick.
+    /// Advances both timers by one tick.
+    ///
+    /// Returns `GiveUp` after `give_up` ticks without an acknowledgement. Otherwise, once
+    /// `resend_ticks` reaches `resend` and chunks are unacknowledged, restarts that timer and
+    /// returns `Resend` with all of them. `acked` may have set the timer to its maximum, so
+    /// saturate.
     pub(crate) fn tick(&mut self, resend: u32, give_up: u32) -> TickResult {
         // stage 2c
         self.silent_ticks += 1;

@@ -18,7 +18,11 @@ use crate::machine::StateMachine;
 use crate::task::Task;
 
 impl<M: StateMachine> Store<M> {
-    /// Finds which of these regions' logs must be truncated.
+    /// Finds which of these regions' logs must be truncated, and notes how far in `peer.compact`.
+    ///
+    /// Nothing is truncated here. If any is due and no flush is in flight, set `is_flushing` and
+    /// add one `Task::Flush` for all regions to `self.out.tasks`; `flushed` takes over when it is
+    /// done.
     pub(super) fn plan_compaction(&mut self, regions: Vec<RegionId>) {
         let mut is_any = false;
         for region in regions {
@@ -48,7 +52,14 @@ impl<M: StateMachine> Store<M> {
         self.plan_compaction(regions);
     }
 
-    /// Truncates a region's log up to `to`.
+    /// Truncates a region's log up to and including `to`, which is durable in the engine.
+    ///
+    /// Get the entry's term first (`Node::entry_term`), and do nothing without it. Tell the storage
+    /// (`truncated_to`). In `self.log.batch`, put the id under `format::TRUNCATED_KEY` and call
+    /// `compact_to`, which takes the first index to keep.
+    ///
+    /// Reduce `log_bytes` in proportion to the entries removed, clear `is_blocking`, and count it
+    /// in `metrics.compactions`.
     pub(super) fn cut_log(&mut self, region: RegionId, to: Index) {
         // stage 2c
         let Some(peer) = self.peers.get_mut(&region) else { return };

@@ -19,8 +19,11 @@ use crate::task::{Applied, ChangeKind, Changed, Done};
 impl<M: StateMachine> Store<M> {
     /// Records that the log writes up to `number` are written, and synced where requested.
     ///
+    /// Takes those writes from the front of `self.writes`, in order, and leaves later ones waiting.
+    /// The `tasks` of each go to `self.out`, and its portions and promises to `release`.
+    ///
     /// # Panics
-    /// If there was no log write of this number.
+    /// If `number` is above `self.number`: there was no such log write.
     pub fn persisted(&mut self, number: u64) {
         // stage 2b
         assert!(number <= self.number, "output {number} was never given out");
@@ -30,7 +33,8 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Passes portions that are durable to their shards, and sends their messages.
+    /// Passes durable portions to their shards, as `Input::Durable` through `Store::input`, and
+    /// adds the promises that waited for them to `self.out.messages`.
     pub(super) fn release(&mut self, portions: Vec<Portion>, promises: Vec<PeerMessage>) {
         // stage 2b
         portions.into_iter().for_each(|portion| self.input(Input::Durable(portion)));
@@ -126,7 +130,24 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Replaces the log by an installed snapshot.
+    /// Restarts a region's log after the applier has installed a snapshot in the engine.
+    ///
+    /// Return early if `repaired` handles it, or if the region has no peer that is `installing`.
+    /// Take the peer out of `self.peers` while you use its shard (`Store::shard`), and always put
+    /// it back.
+    ///
+    /// 1. In `self.log.batch`, `clean` the region's group, and put `format::LOCAL_KEY` (a packed
+    ///    `LocalState::alive`) and `format::TRUNCATED_KEY` (the snapshot's last id). Set
+    ///    `must_sync`, and reset the peer's `log_bytes` and `compact`.
+    /// 2. Do what `take_output` put off: `Shard::write` the `Installing`, add a `Portion` with
+    ///    `restored`, and `promise` its messages. The acknowledgement leaves only once that is
+    ///    durable.
+    /// 3. Move the peer to the snapshot: `applied`, `handed`, its clock and `merge`. `fail` the
+    ///    proposals that are `covered`, call `void_comparison`, and drop `strangers` that are
+    ///    members now. A pending `repair` is over: report `DataState::Repaired` in
+    ///    `self.out.damage`.
+    /// 4. Call `set_region`, mark the region `dirty`, and count it in
+    ///    `metrics.snapshots_installed`.
     fn installed(&mut self, meta: &SnapshotMeta) {
         // stage 2c
         if self.repaired(meta) {
@@ -176,7 +197,12 @@ impl<M: StateMachine> Store<M> {
         self.dirty.insert(region);
     }
 
-    /// Handles a view for snapshots.
+    /// Handles the applier's view for a snapshot, and clears `is_viewing`. The peer or the source
+    /// may be gone.
+    ///
+    /// Give the peer's storage a raft `Snapshot` with the source's last entry and membership, whose
+    /// `data` is only the packed `meta`; the pairs travel in chunks. Keep the source in
+    /// `peer.source`, at age 0, and call `send_repairs`.
     fn snapshot_viewed(&mut self, region: RegionId, source: Option<Arc<Source>>) {
         // stage 2c
         let Some(peer) = self.peers.get_mut(&region) else { return };
@@ -191,7 +217,11 @@ impl<M: StateMachine> Store<M> {
         self.send_repairs(region);
     }
 
-    /// Truncates logs after a flush of the engine.
+    /// Truncates logs after a flush of the engine, and clears `is_flushing`.
+    ///
+    /// `applied` has each region's durable applied index; a missing region has none. Take each
+    /// peer's `compact`, and `cut_log` up to it, but never past that durable index or
+    /// `peer.applied`. Skip a peer that `is_installing`, or is already truncated that far.
     fn flushed(&mut self, applied: &BTreeMap<RegionId, Index>) {
         // stage 2c
         self.is_flushing = false;
