@@ -107,10 +107,11 @@ impl Change {
 }
 
 /// Carries out steps that change at most one voter, so that any majority before and any majority
-/// after share a node (thesis 4.1).
+/// after share a node (thesis 4.1). Use an `Editor`, and `difference` to count the changed voters.
 ///
 /// # Errors
-/// If more than one voter would change, no voter would remain, or the configuration is joint.
+/// `SimpleInJoint` if the configuration is joint, `NeedsJoint` if more than one voter would change,
+/// and `RemovesAllVoters` if none would remain.
 pub fn simple(from: &Membership, steps: &[Step]) -> Result<(Membership, Diff), ChangeError> {
     // stage 3a
     if from.voters.is_joint() {
@@ -125,11 +126,14 @@ pub fn simple(from: &Membership, steps: &[Step]) -> Result<(Membership, Diff), C
     Ok(editor.finish(from))
 }
 
-/// Goes from `C_old` to `C_old,new`: the present voters become the outgoing half, and the steps are
-/// carried out on a copy of them, the incoming half.
+/// Goes from `C_old` to `C_old,new`, and records `auto_leave`.
+///
+/// The current voters become the outgoing half before an `Editor` carries out the steps on the
+/// incoming half, since a demotion depends on the outgoing one.
 ///
 /// # Errors
-/// If the configuration is joint already, or no voter would remain.
+/// `AlreadyJoint` if the configuration is joint, `NoVoters` if it has no voters, and
+/// `RemovesAllVoters` if none would remain.
 pub fn enter_joint(
     from: &Membership,
     auto_leave: bool,
@@ -149,11 +153,12 @@ pub fn enter_joint(
     Ok(editor.finish(from))
 }
 
-/// Goes from `C_old,new` to `C_new`: the incoming half decides alone, and staged learners become
-/// learners.
+/// Goes from `C_old,new` to `C_new`, with an `Editor`.
+///
+/// The outgoing half is emptied, `learners_next` become learners, and `auto_leave` is turned off.
 ///
 /// # Errors
-/// If the configuration is not joint.
+/// `NotJoint` if the configuration is not joint.
 pub fn leave_joint(from: &Membership) -> Result<(Membership, Diff), ChangeError> {
     // stage 3a
     if !from.voters.is_joint() {
@@ -180,6 +185,10 @@ impl Editor {
         Editor { to: from.clone(), added: Vec::new() }
     }
 
+    /// Carries out the steps in order, with `make_voter`, `make_learner` and `remove`.
+    ///
+    /// `Update` and any step for node 0 do nothing: an application cancels a step by zeroing its
+    /// id. Fails with `RemovesAllVoters` if the incoming half is empty at the end.
     fn carry_out(&mut self, steps: &[Step]) -> Result<(), ChangeError> {
         // stage 3a
         for step in steps {
@@ -200,6 +209,9 @@ impl Editor {
         Ok(())
     }
 
+    /// Makes a node a voter of the incoming half, and no longer a learner, present or future.
+    ///
+    /// Call `note_if_new` first. Adding a voter twice is harmless.
     fn make_voter(&mut self, id: NodeId) {
         // stage 3a
         self.note_if_new(id);
@@ -208,6 +220,10 @@ impl Editor {
         self.to.voters.incoming.insert(id);
     }
 
+    /// Makes a node a learner, and takes it out of the incoming half. Call `note_if_new` first.
+    ///
+    /// A node that still votes in the outgoing half cannot be a learner yet, and goes into
+    /// `learners_next` instead.
     fn make_learner(&mut self, id: NodeId) {
         // stage 3a
         self.note_if_new(id);
@@ -219,6 +235,10 @@ impl Editor {
         }
     }
 
+    /// Removes a node from the incoming half and from both sets of learners, but never from the
+    /// outgoing half.
+    ///
+    /// If that leaves it no member, it also no longer counts as `added`.
     fn remove(&mut self, id: NodeId) {
         // stage 3a
         self.to.voters.incoming.remove(id);
@@ -235,6 +255,8 @@ impl Editor {
         }
     }
 
+    /// Returns the new membership and its `Diff`: the nodes noted as added, and the members of
+    /// `from` that are no longer members.
     fn finish(self, from: &Membership) -> (Membership, Diff) {
         // stage 3a
         let mut removed = from.ids();

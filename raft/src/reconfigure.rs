@@ -12,7 +12,11 @@ use crate::state::State;
 use crate::storage::Storage;
 
 impl<S: Storage> Raft<S> {
-    /// Carries out a change whose entry is being applied.
+    /// Carries out a change whose entry is being applied, and returns the new membership.
+    ///
+    /// `Change::apply` computes it; on an error nothing changes. A leader then calls
+    /// `Leader::reconfigure`. If it is no longer a voter and `config.step_down_on_removal` is set,
+    /// it becomes a follower in the same term.
     pub(crate) fn apply_change(&mut self, change: &Change) -> Result<Membership, ChangeError> {
         // stage 3a
         let (membership, diff) = change.apply(&self.state.membership)?;
@@ -46,7 +50,15 @@ impl Leader {
         }
     }
 
-    /// Follows a new membership.
+    /// Adapts the leader to the new `state.membership`.
+    ///
+    /// `progress` must list exactly the members, ascending by id. An added member gets a fresh
+    /// `Progress` that starts at our last index and is `recent_active`, so that check-quorum does
+    /// not count it as silent.
+    ///
+    /// If this node is still a voter, the quorum may have shrunk: call `maybe_commit`, then
+    /// `open_reads` and `replicate` if it commits, or `probe_new` if not, and then `confirm_reads`.
+    /// In any case, `abort_transfer` if its target is no longer a voter.
     fn reconfigure<S: Storage>(&mut self, state: &mut State<S>, diff: &Diff) {
         // stage 3a
         let gone = |progress: &Progress| {
@@ -94,8 +106,12 @@ impl Leader {
         }
     }
 
-    /// Proposes leaving an auto-leave joint configuration once it is applied and no other change is
-    /// pending. Called whenever these conditions may have changed.
+    /// Proposes `Change::leave_joint` if that is due. Called whenever its conditions may have
+    /// changed.
+    ///
+    /// It is due if the membership has `auto_leave`, `pending_change` is applied, no transfer is in
+    /// progress, and this node is a member. Append it with `append_unchecked`, and `replicate`. It
+    /// becomes the new `pending_change`, so that it is proposed only once.
     pub(crate) fn leave_joint_if_due<S: Storage>(&mut self, state: &mut State<S>) {
         // stage 3a
         let due = state.membership.auto_leave

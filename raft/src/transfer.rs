@@ -13,7 +13,10 @@ use crate::storage::Storage;
 use crate::types::NodeId;
 
 impl<S: Storage> Raft<S> {
-    /// Starts a transfer here, or asks the leader for one.
+    /// Starts a transfer on a leader (`Leader::transfer`), or forwards `Body::TransferLeader` to
+    /// the leader.
+    ///
+    /// Fails with `NoLeader` if none is known.
     pub(crate) fn transfer_leader(&mut self, target: NodeId) -> Result<(), TransferError> {
         // stage 3a
         match (&mut self.role, self.state.leader) {
@@ -26,7 +29,11 @@ impl<S: Storage> Raft<S> {
         }
     }
 
-    /// Campaigns because the leader says so. Pre-vote would only ask whether the leader is missed.
+    /// Handles `TimeoutNow`: a follower campaigns at once with `take_over`, and other roles ignore
+    /// it.
+    ///
+    /// If another node than `from` is known to lead, fail with `StepError::Malformed`: only the
+    /// leader may give up its lease.
     pub(crate) fn on_timeout_now(&mut self, from: NodeId) -> Result<(), StepError> {
         // stage 3a
         // The election would end a lease, which only the leader itself may give up.
@@ -51,6 +58,13 @@ impl<S: Storage> Raft<S> {
 }
 
 impl Leader {
+    /// Starts transferring leadership to `target`.
+    ///
+    /// Fails with `NotVoter` if it is not a voter, and with `InProgress` if it is the target
+    /// already. Otherwise abort any earlier transfer; if the target is this node, that is all.
+    ///
+    /// Set `transferee`, and restart `election_elapsed`, so that the target gets a whole election
+    /// timeout. Call `hand_over_if_ready`, and if it is not ready, `send_append` with `even_empty`.
     fn transfer<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -77,7 +91,11 @@ impl Leader {
         Ok(())
     }
 
-    /// Tells the target to campaign if its log is as long as ours; returns whether it was told.
+    /// Sends `TimeoutNow` to the member at `place` if it is the `transferee` and has matched our
+    /// whole log. Returns whether it did.
+    ///
+    /// Set `lease_given_up` when sending: the message may arrive at any later time, even after an
+    /// abort.
     pub(crate) fn hand_over_if_ready<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -97,7 +115,9 @@ impl Leader {
         true
     }
 
-    /// Aborts the transfer in progress, if any.
+    /// Aborts the transfer in progress, if any, so that proposals are accepted again.
+    ///
+    /// A transfer holds up leaving a joint configuration, so call `leave_joint_if_due` afterwards.
     pub(crate) fn abort_transfer<S: Storage>(&mut self, state: &mut State<S>) {
         // stage 3a
         if self.transferee.is_some() {

@@ -102,8 +102,16 @@ pub(crate) struct Regions {
 }
 
 impl Regions {
-    /// Takes the report of a leader. Returns the regions that it replaces, because they had some of its keys;
-    /// or `None` if the report is stale and changes nothing.
+    /// Records a leader's report. Returns the other regions that it replaces, or `None` if it is
+    /// stale.
+    ///
+    /// A report is stale if what is known of its region `is_newer_than` it, or if any of the
+    /// `overlapping` regions has a higher `version`. A stale report changes nothing, so check all
+    /// of them before you remove one.
+    ///
+    /// Otherwise `remove` the overlapping regions and `put` the report; these two keep the stores'
+    /// loads right. A report with an unchanged epoch counts too, since it may have a new size or
+    /// new pending peers.
     pub(crate) fn update(&mut self, report: RegionReport, now_ms: u64) -> Option<Vec<RegionId>> {
         // stage 3c
         let region = &report.region;

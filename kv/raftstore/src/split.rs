@@ -61,10 +61,21 @@ impl Split {
         format::decode_entry(VERSION, entry)
     }
 
-    /// Returns the region afterwards, and the new regions.
+    /// Returns the region after the split, and the new regions. The result depends on nothing else.
+    ///
+    /// The region keeps its id and ends at the first part. Each part ends where the next begins,
+    /// and the last where the region did. All get the same `version`: the old one plus the number
+    /// of parts.
+    ///
+    /// A new region has the parent's peers, with their stores and roles, under the part's ids and
+    /// sorted by id. It has the parent's `conf_ver`, but at least one above that of `Epoch::FIRST`:
+    /// no message may create a peer of a first epoch, yet a store that misses this entry needs just
+    /// that.
     ///
     /// # Errors
-    /// The epoch is stale, or the parts do not fit the region: nothing changes.
+    /// `EpochNotMatch` if the epoch differs. `KeyNotInRegion` if a part starts outside the region
+    /// or at its start. `ServerIsBusy` if there are no parts, their starts do not strictly ascend,
+    /// an id is 0, or a part has not exactly one id for each peer.
     pub(crate) fn divide(&self, region: &Region) -> Result<(Region, Vec<Region>), RegionError> {
         // stage 3b
         if self.epoch != region.epoch {

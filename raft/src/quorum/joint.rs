@@ -44,6 +44,8 @@ impl Joint {
     }
 
     /// Returns the highest index that a majority of each half has reached.
+    ///
+    /// Ask the halves separately. An empty outgoing half must not hold the index back.
     pub fn committed_index(&self, reached: impl Fn(NodeId) -> Option<Index>) -> Index {
         // before 3a: self.incoming.committed_index(reached)
         let incoming = self.incoming.committed_index(&reached);
@@ -53,7 +55,10 @@ impl Joint {
         incoming.min(self.outgoing.committed_index(&reached))
     }
 
-    /// Returns the state of a vote: won if both halves are won, lost if either is lost.
+    /// Returns the state of a vote: won if both halves are won, lost if either is lost, and pending
+    /// otherwise.
+    ///
+    /// Ask the halves separately; never count their votes together.
     pub fn vote_result(&self, vote: impl Fn(NodeId) -> Option<bool>) -> VoteResult {
         // before 3a: self.incoming.vote_result(vote)
         match (self.incoming.vote_result(&vote), self.outgoing.vote_result(&vote)) {

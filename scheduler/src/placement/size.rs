@@ -17,7 +17,15 @@ use crate::regions::{Known, REGION_COST_BYTES};
 /// Number of regions without data that are tried at a time.
 const PENDING_MAX: usize = 8;
 
-/// Plans at most one move away from each store, the fullest store first.
+/// Plans at most one move away from each store, the fullest store first and the lower id among
+/// equals.
+///
+/// Sources are the `Cluster::rows` that are `StoreState::Up` and `is_heard`. For each, take the
+/// first of its `candidates` for which `choose` finds a target, and `Cluster::plan` the
+/// `steps::replace` with `Reason::Size`. If a store has nothing to give, go on with the next.
+///
+/// To save work, stop once not even a region of `REGION_COST_BYTES` is worth moving to the lightest
+/// store that `can_receive`.
 pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns) {
     // stage 3c
     let is_source = |row: &&Row| row.state == StoreState::Up && row.is_heard;
@@ -45,9 +53,12 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns) {
     }
 }
 
-/// Returns regions of a store that may move, the best ones first: those whose peer there has no data yet, then
-/// those that other stores lead, and then those that it leads. Of these the largest come first, since they need the
-/// fewest moves.
+/// Returns regions of a store that may move, the best first. A store without a `Regions::load` has
+/// none.
+///
+/// First come up to `PENDING_MAX` whose peer there has no data yet (`Load::pending`), then those
+/// that it follows (`Turns::followers`), and then those that it leads (`Turns::leaders`). In each
+/// of the last two groups the heaviest come first, since they need the fewest moves.
 fn candidates(cluster: &Cluster<'_>, source: StoreId, turns: &mut Turns) -> Vec<RegionId> {
     // stage 3c
     let Some(load) = cluster.regions.load(source) else { return Vec::new() };
@@ -60,8 +71,13 @@ fn candidates(cluster: &Cluster<'_>, source: StoreId, turns: &mut Turns) -> Vec<
     regions
 }
 
-/// Returns where the peer of a region on `source` should move, if it may and should: to the store that holds
-/// least of those that have no peer of the region, and whose place is not more crowded.
+/// Returns a region, its peer on `source`, and the store to which that peer should move, if any.
+///
+/// The region must pass `may_move`. `Cluster::targets` lists the stores without a peer of it, with
+/// their crowding. Keep those that are no more crowded than the source (`Cluster::crowding`), and
+/// that pass `can_receive` and `may_return`.
+///
+/// Pick the lightest, and the lower id among equals. Move only if that `is_worth_it`.
 fn choose<'a>(
     cluster: &Cluster<'a>,
     region: RegionId,
@@ -93,7 +109,10 @@ fn may_move(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> bool {
         && cluster.can_send(known)
 }
 
-/// Whether the difference of two stores is more than twice the weight of a region.
+/// Returns whether `source` exceeds `target` by strictly more than twice the region's `weight`.
+///
+/// The source then still holds more after the move, so the region never moves back. The arguments
+/// may be extreme, so avoid overflow.
 fn is_worth_it(source: i64, target: i64, weight: u64) -> bool {
     // stage 3c
     i128::from(source) - i128::from(target) > 2 * i128::from(weight)

@@ -27,6 +27,16 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
+    /// Validates a membership change, and proposes `PeerChange::to_raft` with
+    /// `Node::propose_change`.
+    ///
+    /// `wake` the region first. It fails with `RegionNotFound`, with `Peer::not_leader`, with
+    /// `EpochNotMatch` unless the whole epoch is the region's, or with raft's `refusal`. It is
+    /// `ServerIsBusy` if `peer.change` is pending, if the leader would remove itself, or if the
+    /// store already has another peer of the region.
+    ///
+    /// On success, keep the entry's id and the tag in `peer.change`, which is answered when the
+    /// entry is applied, and mark the region `dirty`.
     fn try_change_peer(
         &mut self,
         tag: Tag,
@@ -60,12 +70,15 @@ impl<M: StateMachine> Store<M> {
         Ok(())
     }
 
-    /// Starts a transfer of leadership to another peer, on this store or through the leader. One that is
-    /// under way goes on.
+    /// Starts a transfer of leadership to another peer, on this store or through the leader.
+    ///
+    /// Wakes the region, calls `Node::transfer_leader`, and marks the region dirty. A transfer to
+    /// the same peer that is already in progress counts as success. After `Ok` the transfer may
+    /// still fail: observe the leader.
     ///
     /// # Errors
-    /// [`RegionError::NotLeader`] while no leader is known, or the reason why the peer cannot lead. After
-    /// `Ok` the transfer may still fail: observe the leader.
+    /// `RegionNotFound` without a peer of the region, [`RegionError::NotLeader`] while no leader is
+    /// known, and `ServerIsBusy` with raft's reason if the peer cannot lead.
     pub fn transfer_leader(&mut self, region: RegionId, to: NodeId) -> Result<(), RegionError> {
         // before 3b: Err(RegionError::NotLeader { region, leader: None })
         let not_found = RegionError::RegionNotFound { region };

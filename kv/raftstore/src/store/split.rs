@@ -55,6 +55,10 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
+    /// Proposes a split with `change_range`, which checks leadership and records the tag.
+    ///
+    /// The entry is `Split::encode`. Try `Split::divide` on the current region first, so that an
+    /// invalid split is refused without an entry.
     fn try_split(&mut self, tag: Tag, region: RegionId, split: &Split) -> Result<(), RegionError> {
         // stage 3b
         self.change_range(tag, region, |region| split.divide(region).map(|_| split.encode()))
@@ -88,8 +92,18 @@ impl<M: StateMachine> Store<M> {
         Ok(())
     }
 
-    /// Creates the peers of regions that have split off. Where this store leads the region that was split,
-    /// its new peers campaign at once.
+    /// Creates this store's peers (`Region::peer_on`) of the regions that have split off `from`.
+    ///
+    /// If a tombstone has the peer's id or a later one, or the store has a later peer of that
+    /// region, the peer was removed before the split got here. Do not create it: add the region to
+    /// `destroying`, and queue a `Task::Destroy`.
+    ///
+    /// Otherwise `begin` it with the term and commit index of `FIRST`; a failure is an alarm with
+    /// `must_stop`. If a message has already created the peer and it is in a later term, keep its
+    /// term and vote, or it could vote twice.
+    ///
+    /// The new peer inherits the parent's `clock`. It calls `campaign` if the parent leads here.
+    /// Finally `step` the message that `self.early` holds for it, if any.
     pub(super) fn begin_parts(&mut self, from: RegionId, new: Vec<Region>) {
         // stage 3b
         let Some(peer) = self.peers.get(&from) else { return };
