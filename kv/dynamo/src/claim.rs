@@ -102,7 +102,13 @@ impl Draft<'_> {
         }
     }
 
-    /// Places missing replicas on the stores with the fewest partitions, in other racks where possible.
+    /// Gives each partition its missing replicas: up to `claim.copies`, or the number of stores if
+    /// that is lower.
+    ///
+    /// Choose among the stores that are not in the partition yet. Prefer the fewest replicas in the
+    /// same rack (`in_rack_of`), then the lowest load, then the lowest `shared_with`, then the
+    /// lowest id. Place it with `add`, which keeps the counts, and mark the partition `changed`.
+    /// Move no existing replica.
     fn fill(&mut self) {
         // stage 5a
         let copies = self.claim.copies.min(self.claim.stores.len());
@@ -122,7 +128,16 @@ impl Draft<'_> {
         }
     }
 
-    /// Moves one replica from a fuller store to an emptier one. Returns whether there was one to move.
+    /// Moves one replica to a store whose load is lower by at least two. Returns whether it found
+    /// one to move.
+    ///
+    /// Try the emptiest target and the fullest source first, but go on to other pairs if they have
+    /// no partition that fits. One fits if it has the source and not the target, if the move does
+    /// not add to its replicas in one rack (`in_rack_of`), and if it is not `changed` yet; the last
+    /// does not apply when the ring `is_new`.
+    ///
+    /// Among those, take the one with the lowest `shared_with` for the target. Use `remove` and
+    /// `add`, and mark it `changed`.
     fn balance(&mut self, is_new: bool) -> bool {
         // stage 5a
         let mut by_load: Vec<(usize, StoreId)> =

@@ -15,7 +15,11 @@ use proto::peer::StoreId;
 use crate::claim::Claim;
 use crate::hash::hash;
 
-/// Merges what another store knows.
+/// Merges what another store knows into `state`. The result must not depend on the order of merges.
+///
+/// The greater ring wins, and unknown members are copied. For a known member, two parts are merged
+/// independently: the greater pair of `role_version` and `role` wins; and if theirs `is_newer`,
+/// take its `incarnation`, `health`, `rack` and `address`.
 pub(crate) fn merge(state: &mut State, other: &State) {
     // stage 5a
     if other.ring > state.ring {
@@ -36,7 +40,10 @@ pub(crate) fn merge(state: &mut State, other: &State) {
     }
 }
 
-/// Whether what is said of a store's health is newer than what is known.
+/// Returns whether `theirs` has newer news of a store's health than `mine`.
+///
+/// The higher incarnation wins. At the same incarnation the worse health does, which is the greater
+/// one in the order of `Health`.
 fn is_newer(theirs: &Member, mine: &Member) -> bool {
     // stage 5a
     (theirs.incarnation, theirs.health) > (mine.incarnation, mine.health)

@@ -92,7 +92,12 @@ impl Item {
 }
 
 impl Object {
-    /// Merges another replica's state. The result depends neither on the order nor on the number of merges.
+    /// Merges another replica's state. The result depends neither on the order nor on the number of
+    /// merges.
+    ///
+    /// An entry stays if both sides have it, or if one has it and the other has not seen its dot. A
+    /// side that has seen a dot and lacks the entry has removed it. Decide with the vectors as they
+    /// were before, and only then join them. `time` becomes the later one.
     pub fn join(&mut self, other: &Object) {
         // stage 5b
         self.entries.retain(|dot, _| other.entries.contains_key(dot) || !other.seen.contains(*dot));

@@ -70,7 +70,9 @@ impl Level {
     /// One replica.
     pub const ONE: Level = Level::Count(1);
 
-    /// Returns the number of replicas out of all.
+    /// Returns the number of replicas that this level demands out of `copies`.
+    ///
+    /// A count is capped at `copies`, and a quorum is more than half.
     #[must_use]
     pub fn of(self, copies: usize) -> usize {
         // stage 5b

@@ -82,9 +82,11 @@ pub(crate) fn clockwise(ring: &Ring, partition: u16) -> impl Iterator<Item = Sto
     lists.take(ring.replicas.len()).flatten().copied()
 }
 
-/// Returns the stores that hold a partition now, at most as many as it has replicas: the replicas that are
-/// alive, and for each of the others the next living store clockwise, which keeps the data for it
-/// (Dynamo, section 4.6).
+/// Returns the stores that hold a partition now: the first distinct living stores in `clockwise`
+/// order, at most as many as the partition has replicas.
+///
+/// Its own living replicas thus come first, and a fallback stands in for each dead one (Dynamo,
+/// section 4.6). `clockwise` may repeat a store.
 pub(crate) fn holders(
     ring: &Ring,
     partition: u16,

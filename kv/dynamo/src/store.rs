@@ -252,14 +252,16 @@ impl Store {
         self.record(&place_of(key)).object
     }
 
-    /// Returns the number of objects that it keeps for other stores.
+    /// Returns the number of objects that it keeps for other stores: the `objects` of the hash
+    /// trees of all partitions that it does not own (`owns`).
     fn hints(&self) -> usize {
         // stage 5c
         let foreign = self.trees.iter().filter(|(partition, _)| !self.owns(**partition));
         foreign.map(|(_, tree)| tree.objects).sum()
     }
 
-    /// Whether it takes writes of a partition: its own, or as a hint if there are not too many.
+    /// Returns whether it accepts writes of a partition: always for its own, and for others while
+    /// it has fewer than `hints_max` hints.
     fn takes(&self, partition: u16) -> bool {
         // before 5c: true
         self.owns(partition) || self.hints() < self.options.hints_max
@@ -309,7 +311,12 @@ impl Store {
         self.replicas(partition).contains(&self.id())
     }
 
-    /// Records a change of an object in the hash tree of its partition.
+    /// Records the change of an object in the hash tree of its partition, creating the tree if
+    /// needed.
+    ///
+    /// `Partitions::locate` gives the partition and the leaf; do nothing while the ring is unknown.
+    /// Pass the `digest` of the user's key (`key_of`) and the encoded object, before and after, to
+    /// `HashTree::replace`. An absent object, or one that encodes as empty, has no digest.
     fn count(&mut self, place: &Bytes, old: Option<&Object>, new: Option<&Object>) {
         // before 5c: let _ = (place, old, new);
         let Some(partitions) = self.partitions() else { return };

@@ -64,10 +64,20 @@ impl Update {
         }
     }
 
-    /// Changes an object. Returns the number of elements or fields that were new or were removed.
+    /// Applies the update to an object. Returns the number of values, elements or fields that it
+    /// added or removed.
+    ///
+    /// `Put` and `Delete` `forget` the entries that `event.seen` covers, and leave the others as
+    /// siblings. They also join `event.seen` into the object's vector, so that covered values which
+    /// this replica has missed cannot arrive later. `Put` then calls `add`, and counts as 1. Other
+    /// updates go to `apply_convergent`.
+    ///
+    /// Raise `object.time` to the event's if anything changed, and for any `Delete` that leaves a
+    /// non-empty vector: a tombstone's grace period starts then.
     ///
     /// # Errors
-    /// [`Error::WrongType`] and [`Error::NotANumber`]; the object is as before.
+    /// [`Error::WrongType`] if both the update and the object have a `kind`, and they differ;
+    /// [`Error::NotANumber`] from an increment. The caller must not store the object then.
     pub fn apply(&self, object: &mut Object, event: &Event<'_>) -> Result<usize> {
         // stage 5b
         if let (Some(mine), Some(kind)) = (self.kind(), object.kind())
@@ -117,6 +127,16 @@ impl Update {
         matches!(self, Update::RemoveMembers(_) | Update::RemoveFields(_))
     }
 
+    /// Applies an update of a counter, a set or a hash. Returns how many elements or fields were
+    /// new or were removed; an increment (`Object::increment`) counts as 1.
+    ///
+    /// To add an element or set a field, `replace` its entries on this replica, and `add` it under
+    /// a new dot even if it was there: that lets it survive a concurrent removal. It is new if
+    /// nothing was replaced.
+    ///
+    /// To remove one, `forget` its entries that `event.seen` covers; it counts once, however many
+    /// there were. Do not join `event.seen` into the object, which would remove other elements that
+    /// this replica has missed.
     fn apply_convergent(&self, object: &mut Object, event: &Event<'_>) -> Result<usize> {
         // stage 5c
         let mut changed = 0;
@@ -177,6 +197,14 @@ impl Object {
         before - self.entries.len()
     }
 
+    /// Adds `by` to the counter of the key, or of a field.
+    ///
+    /// Each actor has one `Item::Counter` with the sum of its own increments. Replace this actor's
+    /// entry with one under a new dot (`add`), and leave those of other actors alone.
+    ///
+    /// A numeric register becomes a counter: remove it, and put into this actor's part whatever
+    /// makes the total equal `number` plus `by`. Fails with `NotANumber` if `number` does, or on
+    /// overflow.
     fn increment(&mut self, event: &Event<'_>, field: Option<&Bytes>, by: i64) -> Result<()> {
         // stage 5c
         let total = self.number(field)?;

@@ -49,14 +49,16 @@ pub struct VersionVector {
 }
 
 impl VersionVector {
-    /// Whether it contains an event.
+    /// Returns whether the vector covers a dot: its counter is at most the last one of its actor.
+    ///
+    /// An unknown actor has no events.
     #[must_use]
     pub fn contains(&self, dot: Dot) -> bool {
         // stage 5b
         self.last.get(&dot.actor).is_some_and(|last| dot.counter <= *last)
     }
 
-    /// Adds the events of another one.
+    /// Adds the events of another vector: each actor gets the higher of its two counters.
     pub fn join(&mut self, other: &VersionVector) {
         // stage 5b
         for (actor, counter) in &other.last {
@@ -65,7 +67,7 @@ impl VersionVector {
         }
     }
 
-    /// Adds the next event of an actor, and returns it.
+    /// Adds the next event of an actor, and returns its dot. An actor's first counter is 1.
     pub fn advance(&mut self, actor: Actor) -> Dot {
         // stage 5b
         let last = self.last.entry(actor).or_default();

@@ -47,8 +47,15 @@ impl Store {
         self.trees.get(&partition).and_then(|tree| tree.hash(node)).unwrap_or_default()
     }
 
-    /// Compares nodes with those of another store, and goes into at most [`NODES`] that differ. If those are leaves and
-    /// there may be more, it sets `resume_with`.
+    /// Compares another store's tree nodes (partition, node, hash) with ours (`node`), and descends
+    /// into at most [`NODES`] that differ. Skips partitions that this store does not own.
+    ///
+    /// Answer with one `Message::Hashes` for the `HashTree::children` of all of them, and with a
+    /// `Message::Digests` for each that is a `HashTree::leaf`. Send nothing if all are equal. A
+    /// node number from the network may be invalid.
+    ///
+    /// If the limit was reached and there were no children to send, more leaves may differ: set
+    /// `resume_with`, so that the next exchange starts on the next tick.
     pub(super) fn compare(&mut self, from: StoreId, nodes: &[(u16, u16, u64)]) {
         // stage 5c
         let differs = |(partition, node, hash): &&(u16, u16, u64)| {
@@ -89,7 +96,12 @@ impl Store {
         }
     }
 
-    /// Sends the objects below a leaf that another store lacks or has otherwise, and asks for its own.
+    /// Compares another store's digests of a leaf with ours (`digests`), if this store owns the
+    /// partition.
+    ///
+    /// Send the objects that it lacks or has in another version with `serve_wanted`. Ask for those
+    /// that we lack or have in another version with `Message::Want`, unless there are none. A key
+    /// that differs goes both ways.
     pub(super) fn compare_leaf(
         &mut self,
         from: StoreId,

@@ -88,6 +88,13 @@ impl Store {
         self.send(from, Message::Page { partition, after, objects, next });
     }
 
+    /// Handles a page of a partition that this store is fetching.
+    ///
+    /// Ignore it unless `from` is a source of that partition's fill and `after` is the position
+    /// that it was asked for: pages can be late or duplicated. Otherwise `merge_all` the objects.
+    ///
+    /// Move the source on to `next`, with `asked_at` at 0 so that the next tick asks for that page,
+    /// or remove the source if this page was its last.
     pub(super) fn receive_page(
         &mut self,
         from: StoreId,

@@ -88,7 +88,16 @@ impl Store {
         self.local.state.members.get(&self.id()).map(|member| member.role)
     }
 
-    /// Handles a message if it is one of gossip.
+    /// Handles a message of gossip or of the failure detector. Returns `false` for any other
+    /// message.
+    ///
+    /// - `Ping`: send the sender an `Ack` of this store, with the same `origin`. If its digest
+    ///   differs from ours (`digest`), also `send_state` and ask for an answer.
+    /// - `PingRequest`: `ping` the target, with the sender as the origin.
+    /// - `Ack`: if this store is the origin, end `detector.probe` if it is for that store.
+    ///   Otherwise relay the message to its origin.
+    /// - `State`: `learn` it. If it wants an answer and our state still differs, `send_state`
+    ///   without asking for one, so that the exchange ends.
     pub(super) fn step_gossip(&mut self, from: StoreId, message: &Message) -> bool {
         // stage 5a
         match message {
@@ -125,7 +134,13 @@ impl Store {
         self.send(to, Message::State { state: self.local.state.clone(), wants_answer });
     }
 
-    /// Merges what another store knows, and refutes what is wrong about this one.
+    /// Merges another store's state into ours with `merge`, and refutes what is wrong about this
+    /// store.
+    ///
+    /// If the result says that this store is not alive, or has another rack or address than
+    /// `self.options`, correct that and raise the incarnation by one. Never raise another store's.
+    ///
+    /// Finish with `changed`, given the state from before, which persists a new ring or new roles.
     fn learn(&mut self, theirs: &State) {
         // stage 5a
         let old = self.local.state.clone();
@@ -211,8 +226,16 @@ impl Store {
         }
     }
 
-    /// Tells suspected stores what is said of them, and declares those dead that do not refute in time (the
-    /// buddy system of Lifeguard; Dadgar et al., 2018, section 4).
+    /// Tells suspected stores that they are suspected, and declares those dead that do not refute
+    /// it in time (the buddy system of Lifeguard; Dadgar et al., 2018, section 4). Called on every
+    /// tick.
+    ///
+    /// Keep `detector.suspects` equal to the members whose health is `Suspect`, whoever suspected
+    /// them, each with the tick at which it was first seen so. `send_state` to a suspect at once
+    /// and then every `probe_ticks`, asking for an answer.
+    ///
+    /// News takes longer in a large cluster, so the time limit is `suspicion_ticks` times the
+    /// `ilog2` of the number of members plus one. After it, call `rumour` from `Suspect` to `Dead`.
     fn judge_suspects(&mut self) {
         // stage 5a
         let members = &self.local.state.members;

@@ -30,6 +30,12 @@ pub(super) struct Handoff {
 }
 
 impl Store {
+    /// Starts handoffs that are due, after dropping those whose deadline has come, so that they are
+    /// retried.
+    ///
+    /// Call `hand_over` for a partition that has objects here (`self.trees`) but is not this
+    /// store's, if all its `replicas` are alive and it has no page in flight. At most `PAGES` may
+    /// be in flight.
     pub(super) fn tick_handoffs(&mut self) {
         // stage 5c
         let now = self.tick;
@@ -66,6 +72,11 @@ impl Store {
         self.handoffs.insert(id, Handoff { partition, objects, waits_for, deadline });
     }
 
+    /// Handles an owner's receipt for a page. Only `Receipt::Durable` for a known handoff counts.
+    ///
+    /// Once all of `waits_for` have confirmed, end the handoff, and delete the page's objects by
+    /// writing a default `Record` with `write_record`. Keep an object that has changed since it was
+    /// sent, and keep them all if this store owns the partition again.
     pub(super) fn handoff_pushed(&mut self, from: StoreId, id: u64, receipt: Receipt) {
         // before 5c: let _ = (from, id, receipt);
         let Some(handoff) = self.handoffs.get_mut(&id) else { return };

@@ -100,7 +100,13 @@ impl Store {
         }
     }
 
-    /// Answers a read that has its quorum, repairs replicas that differ, and ends it once all agree.
+    /// Advances a read after a reply, a confirmed repair or a timeout. The read may be gone.
+    ///
+    /// Do nothing until the replies form a quorum (`has_quorum`). From then on, `repair` the
+    /// replicas that differ from the encoded `merged` object. Call `end_read`, once, when those
+    /// that hold exactly that object form a quorum too, so that no later read can see less.
+    ///
+    /// Keep the read in `self.reads` to repair late replies, until it `has_all` and all agree.
     fn check_read(&mut self, id: u64) {
         // stage 5b
         let Some(mut read) = self.reads.remove(&id) else { return };
@@ -119,8 +125,12 @@ impl Store {
         self.reads.insert(id, read);
     }
 
-    /// Whether the replicas selected by `is_meant` form a quorum. A miss on a replica with an incomplete
-    /// partition proves nothing, so it counts only if others cannot be asked, and never as a primary.
+    /// Returns whether the replies selected by `is_meant` meet the request's `replies` and
+    /// `primaries` levels, each `Level::of` the partition's replicas.
+    ///
+    /// A primary is a complete replica on one of the partition's own stores (`replicas`). A replica
+    /// that is not `is_complete` may simply lack the key. It never counts as a primary, and counts
+    /// as a reply only once all have answered (`has_all`) or `retry_at` is reached.
     fn has_quorum(&self, read: &Read, is_meant: impl Fn(&Replica) -> bool) -> bool {
         // stage 5b
         let replicas = self.replicas(read.job.partition);

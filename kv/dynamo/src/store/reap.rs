@@ -54,7 +54,12 @@ impl Store {
         self.reap = Some(Reap { id, tombstones, waits_for, deadline });
     }
 
-    /// Returns tombstones of this store's partitions whose grace period is over, with their digests.
+    /// Returns tombstones of this store's own partitions that are older than `grace_ms`, by user
+    /// key, each with the `digest` of its encoded object.
+    ///
+    /// `Storage::tombstones` lists up to `page_objects` notes of time and place; if it fails, call
+    /// `fail` and return none. A note is stale if the key's `record` has another time, is no
+    /// tombstone, or is empty. Drop such notes with `Storage::forget_tombstone`.
     fn old_tombstones(&mut self) -> BTreeMap<Bytes, u64> {
         // stage 5c
         let before = self.now.saturating_sub(self.options.grace_ms);
@@ -79,6 +84,12 @@ impl Store {
         tombstones
     }
 
+    /// Answers with `Message::Reapable`: the keys whose tombstones this store agrees to forget. It
+    /// always answers, even with no keys, and deletes nothing.
+    ///
+    /// An owner of the key's partition agrees if its object has exactly that `digest`. Any other
+    /// store agrees if it has nothing of the key. Neither does while it coordinates a write of the
+    /// key (`self.writes`).
     pub(super) fn serve_reap(&mut self, from: StoreId, id: u64, tombstones: &[(Bytes, u64)]) {
         // stage 5c
         let mut keys = Vec::new();
@@ -97,6 +108,11 @@ impl Store {
         self.send(from, Message::Reapable { id, keys });
     }
 
+    /// Records a store's answer to the current `Reap`; ignores one with another id.
+    ///
+    /// Keep only the tombstones that it has agreed to. Once nobody is left in `waits_for`, end the
+    /// round, and send `Message::Forget` with the remaining ones to all `others` and to this store
+    /// itself.
     pub(super) fn reapable(&mut self, from: StoreId, id: u64, keys: &[Bytes]) {
         // stage 5c
         let Some(reap) = self.reap.as_mut().filter(|reap| reap.id == id) else { return };

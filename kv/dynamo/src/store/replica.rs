@@ -72,7 +72,13 @@ impl Store {
         durable_with
     }
 
-    /// Accepts objects of another store, and answers once they are durable.
+    /// Merges pushed objects into this store's replicas, and answers with `Message::Pushed`.
+    ///
+    /// Answer `Receipt::Busy` and merge nothing if the storage's `waiting_bytes` exceed
+    /// `waiting_bytes_max`, or if this store refuses the partition of any object (`takes`).
+    ///
+    /// Otherwise `merge_all`, and send `Receipt::Durable` only once its batch is (`send_after`). If
+    /// `early` is set and there is a batch to wait for, also send `Receipt::Received` at once.
     pub(super) fn receive(
         &mut self,
         from: StoreId,

@@ -67,7 +67,20 @@ impl Store {
         self.after_write.entry(number).or_default().push(AfterWrite::Replicate(id));
     }
 
-    /// Applies an update to this store's replica. Returns the result, and the number of its batch.
+    /// Applies a job's update to this store's replica. Returns the reply, and the number of its
+    /// batch.
+    ///
+    /// Read the key's `record` (at `place_of`), and `join` it with `latest`, if given. The event's
+    /// context depends on `Seen`: a `Context` is decoded with `VersionVector::from_context`;
+    /// `Nothing` is empty, unless the update `needs_read`; otherwise it is all that the object has
+    /// seen.
+    ///
+    /// The actor is this store with the record's `epoch`. If that is 0, draw a random non-zero one
+    /// from `self.rng` and keep it in the record, so that no dot is ever reused.
+    ///
+    /// Use `Update::apply_last` if the key `is_last_write_wins`, and `Update::apply` otherwise.
+    /// Call `check_limits` before `write_record`, which takes the object as it was stored. An error
+    /// must write nothing.
     fn change(&mut self, job: &Job, latest: Option<&Object>) -> Result<(Reply, u64)> {
         // stage 5b
         let Op::Update { update, seen } = &job.request.op else {
@@ -149,7 +162,15 @@ impl Store {
         self.check_write(id);
     }
 
-    /// Answers a write that has its quorum, and ends it once all have it.
+    /// Answers a write once it has its quorum, exactly once, and forgets it when it is complete.
+    ///
+    /// All three levels must be met, each `Level::of` the partition's replicas: `replies` by the
+    /// stores in `received`, `primaries` by those of them that are among `replicas`, and `durable`
+    /// by the stores in `durable`. Then `answer` with the write's reply, without waiting for the
+    /// rest.
+    ///
+    /// Keep the write until, in addition, every store in `asked` is durable or `replaced`: a silent
+    /// one may still need a fallback.
     fn check_write(&mut self, id: u64) {
         // stage 5b
         let Some(write) = self.writes.get(&id) else { return };
@@ -171,7 +192,11 @@ impl Store {
         }
     }
 
-    /// Sends a write to the next store clockwise as a fallback for an unresponsive replica.
+    /// Sends a write to a fallback for the `silent` or busy store, once for each such store
+    /// (`replaced`).
+    ///
+    /// The fallback is the first living store in `clockwise` order that was not `asked` yet; send
+    /// with `push_write`. There may be none, and the write may be gone.
     fn replace(&mut self, id: u64, silent: StoreId) {
         // before 5c: let _ = (id, silent);
         let Some(write) = self.writes.get_mut(&id) else { return };
