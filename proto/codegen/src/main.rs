@@ -5,8 +5,8 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 
 /// Files with services; the others are imported by them.
-const FILES: [&str; 5] =
-    ["tikvpb.proto", "pdpb.proto", "etcdserverpb.proto", "keyspacepb.proto", "health.proto"];
+const FILES: [&str; 6] =
+    ["meta_storagepb.proto", "tikvpb.proto", "pdpb.proto", "etcdserverpb.proto", "keyspacepb.proto", "health.proto"];
 
 /// First lines of a generated file.
 const HEAD: &str = "// Made by `make grpc` from the files in proto/tikv.\n";

@@ -8,6 +8,8 @@ pub struct Context {
     pub region_epoch: ::core::option::Option<super::metapb::RegionEpoch>,
     #[prost(message, optional, tag = "3")]
     pub peer: ::core::option::Option<super::metapb::Peer>,
+    #[prost(enumeration = "IsolationLevel", tag = "7")]
+    pub isolation_level: i32,
     /// Transactions whose locks a read ignores.
     #[prost(uint64, repeated, tag = "13")]
     pub resolved_locks: ::prost::alloc::vec::Vec<u64>,
@@ -16,6 +18,11 @@ pub struct Context {
     /// Transactions whose locks a read takes as committed.
     #[prost(uint64, repeated, tag = "22")]
     pub committed_locks: ::prost::alloc::vec::Vec<u64>,
+    /// Of API V2.
+    #[prost(uint32, tag = "32")]
+    pub keyspace_id: u32,
+    #[prost(uint64, tag = "35")]
+    pub cluster_id: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LockInfo {
@@ -62,6 +69,8 @@ pub struct KeyError {
     pub assertion_failed: ::core::option::Option<AssertionFailed>,
     #[prost(message, optional, tag = "11")]
     pub primary_mismatch: ::core::option::Option<PrimaryMismatch>,
+    #[prost(message, optional, tag = "12")]
+    pub txn_lock_not_found: ::core::option::Option<TxnLockNotFound>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct WriteConflict {
@@ -170,6 +179,11 @@ pub struct PrimaryMismatch {
     pub lock_info: ::core::option::Option<LockInfo>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TxnLockNotFound {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Mutation {
     #[prost(enumeration = "Op", tag = "1")]
     pub op: i32,
@@ -188,6 +202,8 @@ pub struct KvPair {
     pub key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]
     pub value: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "4")]
+    pub commit_ts: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct KeyRange {
@@ -204,6 +220,8 @@ pub struct GetRequest {
     pub key: ::prost::bytes::Bytes,
     #[prost(uint64, tag = "3")]
     pub version: u64,
+    #[prost(bool, tag = "4")]
+    pub need_commit_ts: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetResponse {
@@ -215,6 +233,8 @@ pub struct GetResponse {
     pub value: ::prost::bytes::Bytes,
     #[prost(bool, tag = "4")]
     pub not_found: bool,
+    #[prost(uint64, tag = "7")]
+    pub commit_ts: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BatchGetRequest {
@@ -224,6 +244,8 @@ pub struct BatchGetRequest {
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(uint64, tag = "3")]
     pub version: u64,
+    #[prost(bool, tag = "4")]
+    pub need_commit_ts: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchGetResponse {
@@ -250,6 +272,9 @@ pub struct ScanRequest {
     pub reverse: bool,
     #[prost(bytes = "bytes", tag = "7")]
     pub end_key: ::prost::bytes::Bytes,
+    /// Only every n-th pair is returned; 0 for all.
+    #[prost(uint32, tag = "8")]
+    pub sample_step: u32,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ScanResponse {
@@ -272,6 +297,8 @@ pub struct PrewriteRequest {
     pub start_version: u64,
     #[prost(uint64, tag = "5")]
     pub lock_ttl: u64,
+    #[prost(bool, tag = "6")]
+    pub skip_constraint_check: bool,
     #[prost(enumeration = "prewrite_request::PessimisticAction", repeated, tag = "7")]
     pub pessimistic_actions: ::prost::alloc::vec::Vec<i32>,
     #[prost(uint64, tag = "8")]
@@ -288,6 +315,12 @@ pub struct PrewriteRequest {
     pub try_one_pc: bool,
     #[prost(uint64, tag = "14")]
     pub max_commit_ts: u64,
+    #[prost(enumeration = "AssertionLevel", tag = "15")]
+    pub assertion_level: i32,
+    #[prost(message, repeated, tag = "16")]
+    pub for_update_ts_constraints: ::prost::alloc::vec::Vec<ForUpdateTsConstraint>,
+    #[prost(uint64, repeated, tag = "100")]
+    pub txn_file_chunks: ::prost::alloc::vec::Vec<u64>,
 }
 /// Nested message and enum types in `PrewriteRequest`.
 pub mod prewrite_request {
@@ -331,6 +364,14 @@ pub mod prewrite_request {
         }
     }
 }
+/// The pessimistic lock of a mutation must have this timestamp.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ForUpdateTsConstraint {
+    #[prost(uint32, tag = "1")]
+    pub index: u32,
+    #[prost(uint64, tag = "2")]
+    pub expected_for_update_ts: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PrewriteResponse {
     #[prost(message, optional, tag = "1")]
@@ -352,6 +393,8 @@ pub struct CommitRequest {
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(uint64, tag = "4")]
     pub commit_version: u64,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CommitResponse {
@@ -390,6 +433,8 @@ pub struct BatchRollbackRequest {
     pub start_version: u64,
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BatchRollbackResponse {
@@ -416,6 +461,8 @@ pub struct PessimisticLockRequest {
     pub is_first_lock: bool,
     #[prost(int64, tag = "8")]
     pub wait_timeout: i64,
+    #[prost(bool, tag = "9")]
+    pub force: bool,
     #[prost(bool, tag = "10")]
     pub return_values: bool,
     #[prost(uint64, tag = "11")]
@@ -424,6 +471,19 @@ pub struct PessimisticLockRequest {
     pub check_existence: bool,
     #[prost(bool, tag = "13")]
     pub lock_only_if_exists: bool,
+    #[prost(enumeration = "PessimisticLockWakeUpMode", tag = "14")]
+    pub wake_up_mode: i32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PessimisticLockKeyResult {
+    #[prost(enumeration = "PessimisticLockKeyResultType", tag = "1")]
+    pub r#type: i32,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "3")]
+    pub existence: bool,
+    #[prost(uint64, tag = "4")]
+    pub locked_with_conflict_ts: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PessimisticLockResponse {
@@ -435,6 +495,8 @@ pub struct PessimisticLockResponse {
     pub values: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
     #[prost(bool, repeated, tag = "6")]
     pub not_founds: ::prost::alloc::vec::Vec<bool>,
+    #[prost(message, repeated, tag = "8")]
+    pub results: ::prost::alloc::vec::Vec<PessimisticLockKeyResult>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PessimisticRollbackRequest {
@@ -464,6 +526,8 @@ pub struct TxnHeartBeatRequest {
     pub start_version: u64,
     #[prost(uint64, tag = "4")]
     pub advise_lock_ttl: u64,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TxnHeartBeatResponse {
@@ -492,6 +556,8 @@ pub struct CheckTxnStatusRequest {
     pub force_sync_commit: bool,
     #[prost(bool, tag = "8")]
     pub resolving_pessimistic_lock: bool,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CheckTxnStatusResponse {
@@ -557,6 +623,8 @@ pub struct TxnInfo {
     /// Its commit timestamp; 0 if it was rolled back.
     #[prost(uint64, tag = "2")]
     pub status: u64,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResolveLockRequest {
@@ -570,6 +638,8 @@ pub struct ResolveLockRequest {
     pub txn_infos: ::prost::alloc::vec::Vec<TxnInfo>,
     #[prost(bytes = "bytes", repeated, tag = "5")]
     pub keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "100")]
+    pub is_txn_file: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResolveLockResponse {
@@ -600,6 +670,9 @@ pub struct DeleteRangeRequest {
     pub start_key: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "3")]
     pub end_key: ::prost::bytes::Bytes,
+    /// Nothing is removed.
+    #[prost(bool, tag = "4")]
+    pub notify_only: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteRangeResponse {
@@ -842,6 +915,9 @@ pub struct RawCasRequest {
     pub cf: ::prost::alloc::string::String,
     #[prost(uint64, tag = "7")]
     pub ttl: u64,
+    /// The key is removed instead of set.
+    #[prost(bool, tag = "8")]
+    pub delete: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RawCasResponse {
@@ -860,6 +936,9 @@ pub struct RawCasResponse {
 pub struct RawChecksumRequest {
     #[prost(message, optional, tag = "1")]
     pub context: ::core::option::Option<Context>,
+    /// 0 is the only one.
+    #[prost(int32, tag = "2")]
+    pub algorithm: i32,
     #[prost(message, repeated, tag = "3")]
     pub ranges: ::prost::alloc::vec::Vec<KeyRange>,
 }
@@ -876,6 +955,79 @@ pub struct RawChecksumResponse {
     pub total_kvs: u64,
     #[prost(uint64, tag = "5")]
     pub total_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SplitRegionRequest {
+    #[prost(message, optional, tag = "1")]
+    pub context: ::core::option::Option<Context>,
+    /// Used if `split_keys` is empty.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub split_key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub split_keys: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    #[prost(bool, tag = "4")]
+    pub is_raw_kv: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SplitRegionResponse {
+    #[prost(message, optional, tag = "1")]
+    pub region_error: ::core::option::Option<super::errorpb::Error>,
+    /// Both only if there are two regions.
+    #[prost(message, optional, tag = "2")]
+    pub left: ::core::option::Option<super::metapb::Region>,
+    #[prost(message, optional, tag = "3")]
+    pub right: ::core::option::Option<super::metapb::Region>,
+    #[prost(message, repeated, tag = "4")]
+    pub regions: ::prost::alloc::vec::Vec<super::metapb::Region>,
+}
+/// A request whose fields do not matter.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Unread {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StoreSafeTsResponse {
+    /// Up to here a store can serve reads without asking the leader.
+    #[prost(uint64, tag = "1")]
+    pub safe_ts: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct GetHealthFeedbackResponse {
+    #[prost(message, optional, tag = "1")]
+    pub region_error: ::core::option::Option<super::errorpb::Error>,
+    #[prost(message, optional, tag = "2")]
+    pub health_feedback: ::core::option::Option<HealthFeedback>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HealthFeedback {
+    #[prost(uint64, tag = "1")]
+    pub store_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub feedback_seq_no: u64,
+    /// From 1, which is normal, to 100.
+    #[prost(int32, tag = "3")]
+    pub slow_score: i32,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BroadcastTxnStatusResponse {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TextRefusal {
+    #[prost(message, optional, tag = "1")]
+    pub region_error: ::core::option::Option<super::errorpb::Error>,
+    #[prost(string, tag = "2")]
+    pub error: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct KeyRefusal {
+    #[prost(message, optional, tag = "1")]
+    pub region_error: ::core::option::Option<super::errorpb::Error>,
+    #[prost(message, optional, tag = "2")]
+    pub error: ::core::option::Option<KeyError>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CoprocessorRefusal {
+    #[prost(message, optional, tag = "2")]
+    pub region_error: ::core::option::Option<super::errorpb::Error>,
+    #[prost(string, tag = "4")]
+    pub error: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -908,6 +1060,35 @@ impl ApiVersion {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
+pub enum IsolationLevel {
+    Si = 0,
+    Rc = 1,
+    RcCheckTs = 2,
+}
+impl IsolationLevel {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Si => "SI",
+            Self::Rc => "RC",
+            Self::RcCheckTs => "RCCheckTS",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "SI" => Some(Self::Si),
+            "RC" => Some(Self::Rc),
+            "RCCheckTS" => Some(Self::RcCheckTs),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
 pub enum Op {
     Put = 0,
     Del = 1,
@@ -916,6 +1097,8 @@ pub enum Op {
     Insert = 4,
     PessimisticLock = 5,
     CheckNotExists = 6,
+    SharedLock = 7,
+    SharedPessimisticLock = 8,
 }
 impl Op {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -931,6 +1114,8 @@ impl Op {
             Self::Insert => "Insert",
             Self::PessimisticLock => "PessimisticLock",
             Self::CheckNotExists => "CheckNotExists",
+            Self::SharedLock => "SharedLock",
+            Self::SharedPessimisticLock => "SharedPessimisticLock",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -943,6 +1128,8 @@ impl Op {
             "Insert" => Some(Self::Insert),
             "PessimisticLock" => Some(Self::PessimisticLock),
             "CheckNotExists" => Some(Self::CheckNotExists),
+            "SharedLock" => Some(Self::SharedLock),
+            "SharedPessimisticLock" => Some(Self::SharedPessimisticLock),
             _ => None,
         }
     }
@@ -972,6 +1159,91 @@ impl Assertion {
             "None" => Some(Self::None),
             "Exist" => Some(Self::Exist),
             "NotExist" => Some(Self::NotExist),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum AssertionLevel {
+    Off = 0,
+    Fast = 1,
+    Strict = 2,
+}
+impl AssertionLevel {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Off => "Off",
+            Self::Fast => "Fast",
+            Self::Strict => "Strict",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "Off" => Some(Self::Off),
+            "Fast" => Some(Self::Fast),
+            "Strict" => Some(Self::Strict),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PessimisticLockWakeUpMode {
+    WakeUpModeNormal = 0,
+    /// A newer version is locked too, and the response has `results`.
+    WakeUpModeForceLock = 1,
+}
+impl PessimisticLockWakeUpMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::WakeUpModeNormal => "WakeUpModeNormal",
+            Self::WakeUpModeForceLock => "WakeUpModeForceLock",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "WakeUpModeNormal" => Some(Self::WakeUpModeNormal),
+            "WakeUpModeForceLock" => Some(Self::WakeUpModeForceLock),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum PessimisticLockKeyResultType {
+    LockResultNormal = 0,
+    LockResultLockedWithConflict = 1,
+    LockResultFailed = 2,
+}
+impl PessimisticLockKeyResultType {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::LockResultNormal => "LockResultNormal",
+            Self::LockResultLockedWithConflict => "LockResultLockedWithConflict",
+            Self::LockResultFailed => "LockResultFailed",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LockResultNormal" => Some(Self::LockResultNormal),
+            "LockResultLockedWithConflict" => Some(Self::LockResultLockedWithConflict),
+            "LockResultFailed" => Some(Self::LockResultFailed),
             _ => None,
         }
     }

@@ -16,6 +16,8 @@ pub mod keyspacepb;
 #[rustfmt::skip]
 pub mod kvrpcpb;
 #[rustfmt::skip]
+pub mod meta_storagepb;
+#[rustfmt::skip]
 pub mod metapb;
 #[rustfmt::skip]
 pub mod pdpb;

@@ -24,6 +24,8 @@ pub struct Store {
     pub peer_address: ::prost::alloc::string::String,
     #[prost(string, tag = "7")]
     pub status_address: ::prost::alloc::string::String,
+    #[prost(enumeration = "NodeState", tag = "13")]
+    pub node_state: i32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RegionEpoch {
@@ -79,6 +81,38 @@ impl StoreState {
             "Up" => Some(Self::Up),
             "Offline" => Some(Self::Offline),
             "Tombstone" => Some(Self::Tombstone),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum NodeState {
+    Preparing = 0,
+    Serving = 1,
+    Removing = 2,
+    Removed = 3,
+}
+impl NodeState {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Preparing => "Preparing",
+            Self::Serving => "Serving",
+            Self::Removing => "Removing",
+            Self::Removed => "Removed",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "Preparing" => Some(Self::Preparing),
+            "Serving" => Some(Self::Serving),
+            "Removing" => Some(Self::Removing),
+            "Removed" => Some(Self::Removed),
             _ => None,
         }
     }

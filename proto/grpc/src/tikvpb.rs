@@ -13,7 +13,7 @@ pub mod batch_commands_request {
     pub struct Request {
         #[prost(
             oneof = "request::Cmd",
-            tags = "1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 23, 24, 25, 26, 33, 255"
+            tags = "1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 23, 24, 25, 26, 33, 5, 22, 34, 35, 36, 37, 38, 39, 40, 255"
         )]
         pub cmd: ::core::option::Option<request::Cmd>,
     }
@@ -75,6 +75,24 @@ pub mod batch_commands_request {
             CheckSecondaryLocks(
                 super::super::super::kvrpcpb::CheckSecondaryLocksRequest,
             ),
+            #[prost(message, tag = "5")]
+            Import(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "22")]
+            Coprocessor(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "34")]
+            RawCoprocessor(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "35")]
+            FlashbackToVersion(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "36")]
+            PrepareFlashbackToVersion(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "37")]
+            Flush(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "38")]
+            BufferBatchGet(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "39")]
+            GetHealthFeedback(super::super::super::kvrpcpb::Unread),
+            #[prost(message, tag = "40")]
+            BroadcastTxnStatus(super::super::super::kvrpcpb::Unread),
             #[prost(message, tag = "255")]
             Empty(super::super::BatchCommandsEmptyRequest),
         }
@@ -95,7 +113,7 @@ pub mod batch_commands_response {
     pub struct Response {
         #[prost(
             oneof = "response::Cmd",
-            tags = "1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 23, 24, 25, 26, 33, 255"
+            tags = "1, 2, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 23, 24, 25, 26, 33, 5, 22, 34, 35, 36, 37, 38, 39, 40, 255"
         )]
         pub cmd: ::core::option::Option<response::Cmd>,
     }
@@ -157,6 +175,24 @@ pub mod batch_commands_response {
             CheckSecondaryLocks(
                 super::super::super::kvrpcpb::CheckSecondaryLocksResponse,
             ),
+            #[prost(message, tag = "5")]
+            Import(super::super::super::kvrpcpb::TextRefusal),
+            #[prost(message, tag = "22")]
+            Coprocessor(super::super::super::kvrpcpb::CoprocessorRefusal),
+            #[prost(message, tag = "34")]
+            RawCoprocessor(super::super::super::kvrpcpb::TextRefusal),
+            #[prost(message, tag = "35")]
+            FlashbackToVersion(super::super::super::kvrpcpb::TextRefusal),
+            #[prost(message, tag = "36")]
+            PrepareFlashbackToVersion(super::super::super::kvrpcpb::TextRefusal),
+            #[prost(message, tag = "37")]
+            Flush(super::super::super::kvrpcpb::KeyRefusal),
+            #[prost(message, tag = "38")]
+            BufferBatchGet(super::super::super::kvrpcpb::KeyRefusal),
+            #[prost(message, tag = "39")]
+            GetHealthFeedback(super::super::super::kvrpcpb::GetHealthFeedbackResponse),
+            #[prost(message, tag = "40")]
+            BroadcastTxnStatus(super::super::super::kvrpcpb::BroadcastTxnStatusResponse),
             #[prost(message, tag = "255")]
             Empty(super::super::BatchCommandsEmptyResponse),
         }
@@ -391,6 +427,34 @@ pub mod tikv_server {
             tonic::Response<super::super::kvrpcpb::UnsafeDestroyRangeResponse>,
             tonic::Status,
         >;
+        async fn split_region(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::SplitRegionRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::SplitRegionResponse>,
+            tonic::Status,
+        >;
+        async fn get_store_safe_ts(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::StoreSafeTsResponse>,
+            tonic::Status,
+        >;
+        async fn get_health_feedback(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::GetHealthFeedbackResponse>,
+            tonic::Status,
+        >;
+        async fn broadcast_txn_status(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::BroadcastTxnStatusResponse>,
+            tonic::Status,
+        >;
         /// Server streaming response type for the BatchCommands method.
         type BatchCommandsStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::BatchCommandsResponse, tonic::Status>,
@@ -403,6 +467,84 @@ pub mod tikv_server {
             request: tonic::Request<tonic::Streaming<super::BatchCommandsRequest>>,
         ) -> std::result::Result<
             tonic::Response<Self::BatchCommandsStream>,
+            tonic::Status,
+        >;
+        /// Refused.
+        async fn kv_import(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn coprocessor(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::CoprocessorRefusal>,
+            tonic::Status,
+        >;
+        async fn raw_coprocessor(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn kv_flashback_to_version(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn kv_prepare_flashback_to_version(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn kv_flush(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::KeyRefusal>,
+            tonic::Status,
+        >;
+        async fn kv_buffer_batch_get(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::KeyRefusal>,
+            tonic::Status,
+        >;
+        async fn mvcc_get_by_key(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn mvcc_get_by_start_ts(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn get_lock_wait_info(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
+            tonic::Status,
+        >;
+        async fn get_lock_wait_history(
+            &self,
+            request: tonic::Request<super::super::kvrpcpb::Unread>,
+        ) -> std::result::Result<
+            tonic::Response<super::super::kvrpcpb::TextRefusal>,
             tonic::Status,
         >;
     }
@@ -1848,6 +1990,189 @@ pub mod tikv_server {
                     };
                     Box::pin(fut)
                 }
+                "/tikvpb.Tikv/SplitRegion" => {
+                    #[allow(non_camel_case_types)]
+                    struct SplitRegionSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<
+                        super::super::kvrpcpb::SplitRegionRequest,
+                    > for SplitRegionSvc<T> {
+                        type Response = super::super::kvrpcpb::SplitRegionResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                super::super::kvrpcpb::SplitRegionRequest,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::split_region(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = SplitRegionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/GetStoreSafeTS" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetStoreSafeTSSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for GetStoreSafeTSSvc<T> {
+                        type Response = super::super::kvrpcpb::StoreSafeTsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::get_store_safe_ts(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetStoreSafeTSSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/GetHealthFeedback" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetHealthFeedbackSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for GetHealthFeedbackSvc<T> {
+                        type Response = super::super::kvrpcpb::GetHealthFeedbackResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::get_health_feedback(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetHealthFeedbackSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/BroadcastTxnStatus" => {
+                    #[allow(non_camel_case_types)]
+                    struct BroadcastTxnStatusSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for BroadcastTxnStatusSvc<T> {
+                        type Response = super::super::kvrpcpb::BroadcastTxnStatusResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::broadcast_txn_status(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = BroadcastTxnStatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 "/tikvpb.Tikv/BatchCommands" => {
                     #[allow(non_camel_case_types)]
                     struct BatchCommandsSvc<T: Tikv>(pub Arc<T>);
@@ -1892,6 +2217,505 @@ pub mod tikv_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/KvImport" => {
+                    #[allow(non_camel_case_types)]
+                    struct KvImportSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for KvImportSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::kv_import(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KvImportSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/Coprocessor" => {
+                    #[allow(non_camel_case_types)]
+                    struct CoprocessorSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for CoprocessorSvc<T> {
+                        type Response = super::super::kvrpcpb::CoprocessorRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::coprocessor(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CoprocessorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/RawCoprocessor" => {
+                    #[allow(non_camel_case_types)]
+                    struct RawCoprocessorSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for RawCoprocessorSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::raw_coprocessor(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RawCoprocessorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/KvFlashbackToVersion" => {
+                    #[allow(non_camel_case_types)]
+                    struct KvFlashbackToVersionSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for KvFlashbackToVersionSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::kv_flashback_to_version(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KvFlashbackToVersionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/KvPrepareFlashbackToVersion" => {
+                    #[allow(non_camel_case_types)]
+                    struct KvPrepareFlashbackToVersionSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for KvPrepareFlashbackToVersionSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::kv_prepare_flashback_to_version(
+                                        &inner,
+                                        request,
+                                    )
+                                    .await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KvPrepareFlashbackToVersionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/KvFlush" => {
+                    #[allow(non_camel_case_types)]
+                    struct KvFlushSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for KvFlushSvc<T> {
+                        type Response = super::super::kvrpcpb::KeyRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::kv_flush(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KvFlushSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/KvBufferBatchGet" => {
+                    #[allow(non_camel_case_types)]
+                    struct KvBufferBatchGetSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for KvBufferBatchGetSvc<T> {
+                        type Response = super::super::kvrpcpb::KeyRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::kv_buffer_batch_get(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = KvBufferBatchGetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/MvccGetByKey" => {
+                    #[allow(non_camel_case_types)]
+                    struct MvccGetByKeySvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for MvccGetByKeySvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::mvcc_get_by_key(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MvccGetByKeySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/MvccGetByStartTs" => {
+                    #[allow(non_camel_case_types)]
+                    struct MvccGetByStartTsSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for MvccGetByStartTsSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::mvcc_get_by_start_ts(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MvccGetByStartTsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/GetLockWaitInfo" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetLockWaitInfoSvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for GetLockWaitInfoSvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::get_lock_wait_info(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetLockWaitInfoSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/tikvpb.Tikv/GetLockWaitHistory" => {
+                    #[allow(non_camel_case_types)]
+                    struct GetLockWaitHistorySvc<T: Tikv>(pub Arc<T>);
+                    impl<
+                        T: Tikv,
+                    > tonic::server::UnaryService<super::super::kvrpcpb::Unread>
+                    for GetLockWaitHistorySvc<T> {
+                        type Response = super::super::kvrpcpb::TextRefusal;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::super::kvrpcpb::Unread>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tikv>::get_lock_wait_history(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetLockWaitHistorySvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -3,11 +3,11 @@
 //! It is spoken at the native address: a client of HTTP begins with a letter, which is no length of a frame. A store
 //! serves `tikvpb.Tikv` and a scheduler `pdpb.PD`; at the paths of its status page it answers here, too.
 //!
-//! - [`store`]: the methods of a store. [`raw`], [`txn`]: their requests and responses.
+//! - [`methods`]: the methods of a store. [`raw`], [`txn`], [`split`]: their requests. [`store`]: their execution.
 //! - [`placement`]: the methods of a scheduler.
 //! - [`health`]: health checks of both. [`intake`]: the limit of messages that have begun to arrive.
 //! - [`auth`]: the user of a connection.
-//! - [`keys`]: keys and regions as each kind of client writes them. [`refusal`]: errors.
+//! - [`keys`]: keys and regions as each kind of client writes them. [`refusal`], [`responses`]: errors.
 //!
 //! `proto/tikv` has the messages, and `make grpc` makes the crate [`grpc`] from them.
 
@@ -15,9 +15,12 @@ mod auth;
 mod health;
 mod intake;
 mod keys;
+mod methods;
 mod placement;
 mod raw;
 mod refusal;
+mod responses;
+mod split;
 mod store;
 mod txn;
 
@@ -43,9 +46,11 @@ use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::service::Mailbox;
 use auth::Authentication;
+use grpc::etcdserverpb::cluster_server::ClusterServer;
 use grpc::etcdserverpb::kv_server::KvServer;
 use grpc::health::health_server::HealthServer;
 use grpc::keyspacepb::keyspace_server::KeyspaceServer;
+use grpc::meta_storagepb::meta_storage_server::MetaStorageServer;
 use grpc::pdpb::pd_server::PdServer;
 use grpc::tikvpb::tikv_server::TikvServer;
 use health::Checks;
@@ -74,6 +79,8 @@ pub(super) async fn serve(
             let placement = Arc::new(placement);
             Routes::new(PdServer::from_arc(Arc::clone(&placement)))
                 .add_service(KvServer::from_arc(Arc::clone(&placement)))
+                .add_service(ClusterServer::from_arc(Arc::clone(&placement)))
+                .add_service(MetaStorageServer::from_arc(Arc::clone(&placement)))
                 .add_service(KeyspaceServer::from_arc(placement))
         }
         None => {

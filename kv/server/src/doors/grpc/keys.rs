@@ -11,6 +11,8 @@
 //! The three zeros are the only keyspace, `DEFAULT`. What the rows of one kind call a key is the same key, and that of
 //! every other door.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use bytes::{BufMut, Bytes, BytesMut};
 use grpc::metapb;
 use proto::peer::Region;
@@ -33,6 +35,44 @@ pub(super) struct Keys {
     api: Api,
     /// Whether keys have a prefix.
     is_v2: bool,
+}
+
+/// The key encodings that a connection has used. A look-up by id has no key that would tell.
+#[derive(Debug, Default)]
+pub(super) struct SeenKeys {
+    is_v2: AtomicBool,
+    has_raw: AtomicBool,
+    has_txn: AtomicBool,
+}
+
+impl SeenKeys {
+    pub(super) fn add(&self, keys: Keys) {
+        self.is_v2.fetch_or(keys.is_v2, Ordering::Relaxed);
+        match keys.api {
+            Api::Raw => self.has_raw.store(true, Ordering::Relaxed),
+            Api::Txn => self.has_txn.store(true, Ordering::Relaxed),
+        }
+    }
+
+    pub(super) fn add_v2(&self) {
+        self.is_v2.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns a region that was looked up by its id.
+    ///
+    /// Raw keys come before transactional ones, so at most one region has both. Its first key is written as a raw one
+    /// and its end as a transactional one, so that no client takes it for more keys than it has. A transactional client
+    /// of API V1 cannot decode such a first key, so a client that has shown its API gets its own part.
+    pub(super) fn region(&self, region: &Region) -> Option<metapb::Region> {
+        let [is_v2, has_raw, has_txn] =
+            [&self.is_v2, &self.has_raw, &self.has_txn].map(|flag| flag.load(Ordering::Relaxed));
+        match [Api::Raw, Api::Txn].map(|api| Keys::new(api, is_v2).region(region)) {
+            [Some(_), txn @ Some(_)] if has_txn && !has_raw && !is_v2 => txn,
+            [raw @ Some(_), Some(_)] if has_raw && !has_txn && !is_v2 => raw,
+            [Some(raw), Some(txn)] => Some(metapb::Region { end_key: txn.end_key, ..raw }),
+            [raw, txn] => raw.or(txn),
+        }
+    }
 }
 
 impl Keys {
@@ -70,6 +110,14 @@ impl Keys {
         match self.is_v2 {
             false => key.clone(),
             true => [&self.prefix().0, &key[..]].concat().into(),
+        }
+    }
+
+    /// Returns the engine's form of a user's key.
+    pub(super) fn engine_key(self, key: &[u8]) -> Bytes {
+        match self.api {
+            Api::Raw => raw::encode_key(key),
+            Api::Txn => txn::encode_key(key),
         }
     }
 
@@ -159,10 +207,7 @@ mod tests {
         let region = |start: Bytes, end: Bytes| Region { start, end, ..Region::default() };
         for (api, is_v2) in ALL {
             let keys = Keys::new(api, is_v2);
-            let engine_key = |key: &[u8]| match api {
-                Api::Raw => raw::encode_key(key),
-                Api::Txn => txn::encode_key(key),
-            };
+            let engine_key = |key: &[u8]| keys.engine_key(key);
             let key = keys.encode(&Bytes::from("m"));
             let region_key =
                 if keys == Keys::default() { key.clone() } else { memcomparable(&key) };

@@ -15,7 +15,7 @@ use node::format::RAW_CFS;
 use node::{Condition, Expiry, Op, Read, Response, Scan, Ttl, Write};
 
 use super::keys::Api;
-use super::refusal::Refusal;
+use super::refusal::{Refusal, refuse_if};
 use super::store::{Call, Handle, Store};
 
 /// Bytes of keys and values in one page of a scan.
@@ -36,14 +36,14 @@ fn expiry(ttl: u64) -> Expiry {
 }
 
 fn pair(key: Bytes, value: Bytes) -> KvPair {
-    KvPair { key, value, error: None }
+    KvPair { key, value, ..KvPair::default() }
 }
 
 impl Handle<RawGetRequest> for Store {
     type Response = RawGetResponse;
 
     async fn handle(&self, request: RawGetRequest) -> Result<RawGetResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let read = Read::Get { cf: cf_of(&request.cf)?, key: call.key(&request.key)? };
         match call.run(read).await? {
             Response::Value(value) => Ok(RawGetResponse {
@@ -60,7 +60,7 @@ impl Handle<RawBatchGetRequest> for Store {
     type Response = RawBatchGetResponse;
 
     async fn handle(&self, request: RawBatchGetRequest) -> Result<RawBatchGetResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let read = Read::GetMany { cf: cf_of(&request.cf)?, keys: call.keys(&request.keys)? };
         match call.run(read).await? {
             Response::Values(values) => {
@@ -77,7 +77,7 @@ impl Handle<RawGetKeyTtlRequest> for Store {
     type Response = RawGetKeyTtlResponse;
 
     async fn handle(&self, request: RawGetKeyTtlRequest) -> Result<RawGetKeyTtlResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let read = Read::Ttl { cf: cf_of(&request.cf)?, key: call.key(&request.key)? };
         let mut response = RawGetKeyTtlResponse::default();
         match call.run(read).await? {
@@ -97,7 +97,7 @@ impl Handle<RawPutRequest> for Store {
     type Response = RawPutResponse;
 
     async fn handle(&self, request: RawPutRequest) -> Result<RawPutResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let (cf, key) = (cf_of(&request.cf)?, call.key(&request.key)?);
         let write = Write::Put { cf, key, value: request.value, expiry: expiry(request.ttl) };
         call.run(write).await.map(|_| RawPutResponse::default())
@@ -108,7 +108,7 @@ impl Handle<RawBatchPutRequest> for Store {
     type Response = RawBatchPutResponse;
 
     async fn handle(&self, request: RawBatchPutRequest) -> Result<RawBatchPutResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let cf = cf_of(&request.cf)?;
         let mut pairs = Vec::with_capacity(request.pairs.len());
         for KvPair { key, value, .. } in request.pairs {
@@ -134,7 +134,7 @@ impl Handle<RawDeleteRequest> for Store {
     type Response = RawDeleteResponse;
 
     async fn handle(&self, request: RawDeleteRequest) -> Result<RawDeleteResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let write = Write::Delete { cf: cf_of(&request.cf)?, keys: vec![call.key(&request.key)?] };
         call.run(write).await.map(|_| RawDeleteResponse::default())
     }
@@ -147,7 +147,7 @@ impl Handle<RawBatchDeleteRequest> for Store {
         &self,
         request: RawBatchDeleteRequest,
     ) -> Result<RawBatchDeleteResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let write = Write::Delete { cf: cf_of(&request.cf)?, keys: call.keys(&request.keys)? };
         call.run(write).await.map(|_| RawBatchDeleteResponse::default())
     }
@@ -160,7 +160,7 @@ impl Handle<RawDeleteRangeRequest> for Store {
         &self,
         request: RawDeleteRangeRequest,
     ) -> Result<RawDeleteRangeResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let cf = cf_of(&request.cf)?;
         let range = (request.start_key, request.end_key);
         let write = |start, end| Write::DeleteRange { cf, start, end };
@@ -172,27 +172,45 @@ impl Handle<RawCasRequest> for Store {
     type Response = RawCasResponse;
 
     async fn handle(&self, request: RawCasRequest) -> Result<RawCasResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let condition = match request.previous_not_exist {
             true => Condition::Absent,
             false => Condition::Equals(request.previous_value),
         };
-        let write = Write::PutIf {
-            cf: cf_of(&request.cf)?,
-            key: call.key(&request.key)?,
-            value: request.value,
-            expiry: expiry(request.ttl),
-            condition,
+        let (cf, key) = (cf_of(&request.cf)?, call.key(&request.key)?);
+        let (succeed, previous) = if request.delete {
+            delete_if(&call, cf, key, condition).await?
+        } else {
+            let (value, expiry) = (request.value, expiry(request.ttl));
+            match call.run(Write::PutIf { cf, key, value, expiry, condition }).await? {
+                Response::Stored { stored, previous } => (stored, previous),
+                other => return Err(Call::unexpected(&other)),
+            }
         };
-        match call.run(write).await? {
-            Response::Stored { stored, previous } => Ok(RawCasResponse {
-                succeed: stored,
-                previous_not_exist: previous.is_none(),
-                previous_value: previous.unwrap_or_default(),
-                ..RawCasResponse::default()
-            }),
-            other => Err(Call::unexpected(&other)),
-        }
+        Ok(RawCasResponse {
+            succeed,
+            previous_not_exist: previous.is_none(),
+            previous_value: previous.unwrap_or_default(),
+            ..RawCasResponse::default()
+        })
+    }
+}
+
+/// Removes a key if a condition holds. Returns whether it does, and the previous value.
+async fn delete_if(
+    call: &Call,
+    cf: Cf,
+    key: Bytes,
+    condition: Condition,
+) -> Result<(bool, Option<Bytes>), Refusal> {
+    let commands = vec![
+        Read::Get { cf, key: key.clone() }.into(),
+        Write::Expect { cf, key: key.clone(), condition }.into(),
+        Write::Delete { cf, keys: vec![key] }.into(),
+    ];
+    match &call.run_atomic(commands).await?[..] {
+        [Response::Value(previous), Response::Changed(holds), ..] => Ok((*holds, previous.clone())),
+        other => Err(Call::unexpected(other.last().unwrap_or(&Response::Done))),
     }
 }
 
@@ -200,7 +218,7 @@ impl Handle<RawScanRequest> for Store {
     type Response = RawScanResponse;
 
     async fn handle(&self, request: RawScanRequest) -> Result<RawScanResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let order =
             Order { limit: request.limit, keys_only: request.key_only, reverse: request.reverse };
         let (mut kvs, range) = (Vec::new(), (request.start_key, request.end_key));
@@ -213,7 +231,7 @@ impl Handle<RawBatchScanRequest> for Store {
     type Response = RawBatchScanResponse;
 
     async fn handle(&self, request: RawBatchScanRequest) -> Result<RawBatchScanResponse, Refusal> {
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
         let cf = cf_of(&request.cf)?;
         let (limit, keys_only) = (request.each_limit, request.key_only);
         let mut kvs = Vec::new();
@@ -230,7 +248,8 @@ impl Handle<RawChecksumRequest> for Store {
 
     async fn handle(&self, request: RawChecksumRequest) -> Result<RawChecksumResponse, Refusal> {
         static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_XZ);
-        let call = self.call(request.context, Api::Raw);
+        let call = self.call(request.context, Api::Raw)?;
+        refuse_if(request.algorithm != 0, "this algorithm of checksums")?;
         let order = Order { limit: u32::MAX, keys_only: false, reverse: false };
         let mut sums = RawChecksumResponse::default();
         let mut add = |KvPair { key, value, .. }| {

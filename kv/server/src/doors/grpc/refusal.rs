@@ -58,6 +58,20 @@ impl Refusal {
     }
 }
 
+/// Refuses a method, or a field that would change the result.
+pub(super) fn unsupported(what: &str) -> Refusal {
+    Refusal::Text(format!("tinykv does not support {what}"))
+}
+
+pub(super) fn refuse_if(is_requested: bool, what: &str) -> Result<(), Refusal> {
+    if is_requested { Err(unsupported(what)) } else { Ok(()) }
+}
+
+/// Decodes a field of an enum. The generated accessors would take an unknown number for the default.
+pub(super) fn known<T: TryFrom<i32>>(field: &str, number: i32) -> Result<T, Refusal> {
+    T::try_from(number).map_err(|_| unsupported(&format!("{field} {number}")))
+}
+
 fn of_region(error: RegionError, message: String, keys: Keys) -> errorpb::Error {
     let mut refusal = errorpb::Error { message, ..errorpb::Error::default() };
     match error {
@@ -128,9 +142,17 @@ pub(super) fn lock(lock: LockInfo, secondaries: &[Bytes], keys: Keys) -> kvrpcpb
     }
 }
 
-/// Converts the errors of a command, at least one.
-pub(super) fn key_errors(errors: Vec<KeyError>, keys: Keys) -> Vec<kvrpcpb::KeyError> {
-    errors.into_iter().map(|error| key_error(error, keys)).collect()
+/// Converts the errors of a command that locks keys, at least one. `primary` is as the request has it.
+pub(super) fn key_errors(
+    errors: Vec<KeyError>,
+    primary: &Bytes,
+    keys: Keys,
+) -> Vec<kvrpcpb::KeyError> {
+    let mut errors: Vec<_> = errors.into_iter().map(|error| key_error(error, keys)).collect();
+    for conflict in errors.iter_mut().filter_map(|error| error.conflict.as_mut()) {
+        conflict.primary = primary.clone();
+    }
+    errors
 }
 
 /// Converts the first error of a command.
@@ -160,7 +182,8 @@ fn key_error(error: KeyError, keys: Keys) -> kvrpcpb::KeyError {
                 start_ts: start_ts.0,
                 conflict_ts: conflict_start_ts.0,
                 key: keys.encode(&key),
-                primary: Bytes::new(),
+                // Clients of API V2 drop a response with an empty key, and retry until they time out.
+                primary: keys.encode(&key),
                 conflict_commit_ts: conflict_commit_ts.0,
                 reason: reason.into(),
             });
@@ -196,12 +219,16 @@ fn key_error(error: KeyError, keys: Keys) -> kvrpcpb::KeyError {
             });
         }
         KeyError::Deadlock { key, cycle } => {
-            let lock_ts = cycle.first().map_or(0, |wait| wait.holder.0);
+            // The chain of waits begins with the owner of the lock.
+            let lock_ts = cycle.first().map_or(0, |wait| wait.waiter.0);
             let lock_key = keys.encode(&key);
             out.deadlock = Some(kvrpcpb::Deadlock { lock_ts, lock_key, deadlock_key_hash: 0 });
         }
-        // TiKV says it in this way, too.
-        KeyError::LockNotFound { .. } => out.retryable = text,
+        // Programs such as JuiceFS look for this word to decide on a retry.
+        KeyError::LockNotFound { key, .. } => {
+            out.retryable = format!("TxnLockNotFound: {text}");
+            out.txn_lock_not_found = Some(kvrpcpb::TxnLockNotFound { key: keys.encode(&key) });
+        }
         _ => out.abort = text,
     }
     out

@@ -1,26 +1,19 @@
-//! The methods of a store: `tikvpb.Tikv`.
+//! A store as one connection sees it, and the execution of a request's commands: [`Store`], [`Call`].
 
 use std::future::Future;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use grpc::kvrpcpb;
-use grpc::tikvpb::batch_commands_request::request::Cmd as RequestCmd;
-use grpc::tikvpb::batch_commands_response::response::Cmd as ResponseCmd;
-use grpc::tikvpb::tikv_server::Tikv;
-use grpc::tikvpb::{
-    BatchCommandsEmptyResponse, BatchCommandsRequest, BatchCommandsResponse,
-    batch_commands_response,
-};
 use node::{Chunk, Command, Op, RequestError, Response};
 use proto::outcome::Outcome;
-use proto::peer::{Epoch, RegionError, RegionId};
-use tokio::sync::{Semaphore, mpsc};
-use tonic::codegen::tokio_stream::wrappers::ReceiverStream;
-use tonic::{Status, Streaming};
+use proto::peer::{Epoch, RegionError, RegionId, StoreId};
+use tonic::Status;
 
 use super::keys::{Api, Keys};
-use super::refusal::Refusal;
+use super::placement::Placement;
+use super::refusal::{Refusal, known, refuse_if};
+use super::responses::Refusable;
 use super::{Activity, InFlight};
 use crate::doors::context::Context;
 use crate::service::Mailbox;
@@ -38,11 +31,6 @@ pub(super) trait Handle<R> {
     type Response: Refusable;
 
     fn handle(&self, request: R) -> impl Future<Output = Result<Self::Response, Refusal>> + Send;
-}
-
-/// A response that may say why there is none.
-pub(super) trait Refusable: Default {
-    fn refused(refusal: Refusal) -> Result<Self, Status>;
 }
 
 /// A request in execution.
@@ -63,34 +51,76 @@ impl Store {
         Store { context, activity, mailbox }
     }
 
-    /// Begins to execute a request with this context.
-    pub(super) fn call(&self, context: Option<kvrpcpb::Context>, api: Api) -> Call {
+    /// Begins to execute a request with this context, unless it is meant for another store or needs what there is not.
+    pub(super) fn call(
+        &self,
+        context: Option<kvrpcpb::Context>,
+        api: Api,
+    ) -> Result<Call, Refusal> {
         let context = context.unwrap_or_default();
-        let is_v2 = context.api_version() == kvrpcpb::ApiVersion::V2;
+        self.check_address(&context)?;
+        let is_v2 = known::<kvrpcpb::ApiVersion>("api_version", context.api_version)?
+            == kvrpcpb::ApiVersion::V2;
+        refuse_if(is_v2 && context.keyspace_id != 0, "keyspaces other than DEFAULT")?;
         let epoch = context.region_epoch.unwrap_or_default();
         let epoch = Epoch { conf_ver: epoch.conf_ver, version: epoch.version };
-        Call {
+        Ok(Call {
             mailbox: Arc::clone(&self.mailbox),
             keys: Keys::new(api, is_v2),
             region: (context.region_id > 0).then_some((RegionId(context.region_id), epoch)),
             in_flight: self.activity.begin(),
-        }
+        })
     }
 
-    async fn answer<R>(&self, request: R) -> Result<<Store as Handle<R>>::Response, Status>
+    /// Refuses a request for a store, or a cluster, that has had this address before. Zero names none.
+    fn check_address(&self, context: &kvrpcpb::Context) -> Result<(), Refusal> {
+        let config = &self.context.config;
+        let (cluster, store) = (context.cluster_id, context.peer.map_or(0, |peer| peer.store_id));
+        if config.is_scheduled() && cluster != 0 && cluster != config.cluster_id {
+            let ours = config.cluster_id;
+            return Err(Refusal::Text(format!(
+                "cluster_id is {cluster}, but this store belongs to cluster {ours}"
+            )));
+        }
+        if config.is_clustered() && store != 0 && store != config.store_id {
+            let error = RegionError::StoreNotMatch {
+                asked: StoreId(store),
+                actual: StoreId(config.store_id),
+            };
+            return Err(Refusal::new(RequestError::Region(error), Keys::default()));
+        }
+        Ok(())
+    }
+
+    /// Returns the scheduler of the cluster, which it asks with the permissions of this connection.
+    pub(super) fn scheduler(&self) -> Option<Placement> {
+        let (context, activity) = (Arc::clone(&self.context), Arc::clone(&self.activity));
+        self.context.config.is_scheduled().then(|| Placement::remote(context, activity))
+    }
+
+    pub(super) fn id(&self) -> u64 {
+        self.context.config.store_id
+    }
+
+    /// Executes a request, and counts it.
+    pub(super) async fn answer<R>(
+        &self,
+        request: R,
+    ) -> Result<<Store as Handle<R>>::Response, Status>
     where
         Store: Handle<R>,
     {
-        match self.handle(request).await {
-            Ok(response) => {
-                self.context.metrics.native_ok.inc();
-                Ok(response)
-            }
-            Err(refusal) => {
-                self.context.metrics.native_failed.inc();
-                Refusable::refused(refusal)
-            }
-        }
+        let result = self.handle(request).await;
+        match &result {
+            Ok(_) => self.context.metrics.native_ok.inc(),
+            Err(_) => self.context.metrics.native_failed.inc(),
+        };
+        result.or_else(Refusable::refused)
+    }
+
+    /// Returns how many requests of a stream are executed at a time.
+    pub(super) fn requests_max(&self) -> usize {
+        self.context.config.max_connection_inflight
     }
 }
 
@@ -152,6 +182,19 @@ impl Call {
         Ok(responses)
     }
 
+    /// Executes commands all at once. The responses end with a [`Write::Expect`](node::Write::Expect) that fails.
+    pub(super) async fn run_atomic(
+        &self,
+        commands: Vec<Command>,
+    ) -> Result<Vec<Response>, Refusal> {
+        let outcome = self.execute(Op::from(Chunk { commands, is_atomic: true })).await;
+        let checked = |response| match response {
+            Response::Failed(failure) => Err(failure.into()),
+            response => Ok(response),
+        };
+        outcome.map_err(|error| Refusal::new(error, self.keys))?.into_iter().map(checked).collect()
+    }
+
     /// Executes an operation on the part of a range that is in the region which the client names. Returns the
     /// bounds of that part, too.
     pub(super) async fn run_within(
@@ -170,6 +213,11 @@ impl Call {
                 (Some(end), Some(behind)) => Some(end.min(behind)),
                 (end, behind) => end.or(behind),
             };
+            // A client with the right epoch would find the same region again, and retry for ever.
+            let is_current = self.region.is_some_and(|(_, it)| it.version == region.epoch.version);
+            if is_current && end.as_ref().is_some_and(|end| start > *end) {
+                return Err(Refusal::Text(format!("the range is outside region {}", region.id.0)));
+            }
             outcome = self.execute(op(start.clone(), end.clone())).await;
         }
         match outcome.map_err(|error| Refusal::new(error, self.keys))?.pop() {
@@ -202,177 +250,5 @@ impl Call {
     pub(super) fn unexpected(response: &Response) -> Refusal {
         log::error!("the store answered what was not asked"; "answer" => format!("{response:?}"));
         Refusal::Text("the store answered what was not asked".to_owned())
-    }
-}
-
-/// Responses with a text as error, with one error of a key, with many, and without any.
-///
-/// Commands of transactions are idempotent, so an undetermined one fails like a lost connection: the client sends it
-/// again. Raw writes are not, and the application is told.
-macro_rules! refusable {
-    (text: $($text:ident)*; key: $($key:ident)*; keys: $($keys:ident)*; none: $($none:ident)*;) => {
-        $(refusable!($text,
-            Refusal::Text(error) | Refusal::Undetermined(error) => Ok(Self { error, ..Self::default() }),
-        );)*
-        $(refusable!($key,
-            Refusal::Text(text) => Ok(Self { error: Some(abort(text)), ..Self::default() }),
-            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
-        );)*
-        $(refusable!($keys,
-            Refusal::Text(text) => Ok(Self { errors: vec![abort(text)], ..Self::default() }),
-            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
-        );)*
-        $(refusable!($none,
-            Refusal::Text(text) => Err(Status::failed_precondition(text)),
-            Refusal::Undetermined(text) => Err(Status::unavailable(text)),
-        );)*
-    };
-    ($response:ident, $($arms:tt)*) => {
-        impl Refusable for kvrpcpb::$response {
-            fn refused(refusal: Refusal) -> Result<Self, Status> {
-                match refusal {
-                    Refusal::Region(error) => Ok(Self { region_error: Some(*error), ..Self::default() }),
-                    $($arms)*
-                }
-            }
-        }
-    };
-}
-
-refusable! {
-    text: RawGetResponse RawGetKeyTtlResponse RawPutResponse RawBatchPutResponse RawDeleteResponse
-        RawBatchDeleteResponse RawDeleteRangeResponse RawCasResponse DeleteRangeResponse
-        RawChecksumResponse;
-    key: GetResponse BatchGetResponse ScanResponse CommitResponse CleanupResponse BatchRollbackResponse
-        TxnHeartBeatResponse CheckTxnStatusResponse CheckSecondaryLocksResponse ScanLockResponse
-        ResolveLockResponse GcResponse;
-    keys: PrewriteResponse PessimisticLockResponse PessimisticRollbackResponse;
-    none: RawBatchGetResponse RawScanResponse RawBatchScanResponse UnsafeDestroyRangeResponse;
-}
-
-fn abort(text: String) -> kvrpcpb::KeyError {
-    kvrpcpb::KeyError { abort: text, ..kvrpcpb::KeyError::default() }
-}
-
-/// Methods with their requests and responses, and the variant of those that come in batches.
-macro_rules! methods {
-    (
-        in batches { $($method:ident $request:ident $response:ident $command:ident;)* }
-        alone { $($alone:ident $alone_request:ident $alone_response:ident;)* }
-    ) => {
-        #[tonic::async_trait]
-        impl Tikv for Store {
-            $(async fn $method(
-                &self,
-                request: tonic::Request<kvrpcpb::$request>,
-            ) -> Result<tonic::Response<kvrpcpb::$response>, Status> {
-                self.answer(request.into_inner()).await.map(tonic::Response::new)
-            })*
-
-            $(async fn $alone(
-                &self,
-                request: tonic::Request<kvrpcpb::$alone_request>,
-            ) -> Result<tonic::Response<kvrpcpb::$alone_response>, Status> {
-                self.answer(request.into_inner()).await.map(tonic::Response::new)
-            })*
-
-            type BatchCommandsStream = ReceiverStream<Result<BatchCommandsResponse, Status>>;
-
-            async fn batch_commands(
-                &self,
-                request: tonic::Request<Streaming<BatchCommandsRequest>>,
-            ) -> Result<tonic::Response<Self::BatchCommandsStream>, Status> {
-                let requests_max = self.context.config.max_connection_inflight;
-                let (to, responses) = mpsc::channel(requests_max);
-                tokio::spawn(self.clone().run_batches(request.into_inner(), requests_max, to));
-                Ok(tonic::Response::new(ReceiverStream::new(responses)))
-            }
-        }
-
-        impl Store {
-            /// Executes a request of a batch.
-            async fn command(&self, command: RequestCmd) -> Result<ResponseCmd, Status> {
-                match command {
-                    $(RequestCmd::$command(request) => {
-                        self.answer(request).await.map(ResponseCmd::$command)
-                    })*
-                    RequestCmd::Empty(request) => {
-                        let test_id = request.test_id;
-                        Ok(ResponseCmd::Empty(BatchCommandsEmptyResponse { test_id }))
-                    }
-                }
-            }
-        }
-    };
-}
-
-methods! {
-    in batches {
-    kv_get GetRequest GetResponse Get;
-    kv_scan ScanRequest ScanResponse Scan;
-    kv_prewrite PrewriteRequest PrewriteResponse Prewrite;
-    kv_commit CommitRequest CommitResponse Commit;
-    kv_cleanup CleanupRequest CleanupResponse Cleanup;
-    kv_batch_get BatchGetRequest BatchGetResponse BatchGet;
-    kv_batch_rollback BatchRollbackRequest BatchRollbackResponse BatchRollback;
-    kv_scan_lock ScanLockRequest ScanLockResponse ScanLock;
-    kv_resolve_lock ResolveLockRequest ResolveLockResponse ResolveLock;
-    kv_gc GcRequest GcResponse Gc;
-    kv_delete_range DeleteRangeRequest DeleteRangeResponse DeleteRange;
-    raw_get RawGetRequest RawGetResponse RawGet;
-    raw_batch_get RawBatchGetRequest RawBatchGetResponse RawBatchGet;
-    raw_put RawPutRequest RawPutResponse RawPut;
-    raw_batch_put RawBatchPutRequest RawBatchPutResponse RawBatchPut;
-    raw_delete RawDeleteRequest RawDeleteResponse RawDelete;
-    raw_batch_delete RawBatchDeleteRequest RawBatchDeleteResponse RawBatchDelete;
-    raw_scan RawScanRequest RawScanResponse RawScan;
-    raw_delete_range RawDeleteRangeRequest RawDeleteRangeResponse RawDeleteRange;
-    raw_batch_scan RawBatchScanRequest RawBatchScanResponse RawBatchScan;
-    kv_pessimistic_lock PessimisticLockRequest PessimisticLockResponse PessimisticLock;
-    kv_pessimistic_rollback PessimisticRollbackRequest PessimisticRollbackResponse PessimisticRollback;
-    kv_check_txn_status CheckTxnStatusRequest CheckTxnStatusResponse CheckTxnStatus;
-    kv_txn_heart_beat TxnHeartBeatRequest TxnHeartBeatResponse TxnHeartBeat;
-    kv_check_secondary_locks CheckSecondaryLocksRequest CheckSecondaryLocksResponse CheckSecondaryLocks;
-    }
-    alone {
-    raw_get_key_ttl RawGetKeyTtlRequest RawGetKeyTtlResponse;
-    raw_compare_and_swap RawCasRequest RawCasResponse;
-    raw_checksum RawChecksumRequest RawChecksumResponse;
-    unsafe_destroy_range UnsafeDestroyRangeRequest UnsafeDestroyRangeResponse;
-    }
-}
-
-impl Store {
-    /// Executes the requests of a stream, at most `requests_max` at a time, and sends each response as soon as it is
-    /// there.
-    async fn run_batches(
-        self,
-        mut batches: Streaming<BatchCommandsRequest>,
-        requests_max: usize,
-        to: mpsc::Sender<Result<BatchCommandsResponse, Status>>,
-    ) {
-        let places = Arc::new(Semaphore::new(requests_max));
-        while let Ok(Some(batch)) = batches.message().await {
-            for (id, request) in batch.request_ids.into_iter().zip(batch.requests) {
-                let Ok(place) = Arc::clone(&places).acquire_owned().await else { return };
-                let (store, to) = (self.clone(), to.clone());
-                tokio::spawn(async move {
-                    // Every request needs a response, or its client waits until a timeout. An empty one means that the
-                    // command is unknown, or that its response has no field for the error.
-                    let cmd = match request.cmd {
-                        Some(command) => store.command(command).await.ok(),
-                        None => None,
-                    };
-                    let response = BatchCommandsResponse {
-                        responses: vec![batch_commands_response::Response { cmd }],
-                        request_ids: vec![id],
-                        transport_layer_load: 0,
-                    };
-                    // An error means that the client has gone.
-                    let _ = to.send(Ok(response)).await;
-                    drop(place);
-                });
-            }
-        }
     }
 }

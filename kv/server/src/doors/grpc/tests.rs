@@ -2,8 +2,11 @@
 
 mod auth;
 mod client;
+mod fields;
+mod locking;
 mod placement;
 mod random;
+mod regions;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,7 +21,7 @@ use tonic::Code;
 
 use super::keys::Keys;
 use super::refusal::Refusal;
-use super::store::Refusable;
+use super::responses::Refusable;
 use crate::config::{Config, Request as Arguments};
 use crate::link::Link;
 use crate::{Running, Server};
@@ -206,7 +209,9 @@ async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
     let mut call = client.begin("pdpb.PD/Tso").await;
     let counts = [1, 64, 1 << 17, 1 << 17, 3];
     let header = Some(RequestHeader { cluster_id });
-    counts.iter().for_each(|&count| call.send(&TsoRequest { header, count }));
+    counts
+        .iter()
+        .for_each(|&count| call.send(&TsoRequest { header, count, ..TsoRequest::default() }));
     let mut last = (0, 0);
     for count in counts {
         let response: TsoResponse = call.receive().await.unwrap();
@@ -218,12 +223,16 @@ async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
         last = (timestamp.physical, timestamp.logical);
     }
     let mut call = client.begin("pdpb.PD/Tso").await;
-    call.send(&TsoRequest { header: Some(RequestHeader { cluster_id: cluster_id ^ 2 }), count: 1 });
+    call.send(&TsoRequest {
+        header: Some(RequestHeader { cluster_id: cluster_id ^ 2 }),
+        count: 1,
+        ..TsoRequest::default()
+    });
     assert_eq!(call.receive::<TsoResponse>().await, Err(Code::FailedPrecondition));
     // More timestamps than have the same physical part.
     for count in [0, 1 << 18, u32::MAX] {
         let mut call = client.begin("pdpb.PD/Tso").await;
-        call.send(&TsoRequest { header, count });
+        call.send(&TsoRequest { header, count, ..TsoRequest::default() });
         assert_eq!(call.receive::<TsoResponse>().await, Err(Code::InvalidArgument));
     }
 }
@@ -233,7 +242,7 @@ async fn absent_methods_are_unimplemented() {
     let store = Server::start(config(&[])).unwrap();
     let scheduler = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
     for (server, methods) in [
-        (&store, ["tikvpb.Tikv/Coprocessor", "import_sstpb.ImportSST/Upload", "pdpb.PD/Tso"]),
+        (&store, ["tikvpb.Tikv/CoprocessorStream", "import_sstpb.ImportSST/Upload", "pdpb.PD/Tso"]),
         (&scheduler, ["pdpb.PD/Bootstrap", "tikvpb.Tikv/RawGet", "grpc.health.v1.Health/Watch"]),
     ] {
         let client = Client::connect(address(server)).await;
@@ -297,7 +306,7 @@ async fn a_checksum_is_that_of_tikv() {
     call.send(&batch([(1, put("1234", "56789")), (2, put("outside", ""))]));
     answers(&mut call, 2).await;
     let ranges = vec![kvrpcpb::KeyRange { start_key: "1".into(), end_key: "2".into() }];
-    let request = kvrpcpb::RawChecksumRequest { context: None, ranges };
+    let request = kvrpcpb::RawChecksumRequest { ranges, ..Default::default() };
     let sums: kvrpcpb::RawChecksumResponse =
         client.call("tikvpb.Tikv/RawChecksum", &request).await.unwrap();
     // The check value of CRC-64/XZ.

@@ -1,5 +1,7 @@
 //! Transactions: the commands of `kv/txn` in the words of TiKV.
 
+mod pessimistic;
+mod prewrite;
 mod reads;
 
 use bytes::Bytes;
@@ -7,27 +9,24 @@ use grpc::kvrpcpb::{
     self, BatchRollbackRequest, BatchRollbackResponse, CheckSecondaryLocksRequest,
     CheckSecondaryLocksResponse, CheckTxnStatusRequest, CheckTxnStatusResponse, CleanupRequest,
     CleanupResponse, CommitRequest, CommitResponse, DeleteRangeRequest, DeleteRangeResponse,
-    GcRequest, GcResponse, PessimisticLockRequest, PessimisticLockResponse,
-    PessimisticRollbackRequest, PessimisticRollbackResponse, PrewriteRequest, PrewriteResponse,
-    ResolveLockRequest, ResolveLockResponse, ScanLockRequest, ScanLockResponse,
-    TxnHeartBeatRequest, TxnHeartBeatResponse, UnsafeDestroyRangeRequest,
+    GcRequest, GcResponse, ResolveLockRequest, ResolveLockResponse, ScanLockRequest,
+    ScanLockResponse, TxnHeartBeatRequest, TxnHeartBeatResponse, UnsafeDestroyRangeRequest,
     UnsafeDestroyRangeResponse,
 };
 use node::{Chunk, Command, Op, Response as NodeResponse};
 use proto::txn::{
-    self, CheckTxnStatus, CommitMode, PessimisticLock, Prewrite, Read, Response, SecondaryStatus,
-    StatusAction, Timestamp, TxnStatus, Write,
+    self, CheckTxnStatus, Read, Response, SecondaryStatus, StatusAction, Timestamp, TxnStatus,
+    Write,
 };
 
 use super::keys::Api;
-use super::refusal::{Refusal, first, key_errors, lock};
+use super::refusal::{Refusal, first, lock, refuse_if};
 use super::store::{Call, Handle, Store};
 
 /// Locks or versions that are looked at in one step of a longer work.
 const STEP: u32 = 1024;
 
-/// Milliseconds for which a lock is waited for if the client does not say.
-const WAIT_MS: u64 = 1000;
+const TXN_FILES: &str = "file-based transactions (is_txn_file, txn_file_chunks)";
 
 /// Returns the response of a transactional command.
 fn of_txn(response: NodeResponse) -> Result<Response, Refusal> {
@@ -66,87 +65,6 @@ async fn run_to_end(
     }
 }
 
-/// Converts a change of a key.
-fn mutation(
-    call: &Call,
-    mutation: kvrpcpb::Mutation,
-    is_locked: bool,
-) -> Result<txn::Mutation, Refusal> {
-    let op = match mutation.op() {
-        kvrpcpb::Op::Put => txn::Op::Put(mutation.value.clone()),
-        kvrpcpb::Op::Insert => txn::Op::Insert(mutation.value.clone()),
-        kvrpcpb::Op::Del => txn::Op::Delete,
-        kvrpcpb::Op::Lock => txn::Op::Lock,
-        kvrpcpb::Op::CheckNotExists => txn::Op::CheckNotExists,
-        other => return Err(Refusal::Text(format!("{other:?} is no change of a key"))),
-    };
-    let assertion = match mutation.assertion() {
-        kvrpcpb::Assertion::None => None,
-        kvrpcpb::Assertion::Exist => Some(txn::Assertion::Exists),
-        kvrpcpb::Assertion::NotExist => Some(txn::Assertion::NotExists),
-    };
-    Ok(txn::Mutation { key: call.key(&mutation.key)?, op, is_locked, assertion })
-}
-
-impl Handle<PrewriteRequest> for Store {
-    type Response = PrewriteResponse;
-
-    async fn handle(&self, request: PrewriteRequest) -> Result<PrewriteResponse, Refusal> {
-        use kvrpcpb::prewrite_request::PessimisticAction::DoPessimisticCheck;
-        let call = self.call(request.context, Api::Txn);
-        let mode = match (request.try_one_pc, request.use_async_commit) {
-            (true, _) => CommitMode::OnePhase,
-            (false, true) => CommitMode::Async { secondaries: call.keys(&request.secondaries)? },
-            (false, false) => CommitMode::TwoPhase,
-        };
-        let is_locked = |at: usize| {
-            request.pessimistic_actions.get(at).is_some_and(|it| *it == DoPessimisticCheck as i32)
-        };
-        let mut mutations = Vec::with_capacity(request.mutations.len());
-        for (at, change) in request.mutations.into_iter().enumerate() {
-            mutations.push(mutation(&call, change, is_locked(at))?);
-        }
-        let prewrite = Prewrite {
-            mutations,
-            primary: call.key(&request.primary_lock)?,
-            start_ts: Timestamp(request.start_version),
-            ttl_ms: request.lock_ttl,
-            for_update_ts: Timestamp(request.for_update_ts),
-            min_commit_ts: Timestamp(request.min_commit_ts),
-            mode,
-            max_commit_ts: (request.max_commit_ts > 0).then_some(Timestamp(request.max_commit_ts)),
-        };
-        // A client that bounds the commit timestamp can fall back to two phases.
-        let wants_ts =
-            (request.try_one_pc || request.use_async_commit) && request.max_commit_ts == 0;
-        match run(&call, Write::from(prewrite)).await? {
-            // The client would not go on with a second phase. It rolls back.
-            Response::Prewritten { min_commit_ts: None, commit_ts: None } if wants_ts => {
-                let retryable = "the commit needs two phases: begin the transaction again";
-                let error = kvrpcpb::KeyError {
-                    retryable: retryable.to_owned(),
-                    ..kvrpcpb::KeyError::default()
-                };
-                Ok(PrewriteResponse { errors: vec![error], ..PrewriteResponse::default() })
-            }
-            Response::Prewritten { min_commit_ts, commit_ts } => Ok(PrewriteResponse {
-                // Another client may have finished an asynchronous commit since the first copy of the request.
-                min_commit_ts: min_commit_ts
-                    .or(commit_ts.filter(|_| !request.try_one_pc))
-                    .unwrap_or_default()
-                    .0,
-                one_pc_commit_ts: commit_ts.filter(|_| request.try_one_pc).unwrap_or_default().0,
-                ..PrewriteResponse::default()
-            }),
-            Response::Failed(errors) => {
-                let errors = key_errors(errors, call.form());
-                Ok(PrewriteResponse { errors, ..PrewriteResponse::default() })
-            }
-            other => Err(unexpected(other)),
-        }
-    }
-}
-
 /// Executes a command without a result. Returns its error.
 async fn finish(call: &Call, write: Write) -> Result<Option<kvrpcpb::KeyError>, Refusal> {
     match run(call, write).await? {
@@ -160,7 +78,8 @@ impl Handle<CommitRequest> for Store {
     type Response = CommitResponse;
 
     async fn handle(&self, request: CommitRequest) -> Result<CommitResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        refuse_if(request.is_txn_file, TXN_FILES)?;
         let write = Write::Commit {
             keys: call.keys(&request.keys)?,
             start_ts: Timestamp(request.start_version),
@@ -176,7 +95,7 @@ impl Handle<CleanupRequest> for Store {
     type Response = CleanupResponse;
 
     async fn handle(&self, request: CleanupRequest) -> Result<CleanupResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
         let write = Write::Cleanup {
             key: call.key(&request.key)?,
             start_ts: Timestamp(request.start_version),
@@ -212,70 +131,11 @@ impl Handle<BatchRollbackRequest> for Store {
         &self,
         request: BatchRollbackRequest,
     ) -> Result<BatchRollbackResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        refuse_if(request.is_txn_file, TXN_FILES)?;
         let (keys, start_ts) = (call.keys(&request.keys)?, Timestamp(request.start_version));
         let error = finish(&call, Write::Rollback { keys, start_ts }).await?;
         Ok(BatchRollbackResponse { error, ..BatchRollbackResponse::default() })
-    }
-}
-
-impl Handle<PessimisticLockRequest> for Store {
-    type Response = PessimisticLockResponse;
-
-    async fn handle(
-        &self,
-        request: PessimisticLockRequest,
-    ) -> Result<PessimisticLockResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
-        let keys: Vec<Bytes> = request.mutations.iter().map(|it| it.key.clone()).collect();
-        let count = keys.len();
-        let write = PessimisticLock {
-            keys: call.keys(&keys)?,
-            primary: call.key(&request.primary_lock)?,
-            start_ts: Timestamp(request.start_version),
-            ttl_ms: request.lock_ttl,
-            for_update_ts: Timestamp(request.for_update_ts),
-            returns_values: request.return_values || request.check_existence,
-            only_if_exists: request.lock_only_if_exists,
-            // -1: not at all.
-            wait_ms: match request.wait_timeout {
-                0 => WAIT_MS,
-                wait => u64::try_from(wait).unwrap_or(0),
-            },
-            takes_newest: false,
-        };
-        let mut response = PessimisticLockResponse::default();
-        match run(&call, Write::from(write)).await? {
-            Response::Done => {}
-            Response::Values(values) => {
-                debug_assert_eq!(values.len(), count, "one for each key");
-                response.not_founds = values.iter().map(Option::is_none).collect();
-                if request.return_values {
-                    response.values = values.into_iter().map(Option::unwrap_or_default).collect();
-                }
-            }
-            Response::Failed(errors) => response.errors = key_errors(errors, call.form()),
-            other => return Err(unexpected(other)),
-        }
-        Ok(response)
-    }
-}
-
-impl Handle<PessimisticRollbackRequest> for Store {
-    type Response = PessimisticRollbackResponse;
-
-    async fn handle(
-        &self,
-        request: PessimisticRollbackRequest,
-    ) -> Result<PessimisticRollbackResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
-        let write = Write::PessimisticRollback {
-            keys: call.keys(&request.keys)?,
-            start_ts: Timestamp(request.start_version),
-            for_update_ts: Timestamp(request.for_update_ts),
-        };
-        let errors = finish(&call, write).await?.into_iter().collect();
-        Ok(PessimisticRollbackResponse { errors, ..PessimisticRollbackResponse::default() })
     }
 }
 
@@ -283,7 +143,8 @@ impl Handle<TxnHeartBeatRequest> for Store {
     type Response = TxnHeartBeatResponse;
 
     async fn handle(&self, request: TxnHeartBeatRequest) -> Result<TxnHeartBeatResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        refuse_if(request.is_txn_file, TXN_FILES)?;
         let write = Write::Heartbeat {
             primary: call.key(&request.primary_lock)?,
             start_ts: Timestamp(request.start_version),
@@ -309,7 +170,8 @@ impl Handle<CheckTxnStatusRequest> for Store {
         &self,
         request: CheckTxnStatusRequest,
     ) -> Result<CheckTxnStatusResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        refuse_if(request.is_txn_file, TXN_FILES)?;
         let write = CheckTxnStatus {
             primary: call.key(&request.primary_key)?,
             start_ts: Timestamp(request.lock_ts),
@@ -357,7 +219,7 @@ impl Handle<CheckSecondaryLocksRequest> for Store {
         &self,
         request: CheckSecondaryLocksRequest,
     ) -> Result<CheckSecondaryLocksResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
         let (keys, start_ts) = (call.keys(&request.keys)?, Timestamp(request.start_version));
         let mut response = CheckSecondaryLocksResponse::default();
         match run(&call, Write::CheckSecondaryLocks { keys, start_ts }).await? {
@@ -379,7 +241,7 @@ impl Handle<ScanLockRequest> for Store {
     type Response = ScanLockResponse;
 
     async fn handle(&self, request: ScanLockRequest) -> Result<ScanLockResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
         let limit = if request.limit == 0 { u32::MAX } else { request.limit };
         let (mut start, mut end) = call.range(&request.start_key, &request.end_key)?;
         let mut response = ScanLockResponse::default();
@@ -413,7 +275,11 @@ impl Handle<ResolveLockRequest> for Store {
     type Response = ResolveLockResponse;
 
     async fn handle(&self, request: ResolveLockRequest) -> Result<ResolveLockResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        refuse_if(
+            request.is_txn_file || request.txn_infos.iter().any(|it| it.is_txn_file),
+            TXN_FILES,
+        )?;
         let commit_ts = |ts: u64| (ts > 0).then_some(Timestamp(ts));
         let (start_ts, committed) =
             (Timestamp(request.start_version), commit_ts(request.commit_version));
@@ -448,7 +314,7 @@ impl Handle<GcRequest> for Store {
     type Response = GcResponse;
 
     async fn handle(&self, request: GcRequest) -> Result<GcResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
         let safe_point = Timestamp(request.safe_point);
         let collect = |start, end| Write::CollectGarbage { start, end, limit: STEP, safe_point };
         let error = run_to_end(&call, Default::default(), collect).await?;
@@ -466,7 +332,11 @@ impl Handle<DeleteRangeRequest> for Store {
     type Response = DeleteRangeResponse;
 
     async fn handle(&self, request: DeleteRangeRequest) -> Result<DeleteRangeResponse, Refusal> {
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
+        // It announces a later UnsafeDestroyRange to followers, for which there is no need.
+        if request.notify_only {
+            return Ok(DeleteRangeResponse::default());
+        }
         let error = destroy(&call, (request.start_key, request.end_key)).await?;
         Ok(DeleteRangeResponse { error, ..DeleteRangeResponse::default() })
     }
@@ -480,7 +350,7 @@ impl Handle<UnsafeDestroyRangeRequest> for Store {
         request: UnsafeDestroyRangeRequest,
     ) -> Result<UnsafeDestroyRangeResponse, Refusal> {
         // The request names no region: it is carried out in all of them.
-        let call = self.call(request.context, Api::Txn);
+        let call = self.call(request.context, Api::Txn)?;
         let error = destroy(&call, (request.start_key, request.end_key)).await?;
         Ok(UnsafeDestroyRangeResponse { error, ..UnsafeDestroyRangeResponse::default() })
     }

@@ -4,41 +4,59 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use bytes::Bytes;
-use grpc::pdpb::{
-    ErrorType, GetOperatorResponse, OperatorStatus, ScatterRegionRequest, ScatterRegionResponse,
-    SplitRegionsResponse,
-};
-use proto::peer::RegionId;
+use grpc::pdpb::{ErrorType, GetOperatorResponse, OperatorStatus};
+use proto::peer::{Region, RegionId};
 use proto::scheduler::{Action, Operation, OperatorEnd, Reason, Request, Response};
 use tonic::{Code, Status};
 
-use super::{Placement, REPORT_INTERVAL, unexpected};
+use super::regions::{REPORT_INTERVAL, before, patience};
+use super::{Placement, unexpected};
 use crate::doors::grpc::keys::Keys;
 
 impl Placement {
-    /// Splits regions until each key is the first of one, or the request times out.
-    pub(super) async fn split(&self, keys: &[Bytes]) -> Result<SplitRegionsResponse, Status> {
+    /// Splits regions at a client's keys. Returns the ids of those that begin there, and their percentage.
+    pub(super) async fn split(&self, keys: &[Bytes]) -> Result<(Vec<u64>, u64), Status> {
         let keys: BTreeSet<Bytes> = keys.iter().map(|key| Keys::of_region_key(key).1).collect();
+        let regions = self.split_at(&keys).await?;
+        Ok((
+            regions.iter().map(|region| region.id.0).collect(),
+            percentage(regions.len(), keys.len()),
+        ))
+    }
+
+    /// Splits regions at the engine's keys. Returns the region before the first key and those that begin at one; `None` if
+    /// the request times out.
+    pub(in crate::doors::grpc) async fn split_around(
+        &self,
+        keys: BTreeSet<Bytes>,
+    ) -> Result<Option<Vec<Region>>, Status> {
+        let regions = self.split_at(&keys).await?;
+        let Some(first) = keys.first().filter(|_| regions.len() == keys.len()) else {
+            return Ok(None);
+        };
+        let left = self.report_of(&before(first), patience()).await?;
+        Ok(left.map(|left| [left.region].into_iter().chain(regions).collect()))
+    }
+
+    /// Splits regions until each key is the first of one, or the request times out. Returns those regions.
+    async fn split_at(&self, keys: &BTreeSet<Bytes>) -> Result<Vec<Region>, Status> {
         let began = Instant::now();
         loop {
-            let mut regions_id = Vec::new();
+            let (mut done, until) = (Vec::new(), patience());
             let mut pending = BTreeMap::<RegionId, Vec<Bytes>>::new();
-            for key in &keys {
-                match self.region_of_key(key.clone()).await?.map(|report| report.region) {
-                    Some(region) if region.start == key => regions_id.push(region.id.0),
+            for key in keys {
+                match self.report_of(key, until).await?.map(|report| report.region) {
+                    Some(region) if region.start == key => done.push(region),
                     Some(region) => pending.entry(region.id).or_default().push(key.clone()),
                     None => {}
                 }
             }
             // A cluster without an id has no stores, and so no regions.
-            let header = self.header().await?;
-            if regions_id.len() == keys.len()
-                || header.cluster_id == 0
+            if done.len() == keys.len()
+                || self.header().await?.cluster_id == 0
                 || began.elapsed() >= self.context.config.request_timeout.0
             {
-                let header = Some(header);
-                let finished_percentage = percentage(regions_id.len(), keys.len());
-                return Ok(SplitRegionsResponse { header, finished_percentage, regions_id });
+                return Ok(done);
             }
             for (region, keys) in pending {
                 self.operate(Operation::Split { region, keys }).await?;
@@ -47,19 +65,16 @@ impl Placement {
         }
     }
 
-    /// Starts to scatter regions.
-    pub(super) async fn scatter(
-        &self,
-        request: ScatterRegionRequest,
-    ) -> Result<ScatterRegionResponse, Status> {
-        let ScatterRegionRequest { region_id, regions_id, .. } = request;
-        let regions = if regions_id.is_empty() { vec![region_id] } else { regions_id };
-        let mut started = 0;
-        for region in regions.iter().copied().map(RegionId) {
-            started += usize::from(self.operate(Operation::Scatter { region }).await?);
+    /// Starts to scatter regions. Returns those for which that is refused, and the percentage of the others.
+    pub(super) async fn scatter(&self, regions: &[u64]) -> Result<(Vec<u64>, u64), Status> {
+        let mut refused = Vec::new();
+        for id in regions {
+            if !self.operate(Operation::Scatter { region: RegionId(*id) }).await? {
+                refused.push(*id);
+            }
         }
-        let finished_percentage = percentage(started, regions.len());
-        Ok(ScatterRegionResponse { header: Some(self.header().await?), finished_percentage })
+        let started = percentage(regions.len() - refused.len(), regions.len());
+        Ok((refused, started))
     }
 
     /// Describes the latest operator of a region.

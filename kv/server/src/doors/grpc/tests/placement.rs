@@ -15,7 +15,7 @@ struct Cluster {
 }
 
 /// Runs a test with a client of the scheduler and one of the store, once the first region is reported.
-fn with_cluster(test: impl AsyncFnOnce(Client, Client)) {
+pub(super) fn with_cluster(test: impl AsyncFnOnce(Client, Client)) {
     let patient = "--request-timeout=1h";
     let scheduler =
         Server::start_scheduler(config(&[patient]), scheduler::Options::default()).unwrap();
@@ -34,7 +34,7 @@ fn with_cluster(test: impl AsyncFnOnce(Client, Client)) {
 }
 
 /// Returns the id and the first key of the region of a raw key, once it is reported.
-async fn region(pd: &Client, key: &'static str) -> (u64, Bytes) {
+pub(super) async fn region(pd: &Client, key: &'static str) -> (u64, Bytes) {
     let request = pdpb::GetRegionRequest { header: None, region_key: key.into() };
     loop {
         let found: pdpb::GetRegionResponse = pd.call("pdpb.PD/GetRegion", &request).await.unwrap();
@@ -76,8 +76,10 @@ fn the_safe_point_is_found_where_pd_has_it() {
         let updated: pdpb::UpdateGcSafePointResponse =
             pd.call("pdpb.PD/UpdateGCSafePoint", &request).await.unwrap();
         assert_eq!(updated.new_safe_point, 77);
-        let request =
-            etcdserverpb::RangeRequest { key: "/tidb/store/gcworker/saved_safe_point".into() };
+        let request = etcdserverpb::RangeRequest {
+            key: "/tidb/store/gcworker/saved_safe_point".into(),
+            ..Default::default()
+        };
         let found: etcdserverpb::RangeResponse =
             pd.call("etcdserverpb.KV/Range", &request).await.unwrap();
         assert_eq!(found.kvs[0].value, "77");
@@ -99,7 +101,12 @@ fn a_read_goes_past_locks_that_its_client_has_resolved() {
         let get = async |resolved_locks, committed_locks| -> kvrpcpb::GetResponse {
             let context =
                 Some(kvrpcpb::Context { resolved_locks, committed_locks, ..Default::default() });
-            let request = kvrpcpb::GetRequest { context, key: "k".into(), version: 20 };
+            let request = kvrpcpb::GetRequest {
+                context,
+                key: "k".into(),
+                version: 20,
+                need_commit_ts: false,
+            };
             store.call("tikvpb.Tikv/KvGet", &request).await.unwrap()
         };
         assert!(get(vec![], vec![]).await.error.unwrap().locked.is_some());
@@ -115,7 +122,12 @@ fn a_read_goes_past_locks_that_its_client_has_resolved() {
 }
 
 /// Locks keys for a transaction, and commits them at `commit_version` unless that is 0.
-async fn write(store: &Client, keys: &[&'static str], start_version: u64, commit_version: u64) {
+pub(super) async fn write(
+    store: &Client,
+    keys: &[&'static str],
+    start_version: u64,
+    commit_version: u64,
+) {
     let keys: Vec<Bytes> = keys.iter().map(|key| Bytes::from(*key)).collect();
     let put = |key: &Bytes| kvrpcpb::Mutation {
         key: key.clone(),
@@ -139,7 +151,7 @@ async fn write(store: &Client, keys: &[&'static str], start_version: u64, commit
 }
 
 /// Returns the keys of pairs, those that are locked in capitals.
-fn letters(pairs: &[kvrpcpb::KvPair]) -> String {
+pub(super) fn letters(pairs: &[kvrpcpb::KvPair]) -> String {
     let letter = |pair: &kvrpcpb::KvPair| match &pair.error {
         Some(error) => error.locked.as_ref().unwrap().key[0].to_ascii_uppercase() as char,
         None => pair.key[0] as char,
@@ -176,7 +188,7 @@ fn reads_beside_locks_have_all_pairs_with_the_locks_in_their_places() {
 fn timestamps_in_the_future_are_refused() {
     const FUTURE: u64 = 1 << 62;
     with_cluster(async |pd, store| {
-        let get = kvrpcpb::GetRequest { context: None, key: "k".into(), version: FUTURE };
+        let get = kvrpcpb::GetRequest { key: "k".into(), version: FUTURE, ..Default::default() };
         let read: kvrpcpb::GetResponse = store.call("tikvpb.Tikv/KvGet", &get).await.unwrap();
         assert!(read.error.unwrap().abort.contains("in the future"));
         write(&store, &["k"], 10, 0).await;
@@ -237,10 +249,14 @@ fn a_deadlock_has_a_victim() {
             store.call("tikvpb.Tikv/KvPessimisticLock", &request).await.unwrap()
         };
         assert!(lock(10, "a").await.errors.is_empty() && lock(20, "b").await.errors.is_empty());
-        let victim = tokio::select! {
-            one = lock(10, "b") => one,
-            other = lock(20, "a") => other,
+        let (victim, owner) = tokio::select! {
+            one = lock(10, "b") => (one, 20),
+            other = lock(20, "a") => (other, 10),
         };
-        assert!(victim.errors[0].deadlock.is_some(), "{victim:?}");
+        assert_eq!(
+            victim.errors[0].deadlock.as_ref().map(|it| it.lock_ts),
+            Some(owner),
+            "{victim:?}"
+        );
     });
 }

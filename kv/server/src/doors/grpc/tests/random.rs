@@ -35,6 +35,7 @@ impl Schema {
                     self.messages.insert(name.to_owned(), Vec::new());
                     scopes.push(name.to_owned());
                 }
+                ["message", name, "{}"] => drop(self.messages.insert(name.to_owned(), Vec::new())),
                 // Its fields are those of the message around it.
                 ["oneof", _, "{"] => scopes.push(scopes.last().unwrap().clone()),
                 ["enum" | "service", name, "{"] => scopes.push(name.to_owned()),
