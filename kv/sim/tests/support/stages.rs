@@ -55,16 +55,21 @@ pub fn seeds(count: u64) -> std::ops::Range<u64> {
     }
 }
 
-/// Writes what helps to understand a failure; returns where.
+/// Writes a failure bundle. Returns its summary of the shrunk run, cut to a screen, and where the files are.
 fn write_bundle(scenario: &Scenario, failure: &Failure) -> String {
+    const LINES_MAX: usize = 40;
     let folder = testkit::output_folder().join(format!("seed-{}", scenario.seed));
     let written = std::fs::create_dir_all(&folder).and_then(|()| {
         let mut files = bundle::<Store>(scenario, failure)?.into_iter();
-        files.try_for_each(|(name, content)| std::fs::write(folder.join(name), content))
+        files.try_for_each(|(name, content)| std::fs::write(folder.join(name), content))?;
+        std::fs::read_to_string(folder.join("README.txt"))
     });
     match written {
-        Ok(()) => folder.display().to_string(),
-        Err(error) => format!("nothing: {error}"),
+        Ok(summary) => {
+            let lines: Vec<&str> = summary.lines().take(LINES_MAX).collect();
+            format!("{}\nsee {}", lines.join("\n"), folder.display())
+        }
+        Err(error) => format!("{failure}\n{}\nno bundle was written: {error}", failure.rule()),
     }
 }
 
@@ -77,8 +82,7 @@ impl Stage {
             let scenario = self.scenario(seed);
             let report = run::<Store>(&scenario, false);
             if let Some(failure) = report.failure {
-                let folder = write_bundle(&scenario, &failure);
-                panic!("replay with SEED={seed}: {failure}\n{}\nsee {folder}", failure.rule());
+                panic!("replay with SEED={seed}: {}", write_bundle(&scenario, &failure));
             }
             assert!(report.stats.answered > 8, "SEED={seed}: {:?}", report.stats);
             if let Some(max) = self.log_max {
