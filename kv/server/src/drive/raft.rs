@@ -66,6 +66,14 @@ pub(crate) struct Cluster {
     threads: Mutex<Vec<JoinHandle<()>>>,
 }
 
+/// Runs the raft loop until it ends, and the reports to the scheduler beside it.
+async fn run_beside(raft: RaftThread, report: impl Future<Output = ()> + Send + 'static) {
+    let report = tokio::spawn(report);
+    // As a task it is woken by the connections without a system call.
+    drop(tokio::spawn(raft.run()).await);
+    report.abort();
+}
+
 /// Components that the cluster shares with the rest of the server.
 pub(crate) struct Surroundings {
     pub(crate) pool: Arc<dyn ThreadPool>,
@@ -143,13 +151,8 @@ impl Cluster {
                 None => write::run(&*engine, &mut writes_out, &inbox),
             }
         };
-        // As a task it is woken by the connections without a system call.
         let run = move || {
-            runtime.block_on(async {
-                let report = tokio::spawn(report);
-                drop(tokio::spawn(raft.run()).await);
-                report.abort();
-            });
+            runtime.block_on(run_beside(raft, report));
             drop(sockets);
         };
         let threads = vec![
