@@ -32,6 +32,7 @@ mod wholes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use engine::Engine;
 use mark::mark;
 use proto::outcome::{Outcome, RequestError};
@@ -181,9 +182,7 @@ impl<R> Router<R> {
         }
         self.expire_questions();
         let keys = self.topology.keys_to_locate(regions, &self.parking, now);
-        for store in self.topology.stores().connected().filter(|_| !keys.is_empty()) {
-            self.out.messages.push((store, StoreMessage::Locate { keys: keys.clone() }));
-        }
+        self.locate(&keys);
         self.parking.regions().for_each(|region| regions.doubt_leader(region));
         self.unpark_all();
     }
@@ -312,6 +311,13 @@ impl<R> Router<R> {
     fn enqueue(&mut self, work: Work, origin: Origin<R>, via: Via, deadline: u64) {
         let job = self.job(work, origin, via, deadline);
         self.queue.push_back(job);
+    }
+
+    /// Asks all stores for the regions of keys, if there are any.
+    fn locate(&mut self, keys: &[Bytes]) {
+        for store in self.topology.stores().connected().filter(|_| !keys.is_empty()) {
+            self.out.messages.push((store, StoreMessage::Locate { keys: keys.to_vec() }));
+        }
     }
 
     /// Queues again what is parked for a region.

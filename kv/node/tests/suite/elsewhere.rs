@@ -110,9 +110,10 @@ fn located_at(store: &mut Store) -> Vec<u64> {
 fn it_asks_where_keys_live_and_forwards() {
     let mut store = Store::open(0);
     store.asks("read", get());
-    assert!(store.messages.is_empty() && store.answers.is_empty());
+    assert_eq!(located_at(&mut store), [1, 2], "it asks at once");
+    assert!(store.answers.is_empty());
     store.tick();
-    assert_eq!(located_at(&mut store), [1, 2]);
+    assert_eq!(located_at(&mut store), [1, 2], "it asks again, once at each tick");
     store.hears(1, located(Some(2)));
     let (to, id, _) = store.forwarded();
     assert_eq!(to, 2);
@@ -133,6 +134,32 @@ fn it_asks_for_the_key_whose_region_it_lacks() {
     store.tick();
     let asks = |message: &StoreMessage| matches!(message, StoreMessage::Locate { keys } if keys.contains(&encode_key(b"z")));
     assert!(store.messages.iter().any(|(_, message)| asks(message)), "{:?}", store.messages);
+}
+
+/// The old leader refuses a key of a region that has split off, which this store does not know.
+#[test]
+fn a_split_elsewhere_costs_no_tick() {
+    let mut store = Store::open(0);
+    store.hears(1, located(Some(1)));
+    store.asks("write", put());
+    let (_, id, _) = store.forwarded();
+    let refusal = RegionError::NotLeader { region: RegionId(2), leader: None };
+    store.hears(
+        1,
+        StoreMessage::Forwarded { id, outcomes: vec![Err(RequestError::Region(refusal))] },
+    );
+    assert_eq!(located_at(&mut store), [1, 2]);
+    store.hears(2, located(Some(2)));
+    assert_eq!(store.forwarded().0, 2);
+}
+
+#[test]
+fn it_asks_only_a_few_times_between_ticks() {
+    let mut store = Store::open(0);
+    for key in 0..100u8 {
+        store.asks("read", Read::Get { cf: Cf::Default, key: vec![key].into() });
+    }
+    assert_eq!(located_at(&mut store).len(), 4 * 2);
 }
 
 #[test]

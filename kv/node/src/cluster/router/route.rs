@@ -55,6 +55,8 @@ impl<R> Router<R> {
             self.route_job(&mut pass, job);
         }
         self.route_readers(pass.shards, &pass.admission);
+        let keys = self.topology.urgent_keys(&self.parking);
+        self.locate(&keys);
     }
 
     /// Queues again what is parked for regions that this store has begun to lead. Their writes become

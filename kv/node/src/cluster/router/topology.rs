@@ -26,6 +26,9 @@ const LOCATE_MAX: usize = 64;
 /// Ticks between two searches of the directory for gaps and for regions that seem unreachable.
 const REFRESH_TICKS: u64 = 20;
 
+/// Maximum number of times between two ticks that stores are asked for the keys of newly parked requests.
+const URGENT_ROUNDS_MAX: u32 = 4;
+
 /// Minimum number of ticks after which a leader or a store is taken for silent.
 const SILENCE_TICKS_MIN: u32 = 3;
 
@@ -44,6 +47,9 @@ pub(super) struct Topology {
     relays: BTreeMap<RegionId, StoreId>,
     /// The directory's changes and the connected stores at the last search that found nothing to look up.
     found_whole: Option<(u64, Vec<StoreId>)>,
+    /// The keys that were asked for at the last tick or since, and the number of rounds since.
+    asked: BTreeSet<Bytes>,
+    urgent_rounds: u32,
 }
 
 impl Topology {
@@ -57,6 +63,8 @@ impl Topology {
             local: BTreeSet::new(),
             relays: BTreeMap::new(),
             found_whole: None,
+            asked: BTreeSet::new(),
+            urgent_rounds: 0,
         };
         regions.regions().for_each(|id| topology.region_changed(regions, id));
         topology
@@ -228,7 +236,26 @@ impl Topology {
         keys.truncate(LOCATE_MAX);
         keys.sort_unstable();
         keys.dedup();
+        (self.asked, self.urgent_rounds) = (keys.iter().cloned().collect(), 0);
         keys
+    }
+
+    /// Returns the keys to ask all stores for at once: those of parked requests for other stores, unless they were asked
+    /// for since the last tick. Otherwise each split or move elsewhere would stall requests until the next tick.
+    pub(super) fn urgent_keys<R>(&mut self, parking: &Parking<R>) -> Vec<Bytes> {
+        if parking.len() == 0 || self.urgent_rounds == URGENT_ROUNDS_MAX {
+            return Vec::new();
+        }
+        let leaderless = parking
+            .regions()
+            .filter(|id| !self.is_local(*id) && self.directory.leader(*id).is_none());
+        let starts = leaderless.filter_map(|id| Some(&self.directory.region(id)?.start));
+        let keys = parking.unlocated_keys().chain(starts).take(LOCATE_MAX);
+        let keys: BTreeSet<Bytes> =
+            keys.filter(|key| !self.asked.contains(*key)).cloned().collect();
+        self.urgent_rounds += u32::from(!keys.is_empty());
+        self.asked.extend(keys.iter().cloned());
+        keys.into_iter().collect()
     }
 
     /// Returns the first keys of gaps, and of regions elsewhere that seem unreachable. The search visits every region,
