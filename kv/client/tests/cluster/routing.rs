@@ -47,7 +47,7 @@ fn is_not_forwarded(kind: &str, write: impl AsyncFn(&Client)) {
     let programs = Programs::new();
     let running = programs.start("");
     running.client("admin config merge_regions=false balance_leaders=false");
-    running.client(&format!("admin split 1 {kind} --at h --at q"));
+    running.client(format!("admin split 1 --at h --at q {kind}").trim_end());
     let regions =
         || -> Vec<Value> { serde_json::from_str(&running.client("--json admin regions")).unwrap() };
     wait_until("it is split", || regions().len() == KEYS.len());
