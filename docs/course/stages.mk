@@ -21,6 +21,12 @@ sql-release:
 sql: sql-release ## build and start a cluster in ./cluster with tinysql-server on port 4000 (NODES=1, ARGS='-P 3306')
 	BIN=target/release NODES=$(NODES) kv/sql/cluster.sh $(ARGS)
 
+.PHONY: bench-primer
+BACKENDS ?= fjall,sled,redb
+bench-primer: ## the store of Project 0 beside other engines (BACKENDS=rocksdb compiles RocksDB; ARGS='--scripts reads')
+	$(CARGO) run --release --package tinykv-bench $(if $(findstring rocksdb,$(BACKENDS)),,--no-default-features) -- \
+	  run --backends primer,$(BACKENDS) $(ARGS)
+
 # The stages of the course: one file tests/stage_<name>.rs in each crate that has a part in it.
 STAGE_FILES := $(wildcard raft/tests/stage_*.rs scheduler/tests/stage_*.rs kv/*/tests/stage_*.rs)
 STAGES := $(sort $(patsubst stage_%,%,$(basename $(notdir $(STAGE_FILES)))))
@@ -45,6 +51,6 @@ define group_rule
 .PHONY: project$(1)
 project$(1): $(addprefix project,$(filter-out $(1),$(filter $(1)%,$(STAGES))))
 endef
-GROUPS := $(foreach n,1 2 3 4 5,$(n) $(n)a $(n)b $(n)c)
+GROUPS := $(foreach n,0 1 2 3 4 5,$(n) $(n)a $(n)b $(n)c)
 GROUPS_HERE := $(foreach group,$(GROUPS),$(if $(filter-out $(group),$(filter $(group)%,$(STAGES))),$(group)))
 $(foreach group,$(GROUPS_HERE),$(eval $(call group_rule,$(group))))
