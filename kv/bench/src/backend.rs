@@ -1,7 +1,7 @@
 //! The storage backends under comparison: the one list that a new backend joins.
 //!
 //! A backend is a file in `backend/` with a type that implements [`engine::Engine`], and one line
-//! in [`all`].
+//! in [`all`]. `backend/primer.rs` is a short example to copy.
 
 use std::ops::Bound;
 use std::path::Path;
@@ -17,6 +17,7 @@ mod fjall;
 mod lsm;
 mod memory;
 mod periodic;
+mod primer;
 mod redb;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
@@ -126,6 +127,7 @@ pub fn all() -> Vec<Backend> {
         fjall::BACKEND,
         sled::BACKEND,
         redb::BACKEND,
+        primer::BACKEND,
         memory::BACKEND,
     ]
 }

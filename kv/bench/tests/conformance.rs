@@ -73,3 +73,16 @@ fn sled_conforms_but_for_snapshots() {
     ];
     conformance::run_reopen_without(&|| open("sled"), &exempt);
 }
+
+/// The store of Project 0 has no snapshots.
+#[test]
+fn primer_conforms_but_for_snapshots() {
+    let exempt = [
+        "views_do_not_change",
+        "views_outlive_merges",
+        "views_of_every_age",
+        "iterators_do_not_see_later_writes",
+        "batches_are_seen_whole",
+    ];
+    conformance::run_reopen_without(&|| open("primer"), &exempt);
+}
