@@ -8,6 +8,7 @@ mod check;
 mod gate;
 mod hint;
 mod learner;
+mod manifest;
 mod markers;
 mod progress;
 mod solution;
@@ -88,7 +89,7 @@ pub(crate) struct Tested {
     pub(crate) has_own: bool,
 }
 
-/// Returns the solution; in a learner's tree with the suites of the stages, and tests of his own.
+/// Returns the solution; in a learner's tree with the suites of the stages, and the learner's own tests.
 pub(crate) fn tested(metadata: &Metadata) -> Result<Tested> {
     let solution = Solution::read(metadata)?;
     if !solution.is_packed {
@@ -99,7 +100,9 @@ pub(crate) fn tested(metadata: &Metadata) -> Result<Tested> {
     let mut tree = learner::tree(&solution, last)?;
     let is_own = |file: &PathBuf| {
         let is_test = file.components().any(|part| part.as_os_str() == "tests");
-        is_test && !solution.files.contains_key(file)
+        // The learner's tests may need dependencies that the suites do not.
+        let is_manifest = file.ends_with("Cargo.toml") && file != Path::new("Cargo.toml");
+        is_test && !solution.files.contains_key(file) || is_manifest
     };
     tree.extend(
         files::read(&metadata.workspace_root)?.into_iter().filter(|(file, _)| is_own(file)),

@@ -75,7 +75,10 @@ fn give_back_tests(solution: &Solution, tree: &mut Files) -> Vec<PathBuf> {
         .collect();
     let mut changed = Vec::new();
     for (file, given) in &solution.files {
-        let is_test = !is_source(file) && suites.iter().any(|folder| file.starts_with(folder));
+        // A learner's manifests differ from the solution's.
+        let is_test = !is_source(file)
+            && !file.ends_with("Cargo.toml")
+            && suites.iter().any(|folder| file.starts_with(folder));
         // A file that the learner does not have cannot have been changed.
         let is_changed = tree.get(file).is_some_and(|own| own != given);
         if is_test && is_changed {

@@ -1,6 +1,6 @@
 //! The solution: the source tree itself; or, in a learner's tree, what was packed into it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -76,6 +76,12 @@ impl Solution {
             }
             [] => unreachable!("stages_of returns at least one"),
         }
+    }
+
+    /// Returns the names of the stage `at` and of all before it.
+    pub(super) fn stages_up_to(&self, at: Option<&str>) -> BTreeSet<String> {
+        let names = self.stages.iter().map(|stage| stage.name.clone());
+        names.filter(|name| at.is_some_and(|at| **name <= *at)).collect()
     }
 
     /// The Rust files with markers.

@@ -1,0 +1,174 @@
+//! The manifests of a learner's tree, in which a stage builds only the crates that its suite needs.
+//!
+//! The solution's manifests serve someone who runs all tests: every crate asks for the same features, and the slow
+//! ones are optimised. A learner runs one suite after each edit, and has few of those tests.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+
+use crate::files::Files;
+
+/// The crate whose dependencies only unify features.
+const TESTKIT: &str = "kv/testkit";
+
+/// Allows the lints that code with stubs cannot satisfy.
+const STUB_LINTS: &str = "\
+# Stubs use neither their arguments nor each other. Remove these lines when nothing is left to write.
+dead_code = \"allow\"
+unfulfilled_lint_expectations = \"allow\"
+unreachable_code = \"allow\"
+unused_imports = \"allow\"
+unused_mut = \"allow\"
+unused_variables = \"allow\"
+";
+
+/// The table that replaces the solution's: a learner needs backtraces.
+const PROFILE: &str = "[profile.dev]\ndebug = \"line-tables-only\"\n\n";
+
+/// Rewrites the manifests of a learner's tree, whose other files are final.
+pub(super) fn adapt(tree: &mut Files, has_stubs: bool) -> Result<()> {
+    let files: Vec<_> = tree.keys().filter(|file| file.ends_with("Cargo.toml")).cloned().collect();
+    for file in files {
+        let text = std::str::from_utf8(&tree[&file])?;
+        let folder = file.parent().unwrap_or(Path::new(""));
+        let text = if folder.as_os_str().is_empty() {
+            workspace(text, has_stubs)
+        } else {
+            package(text, folder, tree).with_context(|| file.display().to_string())?
+        };
+        tree.insert(file, format!("{}\n", text.trim_end()).into_bytes());
+    }
+    Ok(())
+}
+
+/// Returns the root manifest. Our own crates are built incrementally and without optimisation.
+fn workspace(text: &str, has_stubs: bool) -> String {
+    let tables = tables(text).into_iter().filter_map(|(head, table)| match head {
+        "[profile.dev]" => Some(PROFILE),
+        _ if head.starts_with("[profile.dev.package.tinykv-") => None,
+        _ => Some(table),
+    });
+    let text: String = tables.collect();
+    let lints = "[workspace.lints.rust]\n";
+    if has_stubs { text.replace(lints, &format!("{lints}{STUB_LINTS}")) } else { text }
+}
+
+/// Returns a package's manifest without the targets that the tree lacks, and the dependencies that only those use.
+fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
+    let manifest: toml::Table = text.parse()?;
+    let is_code = |file: &Path| file.starts_with(folder) && file.extension() == Some("rs".as_ref());
+    let code = tree.iter().filter(|(file, _)| is_code(file));
+    let code: String = code.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
+    let is_needed = |name: &str, dependency: &toml::Value| {
+        if manifest.get("dependencies").is_some_and(|normal| normal.get(name).is_some()) {
+            // It only adds features. One that the tests need has a module of its name.
+            let features = dependency.get("features").and_then(toml::Value::as_array);
+            let mut features = features.into_iter().flatten().filter_map(toml::Value::as_str);
+            features.any(|feature| code.contains(&format!("{feature}::")))
+        } else {
+            names_crate(&code, name)
+        }
+    };
+    let mut kept = String::new();
+    for (head, table) in tables(text) {
+        match head {
+            "[[test]]" | "[[bench]]" => {}
+            "[dependencies]" | "[build-dependencies]" if folder == Path::new(TESTKIT) => {
+                kept += &dependencies(head, table, |name, _| names_crate(&code, name))?;
+            }
+            "[dev-dependencies]" => kept += &dependencies(head, table, is_needed)?,
+            _ => kept += table,
+        }
+    }
+    Ok(kept)
+}
+
+/// Returns a table with the needed dependencies only, or nothing if there are none.
+fn dependencies(
+    head: &str,
+    table: &str,
+    is_needed: impl Fn(&str, &toml::Value) -> bool,
+) -> Result<String> {
+    let mut kept = String::new();
+    for line in table.lines().filter(|line| *line != head) {
+        let entry: toml::Table = line.parse().context("write each dependency on one line")?;
+        if entry.iter().any(|(name, dependency)| is_needed(name, dependency)) {
+            kept.extend([line, "\n"]);
+        }
+    }
+    Ok(if kept.is_empty() { kept } else { format!("{head}\n{kept}\n") })
+}
+
+/// Whether the code has a path that begins with the crate's name.
+fn names_crate(code: &str, name: &str) -> bool {
+    let is_inside_path = |c: char| c.is_alphanumeric() || c == '_' || c == ':';
+    let path = format!("{}::", name.replace('-', "_"));
+    code.match_indices(&path).any(|(at, _)| !code[..at].ends_with(is_inside_path))
+}
+
+/// Splits a manifest into its tables, each with the comment above it. Returns the header and the text of each.
+fn tables(text: &str) -> Vec<(&str, &str)> {
+    let mut tables = Vec::new();
+    let (mut head, mut start, mut offset) = ("", 0, 0);
+    // The end of the last line that is not a comment.
+    let mut end = 0;
+    for line in text.split_inclusive('\n') {
+        if line.starts_with('[') {
+            tables.push((head, &text[start..end]));
+            (head, start) = (line.trim_end(), end);
+        }
+        offset += line.len();
+        if !line.starts_with('#') {
+            end = offset;
+        }
+    }
+    tables.push((head, &text[start..]));
+    tables
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::{Files, adapt};
+
+    fn adapted(manifest: &str, text: &str, code: &str) -> String {
+        let test = Path::new(manifest).with_file_name("tests/stage_1a.rs");
+        let mut tree = Files::from([(manifest.into(), text.into()), (test, code.into())]);
+        adapt(&mut tree, false).unwrap();
+        String::from_utf8(tree[Path::new(manifest)].clone()).unwrap()
+    }
+
+    #[test]
+    fn a_manifest_names_no_target_that_is_left_out() {
+        let package = "[package]\nname = \"a\"\n";
+        let test = "# Why.\n[[test]]\npath = \"tests/b.rs\"\n\n[[bench]]\nname = \"c\"\n";
+        assert_eq!(adapted("a/Cargo.toml", &format!("{package}\n{test}"), ""), package);
+        assert_eq!(adapted("a/Cargo.toml", &format!("{test}\n{package}"), ""), package);
+    }
+
+    #[test]
+    fn a_suite_keeps_the_dependencies_that_it_names() {
+        let used = "[dev-dependencies]\nraft-testkit.workspace = true\n";
+        let text = format!("{used}# Why.\ntestkit.workspace = true\nclient.workspace = true\n");
+        let code = "use raft_testkit::Cluster; use sim::client::Client;";
+        assert_eq!(adapted("a/Cargo.toml", &text, code), used);
+    }
+
+    #[test]
+    fn a_feature_stays_only_if_a_suite_uses_its_module() {
+        let normal = "[dependencies]\nengine = \"1\"\n";
+        let text =
+            format!("{normal}\n[dev-dependencies]\nengine = {{ features = [\"conformance\"] }}\n");
+        assert_eq!(adapted("a/Cargo.toml", &text, "engine::Batch"), normal);
+        assert_eq!(adapted("a/Cargo.toml", &text, "engine::conformance::run()"), text);
+    }
+
+    #[test]
+    fn only_third_party_crates_stay_optimised() {
+        let other = "[profile.dev.package.bytes]\nopt-level = 2\n";
+        let text = format!("# Why.\n[profile.dev.package.tinykv-wal]\nopt-level = 2\n\n{other}");
+        assert_eq!(adapted("Cargo.toml", &text, ""), other);
+    }
+}
