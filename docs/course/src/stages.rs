@@ -10,6 +10,7 @@ mod hint;
 mod learner;
 mod manifest;
 mod markers;
+mod prebuilt;
 mod progress;
 mod solution;
 mod suite;

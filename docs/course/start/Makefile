@@ -3,6 +3,8 @@
 CARGO ?= cargo
 # More arguments: for a suite the name of a test, as in `make project1a ARGS=a_merge`
 ARGS ?=
+# A suite's failures are cut to a screen; FULL=1 shows all output.
+LAUNCH_SUITE = $(if $(FULL),,$(CARGO) run --quiet --package tinykv-launcher -- suite)
 
 .DEFAULT_GOAL := help
 .PHONY: help progress watch run cluster book

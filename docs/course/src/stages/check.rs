@@ -123,7 +123,7 @@ fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(u64, String,
             let why = match test.outcome {
                 Outcome::Passed => continue,
                 Outcome::Todo(todo) => todo.to_string(),
-                Outcome::Failed(why) => why,
+                Outcome::Failed(why) => why.lines().next().unwrap_or_default().to_owned(),
                 Outcome::Hung => "it had not ended after a minute".to_owned(),
             };
             return Ok(Some((seed, test.name, why)));

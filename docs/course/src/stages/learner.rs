@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use super::manifest;
 use super::markers::Marked;
+use super::prebuilt;
 use super::solution::{PACK, Solution, is_source, stage_of_suite};
 use crate::files::{self, Files};
 use crate::workspace::cargo;
@@ -62,6 +63,7 @@ pub(super) fn tree_with(solution: &Solution, solved: &BTreeSet<String>) -> Resul
     }
     let has_stubs = solution.stages.iter().any(|stage| !solved.contains(&stage.name));
     manifest::adapt(&mut tree, has_stubs)?;
+    prebuilt::add_id(&mut tree);
     Ok(tree)
 }
 
@@ -72,6 +74,7 @@ pub(crate) fn start(solution: &Solution, at: Option<&str>, out: &Path) -> Result
     let mut tree = tree(solution, at)?;
     tree.insert(PathBuf::from(PACK), solution.pack()?);
     files::write(out, &tree)?;
+    prebuilt::install(out)?;
     prune_lock(out)?;
     let message = match at {
         Some(at) => format!("start: the solution up to {at}"),
@@ -94,7 +97,7 @@ pub(crate) fn start(solution: &Solution, at: Option<&str>, out: &Path) -> Result
 /// Lets cargo drop the unused crates from `Cargo.lock` now, so that the first build does not change the tree.
 pub(super) fn prune_lock(root: &Path) -> Result<()> {
     // Any command that resolves dependencies would do. This one downloads none.
-    let arguments = ["tree", "--depth", "0", "--package", "tinykv-primer"];
+    let arguments = ["tree", "--depth", "0", "--package", "tinykv-launcher"];
     let output = Command::new(cargo()).args(arguments).current_dir(root).output();
     let output = output.context("cannot run cargo tree")?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));

@@ -150,24 +150,28 @@ fn outcome(text: &str, name: &str) -> Option<Outcome> {
         "FAILED" => {
             let start = text.find(&format!("---- {name} stdout ----"))?;
             let said = text[start..].lines().skip(1);
-            let said: Vec<&str> = said.take_while(|line| !line.starts_with("---- ")).collect();
+            let is_end = |line: &str| line.starts_with("---- ") || line == "failures:";
+            let said: Vec<&str> = said.take_while(|line| !is_end(line)).collect();
             Some(judge(&said.join("\n")))
         }
         _ => None,
     }
 }
 
-/// Why a test failed, by what it printed.
+/// Returns the reason for a test's failure, cut to a screen.
 fn judge(said: &str) -> Outcome {
     if let Some(todo) = todo(said) {
         return Outcome::Todo(todo);
     }
-    let mut lines = said.lines().skip_while(|line| !line.contains("panicked at"));
-    let place = lines.next().and_then(|line| line.split_once("panicked at ")).map(|(_, at)| at);
-    let what = lines.next().unwrap_or("it says nothing");
-    match place {
-        Some(place) => Outcome::Failed(format!("{}: {what}", place.trim_end_matches(':'))),
-        None => Outcome::Failed(said.lines().find(|it| !it.is_empty()).unwrap_or(what).to_owned()),
+    let text = match said.split_once("panicked at ") {
+        // The place joins the first line of the message.
+        Some((_, panic)) => panic.replacen('\n', " ", 1),
+        None => said.to_owned(),
+    };
+    let lines: Vec<&str> = text.lines().filter(|it| !it.starts_with("note: run with")).collect();
+    match launcher::excerpt(&lines.join("\n")) {
+        why if why.is_empty() => Outcome::Failed("it failed without a message".to_owned()),
+        why => Outcome::Failed(why),
     }
 }
 
@@ -205,6 +209,10 @@ note: run with
 
 thread 'wrong' (8) panicked at raft/tests/stage_2aa.rs:20:5:
 assertion failed: is_leader
+  in term 2
+
+failures:
+    wrong
 ";
 
     #[test]
@@ -215,7 +223,8 @@ assertion failed: is_leader
             todo.to_string(),
             "2aa: Raft::campaign is left to write, at raft/src/election.rs:12"
         );
-        let wrong = "raft/tests/stage_2aa.rs:20:5: assertion failed: is_leader".to_owned();
+        let wrong =
+            "raft/tests/stage_2aa.rs:20:5: assertion failed: is_leader\n  in term 2".to_owned();
         assert_eq!(outcome(OUTPUT, "wrong"), Some(Outcome::Failed(wrong)));
         assert_eq!(outcome(OUTPUT, "another"), None);
     }
