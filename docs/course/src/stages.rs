@@ -4,6 +4,7 @@
 //! tree can be made as it stands before or after any of them. A learner's tree has this tool too, and the
 //! solution in a packed file that it opens piece by piece.
 
+mod chapter;
 mod check;
 mod gate;
 mod hint;
@@ -141,7 +142,7 @@ pub(crate) fn list(metadata: &Metadata) -> Result<()> {
 pub(crate) fn tidy(tree: &Files) -> Result<Vec<Finding>> {
     let stages = solution::stages(tree);
     let chapters = stages.iter().filter_map(|stage| {
-        let page = progress::page(tree, &stage.name)?;
+        let page = chapter::page(tree, &stage.name)?;
         Some((&stage.name, page, String::from_utf8_lossy(&tree[page])))
     });
     let chapters: Vec<_> = chapters.collect();

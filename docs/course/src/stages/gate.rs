@@ -8,7 +8,9 @@
 //!   there would ask for nothing, and one that fails otherwise would say the wrong thing.
 //!
 //! And each suite must reach every stub of its stage. Otherwise a learner passes with code left to write, and meets
-//! it in a later stage.
+//! it in a later stage. Within a stage, [`steps`] checks the chapter's account of which tests pass when.
+
+mod steps;
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -43,12 +45,18 @@ pub(crate) struct GateOptions {
     /// See that the trees compile as a whole, with examples and benches, and run nothing
     #[arg(long, conflicts_with = "package")]
     compile: bool,
+    /// Try the tree after each step of these stages' chapters instead, as in `--steps 0 1a`
+    #[arg(long, conflicts_with_all = ["package", "compile"])]
+    steps: bool,
 }
 
 /// Tries the trees; true if all are as they should be.
 pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
     let solution = Solution::read(metadata)?;
     let suites = suites(metadata, &solution, &options.package);
+    if options.steps {
+        return try_steps(metadata, &solution, &options.stages, &suites);
+    }
     let mut is_good = true;
     let all = std::iter::once(START).chain(solution.stages.iter().map(|stage| &*stage.name));
     let mut chosen: Vec<&str> = options.stages.iter().map(|name| &**name).collect();
@@ -62,6 +70,33 @@ pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
             STUBS => options.compile || try_stubs(metadata, &solution, &suites)?,
             name => try_at(Some(&solution.stage(name)?.name))?,
         };
+    }
+    if options.stages.is_empty() && !options.compile {
+        is_good &= try_steps(metadata, &solution, &[], &suites)?;
+    }
+    Ok(is_good)
+}
+
+/// Tries the steps of the stages that begin with one of `prefixes`, or of those in `steps.toml` if there are none.
+fn try_steps(
+    metadata: &Metadata,
+    solution: &Solution,
+    prefixes: &[String],
+    suites: &[Stage],
+) -> Result<bool> {
+    let listed = steps::Settings::read(&solution.files)?.stages;
+    let mut chosen = Vec::new();
+    for prefix in if prefixes.is_empty() { &listed } else { prefixes } {
+        chosen.extend(solution.stages_of(prefix)?.into_iter().filter(|it| suites.contains(it)));
+    }
+    let mut is_good = true;
+    for stage in &chosen {
+        is_good &= steps::run(metadata, solution, stage)?;
+    }
+    let untried = solution.stages.iter().filter(|stage| !chosen.contains(stage));
+    let untried: Vec<&str> = untried.map(|stage| &*stage.name).collect();
+    if prefixes.is_empty() && !untried.is_empty() {
+        crate::note(&format!("the steps of {} were not tried", untried.join(", ")));
     }
     Ok(is_good)
 }

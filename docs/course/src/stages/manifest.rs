@@ -46,6 +46,8 @@ pub(super) fn adapt(tree: &mut Files, has_stubs: bool) -> Result<()> {
 fn workspace(text: &str, has_stubs: bool) -> String {
     let tables = tables(text).into_iter().filter_map(|(head, table)| match head {
         "[profile.dev]" => Some(PROFILE),
+        // No suite needs fast ciphers.
+        "[profile.dev.package.graviola]" => None,
         _ if head.starts_with("[profile.dev.package.tinykv-") => None,
         _ => Some(table),
     });

@@ -57,7 +57,7 @@ struct Marker {
 
 /// Lines of a file that belong to a stage, and what stands there before.
 #[derive(Debug)]
-struct Part {
+pub(super) struct Part {
     lines: RangeInclusive<usize>,
     stage: String,
     before: Vec<String>,
@@ -223,6 +223,11 @@ impl<'a> Marked<'a> {
 
     /// Returns the file as it is after the stages for which `is_done`, without unit tests.
     pub(crate) fn at(&self, is_done: impl Fn(&str) -> bool) -> String {
+        self.with(|part| is_done(&part.stage))
+    }
+
+    /// Returns the file with the parts for which `is_written`, without unit tests.
+    pub(super) fn with(&self, is_written: impl Fn(&Part) -> bool) -> String {
         let mut out: Vec<Cow<'_, str>> = Vec::new();
         let mut line = 1;
         while line <= self.lines.len() {
@@ -230,7 +235,7 @@ impl<'a> Marked<'a> {
             let mut todo = self.parts.iter().filter(|part| *part.lines.start() == line);
             if let Some(test) = test {
                 line = test.end() + 1;
-            } else if let Some(part) = todo.find(|part| !is_done(&part.stage)) {
+            } else if let Some(part) = todo.find(|part| !is_written(part)) {
                 out.extend(self.later(part).map(Cow::Owned));
                 out.extend(part.before.iter().map(|line| Cow::Borrowed(&**line)));
                 line = part.lines.end() + 1;
@@ -258,6 +263,22 @@ impl<'a> Marked<'a> {
         text.truncate(end);
         text.push('\n');
         text
+    }
+}
+
+impl Part {
+    pub(super) fn stage(&self) -> &str {
+        &self.stage
+    }
+
+    /// The function of which it is the stub.
+    pub(super) fn stub(&self) -> Option<&str> {
+        self.stub.as_deref()
+    }
+
+    /// The function that it changes without a `todo!`.
+    pub(super) fn changed(&self) -> Option<&str> {
+        self.changed.as_deref()
     }
 }
 

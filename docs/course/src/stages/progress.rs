@@ -1,13 +1,12 @@
 //! A learner's progress, derived from suite results alone, so there is no state to lose.
 
 use std::fmt;
-use std::path::Path;
 
 use anyhow::Result;
 
+use super::chapter::page;
 use super::solution::{Solution, Stage};
 use super::suite::{self, Outcome, Place, Test};
-use crate::files::Files;
 use crate::workspace::Metadata;
 
 /// Seeds used to distinguish a flaky test from a consistently failing one.
@@ -156,18 +155,4 @@ fn complaint(stage: &Stage, test: &Test) -> Option<(String, String)> {
         Outcome::Hung => "it had not ended after a minute".to_owned(),
     };
     Some((test.name.clone(), why))
-}
-
-/// The chapter of a stage: its name begins with that of the stage, or of those that it belongs to.
-pub(super) fn page<'a>(tree: &'a Files, stage: &str) -> Option<&'a Path> {
-    let pages = || tree.keys().filter(|file| file.starts_with("docs/book/src"));
-    (1..=stage.len()).rev().find_map(|length| {
-        let names = [format!("{}.md", &stage[..length]), format!("{}-", &stage[..length])];
-        pages().map(|file| &**file).find(|file| {
-            let name = file.file_name().map(|name| name.to_string_lossy());
-            name.is_some_and(|name| {
-                name == names[0] || name.starts_with(&names[1]) && name.ends_with(".md")
-            })
-        })
-    })
 }
