@@ -52,11 +52,7 @@ enum Task {
     /// Makes a tree to learn in: stubs and suites
     Start(stages::StartOptions),
     /// Runs the suites of the stages, and says how far they are done
-    Progress {
-        /// Only these stages, as in 2 or 2a
-        #[arg(default_value = "")]
-        stages: String,
-    },
+    Progress(stages::ProgressOptions),
     /// Runs the suite of the present stage whenever a file is saved
     Watch {
         /// The stage to begin with; the first that is not done if it is left out
@@ -86,7 +82,7 @@ fn main() -> Result<ExitCode> {
         Task::Docs => docs::run(&metadata)?,
         Task::Mutants(options) => mutants::run(&metadata, &options)?,
         Task::Start(options) => done(stages::start(&metadata, &options)?),
-        Task::Progress { stages } => done(stages::progress(&metadata, &stages)?),
+        Task::Progress(options) => stages::progress(&metadata, &options)?,
         Task::Watch { stage } => done(stages::watch(&metadata, stage.as_deref())?),
         Task::Hint(options) => done(stages::hint(&metadata, &options)?),
         Task::Check(options) => stages::check(&metadata, &options)?,
@@ -117,4 +113,10 @@ fn report(task: &str, findings: &[Finding]) -> bool {
 /// Prints something that is worth knowing and no error.
 fn note(text: &str) {
     println!("note: {text}");
+}
+
+/// Reports work in progress, apart from the results on the standard output.
+#[expect(clippy::print_stderr, reason = "the standard output may be JSON")]
+fn status(text: &str) {
+    eprintln!("{text}");
 }

@@ -6,13 +6,16 @@
 
 mod chapter;
 mod check;
+mod course;
 mod gate;
 mod hint;
 mod learner;
 mod manifest;
 mod markers;
+mod pack;
 mod prebuilt;
 mod progress;
+mod report;
 mod solution;
 mod suite;
 mod watch;
@@ -32,7 +35,7 @@ pub(crate) use check::{CheckOptions, run as check};
 pub(crate) use gate::{GateOptions, run as gate};
 pub(crate) use hint::{HintOptions, run as hint};
 pub(crate) use learner::OVERLAY;
-pub(crate) use progress::run as progress;
+pub(crate) use progress::{ProgressOptions, run as progress};
 pub(crate) use watch::run as watch;
 
 use solution::Solution;

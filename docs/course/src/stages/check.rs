@@ -8,7 +8,8 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Args;
 use rayon::prelude::*;
 
-use super::solution::{Solution, is_source, stages};
+use super::course::Course;
+use super::solution::is_source;
 use super::suite::{self, Outcome, Place};
 use crate::files::{self, Files};
 use crate::programs::Program;
@@ -39,20 +40,22 @@ pub(crate) struct CheckOptions {
 /// Runs the suite of a stage with many seeds; true if all pass.
 pub(crate) fn run(metadata: &Metadata, options: &CheckOptions) -> Result<bool> {
     let end = options.first.checked_add(options.seeds).context("--first is too large")?;
-    let solution = Solution::read(metadata)?;
+    let course = Course::read(&metadata.workspace_root)?;
     let mut tree = files::read(&metadata.workspace_root)?;
-    let changed = give_back_tests(&solution, &mut tree);
+    let changed = give_back_tests(&course, &mut tree);
     for file in &changed {
         println!("{} was changed; the one that was given is run", file.display());
     }
-    let stage = solution.stage(&options.stage)?;
-    let mut root = metadata.workspace_root.clone();
+    let stage = course.stage(&options.stage)?;
+    // In a shared build folder, cargo would take the programs of the changed tests for up to date.
+    let copy = metadata.target_directory.join("check");
+    let (root, built) = (copy.join("tree"), copy.join("build"));
+    let mut place = Place::here(metadata);
     if !changed.is_empty() {
-        root = metadata.target_directory.join("course");
         files::write(&root, &tree)?;
+        place = Place { metadata, root: &root, built: &built };
     }
     let arguments: &[&str] = if options.release { &["--release"] } else { &[] };
-    let place = Place { metadata, root: &root, built: &metadata.target_directory };
     let built = place.build(&[stage], arguments)?;
     built.complaints.iter().for_each(|complaint| print!("{complaint}"));
     ensure!(built.is_good, "it does not compile");
@@ -66,19 +69,13 @@ pub(crate) fn run(metadata: &Metadata, options: &CheckOptions) -> Result<bool> {
     Ok(failed.is_empty())
 }
 
-/// Puts the tests of the solution into a tree, and returns those that were not as they should be.
-fn give_back_tests(solution: &Solution, tree: &mut Files) -> Vec<PathBuf> {
-    let suites: Vec<PathBuf> = stages(&solution.files)
-        .iter()
-        .flat_map(|stage| &stage.folders)
-        .map(|folder| folder.join("tests"))
-        .collect();
+/// Puts the original tests back into a tree, and returns those that were changed.
+fn give_back_tests(course: &Course, tree: &mut Files) -> Vec<PathBuf> {
+    let folders = course.stages.iter().flat_map(|stage| &stage.folders);
+    let suites: Vec<PathBuf> = folders.map(|folder| folder.join("tests")).collect();
     let mut changed = Vec::new();
-    for (file, given) in &solution.files {
-        // A learner's manifests differ from the solution's.
-        let is_test = !is_source(file)
-            && !file.ends_with("Cargo.toml")
-            && suites.iter().any(|folder| file.starts_with(folder));
+    for (file, given) in &course.files {
+        let is_test = !is_source(file) && suites.iter().any(|folder| file.starts_with(folder));
         // A file that the learner does not have cannot have been changed.
         let is_changed = tree.get(file).is_some_and(|own| own != given);
         if is_test && is_changed {

@@ -1,15 +1,16 @@
 //! The tree that a learner gets: generated from the solution, as it stands after some stages.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
 use super::manifest;
 use super::markers::Marked;
+use super::pack;
 use super::prebuilt;
-use super::solution::{PACK, Solution, is_source, stage_of_suite};
+use super::solution::{Solution, is_source, stage_of_suite};
 use crate::files::{self, Files};
 use crate::workspace::cargo;
 
@@ -71,8 +72,10 @@ pub(super) fn tree_with(solution: &Solution, solved: &BTreeSet<String>) -> Resul
 pub(crate) fn start(solution: &Solution, at: Option<&str>, out: &Path) -> Result<()> {
     let is_free = !out.exists() || out.read_dir()?.next().is_none();
     ensure!(is_free, "{} is not empty; name a new folder with --out", out.display());
-    let mut tree = tree(solution, at)?;
-    tree.insert(PathBuf::from(PACK), solution.pack()?);
+    let solved = solution.stages_up_to(at);
+    let mut tree = tree_with(solution, &solved)?;
+    tree.insert(pack::GIVEN.into(), pack::encode(&solved, &tree)?);
+    tree.insert(pack::SOLUTION.into(), pack::encode(&(), &solution.files)?);
     files::write(out, &tree)?;
     prebuilt::install(out)?;
     prune_lock(out)?;

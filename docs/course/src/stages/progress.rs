@@ -1,97 +1,92 @@
-//! A learner's progress, derived from suite results alone, so there is no state to lose.
-
-use std::fmt;
+//! A learner's progress, derived from the tree and its suites alone, so there is no state to lose.
 
 use anyhow::Result;
+use clap::Args;
+use serde_json::{Value, json};
 
-use super::chapter::page;
-use super::solution::{Solution, Stage};
-use super::suite::{self, Outcome, Place, Test};
+use super::chapter;
+use super::course::Course;
+use super::report::{self, Report, State};
+use super::solution::Stage;
+use super::suite::{Place, Test};
 use crate::workspace::Metadata;
 
-/// Seeds used to distinguish a flaky test from a consistently failing one.
-const SEEDS: [&str; 4] = ["101", "102", "103", "104"];
-
-/// Where a stage stands.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
-    Pass,
-    /// A stub was reached.
-    Todo,
-    Fail,
-    /// The failing tests pass with some seeds.
-    Flaky,
-    /// A test had not ended in time.
-    Timeout,
-    /// It does not compile.
-    Broken,
+/// The stages to report on, and the form of the report.
+#[derive(Debug, Default, Args)]
+pub(crate) struct ProgressOptions {
+    /// Only these stages, as in `2` or `1a 1b`
+    stages: Vec<String>,
+    /// Print the results as JSON, with every test
+    #[arg(long)]
+    json: bool,
+    /// Exit with status 1 unless all these stages pass; an optional one counts only if it is named in full
+    #[arg(long)]
+    strict: bool,
 }
 
-impl fmt::Display for State {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(match self {
-            State::Pass => "PASS",
-            State::Todo => concat!("TO", "DO"),
-            State::Fail => "FAIL",
-            State::Flaky => "FLAKY",
-            State::Timeout => "TIMEOUT",
-            State::Broken => "BROKEN",
-        })
-    }
+/// Reports on the tree around us; false if `--strict` is not satisfied.
+pub(crate) fn run(metadata: &Metadata, options: &ProgressOptions) -> Result<bool> {
+    run_at(Place::here(metadata), &Course::read(&metadata.workspace_root)?, options)
 }
 
-/// The result of a stage's suite.
-#[derive(Debug)]
-pub(super) struct Report {
-    state: State,
-    passed: usize,
-    tests: usize,
-    /// The first test that does not pass, and why; or the first error of the compiler.
-    first: Option<(String, String)>,
-}
-
-impl Report {
-    pub(super) fn is_passed(&self) -> bool {
-        self.state == State::Pass
-    }
-
-    /// The first test that does not pass.
-    pub(super) fn failing(&self) -> Option<&str> {
-        self.first.as_ref().map(|(test, _)| &**test)
-    }
-}
-
-/// Prints a table of the stages whose names begin with `prefix`, and what comes next.
-pub(crate) fn run(metadata: &Metadata, prefix: &str) -> Result<()> {
-    let solution = Solution::read(metadata)?;
-    let mut next = None;
-    for stage in solution.stages_of(prefix)? {
-        let report = of(metadata, stage)?;
-        print(stage, &report);
-        let is_skipped = stage.is_optional() && stage.name != prefix;
-        if !report.is_passed() && !is_skipped && next.is_none() {
-            next = Some((stage, report));
+/// Reports on the tree at `place`; false if `--strict` is not satisfied.
+pub(super) fn run_at(place: Place<'_>, course: &Course, options: &ProgressOptions) -> Result<bool> {
+    let mut reports = Vec::new();
+    for stage in course.select(&options.stages)? {
+        let report = Report::of(place, course, stage)?;
+        if !options.json {
+            print(course, stage, &report);
         }
+        reports.push((stage, report));
     }
-    match next {
-        Some((stage, report)) => advise(&solution, stage, &report),
-        None => println!("\nAll that is required passes."),
+    let is_required = |stage: &Stage| !stage.is_optional() || options.stages.contains(&stage.name);
+    let open = reports.iter().filter(|(stage, report)| is_required(stage) && !report.is_passed());
+    let open: Vec<_> = open.collect();
+    let next = open.iter().find(|(stage, _)| !is_left_out(place, course, stage)).or(open.first());
+    if options.json {
+        let stages = reports.iter().map(|(stage, report)| to_json(course, stage, report));
+        let stages: Vec<Value> = stages.collect();
+        let next = next.map(|(stage, _)| &stage.name);
+        println!("{:#}", json!({ "complete": open.is_empty(), "next": next, "stages": stages }));
+    } else if let Some((stage, report)) = next {
+        advise(course, stage, report);
+    } else {
+        println!("\nAll that is required passes.");
     }
-    Ok(())
+    Ok(open.is_empty() || !options.strict)
+}
+
+/// Whether a stage is an untouched one of Project 0, and the learner has begun a later project, which does not need it.
+pub(super) fn is_left_out(place: Place<'_>, course: &Course, stage: &Stage) -> bool {
+    let is_begun = |it: &Stage| {
+        course.solved.contains(&it.name)
+            || !course.stubs(&it.name).is_empty() && !course.is_untouched(&it.name, place.root)
+    };
+    let mut later = course.stages.iter().filter(|it| !it.name.starts_with('0'));
+    stage.name.starts_with('0') && !is_begun(stage) && later.any(is_begun)
 }
 
 /// Prints the line of a stage.
-pub(super) fn print(stage: &Stage, report: &Report) {
-    let count = format!("{}/{}", report.passed, report.tests);
-    println!("{:<4} {:<8} {count:>6}  {}", stage.name, report.state, stage.title);
+pub(super) fn print(course: &Course, stage: &Stage, report: &Report) {
+    let count = match report.tests.len() {
+        0 => "-".to_owned(),
+        tests => format!("{}/{tests}", report.passed()),
+    };
+    let origin = if course.solved.contains(&stage.name) { " (provided)" } else { "" };
+    println!("{:<4} {:<8} {count:>6}  {}{origin}", stage.name, report.state, stage.title);
 }
 
-/// Says what to look at.
-pub(super) fn advise(solution: &Solution, stage: &Stage, report: &Report) {
-    if let Some((test, why)) = &report.first {
-        println!("\n{test}\n  {why}");
+/// Prints the first problem of a stage, and where to find help.
+pub(super) fn advise(course: &Course, stage: &Stage, report: &Report) {
+    if let Some(test) = report.failing() {
+        let why = report::complaint(stage, test).unwrap_or_default();
+        println!("\n{}\n  {}", test.name, why.replace('\n', "\n  "));
+    } else if let Some(stub) = &report.stub {
+        println!("\n{stub}");
+    } else if report.state == State::Broken {
+        println!("\nIt does not compile.\n{}", report.error.as_deref().unwrap_or_default());
     }
-    if let Some(page) = page(&solution.files, &stage.name) {
+    if let Some(page) = chapter::page(&course.files, &stage.name) {
         println!(
             "\nRead {}; run `make project{1}`; ask `cargo course hint {1}`.",
             page.display(),
@@ -100,59 +95,20 @@ pub(super) fn advise(solution: &Solution, stage: &Stage, report: &Report) {
     }
 }
 
-/// Builds and runs the suite of a stage in the tree around us.
-pub(super) fn of(metadata: &Metadata, stage: &Stage) -> Result<Report> {
-    let (root, built) = (&*metadata.workspace_root, &*metadata.target_directory);
-    println!("Building the suite of {}, which takes minutes the first time ...", stage.name);
-    let built = Place { metadata, root, built }.build(&[stage], &["--quiet"])?;
-    if !built.is_good {
-        let errors = built.complaints.iter().find(|it| it.starts_with("error"));
-        let first = errors.map(|error| ("It does not compile".to_owned(), error.trim().to_owned()));
-        return Ok(Report { state: State::Broken, passed: 0, tests: 0, first });
-    }
-    let mut tests = Vec::new();
-    let mut is_flaky = true;
-    for program in &built.programs {
-        let of = suite::run(program, &[])?;
-        if of.iter().any(|test| matches!(test.outcome, Outcome::Failed(_))) {
-            // Once is enough to know that it can pass.
-            let passes = |seed| suite::passes(program, &[("SEED", seed)]).unwrap_or(false);
-            is_flaky &= SEEDS.into_iter().any(passes);
-        }
-        tests.extend(of);
-    }
-    let has = |wanted: fn(&Outcome) -> bool| tests.iter().any(|test| wanted(&test.outcome));
-    let state = if has(|it| matches!(it, Outcome::Todo(_))) {
-        State::Todo
-    } else if has(|it| *it == Outcome::Hung) {
-        State::Timeout
-    } else if has(|it| matches!(it, Outcome::Failed(_))) {
-        if is_flaky { State::Flaky } else { State::Fail }
-    } else {
-        State::Pass
+fn to_json(course: &Course, stage: &Stage, report: &Report) -> Value {
+    let test = |test: &Test| {
+        let message = report::complaint(stage, test);
+        let passed = message.is_none();
+        json!({ "package": test.package, "name": test.name, "passed": passed, "message": message })
     };
-    let passed = tests.iter().filter(|test| test.outcome == Outcome::Passed).count();
-    Ok(Report {
-        state,
-        passed,
-        tests: tests.len(),
-        first: tests.iter().find_map(|test| complaint(stage, test)),
+    json!({
+        "name": stage.name,
+        "title": stage.title,
+        "state": report.state,
+        "optional": stage.is_optional(),
+        "provided": course.solved.contains(&stage.name),
+        "passed": report.passed(),
+        "error": report.error,
+        "tests": report.tests.iter().map(test).collect::<Vec<_>>(),
     })
-}
-
-/// A test of a stage that does not pass, and why.
-fn complaint(stage: &Stage, test: &Test) -> Option<(String, String)> {
-    let why = match &test.outcome {
-        Outcome::Passed => return None,
-        Outcome::Todo(todo) if todo.stage > stage.name => {
-            format!(
-                "your code calls {} ({}), which is written in {}",
-                todo.name, todo.at, todo.stage
-            )
-        }
-        Outcome::Todo(todo) => todo.to_string(),
-        Outcome::Failed(why) => why.clone(),
-        Outcome::Hung => "it had not ended after a minute".to_owned(),
-    };
-    Some((test.name.clone(), why))
 }

@@ -3,14 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use super::markers::Marked;
+use super::pack;
 use crate::files::{self, Files};
 use crate::workspace::Metadata;
-
-/// Where a learner's tree has the solution.
-pub(super) const PACK: &str = "docs/course/solution.pack";
 
 /// A stage of the course: whatever has a suite `tests/stage_NAME.rs` in some crates.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,39 +41,23 @@ impl Solution {
     /// Reads the solution of the workspace around us.
     pub(crate) fn read(metadata: &Metadata) -> Result<Solution> {
         let root = &metadata.workspace_root;
-        let pack = root.join(PACK);
+        let pack = root.join(pack::SOLUTION);
         let is_packed = pack.exists();
         let files = match is_packed {
-            true => unpack(&std::fs::read(&pack)?).with_context(|| pack.display().to_string())?,
+            true => pack::read::<()>(&pack)?.1,
             false => files::read(root)?,
         };
         Ok(Solution { stages: stages(&files), files, is_packed })
     }
 
-    /// The stages whose names begin so: `2a` is for 2aa, 2ab and 2ac.
-    ///
-    /// # Errors
-    /// If there is none; says which there are.
+    /// See [`stages_of`].
     pub(crate) fn stages_of(&self, prefix: &str) -> Result<Vec<&Stage>> {
-        let of: Vec<&Stage> = self.stages.iter().filter(|it| it.name.starts_with(prefix)).collect();
-        let names = || self.stages.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", ");
-        anyhow::ensure!(!of.is_empty(), "there is no stage `{prefix}`, only {}", names());
-        Ok(of)
+        stages_of(&self.stages, prefix)
     }
 
-    /// Finds a stage by its name.
-    ///
-    /// # Errors
-    /// As [`Solution::stages_of`], and if the name is that of several.
+    /// See [`stage`].
     pub(crate) fn stage(&self, name: &str) -> Result<&Stage> {
-        match *self.stages_of(name)? {
-            [stage] => Ok(stage),
-            [first, ..] => {
-                let what = format!("`{name}` is several stages; name one, as in {}", first.name);
-                Err(anyhow::anyhow!(what))
-            }
-            [] => unreachable!("stages_of returns at least one"),
-        }
+        stage(&self.stages, name)
     }
 
     /// Returns the names of the stage `at` and of all before it.
@@ -88,15 +70,27 @@ impl Solution {
     pub(crate) fn marked(&self) -> impl Iterator<Item = Result<(&Path, Marked<'_>)>> {
         marked(&self.files)
     }
-
-    /// Packs the files for a learner's tree: nothing there finds the solution by searching for a word.
-    pub(super) fn pack(&self) -> Result<Vec<u8>> {
-        Ok(lz4_flex::compress_prepend_size(&rmp_serde::to_vec(&self.files)?))
-    }
 }
 
-fn unpack(packed: &[u8]) -> Result<Files> {
-    Ok(rmp_serde::from_slice(&lz4_flex::decompress_size_prepended(packed)?)?)
+/// Returns the stages whose names begin with `prefix`: `2a` stands for 2aa, 2ab and 2ac.
+///
+/// # Errors
+/// If there is none. The message lists all stages.
+pub(super) fn stages_of<'a>(stages: &'a [Stage], prefix: &str) -> Result<Vec<&'a Stage>> {
+    let of: Vec<&Stage> = stages.iter().filter(|it| it.name.starts_with(prefix)).collect();
+    let names = || stages.iter().map(|it| &*it.name).collect::<Vec<_>>().join(", ");
+    ensure!(!of.is_empty(), "there is no stage `{prefix}`, only {}", names());
+    Ok(of)
+}
+
+/// Finds a stage by its name.
+///
+/// # Errors
+/// As [`stages_of`], and if the name is that of several.
+pub(super) fn stage<'a>(stages: &'a [Stage], name: &str) -> Result<&'a Stage> {
+    let of = stages_of(stages, name)?;
+    ensure!(of.len() == 1, "`{name}` is several stages; name one, as in {}", of[0].name);
+    Ok(of[0])
 }
 
 /// The Rust files of a tree in which markers may be.

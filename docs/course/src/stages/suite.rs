@@ -73,7 +73,12 @@ impl fmt::Display for Todo {
     }
 }
 
-impl Place<'_> {
+impl<'a> Place<'a> {
+    /// The tree around us.
+    pub(super) fn here(metadata: &'a Metadata) -> Place<'a> {
+        Place { metadata, root: &metadata.workspace_root, built: &metadata.target_directory }
+    }
+
     /// Builds the suites of some stages.
     pub(crate) fn build(&self, stages: &[&Stage], arguments: &[&str]) -> Result<Built> {
         self.cargo(&["test", "--no-run"], stages, arguments)

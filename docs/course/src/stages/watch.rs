@@ -6,10 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::{Duration, SystemTime};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
-use super::progress::{self, Report};
-use super::solution::{Solution, Stage};
+use super::course::Course;
+use super::hint::{self, CODE_LEVEL};
+use super::progress::{self, ProgressOptions};
+use super::report::Report;
+use super::solution::Stage;
+use super::suite::Place;
 use crate::files;
 use crate::workspace::Metadata;
 
@@ -18,47 +22,40 @@ const INTERVAL: Duration = Duration::from_millis(500);
 
 const KEYS: &str = "[r]un again  [n]ext stage  [h]int  [l]ist all stages  [q]uit, each with enter";
 
-/// Watches until the learner has enough. Begins with `stage`, or with the first that does not pass.
+/// Watches until the learner quits. Begins with `stage`, or with the first required one that does not pass.
 pub(crate) fn run(metadata: &Metadata, stage: Option<&str>) -> Result<()> {
-    let solution = Solution::read(metadata)?;
-    let mut at = match stage {
+    let (place, course) = (Place::here(metadata), Course::read(&metadata.workspace_root)?);
+    let mut seen = times(place.root)?;
+    let (mut stage, mut report) = match stage {
         Some(name) => {
-            let stage = solution.stage(name)?;
-            solution.stages.iter().position(|it| it == stage).unwrap_or(0)
+            let stage = course.stage(name)?;
+            (stage, try_stage(place, &course, stage)?)
         }
-        None => 0,
+        None => first_open(place, &course)?,
     };
-    let mut report = try_stage(metadata, &solution, &solution.stages[at])?;
-    while stage.is_none()
-        && (report.is_passed() || solution.stages[at].is_optional())
-        && at + 1 < solution.stages.len()
-    {
-        at += 1;
-        report = try_stage(metadata, &solution, &solution.stages[at])?;
-    }
     let keys = read_keys();
-    let mut seen = times(&metadata.workspace_root)?;
+    // The subject of the last hint, and its level.
+    let mut hinted = (String::new(), 0);
     println!("\n{KEYS}");
     loop {
         match keys.recv_timeout(INTERVAL) {
             Ok(key) => match &*key {
                 "q" => return Ok(()),
-                "l" => progress::run(metadata, "")?,
-                "h" => hint(&solution.stages[at], &report),
-                "n" if at + 1 == solution.stages.len() => println!("This is the last stage."),
-                "n" => {
-                    at += 1;
-                    report = try_stage(metadata, &solution, &solution.stages[at])?;
-                }
-                _ => report = try_stage(metadata, &solution, &solution.stages[at])?,
+                "l" => drop(progress::run_at(place, &course, &ProgressOptions::default())?),
+                "h" => show_hint(&course, stage, &report, &mut hinted)?,
+                "n" => match course.stages.iter().find(|it| it.name > stage.name) {
+                    Some(next) => (stage, report) = (next, try_stage(place, &course, next)?),
+                    None => println!("This is the last stage."),
+                },
+                _ => report = try_stage(place, &course, stage)?,
             },
             Err(RecvTimeoutError::Timeout) => {
-                let now = times(&metadata.workspace_root)?;
+                let now = times(place.root)?;
                 if now == seen {
                     continue;
                 }
                 seen = now;
-                report = try_stage(metadata, &solution, &solution.stages[at])?;
+                report = try_stage(place, &course, stage)?;
             }
             // Standard input was closed.
             Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -67,18 +64,48 @@ pub(crate) fn run(metadata: &Metadata, stage: Option<&str>) -> Result<()> {
     }
 }
 
-fn try_stage(metadata: &Metadata, solution: &Solution, stage: &Stage) -> Result<Report> {
-    let report = progress::of(metadata, stage)?;
-    progress::print(stage, &report);
+/// Runs the required stages in order, up to the first that does not pass or the last.
+fn first_open<'a>(place: Place<'_>, course: &'a Course) -> Result<(&'a Stage, Report)> {
+    let is_required = |it: &&Stage| !it.is_optional() && !progress::is_left_out(place, course, it);
+    let mut stages = course.stages.iter().filter(is_required).peekable();
+    loop {
+        let stage = stages.next().context("the course has no stages")?;
+        let report = try_stage(place, course, stage)?;
+        if !report.is_passed() || stages.peek().is_none() {
+            return Ok((stage, report));
+        }
+    }
+}
+
+fn try_stage(place: Place<'_>, course: &Course, stage: &Stage) -> Result<Report> {
+    let report = Report::run(place, course, stage)?;
+    progress::print(course, stage, &report);
     if !report.is_passed() {
-        progress::advise(solution, stage, &report);
+        progress::advise(course, stage, &report);
     }
     Ok(report)
 }
 
-fn hint(stage: &Stage, report: &Report) {
-    let test = report.failing().unwrap_or("SUBJECT");
-    println!("cargo course hint {0}\ncargo course hint {0} {test}", stage.name);
+/// Prints the hint for the stub that was reached or the test that fails, one level further each time. It stops short of
+/// the code, so that one key too many gives nothing away.
+fn show_hint(
+    course: &Course,
+    stage: &Stage,
+    report: &Report,
+    hinted: &mut (String, usize),
+) -> Result<()> {
+    let hints = hint::read(&course.files)?;
+    let stub = report.stub.iter().map(|stub| (&stub.stage, &stub.name));
+    for (stage, about) in stub.chain(report.failing().map(|test| (&stage.name, &test.name))) {
+        let topics = hint::find(course, &hints, stage, about);
+        if let Some(topic) = topics.iter().find(|topic| topic.has_hint()) {
+            let level = if hinted.0 == *about { hinted.1 + 1 } else { 1 };
+            *hinted = (about.clone(), level.min(CODE_LEVEL - 1));
+            topic.print(hinted.1);
+            return Ok(());
+        }
+    }
+    hint::list(&hints, stage)
 }
 
 /// Lines that are typed, from a thread that waits for them.
