@@ -52,7 +52,7 @@ pub(crate) fn write(root: &Path, files: &Files) -> Result<()> {
 }
 
 /// Writes a file, unless it is as it should be.
-fn write_file(file: &Path, content: &[u8]) -> Result<()> {
+pub(crate) fn write_file(file: &Path, content: &[u8]) -> Result<()> {
     if fs::read(file).is_ok_and(|old| old == content) {
         return Ok(());
     }

@@ -9,7 +9,8 @@
 //! - `gate`: whether the stages of the course fit together
 //!
 //! Every check exits with 1 if it found anything; what it found in a file begins with `file:line:`.
-//! Nothing here changes the source tree but `mutants --book`, which writes a page of the book.
+//! Nothing here changes the project's source but `mutants --book`, which writes a page of the book. Only `update` and
+//! `skip` change a learner's tree.
 
 #![expect(clippy::print_stdout, reason = "a program that reports to people")]
 
@@ -60,6 +61,14 @@ enum Task {
     },
     /// Helps with a stage, a little at a time
     Hint(stages::HintOptions),
+    /// Fills in the stubs of a stage with the solution, and keeps your other work
+    Skip {
+        /// The stages, as in `1d` or `2a`
+        #[arg(required = true)]
+        stages: Vec<String>,
+    },
+    /// Takes corrections of the course into a learner's tree, and keeps the learner's work
+    Update(stages::UpdateOptions),
     /// Runs a stage's suite with many seeds
     Check(stages::CheckOptions),
     /// Shows what a stage adds to the one before, in the solution
@@ -85,6 +94,8 @@ fn main() -> Result<ExitCode> {
         Task::Progress(options) => stages::progress(&metadata, &options)?,
         Task::Watch { stage } => done(stages::watch(&metadata, stage.as_deref())?),
         Task::Hint(options) => done(stages::hint(&metadata, &options)?),
+        Task::Skip { stages } => done(stages::skip(&metadata, &stages)?),
+        Task::Update(options) => stages::update(&metadata, &options)?,
         Task::Check(options) => stages::check(&metadata, &options)?,
         Task::Diff { stage } => done(stages::diff(&metadata, &stage)?),
         Task::Stages => done(stages::list(&metadata)?),

@@ -1,8 +1,8 @@
 //! The course: a learner's tree, generated from the solution, and what helps to fill it in.
 //!
 //! The solution is the only source. Comments in it ([`markers`]) say what belongs to which stage, so a
-//! tree can be made as it stands before or after any of them. A learner's tree has this tool too, and the
-//! solution in a packed file that it opens piece by piece.
+//! tree can be made as it stands before or after any of them. A learner's tree has this tool too, and two
+//! [`pack`]s: its own files as they were handed out, and usually the solution.
 
 mod chapter;
 mod check;
@@ -18,6 +18,7 @@ mod progress;
 mod report;
 mod solution;
 mod suite;
+mod update;
 mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +37,7 @@ pub(crate) use gate::{GateOptions, run as gate};
 pub(crate) use hint::{HintOptions, run as hint};
 pub(crate) use learner::OVERLAY;
 pub(crate) use progress::{ProgressOptions, run as progress};
+pub(crate) use update::{UpdateOptions, skip, update};
 pub(crate) use watch::run as watch;
 
 use solution::Solution;
@@ -46,16 +48,19 @@ pub(crate) struct StartOptions {
     /// The folder to make
     #[arg(long, default_value = "tinykv-course")]
     out: PathBuf,
-    /// Have this stage done, and all before it
+    /// Provide the solution of this stage and of all before it
     #[arg(long, value_name = "STAGE")]
     at: Option<String>,
+    /// Leave out the packed solution, which `diff`, `skip`, `mutants` and the last level of hints need
+    #[arg(long)]
+    no_solution: bool,
 }
 
 /// Writes a learner's tree.
 pub(crate) fn start(metadata: &Metadata, options: &StartOptions) -> Result<()> {
     let solution = Solution::read(metadata)?;
     let at = options.at.as_deref().map(|at| solution.stage(at)).transpose()?;
-    learner::start(&solution, at.map(|stage| &*stage.name), &options.out)?;
+    learner::start(&solution, at.map(|stage| &*stage.name), &options.out, !options.no_solution)?;
     let next = match at {
         None => solution.stages.first(),
         Some(at) => solution.stages.iter().find(|stage| stage.name > at.name),
@@ -69,7 +74,7 @@ pub(crate) fn start(metadata: &Metadata, options: &StartOptions) -> Result<()> {
 
 /// Makes the tree with which the course begins.
 pub(crate) fn starter(metadata: &Metadata, out: &Path) -> Result<()> {
-    learner::start(&Solution::read(metadata)?, None, out)
+    learner::start(&Solution::read(metadata)?, None, out, true)
 }
 
 /// Prints what a stage adds to the one before it.

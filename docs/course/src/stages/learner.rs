@@ -68,14 +68,21 @@ pub(super) fn tree_with(solution: &Solution, solved: &BTreeSet<String>) -> Resul
     Ok(tree)
 }
 
-/// Writes a learner's tree to a new folder, with the packed solution and a history of one commit.
-pub(crate) fn start(solution: &Solution, at: Option<&str>, out: &Path) -> Result<()> {
+/// Writes a learner's tree to a new folder, with a history of one commit.
+pub(crate) fn start(
+    solution: &Solution,
+    at: Option<&str>,
+    out: &Path,
+    with_solution: bool,
+) -> Result<()> {
     let is_free = !out.exists() || out.read_dir()?.next().is_none();
     ensure!(is_free, "{} is not empty; name a new folder with --out", out.display());
     let solved = solution.stages_up_to(at);
     let mut tree = tree_with(solution, &solved)?;
     tree.insert(pack::GIVEN.into(), pack::encode(&solved, &tree)?);
-    tree.insert(pack::SOLUTION.into(), pack::encode(&(), &solution.files)?);
+    if with_solution {
+        tree.insert(pack::SOLUTION.into(), pack::encode(&(), &solution.files)?);
+    }
     files::write(out, &tree)?;
     prebuilt::install(out)?;
     prune_lock(out)?;

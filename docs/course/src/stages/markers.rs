@@ -170,6 +170,19 @@ impl<'a> Marked<'a> {
         parts.filter_map(|part| part.changed.as_deref())
     }
 
+    /// The stubs of earlier stages to which a stage adds code, each as its stage and its function.
+    pub(super) fn extended<'m>(
+        &'m self,
+        stage: &'m str,
+    ) -> impl Iterator<Item = (&'m str, &'m str)> {
+        let is_extended = move |outer: &&Part| {
+            let is_inside = |it: &Part| it.stage == stage && outer.lines.contains(it.lines.start());
+            *outer.stage < *stage && self.parts.iter().any(is_inside)
+        };
+        let stubs = self.parts.iter().filter(is_extended);
+        stubs.filter_map(|part| Some((&*part.stage, part.stub.as_deref()?)))
+    }
+
     /// Returns the file with a statement at the beginning of each stub's code. `statement` gets the stub's stage,
     /// function and line.
     pub(crate) fn traced(&self, mut statement: impl FnMut(&str, &str, usize) -> String) -> String {

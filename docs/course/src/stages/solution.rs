@@ -43,6 +43,8 @@ impl Solution {
         let root = &metadata.workspace_root;
         let pack = root.join(pack::SOLUTION);
         let is_packed = pack.exists();
+        let is_withheld = !is_packed && root.join(pack::GIVEN).exists();
+        ensure!(!is_withheld, "this needs the solution, and this tree was made without it");
         let files = match is_packed {
             true => pack::read::<()>(&pack)?.1,
             false => files::read(root)?,
