@@ -6,6 +6,7 @@
 //! - `docs`: the commands in the README and the book, run and compared with what is printed there
 //! - `mutants`: the tests, tried on each known bug, and on other designs that are right
 //! - `start`, `progress`, `hint` and the rest of [`stages`]: what a learner uses
+//! - `grade`: the original suites, run on a learner's code
 //! - `gate`: whether the stages of the course fit together
 //!
 //! Every check exits with 1 if it found anything; what it found in a file begins with `file:line:`.
@@ -71,6 +72,8 @@ enum Task {
     Update(stages::UpdateOptions),
     /// Runs a stage's suite with many seeds
     Check(stages::CheckOptions),
+    /// Runs the original suites on the code of another learner's tree
+    Grade(stages::GradeOptions),
     /// Shows what a stage adds to the one before, in the solution
     Diff {
         /// The stage, as in 2ab
@@ -97,6 +100,7 @@ fn main() -> Result<ExitCode> {
         Task::Skip { stages } => done(stages::skip(&metadata, &stages)?),
         Task::Update(options) => stages::update(&metadata, &options)?,
         Task::Check(options) => stages::check(&metadata, &options)?,
+        Task::Grade(options) => stages::grade(&metadata, &options)?,
         Task::Diff { stage } => done(stages::diff(&metadata, &stage)?),
         Task::Stages => done(stages::list(&metadata)?),
         Task::Gate(options) => stages::gate(&metadata, &options)?,

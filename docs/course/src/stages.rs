@@ -8,6 +8,7 @@ mod chapter;
 mod check;
 mod course;
 mod gate;
+mod grade;
 mod hint;
 mod learner;
 mod manifest;
@@ -34,6 +35,7 @@ use crate::workspace::Metadata;
 
 pub(crate) use check::{CheckOptions, run as check};
 pub(crate) use gate::{GateOptions, run as gate};
+pub(crate) use grade::{GradeOptions, run as grade};
 pub(crate) use hint::{HintOptions, run as hint};
 pub(crate) use learner::OVERLAY;
 pub(crate) use progress::{ProgressOptions, run as progress};
