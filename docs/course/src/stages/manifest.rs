@@ -1,7 +1,10 @@
 //! The manifests of a learner's tree, in which a stage builds only the crates that its suite needs.
 //!
-//! The solution's manifests serve someone who runs all tests: every crate asks for the same features, and the slow
-//! ones are optimised. A learner runs one suite after each edit, and has few of those tests.
+//! The solution's manifests serve someone who runs all tests: they have benchmark and property-test libraries, and
+//! optimise the slow crates. A learner runs one suite after each edit, and has few of those tests.
+//!
+//! All suites must still ask for the same features of the crates that they share, or each stage would compile them
+//! again. See `kv/testkit/Cargo.toml`.
 
 use std::path::Path;
 
@@ -11,6 +14,12 @@ use crate::files::Files;
 
 /// The crate whose dependencies only unify features.
 const TESTKIT: &str = "kv/testkit";
+
+/// Its dependencies that no two suites disagree about, and that 1a need not wait for.
+const TESTKIT_UNNEEDED: [&str; 2] = ["either", "syn2"];
+
+/// The dev-dependencies that stay even if no suite names them, because they unify features.
+const UNIFYING: [&str; 4] = ["engine", "futures-core", "slab", "testkit"];
 
 /// Allows the lints that code with stubs cannot satisfy.
 const STUB_LINTS: &str = "\
@@ -59,25 +68,26 @@ fn workspace(text: &str, has_stubs: bool) -> String {
 /// Returns a package's manifest without the targets that the tree lacks, and the dependencies that only those use.
 fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
     let manifest: toml::Table = text.parse()?;
-    let is_code = |file: &Path| file.starts_with(folder) && file.extension() == Some("rs".as_ref());
+    // A package may contain another one, such as its test support.
+    let is_package = |folder: &&Path| tree.contains_key(&folder.join("Cargo.toml"));
+    let is_code = |file: &Path| {
+        file.starts_with(folder)
+            && file.extension() == Some("rs".as_ref())
+            && file.ancestors().find(is_package) == Some(folder)
+    };
     let code = tree.iter().filter(|(file, _)| is_code(file));
     let code: String = code.map(|(_, bytes)| String::from_utf8_lossy(bytes)).collect();
-    let is_needed = |name: &str, dependency: &toml::Value| {
-        if manifest.get("dependencies").is_some_and(|normal| normal.get(name).is_some()) {
-            // It only adds features. One that the tests need has a module of its name.
-            let features = dependency.get("features").and_then(toml::Value::as_array);
-            let mut features = features.into_iter().flatten().filter_map(toml::Value::as_str);
-            features.any(|feature| code.contains(&format!("{feature}::")))
-        } else {
-            names_crate(&code, name)
-        }
+    let is_needed = |name: &str| {
+        // A dev-dependency that is also a normal one only adds features.
+        let is_normal = manifest.get("dependencies").is_some_and(|it| it.get(name).is_some());
+        UNIFYING.contains(&name) || !is_normal && names_crate(&code, name)
     };
     let mut kept = String::new();
     for (head, table) in tables(text) {
         match head {
             "[[test]]" | "[[bench]]" => {}
             "[dependencies]" | "[build-dependencies]" if folder == Path::new(TESTKIT) => {
-                kept += &dependencies(head, table, |name, _| names_crate(&code, name))?;
+                kept += &dependencies(head, table, |name| !TESTKIT_UNNEEDED.contains(&name))?;
             }
             "[dev-dependencies]" => kept += &dependencies(head, table, is_needed)?,
             _ => kept += table,
@@ -87,15 +97,11 @@ fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
 }
 
 /// Returns a table with the needed dependencies only, or nothing if there are none.
-fn dependencies(
-    head: &str,
-    table: &str,
-    is_needed: impl Fn(&str, &toml::Value) -> bool,
-) -> Result<String> {
+fn dependencies(head: &str, table: &str, is_needed: impl Fn(&str) -> bool) -> Result<String> {
     let mut kept = String::new();
     for line in table.lines().filter(|line| *line != head) {
         let entry: toml::Table = line.parse().context("write each dependency on one line")?;
-        if entry.iter().any(|(name, dependency)| is_needed(name, dependency)) {
+        if entry.keys().any(|name| is_needed(name)) {
             kept.extend([line, "\n"]);
         }
     }
@@ -153,18 +159,16 @@ mod tests {
     #[test]
     fn a_suite_keeps_the_dependencies_that_it_names() {
         let used = "[dev-dependencies]\nraft-testkit.workspace = true\n";
-        let text = format!("{used}# Why.\ntestkit.workspace = true\nclient.workspace = true\n");
+        let text = format!("{used}# Why.\ncriterion.workspace = true\nclient.workspace = true\n");
         let code = "use raft_testkit::Cluster; use sim::client::Client;";
         assert_eq!(adapted("a/Cargo.toml", &text, code), used);
     }
 
     #[test]
-    fn a_feature_stays_only_if_a_suite_uses_its_module() {
-        let normal = "[dependencies]\nengine = \"1\"\n";
-        let text =
-            format!("{normal}\n[dev-dependencies]\nengine = {{ features = [\"conformance\"] }}\n");
-        assert_eq!(adapted("a/Cargo.toml", &text, "engine::Batch"), normal);
-        assert_eq!(adapted("a/Cargo.toml", &text, "engine::conformance::run()"), text);
+    fn features_stay_only_where_they_unify_the_suites() {
+        let kept = "[dependencies]\nclient = \"1\"\n\n[dev-dependencies]\ntestkit = \"1\"\n";
+        let text = format!("{kept}client = {{ features = [\"default\"] }}\n");
+        assert_eq!(adapted("a/Cargo.toml", &text, "client::Client"), kept);
     }
 
     #[test]
