@@ -1,6 +1,6 @@
 //! The course as it was handed out: stubs, suites, chapters and hints. It needs no solution.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -10,6 +10,9 @@ use super::solution::{self, Stage, is_source};
 use super::suite::Todo;
 use crate::files::{self, Files};
 
+/// The start of a stub.
+const STUB: &str = "todo!(\"";
+
 /// The files of a tree before the learner changed any. In the project's source, they are the source itself.
 #[derive(Debug)]
 pub(super) struct Course {
@@ -17,11 +20,20 @@ pub(super) struct Course {
     pub(super) stages: Vec<Stage>,
     /// The stages that came with the solution's code, through `start --at` or `skip`.
     pub(super) solved: BTreeSet<String>,
+    /// By stage, the files with a line that asks for its code.
+    asking: BTreeMap<String, BTreeSet<PathBuf>>,
 }
 
 impl Course {
     pub(super) fn new(files: Files, solved: BTreeSet<String>) -> Course {
-        Course { stages: solution::stages(&files), files, solved }
+        let stages = solution::stages(&files);
+        let mut asking: BTreeMap<String, BTreeSet<PathBuf>> = BTreeMap::new();
+        for (file, bytes) in files.iter().filter(|(file, _)| is_source(file)) {
+            for stage in str::from_utf8(bytes).unwrap_or_default().lines().filter_map(asked_stage) {
+                asking.entry(stage.to_owned()).or_default().insert(file.clone());
+            }
+        }
+        Course { files, stages, solved, asking }
     }
 
     /// Reads the course of the tree at `root`.
@@ -29,7 +41,7 @@ impl Course {
         if !is_learners(root) {
             return Ok(Course::new(files::read(root)?, BTreeSet::new()));
         }
-        let (solved, files) = pack::read(&root.join(pack::GIVEN))?;
+        let (solved, files) = pack::read_given(root)?;
         Ok(Course::new(files, solved))
     }
 
@@ -51,17 +63,13 @@ impl Course {
 
     /// Returns the files that have a `todo!` of the stage, or a comment that asks for its code.
     fn files_of<'a>(&'a self, stage: &str) -> impl Iterator<Item = (&'a PathBuf, &'a str)> {
-        let marks = marks(stage);
-        let sources = self.files.iter().filter(|(file, _)| is_source(file));
-        let sources = sources.filter_map(|(file, it)| Some((file, std::str::from_utf8(it).ok()?)));
-        // The tool's own source quotes such marks.
-        let sources = sources.filter(|(file, _)| !file.starts_with("docs/course"));
-        sources.filter(move |(_, text)| marks.iter().any(|mark| text.contains(mark)))
+        let files = self.asking.get(stage).into_iter().flatten();
+        files.filter_map(|file| Some((file, str::from_utf8(&self.files[file]).ok()?)))
     }
 
     /// Returns the stubs of a stage, each with its file.
     pub(super) fn stubs(&self, stage: &str) -> Vec<(&Path, Todo)> {
-        let [start, _] = marks(stage);
+        let start = format!("{STUB}{stage}: ");
         let mut stubs = Vec::new();
         for (file, text) in self.files_of(stage) {
             for (number, line) in (1..).zip(text.lines()) {
@@ -90,15 +98,17 @@ pub(super) fn is_learners(root: &Path) -> bool {
     root.join(pack::GIVEN).exists()
 }
 
-/// The starts of the lines that ask for a stage's code.
-fn marks(stage: &str) -> [String; 2] {
-    [format!("todo!(\"{stage}: "), format!("// {stage}: ")]
+/// Returns the stage whose code a line asks for, as a stub or as a comment `// STAGE: ..`.
+fn asked_stage(line: &str) -> Option<&str> {
+    let line = line.trim_ascii_start();
+    let rest = line.strip_prefix(STUB).or_else(|| line.strip_prefix("// "))?;
+    rest.as_bytes().first().filter(|first| first.is_ascii_digit())?;
+    rest.split_once(": ").map(|(stage, _)| stage)
 }
 
 /// Returns each line that asks for a stage's code, with its neighbours: a learner may write above a `todo!`.
 fn places<'a>(text: &'a str, stage: &str) -> Vec<Vec<&'a str>> {
-    let marks = marks(stage);
-    let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let is_marked = |lines: &&[&str]| marks.iter().any(|mark| lines[1].starts_with(mark));
-    lines.windows(3).filter(is_marked).map(<[_]>::to_vec).collect()
+    let lines: Vec<&str> = text.lines().filter(|line| !line.is_empty()).collect();
+    let is_asking = |lines: &&[&str]| asked_stage(lines[1]) == Some(stage);
+    lines.windows(3).filter(is_asking).map(<[_]>::to_vec).collect()
 }

@@ -31,9 +31,9 @@ const LEFT_OUT: [&str; 19] = [
     "kv/sql/bench",
     "kv/sql/examples",
     "kv/sql/testdata",
-    "kv/testkit/build.rs",
     "kv/wal/bench",
     "kv/wal/fuzz",
+    "kv/wal/src/sync/checked.rs",
     "proto/codegen",
     "proto/fuzz",
     "raft/bench",
@@ -79,9 +79,9 @@ pub(crate) fn start(
     ensure!(is_free, "{} is not empty; name a new folder with --out", out.display());
     let solved = solution.stages_up_to(at);
     let mut tree = tree_with(solution, &solved)?;
-    tree.insert(pack::GIVEN.into(), pack::encode(&solved, &tree)?);
+    tree.insert(pack::GIVEN.into(), pack::given(&solved, &tree)?);
     if with_solution {
-        tree.insert(pack::SOLUTION.into(), pack::encode(&(), &solution.files)?);
+        tree.insert(pack::SOLUTION.into(), pack::solution(&solution.files)?);
     }
     files::write(out, &tree)?;
     prebuilt::install(out)?;

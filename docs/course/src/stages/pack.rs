@@ -1,9 +1,13 @@
-//! Packs: many files in one compressed file, which a search through a learner's tree does not look into.
+//! Packs: many files in one.
 //!
 //! ```text
-//! lz4( MessagePack (header, [(path, length)]) | the contents of the files, back to back )
+//! | MessagePack (header, [(path, length)]) | the contents of the files, back to back |
 //! ```
+//!
+//! The solution's pack is also compressed, so that no search through a learner's tree finds its code. The other one is
+//! not, because every command reads it, and a debug build takes seconds to decompress it.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
@@ -18,23 +22,40 @@ pub(super) const SOLUTION: &str = "docs/course/solution.pack";
 /// The pack of a learner's tree with its files as they were handed out. Its header lists the solved stages.
 pub(super) const GIVEN: &str = "docs/course/given.pack";
 
-/// Packs files, and a header that describes them.
-pub(super) fn encode(header: &impl Serialize, files: &Files) -> Result<Vec<u8>> {
-    let lengths: Vec<_> = files.iter().map(|(file, bytes)| (file, bytes.len())).collect();
-    let mut bytes = rmp_serde::to_vec(&(header, lengths))?;
-    files.values().for_each(|content| bytes.extend_from_slice(content));
-    Ok(lz4_flex::compress_prepend_size(&bytes))
+/// Returns the contents of [`SOLUTION`].
+pub(super) fn solution(files: &Files) -> Result<Vec<u8>> {
+    Ok(lz4_flex::compress_prepend_size(&encode(&(), files)?))
 }
 
-/// Reads a pack from the disk.
-pub(super) fn read<Header: DeserializeOwned>(file: &Path) -> Result<(Header, Files)> {
-    let unpacked = std::fs::read(file).map_err(Into::into).and_then(|bytes| decode(&bytes));
+/// Returns the contents of [`GIVEN`].
+pub(super) fn given(solved: &BTreeSet<String>, files: &Files) -> Result<Vec<u8>> {
+    encode(solved, files)
+}
+
+/// Reads the solution of the tree at `root`.
+pub(super) fn read_solution(root: &Path) -> Result<Files> {
+    let unpack = |bytes: &[u8]| decode::<()>(&lz4_flex::decompress_size_prepended(bytes)?);
+    Ok(read(&root.join(SOLUTION), unpack)?.1)
+}
+
+/// Reads the solved stages and the original files of the tree at `root`.
+pub(super) fn read_given(root: &Path) -> Result<(BTreeSet<String>, Files)> {
+    read(&root.join(GIVEN), decode)
+}
+
+fn read<T>(file: &Path, unpack: impl Fn(&[u8]) -> Result<T>) -> Result<T> {
+    let unpacked = std::fs::read(file).map_err(Into::into).and_then(|bytes| unpack(&bytes));
     unpacked.with_context(|| format!("cannot read {}; restore it with git", file.display()))
 }
 
-fn decode<Header: DeserializeOwned>(packed: &[u8]) -> Result<(Header, Files)> {
-    let bytes = lz4_flex::decompress_size_prepended(packed)?;
-    let mut rest = &bytes[..];
+fn encode(header: &impl Serialize, files: &Files) -> Result<Vec<u8>> {
+    let lengths: Vec<_> = files.iter().map(|(file, bytes)| (file, bytes.len())).collect();
+    let mut bytes = rmp_serde::to_vec(&(header, lengths))?;
+    files.values().for_each(|content| bytes.extend_from_slice(content));
+    Ok(bytes)
+}
+
+fn decode<Header: DeserializeOwned>(mut rest: &[u8]) -> Result<(Header, Files)> {
     let (header, lengths): (Header, Vec<(PathBuf, usize)>) = rmp_serde::from_read(&mut rest)?;
     let mut files = Files::new();
     for (file, length) in lengths {

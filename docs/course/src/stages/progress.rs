@@ -42,7 +42,8 @@ pub(super) fn run_at(place: Place<'_>, course: &Course, options: &ProgressOption
     let is_required = |stage: &Stage| !stage.is_optional() || options.stages.contains(&stage.name);
     let open = reports.iter().filter(|(stage, report)| is_required(stage) && !report.is_passed());
     let open: Vec<_> = open.collect();
-    let next = open.iter().find(|(stage, _)| !is_left_out(place, course, stage)).or(open.first());
+    let left_out = left_out(place, course);
+    let next = open.iter().find(|(stage, _)| !left_out.contains(stage)).or(open.first());
     if options.json {
         let stages = reports.iter().map(|(stage, report)| to_json(course, stage, report));
         let stages: Vec<Value> = stages.collect();
@@ -56,14 +57,17 @@ pub(super) fn run_at(place: Place<'_>, course: &Course, options: &ProgressOption
     Ok(open.is_empty() || !options.strict)
 }
 
-/// Whether a stage is an untouched one of Project 0, and the learner has begun a later project, which does not need it.
-pub(super) fn is_left_out(place: Place<'_>, course: &Course, stage: &Stage) -> bool {
+/// Returns the untouched stages of Project 0 if the learner has begun a later project, which does not need them.
+pub(super) fn left_out<'a>(place: Place<'_>, course: &'a Course) -> Vec<&'a Stage> {
     let is_begun = |it: &Stage| {
         course.solved.contains(&it.name)
             || !course.stubs(&it.name).is_empty() && !course.is_untouched(&it.name, place.root)
     };
-    let mut later = course.stages.iter().filter(|it| !it.name.starts_with('0'));
-    stage.name.starts_with('0') && !is_begun(stage) && later.any(is_begun)
+    let (mut first, later): (Vec<_>, Vec<_>) =
+        course.stages.iter().partition(|stage| stage.name.starts_with('0'));
+    let has_moved_on = later.into_iter().any(is_begun);
+    first.retain(|stage| has_moved_on && !is_begun(stage));
+    first
 }
 
 /// Prints the line of a stage.

@@ -1,6 +1,7 @@
 //! The result of one stage's suite.
 
 use std::fmt;
+use std::path::Path;
 
 use anyhow::Result;
 use serde::Serialize;
@@ -137,7 +138,7 @@ fn state(tests: &[Test], is_flaky: bool) -> State {
 }
 
 /// Corrects the line of a stub, which the code of earlier stages may have moved.
-fn moved(mut stub: Todo, file: &std::path::Path, place: Place<'_>) -> Todo {
+fn moved(mut stub: Todo, file: &Path, place: Place<'_>) -> Todo {
     let text = std::fs::read_to_string(place.root.join(file)).unwrap_or_default();
     let call = format!("(\"{}: {}\")", stub.stage, stub.name);
     if let Some(index) = text.lines().position(|line| line.ends_with(&call)) {

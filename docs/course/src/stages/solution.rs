@@ -41,12 +41,11 @@ impl Solution {
     /// Reads the solution of the workspace around us.
     pub(crate) fn read(metadata: &Metadata) -> Result<Solution> {
         let root = &metadata.workspace_root;
-        let pack = root.join(pack::SOLUTION);
-        let is_packed = pack.exists();
+        let is_packed = root.join(pack::SOLUTION).exists();
         let is_withheld = !is_packed && root.join(pack::GIVEN).exists();
         ensure!(!is_withheld, "this needs the solution, and this tree was made without it");
         let files = match is_packed {
-            true => pack::read::<()>(&pack)?.1,
+            true => pack::read_solution(root)?,
             false => files::read(root)?,
         };
         Ok(Solution { stages: stages(&files), files, is_packed })

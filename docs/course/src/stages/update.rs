@@ -68,7 +68,7 @@ pub(crate) fn update(metadata: &Metadata, options: &UpdateOptions) -> Result<boo
     let new = Course::new(learner::tree_with(&solution, &old.solved)?, old.solved.clone());
     let conflicts = apply(root, &old, &new, Conflicts::Mark)?;
     if root.join(pack::SOLUTION).exists() {
-        files::write_file(&root.join(pack::SOLUTION), &pack::encode(&(), &solution.files)?)?;
+        files::write_file(&root.join(pack::SOLUTION), &pack::solution(&solution.files)?)?;
     }
     prebuilt::install(root)?;
     if conflicts > 0 {
@@ -152,7 +152,7 @@ fn apply(root: &Path, old: &Course, new: &Course, conflicts: Conflicts) -> Resul
             Merged::Keep(reason) => println!("kept      {name}: {reason}"),
         }
     }
-    files::write_file(&root.join(pack::GIVEN), &pack::encode(&new.solved, &new.files)?)?;
+    files::write_file(&root.join(pack::GIVEN), &pack::given(&new.solved, &new.files)?)?;
     Ok(merges.iter().filter(|(_, merged)| matches!(merged, Merged::Conflict(_))).count())
 }
 

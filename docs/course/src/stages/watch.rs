@@ -66,7 +66,8 @@ pub(crate) fn run(metadata: &Metadata, stage: Option<&str>) -> Result<()> {
 
 /// Runs the required stages in order, up to the first that does not pass or the last.
 fn first_open<'a>(place: Place<'_>, course: &'a Course) -> Result<(&'a Stage, Report)> {
-    let is_required = |it: &&Stage| !it.is_optional() && !progress::is_left_out(place, course, it);
+    let left_out = progress::left_out(place, course);
+    let is_required = |it: &&Stage| !it.is_optional() && !left_out.contains(it);
     let mut stages = course.stages.iter().filter(is_required).peekable();
     loop {
         let stage = stages.next().context("the course has no stages")?;

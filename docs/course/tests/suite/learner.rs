@@ -34,6 +34,8 @@ fn code_above_a_stub_begins_its_stage_and_project_0_may_be_left_out() {
     let tree = Tree::source().start("mine", "");
     tree.replace(LIB, CLAMP, &format!("let y: u32 = \"\";\n{CLAMP}"));
     let progress = tree.ok("cargo course progress 0 1a");
+    assert_has(&progress, "0a   NEW");
+    assert!(!progress.contains("double is left to write"), "{progress}");
     assert_has(&progress, "1a   BROKEN");
     assert_has(&progress, "mismatched types");
 }

@@ -10,8 +10,7 @@ fn a_tree_without_the_solution_never_gets_it() {
     source.ok("cargo course update --into ../class");
     tree.commit();
     assert!(!tree.root.join("docs/course/solution.pack").exists());
-    let packed = std::fs::read(tree.root.join("docs/course/given.pack")).unwrap();
-    let given = lz4_flex::decompress_size_prepended(&packed).unwrap();
+    let given = std::fs::read(tree.root.join("docs/course/given.pack")).unwrap();
     let given = String::from_utf8_lossy(&given);
     assert!(given.contains(DOUBLE) && !given.contains("x << 1"));
     assert_has(&tree.ok("cargo course hint double 4"), "Shift left.");
