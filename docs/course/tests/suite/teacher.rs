@@ -57,6 +57,9 @@ fn the_gate_compares_each_step_with_its_chapter() {
     assert_has(&failed, "0a step 1: two_doubles passes, but is not listed so far");
     assert_has(&failed, "0a step 1: four_halves is listed, but does not pass");
     assert_has(&failed, "0a step 1: the suite has no test `gone`");
+    source.replace("docs/course/steps.toml", "]\n", "]\naccidental.0a = [\"two_doubles\"]\n");
+    let failed = source.fails(gate);
+    assert!(!failed.contains("two_doubles passes") && failed.contains("`gone`"), "{failed}");
     source.replace(CHAPTER, "Write `half`.", "Rest.");
     assert_has(&source.fails(gate), "no step asks for the stub half");
 }

@@ -27,6 +27,9 @@ pub(super) struct Settings {
     /// By stage and stub: the expression that the chapter lets the reader use until the stub's step.
     #[serde(default)]
     interim: BTreeMap<String, BTreeMap<String, String>>,
+    /// By stage: tests that an interim body may let pass before their step.
+    #[serde(default)]
+    accidental: BTreeMap<String, Vec<String>>,
 }
 
 impl Settings {
@@ -73,7 +76,8 @@ pub(super) fn run(metadata: &Metadata, solution: &Solution, stage: &Stage) -> Re
         }
         let tests = built.programs.iter().map(|program| suite::run(program, &[]));
         let tests = tests.collect::<Result<Vec<_>>>()?.concat();
-        let wrong = compare(&steps, index, &tests);
+        let accidental = settings.accidental.get(name).map_or(&[][..], Vec::as_slice);
+        let wrong = compare(&steps, index, &tests, accidental);
         wrong.iter().for_each(|what| println!("{label}: {what}"));
         let passed = tests.iter().filter(|test| test.outcome == Outcome::Passed).count();
         println!("{label}: {passed} of {} tests pass, {} are wrong", tests.len(), wrong.len());
@@ -106,7 +110,7 @@ fn step_of(steps: &[Step], part: &Part, file: &Path) -> usize {
 }
 
 /// Lists the differences between a step's results and what its chapter says.
-fn compare(steps: &[Step], index: usize, tests: &[Test]) -> Vec<String> {
+fn compare(steps: &[Step], index: usize, tests: &[Test], accidental: &[String]) -> Vec<String> {
     let names: Vec<String> = tests.iter().map(|test| test.name.clone()).collect();
     let green = chapter::green(steps, index, &names);
     let unknown = steps[index].unknown_tests(&names).into_iter();
@@ -115,6 +119,7 @@ fn compare(steps: &[Step], index: usize, tests: &[Test]) -> Vec<String> {
         let name = &test.name;
         match (green.contains(&**name), &test.outcome) {
             (true, Outcome::Passed) => None,
+            (false, Outcome::Passed) if accidental.contains(name) => None,
             (false, Outcome::Passed) => Some(format!("{name} passes, but is not listed so far")),
             (true, outcome) => Some(format!("{name} is listed, but does not pass: {outcome:?}")),
             (false, Outcome::Hung) => Some(format!("{name} hangs")),
