@@ -219,7 +219,7 @@ bench-sql-index: sql-release ## build an index while its table is written (ROWS=
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/index.py
 
 # What takes long. CI runs short forms.
-.PHONY: mutants designs mutants-rocksdb book course-docs course-gate fuzz
+.PHONY: mutants mutants-stubs designs mutants-rocksdb book course-docs course-gate fuzz
 
 KILLS ?= 100
 
@@ -327,6 +327,9 @@ mutants-rocksdb: ## the same for the code that needs RocksDB, and for the bench
 
 mutants: ## switch on each known bug, and demand that a test fails (ARGS='-p tinykv-engine' and the like)
 	$(CARGO) course mutants $(ARGS)
+
+mutants-stubs: ## mutate the solution of a stage's stubs, and demand that its suite fails (STAGE=4b, ARGS='--sample 30')
+	$(CARGO) course mutants --stubs $(or $(STAGE),4b) $(ARGS)
 
 designs: ## try other designs that are right: the suites of the stages must pass with each
 	$(CARGO) course mutants --designs $(ARGS)

@@ -13,12 +13,15 @@
 //! In a learner's tree the bugs are woven into the packed solution, and the learner's own tests are tried on
 //! them beside the suite of the stage.
 //!
+//! With `--stubs`, the mutants are generated from the solution of a stage's stubs instead: see [`stubs`].
+//!
 //! `cargo course tidy` compares the lists with the source, so that a change of the source cannot leave
 //! a bug without its place, and a bug in a learner's code cannot be left without a stage.
 
 mod list;
 mod page;
 mod simulator;
+mod stubs;
 mod suite;
 mod weave;
 mod woven;
@@ -43,7 +46,7 @@ pub(crate) use woven::{Lists, Misfit};
 /// What to try.
 #[derive(Debug, Args)]
 pub(crate) struct Options {
-    /// Only the bugs of these packages, as in `-p tinykv-engine`
+    /// Only the bugs of these packages, as in `-p tinykv-engine`; with `--stubs`, only their suites
     #[arg(short, long)]
     package: Vec<String>,
     /// Only the bugs of these names, or of these stages
@@ -72,6 +75,16 @@ pub(crate) struct Options {
     /// Write into the book which test notices each bug of a stage: of all stages, or of those that are named
     #[arg(long, conflicts_with_all = ["package", "with"])]
     book: bool,
+    /// Mutate the solution of these stages' stubs, as in `4a,4b`, and run their suites; NAMES then choose stages or functions
+    #[arg(long, value_name = "STAGE", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["with", "stages", "seeds", "weave", "designs", "book"])]
+    stubs: Vec<String>,
+    /// Try only a random sample of this many viable mutants for each stage
+    #[arg(long, value_name = "N", requires = "stubs")]
+    sample: Option<usize>,
+    /// The seed that chooses the sample
+    #[arg(long, value_name = "N", default_value_t = 0, requires = "sample")]
+    seed: u64,
 }
 
 /// The bugs of one crate that are tried.
@@ -102,6 +115,10 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
     let started = Instant::now();
     let Tested { tree, lists, has_own } = stages::tested(metadata)?;
     let lists = Lists::read(metadata, &lists)?;
+    if !options.stubs.is_empty() {
+        ensure!(!has_own, "`--stubs` needs the solution's tree, and this is a learner's");
+        return stubs::run(metadata, &tree, &lists, options);
+    }
     let chosen = choose(metadata, &lists, options);
     ensure!(
         !chosen.is_empty(),

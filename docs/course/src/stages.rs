@@ -38,6 +38,7 @@ pub(crate) use gate::{GateOptions, run as gate};
 pub(crate) use grade::{GradeOptions, run as grade};
 pub(crate) use hint::{HintOptions, run as hint};
 pub(crate) use learner::OVERLAY;
+pub(crate) use markers::Region;
 pub(crate) use progress::{ProgressOptions, run as progress};
 pub(crate) use update::{UpdateOptions, skip, update};
 pub(crate) use watch::run as watch;
@@ -126,6 +127,11 @@ pub(crate) fn tested(metadata: &Metadata) -> Result<Tested> {
 pub(crate) fn given(tree: &Files) -> Result<BTreeMap<PathBuf, String>> {
     let given = |(file, marked): (&Path, markers::Marked<'_>)| (file.into(), marked.at(|_| false));
     solution::marked(tree).map(|marked| marked.map(given)).collect()
+}
+
+/// Returns the regions of each source file that learners write.
+pub(crate) fn regions(tree: &Files) -> Result<Vec<(&Path, Vec<Region>)>> {
+    solution::marked(tree).map(|it| it.map(|(file, marked)| (file, marked.regions()))).collect()
 }
 
 /// Lists the stages, and how much there is to write in each.

@@ -13,6 +13,8 @@
 //!
 //! `[designs.NAME]` is the same for a change that is no bug.
 //!
+//! `[survivors.STAGE]` maps the names of generated mutants that the stage's suite lets pass to the reason.
+//!
 //! A bug that takes several edits has `edits = [{ file = .., old = .., new = .. }]`, or a table
 //! `[[bugs.NAME.edits]]` for each. Texts of several lines stand between `'''`.
 
@@ -34,6 +36,9 @@ pub(crate) struct List {
     /// Other designs that are right: the suites of the stages must pass with each.
     #[serde(default)]
     pub(crate) designs: BTreeMap<String, Bug>,
+    /// Generated mutants that their stage's suite lets pass: by stage and name, each with the reason.
+    #[serde(default)]
+    pub(crate) survivors: BTreeMap<String, BTreeMap<String, String>>,
 }
 
 /// A deliberate bug.

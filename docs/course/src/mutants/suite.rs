@@ -123,12 +123,30 @@ pub(crate) fn try_bug<'a>(bug: &str, tests: impl Iterator<Item = &'a Test<'a>>) 
     Ok(hung.pop().unwrap_or(Verdict::Passed))
 }
 
+/// Runs the tests that reach a generated mutant, the quickest first, until one fails or times out.
+pub(crate) fn try_mutant(id: &str, tests: &[Test<'_>]) -> Result<Verdict> {
+    let mut tests: Vec<_> = tests.iter().filter(|it| it.reached.contains(OsStr::new(id))).collect();
+    tests.sort_by_key(|test| test.duration);
+    for Test { program, name, duration, .. } in tests {
+        // Many mutants loop forever, so the limit is much tighter than that of a known bug.
+        let limit = Duration::from_secs(3) + 10 * *duration;
+        let (status, _) = program.run(&["--exact", name], &[(VARIABLE, id)], limit)?;
+        let (program, test) = (program.name.clone(), name.clone());
+        match status {
+            Some(status) if status.success() => {}
+            Some(_) => return Ok(Verdict::Failed { program, test }),
+            None => return Ok(Verdict::Hung { program, test }),
+        }
+    }
+    Ok(Verdict::Passed)
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
     use std::process::Command;
 
-    use super::{survey, try_bug};
+    use super::{Verdict, survey, try_bug, try_mutant};
     use crate::programs::Program;
 
     /// Creates a shell script that acts as a test program. Another process writes it: if it were open for writing here,
@@ -169,6 +187,18 @@ mod tests {
     #[test]
     fn a_test_that_did_not_reach_a_bug_may_catch_it() {
         assert_eq!(verdict("test $2-$TINYKV_MUTANT != y-bug"), "caught by stage_0 y");
+    }
+
+    #[test]
+    fn a_generated_mutant_is_tried_only_on_the_tests_that_reach_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let script = "test $1 = --list && echo x: test && echo y: test && exit\n\
+                      test -z \"$TINYKV_MUTANT\" || exit 1\n\
+                      test $2 = x || touch \"$TINYKV_MUTANTS_REACHED/reached\"";
+        let program = program(folder.path(), script);
+        let tests = survey([&program].into_iter(), None).unwrap();
+        assert_eq!(try_mutant("reached", &tests).unwrap().to_string(), "caught by stage_0 y");
+        assert_eq!(try_mutant("unreached", &tests).unwrap(), Verdict::Passed);
     }
 
     #[test]

@@ -160,11 +160,11 @@ fn switched(place: &Place<'_>, old: &str, is_expression: bool) -> String {
 }
 
 /// Returns an expression that tells whether a bug is on. It needs nothing around it, so that it fits
-/// into every crate and target.
-fn switch(bug: &str) -> String {
+/// into every crate and target. The function pointer lets all switches share one instance of `get_or_init`.
+pub(super) fn switch(bug: &str) -> String {
     format!(
         "{{ static ON: ::std::sync::OnceLock<bool> = ::std::sync::OnceLock::new(); \
-         *ON.get_or_init(|| {{ \
+         *ON.get_or_init::<fn() -> bool>(|| {{ \
          if let Some(folder) = ::std::env::var_os(\"{REACHED}\") {{ \
          let _ = ::std::fs::File::create(::std::path::Path::new(&folder).join(\"{bug}\")); }} \
          ::std::env::var_os(\"{VARIABLE}\").is_some_and(|it| it == \"{bug}\") }}) }}"

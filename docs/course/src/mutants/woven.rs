@@ -133,9 +133,14 @@ impl Woven {
             anyhow::anyhow!(lines.collect::<Vec<_>>().join("\n"))
         })?;
         tree.extend(woven.into_iter().map(|(file, text)| (file, text.into_bytes())));
+        Woven::copy(metadata, &tree)
+    }
+
+    /// Writes a tree that already has its bugs woven in.
+    pub(crate) fn copy(metadata: &Metadata, tree: &Files) -> Result<Woven> {
         let folder = metadata.target_directory.join("mutants");
         let root = folder.join("workspace");
-        files::write(&root, &tree)?;
+        files::write(&root, tree)?;
         Ok(Woven { root, built: folder.join("build") })
     }
 

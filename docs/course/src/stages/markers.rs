@@ -67,6 +67,15 @@ pub(super) struct Part {
     changed: Option<String>,
 }
 
+/// Lines of the solution that a learner writes in a stage. A region may contain those of later stages.
+#[derive(Debug)]
+pub(crate) struct Region {
+    pub(crate) lines: RangeInclusive<usize>,
+    pub(crate) stage: String,
+    /// Whether it is the body of a stub, rather than an addition to existing code.
+    pub(crate) is_stub: bool,
+}
+
 /// A file of the solution with its markers.
 #[derive(Debug)]
 pub(crate) struct Marked<'a> {
@@ -138,6 +147,16 @@ impl<'a> Marked<'a> {
     /// The stages that the markers name.
     pub(crate) fn stages(&self) -> impl Iterator<Item = &str> {
         self.parts.iter().map(|part| &*part.stage)
+    }
+
+    /// Returns the regions of all stages.
+    pub(crate) fn regions(&self) -> Vec<Region> {
+        let region = |Part { lines, stage, stub, .. }: &Part| Region {
+            lines: lines.clone(),
+            stage: stage.clone(),
+            is_stub: stub.is_some(),
+        };
+        self.parts.iter().map(region).collect()
     }
 
     /// Returns comments on later stages' additions to a stub, so they are neither written early nor forgotten.
