@@ -227,3 +227,10 @@ fn keys_of_any_length_have_versions_of_their_own() {
         assert_eq!(record_of(&store, name, 40 + number as u64), Some((100, RecordKind::Put)));
     }
 }
+
+#[test]
+fn a_version_at_timestamp_zero_is_in_its_keys_range() {
+    let mut store = Store::new();
+    store.write("key", 0, 0, Some("v"));
+    assert_eq!(get(&store, "key", 50).as_deref(), Some("v"), "`versions_range` must include 0");
+}

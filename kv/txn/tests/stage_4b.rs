@@ -1,23 +1,52 @@
 //! 4b: the two phases of a commit, and reads that respect locks
 
 use proto::txn::{
-    Assertion, ConflictReason, KeyError, LockKind, Mutation, Op, Prewrite, Read, ReadPoint,
-    RecordKind, Response,
+    Assertion, CommitMode, ConflictReason, KeyError, LockKind, Mutation, Op, PessimisticLock,
+    Prewrite, Read, ReadPoint, RecordKind, Response,
 };
 use txn_testkit::store::{
-    PREWRITTEN, Store, b, commit, delete, keys, mutation, only_error, prewrite, put, rollback,
-    text, ts,
+    PREWRITTEN, Store, b, commit, delete, keys, lock, locked, mutation, only_error, prewrite, put,
+    rollback, text, ts,
 };
 
 const LATEST: u64 = u64::MAX;
 
+#[track_caller]
 fn conflict(error: KeyError) -> (u64, ConflictReason) {
     match error {
         KeyError::WriteConflict { conflict_commit_ts, reason, .. } => {
             (conflict_commit_ts.0, reason)
         }
-        other => panic!("a conflict was expected, not {other:?}"),
+        other => panic!("expected a write conflict, got {other:?}"),
     }
+}
+
+/// Stores a rollback record, as 4c will.
+fn put_rollback(store: &Store, key: &str, start_ts: u64) {
+    let view = store.view();
+    let mut txn = txn::MvccTxn::new(&*view, ts(start_ts));
+    txn.put_rollback(key.as_bytes()).expect("memory can be read");
+    store.apply(txn.into_batch());
+}
+
+/// The part of the async commit 100 that goes to one region. Its keys are p, a and b.
+fn async_part(names: &[&str]) -> Prewrite {
+    let mutations = names.iter().map(|key| put(key, key)).collect();
+    let mode = CommitMode::Async { secondaries: keys(&["a", "b"]) };
+    Prewrite { primary: b("p"), mode, ..prewrite(100, mutations) }
+}
+
+fn one_phase(start_ts: u64) -> Prewrite {
+    let mutations = vec![put("a", &"1".repeat(1000)), put("b", ""), delete("c")];
+    Prewrite { mode: CommitMode::OnePhase, ..prewrite(start_ts, mutations) }
+}
+
+fn async_at(min_commit_ts: u64) -> Response {
+    Response::Prewritten { min_commit_ts: Some(ts(min_commit_ts)), commit_ts: None }
+}
+
+fn committed_at(commit_ts: u64) -> Response {
+    Response::Prewritten { min_commit_ts: None, commit_ts: Some(ts(commit_ts)) }
 }
 
 #[test]
@@ -114,7 +143,7 @@ fn prewrite_locked() {
     store.must(prewrite(100, vec![put("key", "v")]));
     let error = store.error(prewrite(101, vec![put("other", "w"), put("key", "w")]));
     assert!(matches!(error, KeyError::Locked(lock) if lock.start_ts == ts(100)));
-    assert!(!store.is_locked("other"));
+    assert!(!store.is_locked("other"), "a failed prewrite must lock no key");
 }
 
 #[test]
@@ -231,10 +260,7 @@ fn recommit_key() {
 #[test]
 fn commit_conflict_rollback() {
     let mut store = Store::new();
-    let view = store.view();
-    let mut txn = txn::MvccTxn::new(&*view, ts(100));
-    txn.put_rollback(b"key").expect("memory can be read");
-    store.apply(txn.into_batch());
+    put_rollback(&store, "key", 100);
     let error = store.error(commit(100, 110, &["key"]));
     assert_eq!(error, KeyError::LockNotFound { key: b("key"), start_ts: ts(100) });
     // The prewrite that comes after all must not succeed.
@@ -277,13 +303,17 @@ fn a_prewrite_may_be_repeated_at_any_time() {
     let request = || prewrite(100, vec![put("a", "1"), put("b", "2")]);
     store.must(request());
     let again = store.execute(request());
-    assert_eq!((again.response, again.batch.len()), (PREWRITTEN, 0));
+    assert_eq!((again.response, again.batch.len()), (PREWRITTEN, 0), "a retry writes nothing");
     store.must(commit(100, 110, &["a", "b"]));
     store.must(prewrite(120, vec![put("a", "3")]));
     // The first copy was answered, the answer was lost, and the transaction is committed.
     let late = store.execute(request());
     let committed = Response::Prewritten { min_commit_ts: None, commit_ts: Some(ts(110)) };
-    assert_eq!((late.response, late.batch.len()), (committed, 0));
+    assert_eq!(
+        (late.response, late.batch.len()),
+        (committed, 0),
+        "a late retry reports the commit"
+    );
 }
 
 #[test]
@@ -294,7 +324,9 @@ fn a_transaction_is_committed_after_it_began() {
     for commit_ts in [99, 100, 104] {
         match store.error(commit(100, commit_ts, &["key"])) {
             KeyError::CommitTsExpired { min_commit_ts, .. } => assert_eq!(min_commit_ts, ts(105)),
-            other => panic!("{other:?}"),
+            other => {
+                panic!("a commit below `min_commit_ts` must be `CommitTsExpired`, got {other:?}")
+            }
         }
     }
     store.must(commit(100, 105, &["key"]));
@@ -332,13 +364,14 @@ fn many_keys_are_read_at_once_or_their_locks() {
     store.write("a", 40, 50, Some("1"));
     store.write("c", 40, 50, Some(""));
     let read = |names: &[&str]| Read::BatchGet { keys: keys(names), point: ReadPoint::at(ts(200)) };
-    let Response::Values(values) = store.read(&read(&["c", "b", "a", "c"])) else { panic!() };
+    let response = store.read(&read(&["c", "b", "a", "c"]));
+    let Response::Values(values) = response else { panic!("expected values, got {response:?}") };
     let values: Vec<_> = values.into_iter().map(text).collect();
     assert_eq!(values, [Some("".into()), None, Some("1".into()), Some("".into())]);
     store.must(prewrite(100, vec![put("a", "2"), put("b", "2")]));
     match store.read(&read(&["a", "b", "c"])) {
-        Response::Failed(errors) => assert_eq!(errors.len(), 2),
-        other => panic!("{other:?}"),
+        Response::Failed(errors) => assert_eq!(errors.len(), 2, "one error for each lock"),
+        other => panic!("the read must stop at the locks of a and b, got {other:?}"),
     }
     assert!(matches!(only_error(store.read(&read(&["c", "b"]))), KeyError::Locked(_)));
 }
@@ -363,4 +396,221 @@ fn keys_beyond_the_limit_fail_their_command() {
         assert!(matches!(store.error(write), KeyError::KeyTooLong { .. }));
     }
     store.execute(prewrite(100, vec![put(&long[1..], "v")]));
+}
+
+#[test]
+fn a_read_stops_only_at_a_lock_that_may_change_its_value() {
+    let mut store = Store::new();
+    store.write("locked", 40, 50, Some("old"));
+    store.write("deleted", 40, 50, Some("old"));
+    let mutations = vec![mutation("locked", Op::Lock), delete("deleted")];
+    store.must(Prewrite { min_commit_ts: ts(150), ..prewrite(100, mutations) });
+    assert_eq!(store.get("locked", 200).as_deref(), Some("old"), "a `Lock` holds no new value");
+    assert_eq!(store.get("deleted", 149).as_deref(), Some("old"), "it commits after this read");
+    assert_eq!(store.get_locked("deleted", 150).kind, LockKind::Delete);
+    let point = ReadPoint { committed: vec![ts(100)], ..ReadPoint::at(ts(200)) };
+    let through = store.read(&Read::Get { key: b("deleted"), point });
+    assert_eq!(through, Response::Value(None), "a read through a `Delete` lock finds no value");
+}
+
+#[test]
+fn a_prewrite_reports_the_errors_of_all_its_keys() {
+    let mut store = Store::new();
+    store.must(prewrite(90, vec![put("a", "v")]));
+    store.write("c", 105, 110, Some("v"));
+    let response = store.run(prewrite(100, vec![put("a", "w"), put("b", "w"), put("c", "w")]));
+    let Response::Failed(errors) = response else { panic!("expected errors, got {response:?}") };
+    let expected = [
+        KeyError::Locked(store.get_locked("a", 200)),
+        KeyError::WriteConflict {
+            key: b("c"),
+            start_ts: ts(100),
+            conflict_start_ts: ts(105),
+            conflict_commit_ts: ts(110),
+            reason: ConflictReason::Optimistic,
+        },
+    ];
+    let is_complete = errors.len() == 2 && expected.iter().all(|it| errors.contains(it));
+    assert!(is_complete, "expected {expected:?}, got {errors:?}");
+}
+
+#[test]
+fn a_conflict_is_found_behind_other_records() {
+    let mut store = Store::new();
+    store.write("a", 105, 110, Some("v"));
+    put_rollback(&store, "a", 120);
+    let error = store.error(prewrite(100, vec![put("a", "w")]));
+    assert_eq!(conflict(error), (110, ConflictReason::Optimistic), "a rollback hides no commit");
+    // Our rollback shares its record with another transaction's commit at 100.
+    store.write("b", 90, 100, Some("v"));
+    put_rollback(&store, "b", 100);
+    let error = store.error(prewrite(100, vec![put("b", "w")]));
+    assert_eq!(conflict(error), (100, ConflictReason::RolledBack), "`has_rollback` counts");
+}
+
+#[test]
+fn a_pessimistic_lock_is_replaced_by_its_prewrite() {
+    let mut store = Store::new();
+    store.write("a", 40, 50, Some("old"));
+    store.must(lock(100, 100, &["a"]));
+    assert_eq!(store.get("a", 200).as_deref(), Some("old"), "it does not stop readers");
+    let error = store.error(prewrite(110, vec![put("a", "v")]));
+    assert!(matches!(error, KeyError::Locked(_)), "it must stop other writers, got {error:?}");
+    let insert = Mutation { is_locked: true, ..mutation("a", Op::Insert(b("new"))) };
+    let error = store.error(prewrite(100, vec![insert]));
+    assert_eq!(error, KeyError::AlreadyExists { key: b("a") }, "`check_existence` still applies");
+    assert_eq!(store.run(prewrite(100, vec![locked("a", "new")])), PREWRITTEN);
+    let kind = store.stored_lock("a").kind;
+    assert_eq!(kind, LockKind::Put, "our pessimistic lock is no retry: the prewrite replaces it");
+    store.must(commit(100, 120, &["a"]));
+    assert_eq!(store.get("a", 120).as_deref(), Some("new"));
+}
+
+#[test]
+fn a_pessimistic_transaction_may_overwrite_a_version_after_its_start() {
+    let mut store = Store::new();
+    store.write("a", 110, 120, Some("newer"));
+    let error = store.error(lock(100, 119, &["a"]));
+    assert_eq!(conflict(error), (120, ConflictReason::Pessimistic), "it has not seen 120 yet");
+    store.must(lock(100, 120, &["a"]));
+    store.must(Prewrite { for_update_ts: ts(120), ..prewrite(100, vec![locked("a", "v")]) });
+    let stored = store.stored_lock("a");
+    assert_eq!(stored.for_update_ts, ts(120), "the lock takes the request's `for_update_ts`");
+    assert_eq!(stored.min_commit_ts, ts(121), "it must commit after the version that it saw");
+    // A key that it has not locked is checked as in an optimistic transaction.
+    store.write("b", 110, 120, Some("newer"));
+    let request = Prewrite { for_update_ts: ts(120), ..prewrite(100, vec![put("b", "v")]) };
+    assert_eq!(conflict(store.error(request)), (120, ConflictReason::Optimistic));
+}
+
+#[test]
+fn a_pessimistic_lock_is_refused_after_a_rollback() {
+    let mut store = Store::new();
+    put_rollback(&store, "a", 100);
+    store.write("a", 105, 110, Some("v"));
+    let found = conflict(store.error(lock(100, 120, &["a"])));
+    assert_eq!(found, (100, ConflictReason::RolledBack), "search past `seen`, down to `start_ts`");
+}
+
+#[test]
+fn a_pessimistic_lock_that_was_lost_fails_the_prewrite() {
+    let mut store = Store::new();
+    let late = || prewrite(100, vec![locked("a", "v")]);
+    let not_found = KeyError::LockNotFound { key: b("a"), start_ts: ts(100) };
+    assert_eq!(store.error(late()), not_found, "`is_locked`, but the key has no lock");
+    store.must(lock(110, 110, &["a"]));
+    assert_eq!(store.error(late()), not_found, "`is_locked`, but the lock is not ours");
+}
+
+#[test]
+fn a_pessimistic_lock_passes_on_its_ttl_and_min_commit_ts() {
+    let mut store = Store::new();
+    store.must(PessimisticLock { ttl_ms: 5000, ..lock(100, 100, &["long"]) });
+    store.must(PessimisticLock { ttl_ms: 10, ..lock(100, 100, &["short"]) });
+    // A reader at 150 has pushed the transaction, as 4c will let it.
+    let view = store.view();
+    let mut txn = txn::MvccTxn::new(&*view, ts(100));
+    txn.put_lock(b"long", &txn::Lock { min_commit_ts: ts(151), ..store.stored_lock("long") });
+    store.apply(txn.into_batch());
+    store.must(prewrite(100, vec![locked("long", "v"), locked("short", "v")]));
+    let ttls = ["long", "short"].map(|key| store.stored_lock(key).ttl_ms);
+    assert_eq!(ttls, [5000, 1000], "the longer of the lock's and the request's TTL counts");
+    let min_commit_ts = store.stored_lock("long").min_commit_ts;
+    assert_eq!(min_commit_ts, ts(151), "a prewrite must keep the promise made to a reader");
+}
+
+#[test]
+fn a_pessimistic_lock_without_a_prewrite_commits_nothing() {
+    let mut store = Store::new();
+    store.must(lock(100, 100, &["a"]));
+    store.must(commit(100, 110, &["a"]));
+    assert!(!store.is_locked("a"), "the commit must remove the lock");
+    assert_eq!(store.records("a"), [], "a lock that is still pessimistic gets no record");
+}
+
+#[test]
+fn an_async_commit_lands_after_every_read_that_missed_it() {
+    let mut store = Store::new();
+    assert_eq!(store.run(async_part(&["p"])), async_at(101));
+    store.max_read_ts = Some(ts(150));
+    assert_eq!(store.run(async_part(&["a", "b"])), async_at(151), "above `max_read_ts`");
+    assert_eq!(store.stored_lock("a").min_commit_ts, ts(151), "the locks record that timestamp");
+    store.max_read_ts = Some(ts(200));
+    let again = store.execute(async_part(&["a", "b"]));
+    assert_eq!((again.response, again.batch.len()), (async_at(151), 0), "a retry changes nothing");
+    store.must(commit(100, 151, &["p", "a", "b"]));
+    assert_eq!(store.run(async_part(&["a", "b"])), committed_at(151), "a late retry");
+}
+
+#[test]
+fn an_async_commit_lists_its_secondaries_in_the_primary_lock() {
+    let mut store = Store::new();
+    store.must(async_part(&["p", "a"]));
+    assert_eq!(store.stored_lock("p").secondaries, Some(keys(&["a", "b"])));
+    assert_eq!(store.stored_lock("a").secondaries, Some(vec![]), "other locks have an empty list");
+    // It may have committed although its primary key is locked, so a read at `LATEST` must stop.
+    assert!(store.get_locked("p", LATEST).is_async);
+}
+
+#[test]
+fn an_async_commit_without_a_safe_timestamp_falls_back_to_two_phases() {
+    let mut store = Store::new();
+    store.max_read_ts = None;
+    assert_eq!(store.run(async_part(&["a"])), PREWRITTEN, "a new leader knows no `max_read_ts`");
+    store.max_read_ts = Some(ts(150));
+    assert_eq!(store.run(async_part(&["a"])), PREWRITTEN, "a retry gets the first answer");
+    let bounded = Prewrite { max_commit_ts: Some(ts(150)), ..async_part(&["b"]) };
+    assert_eq!(store.run(bounded), PREWRITTEN, "151 is above `max_commit_ts`");
+    for key in ["a", "b"] {
+        assert_eq!(store.stored_lock(key).secondaries, None, "{key} needs a two-phase lock");
+    }
+}
+
+#[test]
+fn a_one_phase_commit_writes_records_and_no_locks() {
+    let mut store = Store::new();
+    store.write("c", 40, 50, Some("old"));
+    store.max_read_ts = Some(ts(150));
+    assert_eq!(store.run(one_phase(100)), committed_at(151), "it commits above `max_read_ts`");
+    assert!(!store.is_locked("a"), "a one-phase commit stores no lock");
+    assert_eq!(store.get("c", 150).as_deref(), Some("old"), "the read at 150 is repeatable");
+    let values = ["a", "b", "c"].map(|key| store.get(key, 151).map(|value| value.len()));
+    assert_eq!(values, [Some(1000), Some(0), None], "the lengths of the committed values");
+    store.max_read_ts = Some(ts(200));
+    let again = store.execute(one_phase(100));
+    assert_eq!((again.response, again.batch.len()), (committed_at(151), 0), "a retry");
+}
+
+#[test]
+fn a_one_phase_commit_without_a_safe_timestamp_falls_back_to_two_phases() {
+    let mut store = Store::new();
+    let bounded = || Prewrite { max_commit_ts: Some(ts(150)), ..one_phase(100) };
+    store.max_read_ts = Some(ts(150));
+    assert_eq!(store.run(bounded()), PREWRITTEN, "151 is above `max_commit_ts`");
+    store.max_read_ts = Some(ts(0));
+    assert_eq!(store.run(bounded()), PREWRITTEN, "prewritten keys rule out a one-phase commit");
+    store.must(commit(100, 160, &["a", "b", "c"]));
+    store.max_read_ts = None;
+    assert_eq!(store.run(one_phase(200)), PREWRITTEN, "a new leader knows no `max_read_ts`");
+}
+
+/// The keys were in two regions at the first attempt, which have been merged since.
+#[test]
+fn a_one_phase_commit_that_finds_its_async_locks_stays_async() {
+    let mut store = Store::new();
+    store.max_read_ts = Some(ts(150));
+    let mode = CommitMode::Async { secondaries: keys(&["b", "c"]) };
+    store.must(Prewrite { mode, ..one_phase(100) });
+    assert_eq!(store.run(one_phase(100)), async_at(151), "the existing locks decide the answer");
+}
+
+#[test]
+fn a_one_phase_commit_removes_its_pessimistic_locks() {
+    let mut store = Store::new();
+    store.must(lock(100, 120, &["a", "d"]));
+    let mut request = Prewrite { for_update_ts: ts(120), ..one_phase(100) };
+    request.mutations[0].is_locked = true;
+    request.mutations.push(mutation("d", Op::Lock));
+    assert_eq!(store.run(request), committed_at(121), "it commits above `for_update_ts`");
+    assert!(!store.is_locked("a") && !store.is_locked("d"), "no lock may outlive the commit");
 }

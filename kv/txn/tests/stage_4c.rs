@@ -1,11 +1,12 @@
 //! 4c: scans, and what to do about transactions whose clients are gone
 
 use proto::txn::{
-    CheckTxnStatus, KeyError, Read, ReadPoint, RecordKind, Response, StatusAction, Timestamp,
-    TxnStatus, Write,
+    CheckTxnStatus, CommitMode, KeyError, Prewrite, Read, ReadPoint, RecordKind, Response,
+    StatusAction, Timestamp, TxnStatus, Write,
 };
 use txn_testkit::store::{
-    Store, b, commit, delete, only_error, prewrite, put, rollback, rolled_back, status, ts,
+    Store, b, commit, delete, keys, lock, only_error, prewrite, put, rollback, rolled_back, status,
+    ts,
 };
 
 /// A scan from a key at a timestamp.
@@ -21,13 +22,18 @@ fn scan(start: &str, limit: u32, at: u64) -> Read {
 }
 
 /// The pairs that a scan finds, as `key=value`, and where it would go on.
+#[track_caller]
 fn page(store: &Store, scan: &Read) -> (Vec<String>, Option<String>) {
-    let Response::Pairs { pairs, next } = store.read(scan) else { panic!("it met a lock") };
+    let response = store.read(scan);
+    let Response::Pairs { pairs, next } = response else {
+        panic!("no lock should stop this scan, got {response:?}")
+    };
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let pairs = pairs.iter().map(|(key, value)| format!("{}={}", text(key), text(value)));
     (pairs.collect(), next.map(|key| text(&key)))
 }
 
+#[track_caller]
 fn pairs(store: &Store, scan: &Read) -> Vec<String> {
     page(store, scan).0
 }
@@ -143,7 +149,7 @@ fn check_txn_status_ttl_not_expired() {
                 assert_eq!((lock.start_ts, lock.ttl_ms), (start_ts, 1000));
                 assert_eq!(action, StatusAction::None);
             }
-            other => panic!("{other:?}"),
+            other => panic!("a live transaction must be `Locked`, got {other:?}"),
         }
     }
 }
@@ -304,7 +310,9 @@ fn a_scan_that_meets_locks_fails_with_them() {
             keys_only: false,
             point,
         };
-        let Response::Failed(errors) = store.read(&at(ReadPoint::at(ts(200)))) else { panic!() };
+        let Response::Failed(errors) = store.read(&at(ReadPoint::at(ts(200)))) else {
+            panic!("the scan must fail with the locks on 35 and 5")
+        };
         assert_eq!(errors.len(), 2, "all at once, so that the client resolves them at once");
         let sorted = |point| {
             let mut found = pairs(&store, &at(point));
@@ -331,7 +339,9 @@ fn locks_of_old_transactions_are_found() {
     }
     let find = |start: &str, limit| {
         let read = Read::ScanLocks { start: b(start), end: None, limit, max_ts: ts(120) };
-        let Response::Locks { locks, next } = store.read(&read) else { panic!() };
+        let Response::Locks { locks, next } = store.read(&read) else {
+            panic!("expected a list of locks")
+        };
         (locks.iter().map(|lock| lock.start_ts.0).collect::<Vec<_>>(), next)
     };
     assert_eq!(find("", 2), (vec![100, 110], Some(b("d"))));
@@ -354,7 +364,7 @@ fn a_reader_does_not_wait_for_a_transaction_that_is_alive() {
         Response::Status { status: TxnStatus::Locked { lock, .. }, action } => {
             assert_eq!((lock.min_commit_ts, action), (ts(151), StatusAction::MinCommitTsPushed));
         }
-        other => panic!("{other:?}"),
+        other => panic!("a live transaction must be `Locked`, got {other:?}"),
     }
     let point = ReadPoint { ignored: vec![ts(100)], ..ReadPoint::at(ts(150)) };
     let read = Read::Get { key: b("a"), point };
@@ -383,7 +393,9 @@ fn a_client_that_dies_in_the_middle_of_a_commit_leaves_no_half() {
         }
         // Another client meets the lock, asks the primary key, and does the same to the lock.
         let read = Read::Get { key: b("a"), point: ReadPoint::at(ts(200)) };
-        let KeyError::Locked(lock) = only_error(store.read(&read)) else { panic!() };
+        let KeyError::Locked(lock) = only_error(store.read(&read)) else {
+            panic!("the read must stop at the lock on a")
+        };
         let asked = store.must(status("p", lock.start_ts, 1_000_000));
         match asked {
             Response::Status { status: TxnStatus::Committed { commit_ts }, .. } => {
@@ -395,4 +407,95 @@ fn a_client_that_dies_in_the_middle_of_a_commit_leaves_no_half() {
         assert_eq!(store.get("a", 200).as_deref(), new);
         assert_eq!(store.get("p", 200).as_deref(), new);
     }
+}
+
+#[test]
+fn a_scan_counts_locks_towards_its_limit() {
+    let mut store = filled();
+    store.must(prewrite(150, vec![put("2", "new"), put("30", "new"), put("4", "new")]));
+    let Response::Failed(errors) = store.read(&scan("1", 4, 200)) else {
+        panic!("the scan must fail with the locks that it meets")
+    };
+    assert_eq!(errors.len(), 2, "the keys 1, 2, 3 and 30 reach the limit, so 4 is not read");
+}
+
+#[test]
+fn a_scan_stops_at_four_megabytes() {
+    let mut store = Store::new();
+    // With its key, each pair is exactly 1 MiB.
+    let value = "v".repeat((1 << 20) - 2);
+    for key in ["k1", "k2", "k3", "k4", "k5"] {
+        store.write(key, 40, 50, Some(&value));
+    }
+    let response = txn::read(&*store.view(), &scan("", 10, 100)).expect("memory can be read");
+    let Response::Pairs { pairs, next } = response else { panic!("no key is locked") };
+    assert_eq!((pairs.len(), next), (4, Some(b("k5"))), "a page ends once it has `PART_BYTES`");
+}
+
+#[test]
+fn check_txn_status_never_lowers_min_commit_ts() {
+    let mut store = Store::new();
+    store.must(prewrite(100, vec![put("p", "v")]));
+    for (caller_ts, expected) in [(101, 102), (150, 151), (120, 151), (u64::MAX, 151)] {
+        let question = CheckTxnStatus { caller_ts: ts(caller_ts), ..status("p", ts(100), 0) };
+        let response = store.run(question);
+        let is_pushed =
+            matches!(response, Response::Status { action: StatusAction::MinCommitTsPushed, .. });
+        assert!(is_pushed, "a reader at {caller_ts} expects `MinCommitTsPushed`, got {response:?}");
+        let stored = store.stored_lock("p").min_commit_ts;
+        assert_eq!(stored, ts(expected), "`min_commit_ts` after a reader at {caller_ts}");
+    }
+}
+
+#[test]
+fn check_txn_status_leaves_an_async_commit_to_its_secondaries() {
+    let mut store = Store::new();
+    let mode = CommitMode::Async { secondaries: keys(&["a", "b"]) };
+    store.must(Prewrite { mode, ..prewrite(100, vec![put("p", "v")]) });
+    let question = CheckTxnStatus { caller_ts: ts(150), ..status("p", ts(100), 1_000_000) };
+    let executed = store.execute(question.clone());
+    let lock = store.get_locked("p", 200);
+    let status = TxnStatus::Locked { lock, secondaries: keys(&["a", "b"]) };
+    let expected = Response::Status { status, action: StatusAction::None };
+    assert_eq!(executed.response, expected, "an async commit may have committed, however old");
+    assert!(executed.batch.is_empty(), "its `min_commit_ts` must not be pushed");
+    let forced = store.run(CheckTxnStatus { force_two_phase: true, ..question });
+    assert_eq!(forced, rolled_back(StatusAction::TtlExpireRollback), "with `force_two_phase`");
+}
+
+#[test]
+fn check_txn_status_resolves_a_pessimistic_lock_without_a_rollback() {
+    let mut store = Store::new();
+    store.must(lock(100, 100, &["a"]));
+    let question = || CheckTxnStatus { resolves_pessimistic: true, ..status("a", ts(100), 1001) };
+    assert_eq!(store.run(question()), rolled_back(StatusAction::TtlExpirePessimisticRollback));
+    assert!(!store.is_locked("a"), "the expired lock must be deleted");
+    assert_eq!(store.run(question()), rolled_back(StatusAction::LockNotExistDoNothing));
+    assert_eq!(store.records("a"), [], "no rollback record: the transaction may lock it again");
+}
+
+#[test]
+fn check_txn_status_rolls_back_every_other_expired_lock() {
+    let mut store = Store::new();
+    store.must(lock(100, 100, &["pessimistic"]));
+    store.must(prewrite(100, vec![put("prewritten", "v")]));
+    for (key, resolves_pessimistic) in [("pessimistic", false), ("prewritten", true)] {
+        let question = CheckTxnStatus { resolves_pessimistic, ..status(key, ts(100), 1001) };
+        assert_eq!(store.run(question), rolled_back(StatusAction::TtlExpireRollback), "{key}");
+        assert_eq!(store.records(key), [(100, 100, RecordKind::Rollback)], "{key} needs a record");
+    }
+}
+
+#[test]
+fn resolve_several_transactions_at_once() {
+    let mut store = Store::new();
+    for (start_ts, key) in [(100, "a"), (110, "b"), (120, "c"), (100, "d")] {
+        store.must(prewrite(start_ts, vec![put(key, "v")]));
+    }
+    let txns = vec![(ts(100), Some(ts(130))), (ts(120), None)];
+    let response = store.run(Write::ResolveLocks { start: b(""), end: None, limit: 3, txns });
+    assert_eq!(response, Response::Next(Some(b("d"))), "other locks count towards the limit");
+    assert_eq!(store.records("a"), [(130, 100, RecordKind::Put)]);
+    assert_eq!(store.records("c"), [(120, 120, RecordKind::Rollback)], "each has its own start_ts");
+    assert!(store.is_locked("b"), "a transaction that is not listed keeps its lock");
 }

@@ -4,7 +4,6 @@ mod async_commit;
 mod encodings;
 mod garbage;
 mod model;
-mod one_phase;
 mod pessimistic;
 mod scan;
 

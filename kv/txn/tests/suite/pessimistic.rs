@@ -1,12 +1,12 @@
 //! Pessimistic transactions: keys are locked when they are read.
 
 use proto::txn::{
-    CheckTxnStatus, ConflictReason, KeyError, LockKind, Mutation, PessimisticLock, Prewrite,
-    Response, StatusAction, Timestamp, TxnStatus, Write,
+    CheckTxnStatus, ConflictReason, KeyError, LockKind, PessimisticLock, Prewrite, Response,
+    StatusAction, Timestamp, TxnStatus, Write,
 };
 
 use crate::store::{
-    PREWRITTEN, Store, b, commit, keys, prewrite, put, rollback, rolled_back, status, ts,
+    PREWRITTEN, Store, b, commit, keys, locked, prewrite, put, rollback, rolled_back, status, ts,
 };
 
 fn lock(start_ts: u64, for_update_ts: u64, names: &[&str]) -> PessimisticLock {
@@ -18,10 +18,6 @@ fn lock(start_ts: u64, for_update_ts: u64, names: &[&str]) -> PessimisticLock {
         for_update_ts: ts(for_update_ts),
         ..PessimisticLock::default()
     }
-}
-
-fn locked(key: &str, value: &str) -> Mutation {
-    Mutation { is_locked: true, ..put(key, value) }
 }
 
 fn unlock(start_ts: u64, for_update_ts: u64, names: &[&str]) -> Write {
@@ -108,26 +104,6 @@ fn an_old_request_for_removal_leaves_a_renewed_lock() {
     assert!(store.is_locked("a"), "it was prewritten meanwhile");
     store.must(lock(100, 130, &["a"]));
     assert_eq!(store.versions("a").lock.map(|lock| lock.kind), Some(LockKind::Put));
-}
-
-#[test]
-fn a_late_request_does_not_lock_after_a_rollback() {
-    let mut store = Store::new();
-    store.must(rollback(100, &["a"]));
-    store.write("a", 105, 110, Some("v"));
-    let error = store.error(lock(100, 120, &["a"]));
-    let KeyError::WriteConflict { reason, .. } = error else { panic!("{error:?}") };
-    assert_eq!(reason, ConflictReason::RolledBack);
-}
-
-#[test]
-fn a_late_lock_is_not_committed() {
-    let mut store = Store::new();
-    store.write("a", 40, 50, Some("v"));
-    store.must(lock(100, 100, &["a"]));
-    store.must(commit(100, 110, &["a"]));
-    assert!(!store.is_locked("a"));
-    assert_eq!(store.records("a").len(), 1);
 }
 
 #[test]

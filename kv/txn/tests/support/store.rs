@@ -6,12 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Durability, Engine as _, Memory, Range, View};
 use proto::txn::{
-    CheckTxnStatus, KeyError, LockInfo, Mutation, Op, Prewrite, Read, ReadPoint, RecordKind,
-    Response, StatusAction, Timestamp, TxnStatus, Version, Versions, Write,
+    CheckTxnStatus, KeyError, LockInfo, Mutation, Op, PessimisticLock, Prewrite, Read, ReadPoint,
+    RecordKind, Response, StatusAction, Timestamp, TxnStatus, Version, Versions, Write,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use txn::{Command, Executed, MvccTxn, Record, execute, read};
+use txn::{Command, Executed, Lock, MvccTxn, Reader, Record, execute, read};
 
 /// The engine of a replica, and what its leader knows.
 pub struct Store {
@@ -53,6 +53,23 @@ pub fn prewrite(start_ts: u64, mutations: Vec<Mutation>) -> Prewrite {
     let primary = mutations.first().map(|it| it.key.clone()).unwrap_or_default();
     let start_ts = ts(start_ts);
     Prewrite { mutations, primary, start_ts, ttl_ms: 1000, ..Prewrite::default() }
+}
+
+/// A pessimistic lock request whose first key is the primary one.
+pub fn lock(start_ts: u64, for_update_ts: u64, names: &[&str]) -> PessimisticLock {
+    PessimisticLock {
+        keys: keys(names),
+        primary: b(names[0]),
+        start_ts: ts(start_ts),
+        ttl_ms: 1000,
+        for_update_ts: ts(for_update_ts),
+        ..PessimisticLock::default()
+    }
+}
+
+/// A put of a key on which the transaction holds a pessimistic lock.
+pub fn locked(key: &str, value: &str) -> Mutation {
+    Mutation { is_locked: true, ..put(key, value) }
 }
 
 pub fn commit(start_ts: u64, commit_ts: u64, names: &[&str]) -> Write {
@@ -121,17 +138,23 @@ impl Store {
     }
 
     /// Executes a command that must succeed.
+    #[track_caller]
     pub fn must(&mut self, write: impl Into<Write>) -> Response {
         let response = self.run(write);
-        assert!(!matches!(response, Response::Failed(_)), "{response:?}");
+        assert!(
+            !matches!(response, Response::Failed(_)),
+            "expected the command to succeed, got {response:?}"
+        );
         response
     }
 
     /// Executes a command that must fail at one key and change nothing.
+    #[track_caller]
     pub fn error(&self, write: impl Into<Write>) -> KeyError {
         let Executed { batch, response } = self.execute(write);
-        assert!(batch.is_empty(), "it failed, and changed something");
-        only_error(response)
+        let error = only_error(response);
+        assert!(batch.is_empty(), "a failed command must change nothing; it failed with {error:?}");
+        error
     }
 
     pub fn read(&self, request: &Read) -> Response {
@@ -139,19 +162,23 @@ impl Store {
     }
 
     /// Reads a key that is not locked.
+    #[track_caller]
     pub fn get(&self, key: &str, at: u64) -> Option<String> {
         match self.read(&Read::Get { key: b(key), point: ReadPoint::at(ts(at)) }) {
             Response::Value(value) => text(value),
-            other => panic!("the get of {key} at {at} was answered with {other:?}"),
+            other => panic!("no lock should stop a read of {key} at {at}, but got {other:?}"),
         }
     }
 
     /// Reads a key that is locked.
+    #[track_caller]
     pub fn get_locked(&self, key: &str, at: u64) -> LockInfo {
         let point = ReadPoint::at(ts(at));
         match only_error(self.read(&Read::Get { key: b(key), point })) {
             KeyError::Locked(lock) => lock,
-            other => panic!("the get of {key} at {at} failed with {other}"),
+            other => {
+                panic!("a read of {key} at {at} should stop at a lock, but failed with {other}")
+            }
         }
     }
 
@@ -170,6 +197,14 @@ impl Store {
 
     pub fn is_locked(&self, key: &str) -> bool {
         self.versions(key).lock.is_some()
+    }
+
+    /// Returns the lock of a key as it is stored.
+    #[track_caller]
+    pub fn stored_lock(&self, key: &str) -> Lock {
+        let lock = Reader::new(&*self.view()).lock(key.as_bytes()).unwrap();
+        let Some(lock) = lock else { panic!("expected a lock on {key}, but it has none") };
+        lock
     }
 
     /// The number of values that are stored apart from locks and records.
@@ -194,9 +229,10 @@ impl Store {
 }
 
 /// The only error of a response.
+#[track_caller]
 pub fn only_error(response: Response) -> KeyError {
     match response {
         Response::Failed(mut errors) if errors.len() == 1 => errors.remove(0),
-        other => panic!("one error was expected, not {other:?}"),
+        other => panic!("expected a failure with exactly one key error, got {other:?}"),
     }
 }
