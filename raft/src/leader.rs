@@ -84,8 +84,7 @@ impl Leader {
 
     /// Advances a leader by one tick. Returns `false` if it must step down.
     ///
-    /// Tick `self.reads`, and call `broadcast_heartbeat` every `heartbeat_ticks`, counted in
-    /// `heartbeat_elapsed`.
+    /// Call `broadcast_heartbeat` every `heartbeat_ticks`, counted in `heartbeat_elapsed`.
     ///
     /// The caller advances `election_elapsed`; restart it whenever it reaches `election_ticks`. At
     /// that point, with `config.check_quorum`, step down unless `quorum_active`, and clear
@@ -94,9 +93,9 @@ impl Leader {
     /// From stage 2c on, call `doubt_snapshots` with `config.snapshot_ticks` on every tick. From 3a
     /// on, call `abort_transfer` at the end of each election interval.
     pub(crate) fn tick<S: Storage>(&mut self, state: &mut State<S>) -> bool {
+        self.reads.tick();
         // stage 2aa
         self.heartbeat_elapsed += 1;
-        self.reads.tick();
         // since 2c: a snapshot may be lost on its way
         self.doubt_snapshots(state.config.snapshot_ticks);
         if state.election_elapsed >= state.config.election_ticks {
@@ -178,11 +177,12 @@ impl Leader {
 
     /// Records a member's response to a heartbeat. Ignores senders without a `place`.
     ///
-    /// Mark the member `recent_active`, and clear `paused`: what was sent may have been lost. Raise
-    /// its `round`, unless the response names one that has not begun (`self.reads.round`).
+    /// Mark the member `recent_active`. Raise its `round`, unless the response names one that has
+    /// not begun (`self.reads.round`).
     ///
-    /// From stage 2ab on, call `send_append` with `even_empty` if the member lacks entries or is
-    /// being probed; this is how lost appends are retransmitted. Then call `confirm_reads`.
+    /// From stage 2ab on, clear `paused`, since an append may have been lost. Call `send_append`
+    /// with `even_empty` if the member lacks entries or is being probed; this is how lost appends
+    /// are retransmitted. Then call `confirm_reads`.
     pub(crate) fn on_heartbeat_response<S: Storage>(
         &mut self,
         state: &mut State<S>,
@@ -191,16 +191,18 @@ impl Leader {
     ) {
         // stage 2aa
         let Some(place) = self.place(from) else { return };
-        let last = state.log.last().index;
         let progress = &mut self.progress[place];
         progress.recent_active = true;
-        // Whatever was sent may have been lost, and a full window or a probe would then wait for
-        // ever: one more message gets an answer.
-        progress.paused = false;
-        let behind = progress.matched < last || progress.state == ProgressState::Probe;
         if round <= self.reads.round() {
             progress.round = progress.round.max(round);
         }
+        // since 2ab: a paused member may be sent one more append
+        // Whatever was sent may have been lost, and a full window or a probe would then wait for
+        // ever: one more message gets an answer.
+        progress.paused = false;
+        // since 2ab
+        let behind =
+            progress.matched < state.log.last().index || progress.state == ProgressState::Probe;
         // since 2ab: a follower that lacks entries is sent them
         if behind {
             self.send_append(state, place, true);

@@ -94,14 +94,15 @@ impl<S: Storage> Raft<S> {
 impl Leader {
     /// Appends payloads to the leader's log, all or none, and returns the id of the last entry.
     ///
-    /// It fails with:
+    /// It fails with `BatchSize` for no payloads or more than `BATCH_ENTRIES_MAX`, and with the
+    /// error of `over_quota` for the sum of their `len_bytes`.
+    ///
+    /// From stage 3a on, these errors come first:
     ///
     /// - `NotMember` if this node has left the membership, and `Transferring` if there is a
     ///   `transferee`.
     /// - The error of `check_change` for a `Payload::Change`. An accepted change becomes the
     ///   `pending_change`, also for later payloads of the same call.
-    /// - `BatchSize` for no payloads, or more than `BATCH_ENTRIES_MAX`.
-    /// - The error of `over_quota` for the sum of their `len_bytes`.
     ///
     /// Append with `RaftLog::push`; `RaftLog::retract` undoes that on an error. On success, add the
     /// bytes to `uncommitted_bytes`, and call `appended` and `replicate`. Do not advance the
@@ -112,11 +113,13 @@ impl Leader {
         payloads: impl IntoIterator<Item = Payload>,
     ) -> Result<EntryId, ProposeError> {
         // stage 2ab
+        // since 3a: a leader that has left the group refuses proposals
         // A leader that is no longer a member still serves until it steps down, but what it
         // accepted now it might never see committed.
         if !state.membership.contains(state.id()) {
             return Err(ProposeError::NotMember);
         }
+        // since 3a: so does one that is transferring its leadership
         if let Some(target) = self.transferee {
             return Err(ProposeError::Transferring { target });
         }
@@ -127,6 +130,7 @@ impl Leader {
         state.log.reserve(payloads.size_hint().0.min(BATCH_ENTRIES_MAX));
         let mut refused = None;
         for payload in payloads {
+            // since 3a: a membership change is checked, and becomes the pending one
             if let Payload::Change(change) = &payload {
                 if let Err(error) = check_change(state, pending_change, change) {
                     refused = Some(error.into());
@@ -146,6 +150,7 @@ impl Leader {
             state.log.retract(before);
             return Err(error);
         }
+        // since 3a
         self.pending_change = pending_change;
         self.uncommitted_bytes += bytes;
         self.appended(state);

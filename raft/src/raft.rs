@@ -116,6 +116,7 @@ impl<S: Storage> Raft<S> {
                 self.follow(from)?;
                 self.state.log.check_acknowledged(commit)?;
                 self.on_heartbeat(from, commit, round);
+                self.report_damage(from);
             }
             Body::Commit { index } => {
                 self.follow(from)?;

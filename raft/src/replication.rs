@@ -148,8 +148,8 @@ impl Leader {
     ///
     /// - `Probe`: `become_replicate`.
     /// - `Replicate`: free the window up to the index (`Inflights::free_to`).
-    /// - `Snapshot`: `become_replicate` if the log still has the entry after `matched`, whichever
-    ///   snapshot got it there.
+    /// - `Snapshot`, from stage 2c on: `become_replicate` if the log still has the entry after
+    ///   `matched`, whichever snapshot got it there.
     ///
     /// Finish with `after_progress`.
     fn on_append_accepted<S: Storage>(
@@ -177,6 +177,7 @@ impl Leader {
             // Whatever snapshot was installed, the log can take over once it reaches far enough.
             // To wait for exactly the pending one could be to wait for ever.
             ProgressState::Snapshot(_) => {
+                // since 2c: a member that has installed a snapshot goes back to `Replicate`
                 if progress.matched.next() >= first {
                     progress.become_replicate();
                 }
@@ -376,16 +377,19 @@ impl<S: Storage> Raft<S> {
 
     /// Commits up to `commit`, and answers with a `HeartbeatResponse` for the same round.
     ///
-    /// The leader has capped `commit` at what this node is known to match. If the log has a
-    /// `first_faulty` entry, also send a `damage_report` that rejects it, with `RaftLog::intact`:
-    /// an idle leader would otherwise never hear of the damage.
+    /// The leader has capped `commit` at what this node is known to match.
     pub(crate) fn on_heartbeat(&mut self, from: NodeId, commit: Index, round: u64) {
         // stage 2aa
         let state = &mut self.state;
         state.log.commit_to(commit);
         state.send(from, Body::HeartbeatResponse { round });
+    }
+
+    /// Reports the first damaged entry, if any, after a heartbeat. An idle leader would otherwise
+    /// never hear of the damage.
+    pub(crate) fn report_damage(&mut self, from: NodeId) {
+        let state = &mut self.state;
         if let Some(faulty) = state.log.first_faulty() {
-            // An idle leader would otherwise never hear of the damage.
             let intact = state.log.intact(state.term);
             state.send(from, damage_report(intact, faulty));
         }
