@@ -1,6 +1,6 @@
 //! Stage 2ab: log replication and commitment (sections 5.3, 5.4).
 //!
-//! Pre-vote, check-quorum and leases are off, as the stage wants it.
+//! Pre-vote, check-quorum and leases are off.
 #![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
 use bytes::Bytes;
@@ -8,12 +8,16 @@ use raft_testkit::cluster::{
     Cluster, Member, commands, hard_state, log_of, stage_config, storage_of,
 };
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
+use tinykv_raft::quorum::Majority;
 use tinykv_raft::{
-    Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, ProposeError,
-    Proposed, Ready, Term, Vote,
+    BATCH_ENTRIES_MAX, Body, Config, Entries, Entry, EntryId, HardState, Index, Message, NodeId,
+    Payload, Progress, ProgressState, ProposeError, Proposed, ReadOutcome, Ready, SendPolicy,
+    StepError, Term, Vote,
 };
 
 const VOTERS: [u64; 3] = [1, 2, 3];
+
+const NOTHING: [&str; 0] = [];
 
 fn member_with(id: u64, voters: &[u64], terms: &[u64], state: HardState) -> Member {
     Member::new(stage_config(id), storage_of(voters, terms, state))
@@ -44,7 +48,8 @@ fn is_rejected(sent: &[Message]) -> bool {
     sent.iter().any(|message| matches!(message.body, Body::AppendRejected { .. }))
 }
 
-/// A leader of three whose no-op is committed.
+/// A leader of `size` voters whose no-op is committed.
+#[track_caller]
 fn leader_of(size: u64) -> Member {
     let voters: Vec<u64> = (1..=size).collect();
     let mut member = Member::of(1, &voters);
@@ -52,8 +57,56 @@ fn leader_of(size: u64) -> Member {
     for id in 2..=size {
         member.hear(id, 1, Body::AppendAccepted { index: Index(1) });
     }
-    assert_eq!(member.node.committed(), Index(1));
+    assert_eq!(member.node.committed(), Index(1), "a no-op that all have must be committed");
     member
+}
+
+/// A leader of three with other options, whose no-op is committed.
+#[track_caller]
+fn leader_with(configure: impl FnOnce(&mut Config)) -> Member {
+    let mut member = Member::configured(configure);
+    member.lead();
+    acknowledge(&mut member, 2, 1);
+    acknowledge(&mut member, 3, 1);
+    assert_eq!(member.node.committed(), Index(1), "a no-op that all have must be committed");
+    member
+}
+
+fn acknowledge(leader: &mut Member, from: u64, index: u64) -> Vec<Message> {
+    leader.hear(from, leader.node.term().0, Body::AppendAccepted { index: Index(index) })
+}
+
+fn rejection(rejected: u64, hint: (u64, u64), damaged: bool) -> Body {
+    Body::AppendRejected { rejected: Index(rejected), hint: EntryId::new(hint.0, hint.1), damaged }
+}
+
+/// Describes the appends and commits for one member, as in `after 1: 2 entries, commit 1`.
+fn sent_to(to: u64, sent: &[Message]) -> Vec<String> {
+    let describe = |message: &Message| match &message.body {
+        Body::Append { prev, commit, entries } => {
+            format!("after {}: {} entries, commit {}", prev.index.0, entries.len(), commit.0)
+        }
+        Body::Commit { index } => format!("commit {}", index.0),
+        other => other.to_string(),
+    };
+    sent.iter().filter(|message| message.to == NodeId(to)).map(describe).collect()
+}
+
+fn bodies(sent: Vec<Message>) -> Vec<Body> {
+    sent.into_iter().map(|message| message.body).collect()
+}
+
+/// A follower whose log has four entries of term 1, of which one is damaged.
+fn damaged_at(index: u64) -> Member {
+    let mut storage = storage_of(&VOTERS, &[1, 1, 1, 1], hard_state(1, None, 0));
+    storage.damage(Index(index));
+    Member::new(stage_config(1), storage)
+}
+
+/// A member that matches up to 3, was last sent the commit index 7, and is due entry 8.
+fn progress_in(state: ProgressState) -> Progress {
+    let (matched, sent_commit) = (Index(3), Index(7));
+    Progress { matched, sent_commit, state, ..Progress::new(NodeId(2), Index(8)) }
 }
 
 fn propose(member: &mut Member, data: &'static [u8]) -> Vec<Message> {
@@ -86,7 +139,9 @@ fn leader_starts_replication() {
     let to: Vec<NodeId> = ready.messages.iter().map(|message| message.to).collect();
     assert_eq!(to, [NodeId(2), NodeId(3)]);
     for message in &ready.messages {
-        let Body::Append { prev, commit, entries } = &message.body else { panic!("{message:?}") };
+        let Body::Append { prev, commit, entries } = &message.body else {
+            panic!("expected an append, got {message:?}")
+        };
         assert_eq!((*prev, *commit), (EntryId::new(1, 1), Index(1)));
         assert_eq!(entries.as_slice(), std::slice::from_ref(&entry));
     }
@@ -105,7 +160,7 @@ fn leader_commits_what_followers_acknowledge() {
     for message in sent {
         let told = match message.body {
             Body::Append { commit, .. } | Body::Commit { index: commit } => commit,
-            other => panic!("{other:?}"),
+            other => panic!("expected the new commit index, got {other:?}"),
         };
         assert_eq!(told, Index(2));
     }
@@ -131,7 +186,10 @@ fn leader_commits_by_majority_only() {
             leader.hear(*id, 1, Body::AppendAccepted { index: Index(2) });
         }
         let reached = leader.node.committed() >= Index(2);
-        assert_eq!(reached, committed, "{size} nodes, accepted by {acceptors:?}");
+        assert_eq!(
+            reached, committed,
+            "committed exactly with a majority: {size} nodes, accepted by {acceptors:?}"
+        );
     }
 }
 
@@ -176,9 +234,9 @@ fn follower_checks_that_prev_matches() {
     for (prev, rejected) in cases {
         let mut follower = member_with(1, &VOTERS, &[1, 2], hard_state(2, None, 1));
         let sent = follower.hear(2, 3, append(prev, 0, &[]));
-        assert_eq!(sent.len(), 1, "{sent:?}");
+        assert_eq!(sent.len(), 1, "an append must get exactly one answer, got {sent:?}");
         assert_eq!(sent[0].term, Term(3));
-        assert_eq!(is_rejected(&sent), rejected, "prev {prev:?}");
+        assert_eq!(is_rejected(&sent), rejected, "rejected exactly if the log lacks prev {prev:?}");
     }
 }
 
@@ -202,9 +260,13 @@ fn follower_replaces_conflicts_and_keeps_matches() {
         follower.node.step(message).unwrap();
         let ready: Ready = follower.node.ready();
         let new: Vec<u64> = ready.entries().map(|entry| entry.term.0).collect();
-        assert_eq!(new, written, "prev {prev:?}");
+        assert_eq!(new, written, "only new entries are written, after prev {prev:?}");
         follower.finish(&ready);
-        assert_eq!(follower.terms(), log, "prev {prev:?}");
+        assert_eq!(
+            follower.terms(),
+            log,
+            "the log is truncated only at a conflict, after prev {prev:?}"
+        );
     }
 }
 
@@ -246,7 +308,11 @@ fn leader_commits_only_entries_of_its_own_term_by_counting() {
         leader.hear(2, 3, Body::VoteResponse(Vote::GRANTED));
         propose(&mut leader, b"x");
         leader.hear(2, 3, Body::AppendAccepted { index: Index(index) });
-        assert_eq!(leader.node.committed(), Index(committed), "acknowledged {index}");
+        assert_eq!(
+            leader.node.committed(),
+            Index(committed),
+            "only entries of term 3 commit by counting; acknowledged {index}"
+        );
     }
 }
 
@@ -573,7 +639,11 @@ fn the_report_of_an_overtaken_write_says_nothing() {
     let second = member.node.ready();
     assert_eq!(second.committed().count(), 0, "the replacement is not durable");
     member.node.persisted(first.number);
-    assert_eq!(member.node.ready().committed().count(), 0, "still not");
+    assert_eq!(
+        member.node.ready().committed().count(),
+        0,
+        "the report is about the replaced entry"
+    );
     member.write(&second);
     member.node.persisted(second.number);
     let applied = member.node.ready().committed().map(Entry::id).collect::<Vec<_>>();
@@ -624,4 +694,343 @@ fn the_same_inputs_give_the_same_messages() {
     let run = || propose(&mut leader_of(5), b"x");
     let first = run();
     (0..20).for_each(|_| assert_eq!(run(), first));
+}
+
+#[test]
+fn follower_hints_where_the_logs_may_match() {
+    let cases =
+        [((4, 5), (3, 4)), ((3, 5), (3, 4)), ((2, 5), (2, 2)), ((1, 3), (0, 0)), ((6, 9), (5, 5))];
+    for (prev, hint) in cases {
+        let mut follower = member_with(1, &VOTERS, &[2, 2, 3, 3, 5], hard_state(6, None, 0));
+        let sent = bodies(follower.hear(2, 6, append(prev, 0, &[])));
+        let expected = [rejection(prev.1, hint, false)];
+        assert_eq!(sent, expected, "the hint is the last entry that can match prev {prev:?}");
+    }
+}
+
+#[test]
+fn follower_skips_what_it_has_and_appends_the_rest() {
+    let mut follower = member_with(1, &VOTERS, &[1, 1, 1, 1, 1], hard_state(2, None, 0));
+    let sent = follower.hear(2, 2, append((1, 2), 0, &[(1, 3), (1, 4), (2, 5), (2, 6), (2, 7)]));
+    assert_eq!(accepted(&sent), [7]);
+    assert_eq!(follower.log(), log_of(&[1, 1, 1, 1, 2, 2, 2]), "the conflict is at index 5");
+}
+
+#[test]
+fn follower_answers_a_late_append_with_its_commit_index() {
+    let mut follower = member_with(1, &VOTERS, &[1, 1, 1, 1], hard_state(2, None, 3));
+    let sent = follower.hear(2, 2, append((1, 1), 1, &[(1, 2)]));
+    assert_eq!(bodies(sent), [Body::AppendAccepted { index: Index(3) }]);
+    let result = follower.step(2, 2, append((1, 1), 1, &[(2, 2)]));
+    let violation = Err(StepError::Violation { theirs: EntryId::new(2, 2) });
+    assert_eq!(result, violation, "`check_committed`: a committed entry is never replaced");
+}
+
+#[test]
+fn follower_coalesces_acknowledgements_of_one_term() {
+    for (send, expected) in
+        [(SendPolicy::Coalesce, &[2, 3][..]), (SendPolicy::Immediate, &[1, 2, 1, 3])]
+    {
+        let mut follower = Member::configured(|config| config.send = send);
+        follower.step(2, 1, append((0, 0), 0, &[(1, 1)])).unwrap();
+        follower.step(2, 1, append((1, 1), 0, &[(1, 2)])).unwrap();
+        follower.step(2, 1, append((0, 0), 0, &[(1, 1)])).unwrap();
+        follower.step(3, 2, append((1, 2), 0, &[(2, 3)])).unwrap();
+        assert_eq!(accepted(&follower.work()), expected, "the acknowledgements with {send:?}");
+    }
+}
+
+#[test]
+fn follower_forgets_the_entries_that_it_replaces() {
+    let mut follower = Member::of(1, &VOTERS);
+    follower.hear(2, 1, append((0, 0), 0, &[(1, 1)]));
+    follower.hear(2, 1, append((1, 1), 0, &[(1, 2)]));
+    let read = |member: &mut Member| member.node.entries(Index(1), u64::MAX).unwrap().to_vec();
+    assert_eq!(read(&mut follower), log_of(&[1, 1]));
+    follower.step(3, 2, append((1, 1), 2, &[(2, 2)])).unwrap();
+    assert_eq!(read(&mut follower), log_of(&[1, 2]), "`gathered` must not keep the old entry 2");
+    let ready = follower.node.ready();
+    let last = ready.last_committed();
+    assert!(last < Some(Index(2)), "the new entry 2 is not durable yet: `stable` must fall");
+}
+
+#[test]
+fn follower_acknowledges_nothing_past_a_damaged_entry() {
+    let mut follower = damaged_at(2);
+    let sent = bodies(follower.hear(2, 1, append((1, 4), 0, &[])));
+    assert_eq!(sent, [rejection(4, (1, 1), true)], "it must ask for the entries after 1");
+    let sent = follower.hear(2, 1, append((1, 1), 4, &[(1, 2), (1, 3), (1, 4)]));
+    assert_eq!(accepted(&sent), [4], "the leader's copy repairs the entry");
+    assert_eq!(follower.applied, commands(&log_of(&[1, 1, 1, 1])));
+
+    let mut storage = storage_of(&VOTERS, &[1, 2, 3], hard_state(3, None, 3));
+    storage.damage(Index(3));
+    let sent = Member::new(stage_config(1), storage).hear(2, 3, append((1, 1), 3, &[]));
+    assert_eq!(accepted(&sent), [2], "a late append is also capped by `acknowledgeable`");
+}
+
+#[test]
+fn follower_forgets_the_damage_in_entries_that_it_replaces() {
+    // The damaged index, whether a repair of it is pending, and the first replaced index.
+    for (damaged, is_repaired, from) in
+        [(2, false, 2), (3, false, 2), (2, true, 2), (3, true, 2), (2, true, 4)]
+    {
+        let case = format!("damage at {damaged}, repaired: {is_repaired}, replaced from {from}");
+        let mut follower = damaged_at(damaged);
+        if is_repaired {
+            follower.step(2, 1, append((1, 1), 0, &[(1, 2), (1, 3), (1, 4)])).unwrap();
+        }
+        let entries: Vec<(u64, u64)> = (from..=4).map(|index| (2, index)).collect();
+        follower.step(3, 2, append((1, from - 1), 4, &entries)).unwrap();
+        let ready = follower.node.ready();
+        let repairs = usize::from(damaged < from);
+        assert_eq!(ready.repaired.len(), repairs, "{case}: only kept entries are repaired");
+        assert_eq!(ready.storage_error, None, "{case}: a repair is read only once it is stored");
+        assert_eq!(accepted(&follower.finish(&ready)).last(), Some(&4), "{case}");
+        follower.work();
+        assert_eq!(follower.applied.len(), 4, "{case}: nothing may hold up the new entries");
+    }
+}
+
+#[test]
+fn progress_pipelines_until_its_window_is_full() {
+    let mut progress = progress_in(ProgressState::Replicate);
+    for (count, next, messages, paused) in [(0, 8, 0, false), (3, 11, 1, false), (1, 12, 2, true)] {
+        progress.sent_entries(count, 10, (2, 100));
+        let found = (progress.next.0, progress.inflights.count(), progress.paused);
+        assert_eq!(
+            found,
+            (next, messages, paused),
+            "next, in flight, paused after {count} entries"
+        );
+    }
+    let mut progress = progress_in(ProgressState::Probe);
+    for (count, paused) in [(0, false), (2, true), (0, true)] {
+        progress.sent_entries(count, 10, (2, 100));
+        assert_eq!((progress.next.0, progress.paused), (8, paused), "a probe with {count} entries");
+    }
+}
+
+#[test]
+fn progress_advances_only_on_news() {
+    let cases = [(2, false, 3, 8), (3, false, 3, 8), (5, true, 5, 8), (9, true, 9, 10)];
+    for (index, is_news, matched, next) in cases {
+        let mut progress = Progress { paused: true, ..progress_in(ProgressState::Probe) };
+        assert_eq!(progress.maybe_update(Index(index)), is_news, "{index} acknowledged after 3");
+        let found = (progress.matched.0, progress.next.0, progress.paused);
+        assert_eq!(found, (matched, next, !is_news), "matched, next, paused after {index}");
+    }
+}
+
+#[test]
+fn the_committed_index_is_the_highest_that_a_majority_has() {
+    let reached = [Some(5), Some(9), Some(1), None, Some(7), Some(8), Some(3), Some(6), Some(9)];
+    let expected = [u64::MAX, 5, 5, 5, 1, 5, 5, 5, 5, 6];
+    for (count, expected) in expected.into_iter().enumerate() {
+        let voters: Majority = (1..=count as u64).map(NodeId).collect();
+        let index = voters.committed_index(|id| reached[id.0 as usize - 1].map(Index));
+        assert_eq!(index, Index(expected), "the voters have reached {:?}", &reached[..count]);
+    }
+}
+
+#[test]
+fn a_leader_probes_with_one_append_at_a_time() {
+    let mut leader = Member::of(1, &VOTERS);
+    assert_eq!(sent_to(2, &leader.lead()), ["after 0: 1 entries, commit 0"], "the no-op");
+    assert_eq!(sent_to(2, &propose(&mut leader, b"x")), NOTHING, "the probe has no answer yet");
+    let sent = acknowledge(&mut leader, 2, 1);
+    assert_eq!(sent_to(2, &sent), ["after 1: 1 entries, commit 1"], "the answer ends the probe");
+    assert_eq!(sent_to(3, &sent), NOTHING, "member 3 is still being probed");
+    assert!(leader.node.progress()[1].recent_active, "an acknowledgement is a sign of life");
+}
+
+#[test]
+fn a_probe_ends_when_the_member_confirms_what_it_matched() {
+    let mut leader = leader_of(3);
+    leader.node.report_unreachable(NodeId(2));
+    acknowledge(&mut leader, 2, 0);
+    assert_eq!(leader.node.progress()[1].state, ProgressState::Probe, "0 is a stale answer");
+    acknowledge(&mut leader, 2, 1);
+    assert_eq!(leader.node.progress()[1].state, ProgressState::Replicate, "1 is its `matched`");
+    let beyond = leader.step(2, 1, Body::AppendAccepted { index: Index(2) });
+    assert!(matches!(beyond, Err(StepError::Malformed(_))), "the log ends at 1, got {beyond:?}");
+}
+
+#[test]
+fn a_leader_sends_no_more_than_its_window_holds() {
+    let windows: [fn(&mut Config); 2] =
+        [|config| config.inflight_messages_max = 2, |config| config.inflight_bytes_max = 100];
+    for window in windows {
+        let mut leader = leader_with(|config| {
+            config.message_bytes_max = 100;
+            window(config);
+        });
+        leader.node.propose_batch(vec![Bytes::from(vec![0; 60]); 3]).unwrap();
+        let expected = ["after 1: 1 entries, commit 1", "after 2: 1 entries, commit 1"];
+        assert_eq!(sent_to(2, &leader.work()), expected, "one entry a message, and two messages");
+        let sent = acknowledge(&mut leader, 2, 2);
+        assert_eq!(sent_to(2, &sent), ["after 3: 1 entries, commit 2"], "an answer frees a slot");
+    }
+}
+
+#[test]
+fn a_leader_announces_each_commit_index_once() {
+    let mut leader = leader_of(3);
+    propose(&mut leader, b"x");
+    leader.step(2, 1, Body::AppendAccepted { index: Index(2) }).unwrap();
+    let ready = leader.node.ready();
+    assert_eq!(ready.promises, [], "a leader sends no commit index to itself");
+    let sent = leader.finish(&ready);
+    assert_eq!(sent_to(2, &sent), ["commit 2"], "member 2 has the entry");
+    assert_eq!(sent_to(3, &sent), NOTHING, "member 3 is not known to have it");
+    let sent = acknowledge(&mut leader, 3, 2);
+    assert_eq!(sent_to(3, &sent), ["commit 2"], "now it is");
+    assert_eq!(sent_to(2, &sent), NOTHING, "member 2 was told already");
+}
+
+#[test]
+fn with_immediate_sending_nothing_waits_for_the_next_ready() {
+    let mut leader = leader_with(|config| config.send = SendPolicy::Immediate);
+    leader.node.propose(Bytes::from_static(b"a")).unwrap();
+    let expected = ["after 1: 1 entries, commit 1", "after 2: 1 entries, commit 1"];
+    assert_eq!(sent_to(2, &propose(&mut leader, b"b")), expected, "one append a proposal");
+    let sent = acknowledge(&mut leader, 2, 3);
+    assert_eq!(sent_to(3, &sent), ["after 3: 0 entries, commit 3"], "a commit goes to everybody");
+    assert_eq!(acknowledge(&mut leader, 3, 3), [], "member 3 knows the commit index already");
+}
+
+#[test]
+fn with_immediate_sending_a_late_member_gets_what_it_missed() {
+    let cases: [(usize, &[&str]); 2] = [
+        (0, &["after 1: 0 entries, commit 1"]),
+        (2, &["after 1: 1 entries, commit 1", "after 2: 1 entries, commit 1"]),
+    ];
+    for (proposals, expected) in cases {
+        let mut leader =
+            Member::configured(|it| (it.send, it.message_bytes_max) = (SendPolicy::Immediate, 1));
+        leader.lead();
+        acknowledge(&mut leader, 2, 1);
+        (0..proposals).for_each(|_| drop(propose(&mut leader, b"x")));
+        let sent = acknowledge(&mut leader, 3, 1);
+        assert_eq!(sent_to(3, &sent), expected, "member 3 was paused for {proposals} proposals");
+    }
+}
+
+#[test]
+fn a_batch_of_proposals_is_appended_whole_or_not_at_all() {
+    let mut leader = leader_of(3);
+    for count in [0, BATCH_ENTRIES_MAX + 1] {
+        let result = leader.node.propose_batch(vec![Bytes::new(); count]);
+        assert_eq!(result, Err(ProposeError::BatchSize { max: BATCH_ENTRIES_MAX }), "{count}");
+        assert_eq!(leader.node.last().index, Index(1), "a refused batch must be retracted");
+    }
+    let last = EntryId::new(1, 1 + BATCH_ENTRIES_MAX as u64);
+    let result = leader.node.propose_batch(vec![Bytes::new(); BATCH_ENTRIES_MAX]);
+    assert_eq!(result, Ok(Proposed::Appended { last }), "the largest batch that is allowed");
+}
+
+#[test]
+fn a_proposal_over_the_quota_waits_until_others_are_applied() {
+    let mut leader = leader_with(|config| config.uncommitted_bytes_max = 10);
+    let four = || Bytes::from_static(b"four");
+    leader.node.propose_batch([four(), four()]).unwrap();
+    let exceeded = Err(ProposeError::QuotaExceeded { uncommitted_bytes: 8, max_bytes: 10 });
+    assert_eq!(leader.node.propose(four()), exceeded);
+    assert_eq!(leader.node.last().index, Index(3), "a refused proposal must be retracted");
+    leader.work();
+    acknowledge(&mut leader, 2, 3);
+    assert_eq!(leader.node.propose(four()), Ok(Proposed::Appended { last: EntryId::new(1, 4) }));
+}
+
+#[test]
+fn progress_goes_back_only_on_a_fresh_rejection() {
+    use ProgressState::{Probe, Replicate};
+    // The state, the rejected index and the hint; then the new `next`, or `None` if it is stale.
+    let cases = [
+        (Replicate, 3, 0, None),
+        (Replicate, 6, 5, Some(4)),
+        (Probe, 6, 4, None),
+        (Probe, 7, 4, Some(5)),
+        (Probe, 7, 9, Some(7)),
+        (Probe, 7, 0, Some(4)),
+    ];
+    for (state, rejected, hint, next) in cases {
+        let case = format!("{state:?} with 3 matched and 8 next: {rejected} rejected, hint {hint}");
+        let mut progress = Progress { paused: state == Probe, ..progress_in(state) };
+        assert_eq!(progress.maybe_decrease(Index(rejected), Index(hint)), next.is_some(), "{case}");
+        assert_eq!(progress.next, Index(next.unwrap_or(8)), "{case}: `next`");
+        assert_eq!(
+            progress.sent_commit,
+            progress.next.prev(),
+            "{case}: `sent_commit` below `next`"
+        );
+        assert_eq!(progress.paused, state == Probe && next.is_none(), "{case}: `paused`");
+    }
+    let mut progress = Progress { next: Index(4), ..progress_in(Probe) };
+    assert!(!progress.maybe_decrease(Index(3), Index(0)), "the same probe would repeat for ever");
+}
+
+#[test]
+fn a_rejection_skips_whole_terms() {
+    // A hint of term 0 says nothing about the term there.
+    for (hint, prev) in [((2, 5), 2), ((3, 5), 4), ((0, 5), 5)] {
+        let mut leader = member_with(1, &VOTERS, &[1, 1, 3, 3, 5, 5], hard_state(5, None, 0));
+        leader.lead();
+        let sent = leader.hear(2, 6, rejection(6, hint, false));
+        let expected = [format!("after {prev}: {} entries, commit 0", 7 - prev)];
+        assert_eq!(sent_to(2, &sent), expected, "the next probe after the hint {hint:?}");
+        assert!(leader.node.progress()[1].recent_active, "a rejection is a sign of life");
+        assert_eq!(leader.hear(2, 6, rejection(6, hint, false)), [], "a duplicate is stale");
+    }
+}
+
+#[test]
+fn a_rejection_ends_pipelining() {
+    let mut leader = leader_of(3);
+    propose(&mut leader, b"lost");
+    propose(&mut leader, b"rejected");
+    let sent = leader.hear(2, 1, rejection(2, (1, 1), false));
+    assert_eq!(sent_to(2, &sent), ["after 1: 2 entries, commit 1"]);
+    assert_eq!(leader.node.progress()[1].state, ProgressState::Probe);
+}
+
+#[test]
+fn a_damage_report_makes_the_leader_resend_what_had_matched() {
+    let mut leader = leader_of(3);
+    propose(&mut leader, b"x");
+    acknowledge(&mut leader, 2, 2);
+    let sent = leader.hear(2, 1, rejection(2, (1, 1), true));
+    assert_eq!(sent_to(2, &sent), ["after 1: 1 entries, commit 2"], "entry 2 is damaged there");
+    assert_eq!(leader.hear(2, 1, rejection(2, (1, 1), true)), [], "the report is known");
+}
+
+#[test]
+fn a_heartbeat_response_restarts_only_what_is_stuck() {
+    let mut leader = leader_with(|config| config.inflight_messages_max = 1);
+    let respond =
+        |leader: &mut Member| sent_to(2, &leader.hear(2, 1, Body::HeartbeatResponse { round: 0 }));
+    assert_eq!(respond(&mut leader), NOTHING, "member 2 has everything");
+    leader.node.report_unreachable(NodeId(2));
+    assert_eq!(respond(&mut leader), ["after 1: 0 entries, commit 1"], "a probe may be empty");
+    acknowledge(&mut leader, 2, 1);
+    propose(&mut leader, b"fills the window");
+    propose(&mut leader, b"waits");
+    assert_eq!(
+        respond(&mut leader),
+        ["after 2: 0 entries, commit 1"],
+        "a full window takes no entries"
+    );
+}
+
+#[test]
+fn a_read_waits_for_the_noop_and_a_round_of_heartbeats() {
+    let mut leader = Member::of(1, &VOTERS);
+    leader.lead();
+    leader.node.read_index(7).unwrap();
+    let sent = acknowledge(&mut leader, 2, 1);
+    let is_round = |message: &Message| matches!(message.body, Body::Heartbeat { round: 1, .. });
+    assert!(sent.iter().any(is_round), "`open_reads` must start a round, but got {sent:?}");
+    assert_eq!(leader.reads, [], "no majority has confirmed the leader yet");
+    leader.hear(2, 1, Body::HeartbeatResponse { round: 1 });
+    assert_eq!(leader.reads, [ReadOutcome { token: 7, result: Ok(Index(1)) }], "`confirm_reads`");
 }

@@ -53,7 +53,8 @@ fn restart() {
     assert_eq!(ready.entries().count(), 0);
     assert_eq!((ready.hard_state, ready.soft_state), (None, None));
     work(&mut member, &ready);
-    assert!(!member.node.has_ready());
+    assert_eq!(member.node.applied_index(), Index(1), "`advance` must report what was applied");
+    assert!(!member.node.has_ready(), "all work is done");
 }
 
 /// Term and vote are promises to others, so they are synced; a commit index can be learned again.
@@ -101,4 +102,27 @@ fn a_term_is_written_with_its_entries() {
     assert_eq!(ready.entries().count(), 2);
     assert_eq!(ready.hard_state.map(|state| state.term), Some(Term(5)));
     assert!(ready.must_sync);
+}
+
+#[test]
+fn a_change_of_state_alone_is_ready() {
+    let mut member = Member::of(1, &[1, 2, 3]);
+    member.hear(2, 1, Body::Heartbeat { commit: Index(0), round: 1 });
+    member.node.forget_leader();
+    assert!(member.node.has_ready(), "the soft state has changed, although nothing is sent");
+    finish(&mut member);
+    member.step(2, 2, Body::HeartbeatResponse { round: 1 }).unwrap();
+    assert!(member.node.has_ready(), "the hard state has changed, although nothing is sent");
+}
+
+#[test]
+fn a_vote_is_durable_only_once_its_own_ready_is() {
+    let mut member = Member::of(1, &[1, 2, 3]);
+    let earlier = member.node.ready();
+    member.step(2, 1, Body::RequestVote { last: EntryId::default(), transfer: false }).unwrap();
+    let with_vote = member.node.ready();
+    member.node.advance(&earlier);
+    assert_eq!(member.node.awaited_leader(), None, "`vote_number` must name the vote's `Ready`");
+    work(&mut member, &with_vote);
+    assert_eq!(member.node.awaited_leader(), Some(NodeId(2)), "now the vote is durable");
 }

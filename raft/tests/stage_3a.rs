@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use raft_testkit::cluster::{Cluster, Member, granted, hard_state, stage_config, storage_of};
 use tinykv_raft::RoleKind::{Candidate, Follower, Leader};
-use tinykv_raft::confchange::{Change, Step, Transition};
+use tinykv_raft::confchange::{self, Change, Step, Transition};
+use tinykv_raft::quorum::VoteResult;
 use tinykv_raft::{
     Body, ChangeError, Entries, Entry, EntryId, Index, Membership, NodeId, Payload, ProposeError,
-    Term, TransferError, Vote,
+    ReadMode, StepError, Term, TransferError, Vote,
 };
 
 fn ids(member: &Member) -> Vec<u64> {
@@ -19,13 +20,14 @@ fn transfer(cluster: &mut Cluster, from: u64, to: u64) -> Result<(), TransferErr
     result
 }
 
+#[track_caller]
 fn assert_leader(cluster: &Cluster, leader: u64) {
     for (id, member) in &cluster.members {
         let expected = if *id == leader { Leader } else { Follower };
-        assert_eq!(member.node.role(), expected, "node {id}");
-        assert_eq!(member.node.leader(), Some(NodeId(leader)), "node {id}");
+        assert_eq!(member.node.role(), expected, "node {leader} must lead: the role of node {id}");
+        assert_eq!(member.node.leader(), Some(NodeId(leader)), "the leader that node {id} knows");
     }
-    assert_eq!(cluster.node(leader).status().transferee, None);
+    assert_eq!(cluster.node(leader).status().transferee, None, "no transfer may be left");
 }
 
 #[test]
@@ -213,7 +215,7 @@ fn a_membership_change_stands_in_the_log_like_a_command() {
 fn adding_a_node_twice_is_harmless() {
     let mut member = Member::new(stage_config(1), storage_of(&[1], &[], hard_state(0, None, 0)));
     member.lead();
-    let add = |id| Change::simple(Step::AddVoter(NodeId(id)));
+    let add = |id| Change::simple(add(id));
     for id in [1, 1, 2] {
         member.node.propose_change(add(id)).unwrap();
         member.work();
@@ -367,4 +369,252 @@ fn elections_and_commits_need_both_halves_of_a_joint_configuration() {
         assert_eq!(hear(&mut member, &half, accepted.clone()), (Leader, 0), "{half:?} have it");
         assert_eq!(hear(&mut member, &[other], accepted), (Leader, 1));
     }
+}
+
+/// Lists the incoming voters, the outgoing voters, the learners and the next learners, as in `12/123/4/3`.
+fn sets(of: &Membership) -> String {
+    let sets = [&of.voters.incoming, &of.voters.outgoing, &of.learners, &of.learners_next];
+    sets.map(|set| set.ids().iter().map(|id| id.0.to_string()).collect::<String>()).join("/")
+}
+
+fn add(id: u64) -> Step {
+    Step::AddVoter(NodeId(id))
+}
+
+fn learner(id: u64) -> Step {
+    Step::AddLearner(NodeId(id))
+}
+
+fn remove(id: u64) -> Step {
+    Step::Remove(NodeId(id))
+}
+
+#[test]
+fn a_simple_change_alters_at_most_one_voter() {
+    let from = Membership::of_voters([1, 2]).with_learners([3]);
+    let cases: [(&[Step], _); 7] = [
+        (&[add(3)], Ok(("123///", 0, 0))),
+        (&[add(4)], Ok(("124//3/", 1, 0))),
+        (&[learner(2)], Ok(("1//23/", 0, 0))),
+        (&[learner(4), remove(3)], Ok(("12//4/", 1, 1))),
+        (&[learner(4), learner(5), remove(4)], Ok(("12//35/", 1, 0))),
+        (&[add(0), learner(0), Step::Update(NodeId(4))], Ok(("12//3/", 0, 0))),
+        (&[add(4), remove(2)], Err(ChangeError::NeedsJoint)),
+    ];
+    for (steps, expected) in cases {
+        let result = confchange::simple(&from, steps);
+        let found = result.map(|(to, diff)| (sets(&to), diff.added.len(), diff.removed.len()));
+        let expected = expected.map(|(sets, added, removed)| (sets.to_owned(), added, removed));
+        assert_eq!(found, expected, "the sets, and the numbers added and removed, after {steps:?}");
+    }
+}
+
+#[test]
+fn a_joint_change_keeps_the_old_voters_until_it_is_left() {
+    let from = Membership::of_voters([1, 2, 3]);
+    let cases: [(&[Step], &str, &str); 3] = [
+        (&[learner(3), add(4)], "124/123//3", "124//3/"),
+        (&[learner(3), add(3)], "123/123//", "123///"),
+        (&[learner(3), remove(3)], "12/123//", "12///"),
+    ];
+    for (steps, during, after) in cases {
+        let (joint, _) = confchange::enter_joint(&from, true, steps).unwrap();
+        assert_eq!((&*sets(&joint), joint.auto_leave), (during, true), "entered by {steps:?}");
+        let (left, _) = confchange::leave_joint(&joint).unwrap();
+        assert_eq!((&*sets(&left), left.auto_leave), (after, false), "left after {steps:?}");
+        assert_eq!(confchange::simple(&joint, &[]).err(), Some(ChangeError::SimpleInJoint));
+        assert_eq!(
+            confchange::enter_joint(&joint, true, &[]).err(),
+            Some(ChangeError::AlreadyJoint)
+        );
+    }
+    assert_eq!(confchange::leave_joint(&from).err(), Some(ChangeError::NotJoint));
+    let empty = confchange::enter_joint(&Membership::default(), true, &[add(1)]);
+    assert_eq!(empty.err(), Some(ChangeError::NoVoters));
+}
+
+#[test]
+fn a_joint_vote_is_lost_with_either_half() {
+    let steps = [remove(2), remove(3), add(4), add(5)];
+    let (joint, _) =
+        confchange::enter_joint(&Membership::of_voters([1, 2, 3]), false, &steps).unwrap();
+    for refusing in [[2, 3], [4, 5]] {
+        let result = joint.voters.vote_result(|id| Some(!refusing.contains(&id.0)));
+        assert_eq!(result, VoteResult::Lost, "{refusing:?} are a majority of one half");
+    }
+}
+
+#[test]
+fn a_new_member_is_probed_and_does_not_count_as_silent() {
+    let config = tinykv_raft::Config { check_quorum: true, ..stage_config(2) };
+    let mut leader = Member::new(config, storage_of(&[2], &[], hard_state(0, None, 0)));
+    leader.lead();
+    leader.ticks(9);
+    leader.node.apply_change(&Change::simple(add(1))).unwrap();
+    let sent = leader.work();
+    assert!(
+        matches!(&sent[..], [it] if matches!(it.body, Body::Append { .. })),
+        "expected a probe, got {sent:?}"
+    );
+    leader.ticks(1);
+    assert_eq!(leader.node.role(), Leader, "the new member has had no time to answer");
+}
+
+#[test]
+fn a_removal_lets_the_smaller_quorum_confirm_reads() {
+    for is_noop_committed in [false, true] {
+        let mut leader = Member::of(1, &[1, 2]);
+        leader.lead();
+        if is_noop_committed {
+            leader.hear(2, 1, Body::AppendAccepted { index: Index(1) });
+        }
+        leader.node.read_index(7).unwrap();
+        leader.work();
+        leader.node.apply_change(&Change::simple(remove(2))).unwrap();
+        leader.work();
+        let reads: Vec<_> = leader.reads.iter().map(|read| read.result).collect();
+        assert_eq!(
+            reads,
+            [Ok(Index(1))],
+            "no-op committed before the removal: {is_noop_committed}"
+        );
+    }
+}
+
+#[test]
+fn a_leader_outside_the_group_refuses_proposals() {
+    let mut leader = Member::of(1, &[1, 2]);
+    leader.lead();
+    leader.node.apply_change(&Change::simple(remove(1))).unwrap();
+    assert_eq!(leader.node.propose(Bytes::from_static(b"x")), Err(ProposeError::NotMember));
+}
+
+#[test]
+fn a_transfer_is_announced_once_and_ends_the_lease() {
+    let mut cluster =
+        Cluster::configured(3, |it| (it.reads, it.check_quorum) = (ReadMode::Lease, true));
+    cluster.campaign(1);
+    cluster.ticks(1, 9);
+    cluster.isolate(1);
+    let leader = cluster.member(1);
+    leader.node.transfer_leader(NodeId(2)).unwrap();
+    let sent: Vec<Body> = leader.work().into_iter().map(|message| message.body).collect();
+    assert_eq!(sent, [Body::TimeoutNow], "the target has the whole log");
+    let target = NodeId(2);
+    assert_eq!(leader.node.transfer_leader(target), Err(TransferError::InProgress { target }));
+    leader.node.read_index(7).unwrap();
+    leader.ticks(2);
+    assert_eq!(leader.reads, [], "after `TimeoutNow`, a read needs a majority again");
+    assert_eq!(leader.node.transferee(), Some(target), "the target gets a whole election timeout");
+}
+
+#[test]
+fn a_transfer_needs_a_voter_and_the_word_of_the_leader() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.member(1).node.apply_change(&Change::simple(learner(3))).unwrap();
+    assert_eq!(transfer(&mut cluster, 1, 3), Err(TransferError::NotVoter { target: NodeId(3) }));
+    let result = cluster.member(2).step(3, 1, Body::TimeoutNow);
+    assert!(matches!(result, Err(StepError::Malformed(_))), "node 3 does not lead, got {result:?}");
+}
+
+#[test]
+fn a_transfer_sends_a_lagging_target_what_it_lacks() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.isolate(3);
+    cluster.propose(1, "x");
+    cluster.recover();
+    transfer(&mut cluster, 1, 3).unwrap();
+    assert_leader(&cluster, 3);
+}
+
+#[test]
+fn a_transfer_that_ends_lets_a_joint_configuration_be_left() {
+    let mut cluster = Cluster::of(3);
+    cluster.campaign(1);
+    cluster.ignore(|body| matches!(body, Body::TimeoutNow));
+    let change = Change { steps: vec![learner(4), learner(5)], ..Change::default() };
+    cluster.member(1).node.propose_change(change).unwrap();
+    transfer(&mut cluster, 1, 2).unwrap();
+    assert!(
+        cluster.node(1).membership().voters.is_joint(),
+        "nothing is proposed during a transfer"
+    );
+    transfer(&mut cluster, 1, 1).unwrap();
+    assert_eq!(sets(cluster.node(1).membership()), "123//45/", "`abort_transfer` must try again");
+}
+
+/// Only a change that is committed, in our log and new to us stops a campaign.
+#[test]
+fn an_answer_teaches_nothing_else() {
+    let entry = |index, payload| Entry { term: Term(1), index: Index(index), payload };
+    let change = Payload::Change(Change::simple(learner(9)).into());
+    // What the voter has committed, whether it grants its vote, and what the candidate commits.
+    let cases = [((1, 1), false, 0), ((2, 2), false, 0), ((1, 2), true, 0), ((1, 2), false, 2)];
+    for ((term, index), granted, commit) in cases {
+        let mut storage = storage_of(&[1, 2, 3, 4, 5], &[], hard_state(2, None, 0));
+        storage.append(&Entries::new(vec![entry(1, Payload::NOOP), entry(2, change.clone())]));
+        let mut member = Member::new(stage_config(1), storage);
+        member.campaign();
+        member.hear(
+            2,
+            3,
+            Body::VoteResponse(Vote { granted, committed: EntryId::new(term, index) }),
+        );
+        let expected = (if commit == 0 { Candidate } else { Follower }, Index(commit));
+        let case = format!("the voter has committed ({term}, {index}), granted: {granted}");
+        assert_eq!((member.node.role(), member.node.committed()), expected, "{case}");
+        if granted {
+            let _ = member.node.campaign();
+            assert_eq!(member.node.committed(), Index(2), "{case}: the next campaign learns it");
+        }
+    }
+}
+
+#[test]
+fn a_change_that_cannot_work_is_refused_when_it_is_proposed() {
+    let explicit =
+        |steps| Change { transition: Transition::JointExplicit, steps, ..Change::default() };
+    let refused = |error| Err(ProposeError::Change(error));
+    let mut leader = Member::of(1, &[1]);
+    leader.lead();
+    assert_eq!(leader.node.propose_change(explicit(vec![])), refused(ChangeError::NotJoint));
+    let last = Change::simple(remove(1));
+    assert_eq!(leader.node.propose_change(last.clone()), refused(ChangeError::RemovesAllVoters));
+    leader.node.propose_change(explicit(vec![learner(2)])).unwrap();
+    leader.work();
+    let simple = Change::simple(learner(3));
+    assert_eq!(leader.node.propose_change(simple), refused(ChangeError::AlreadyJoint));
+    let config = tinykv_raft::Config { validate_changes: false, ..stage_config(1) };
+    let mut leader = Member::new(config, storage_of(&[1], &[], hard_state(0, None, 0)));
+    leader.lead();
+    assert_eq!(
+        leader.node.propose_change(last),
+        Ok(EntryId::new(1, 2)),
+        "`validate_changes` is off"
+    );
+}
+
+#[test]
+fn a_transfer_outlives_a_change_that_spares_its_target() {
+    let mut leader = Member::of(1, &[1, 2, 3]);
+    leader.lead();
+    leader.node.transfer_leader(NodeId(3)).unwrap();
+    leader.node.apply_change(&Change::simple(remove(2))).unwrap();
+    assert_eq!(leader.node.transferee(), Some(NodeId(3)), "the target is still a voter");
+}
+
+#[test]
+fn a_removal_that_commits_entries_tells_the_followers() {
+    let mut leader = Member::of(1, &[1, 2, 3, 4]);
+    leader.lead();
+    leader.hear(2, 1, Body::AppendAccepted { index: Index(1) });
+    leader.node.apply_change(&Change::simple(remove(4))).unwrap();
+    let sent: Vec<Body> = leader.work().into_iter().map(|message| message.body).collect();
+    assert_eq!(
+        sent,
+        [Body::Commit { index: Index(1) }],
+        "two of the remaining three have the no-op"
+    );
 }

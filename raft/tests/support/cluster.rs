@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use raft::{
     Body, Config, Entries, Entry, EntryId, HardState, Index, MemStorage, Membership, Message, Node,
-    NodeId, Payload, ReadOutcome, Ready, RoleKind, Snapshot, Storage, Term, Vote,
+    NodeId, Payload, ReadOutcome, Ready, RoleKind, Snapshot, StepError, Storage, Term, Vote,
 };
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
@@ -83,6 +83,18 @@ impl Member {
         Member::new(stage_config(id), storage_of(voters, &[], HardState::default()))
     }
 
+    /// Member 1 of the voters 1, 2 and 3, with an empty log and other options.
+    pub fn configured(configure: impl FnOnce(&mut Config)) -> Member {
+        let mut config = stage_config(1);
+        configure(&mut config);
+        Member::new(config, storage_of(&[1, 2, 3], &[], HardState::default()))
+    }
+
+    /// Takes a message from `from` in `term`, and leaves the resulting work undone.
+    pub fn step(&mut self, from: u64, term: u64, body: Body) -> Result<(), StepError> {
+        self.node.step(Message { from: NodeId(from), to: self.node.id(), term: Term(term), body })
+    }
+
     /// Works until nothing is left; returns all messages to others.
     pub fn work(&mut self) -> Vec<Message> {
         let mut sent = Vec::new();
@@ -138,9 +150,8 @@ impl Member {
 
     /// Takes a message from `from` in `term`, works, and returns what is sent.
     pub fn hear(&mut self, from: u64, term: u64, body: Body) -> Vec<Message> {
-        let message = Message { from: NodeId(from), to: self.node.id(), term: Term(term), body };
         // A message that is refused has no effect, which is what tests look at.
-        let _ = self.node.step(message);
+        let _ = self.step(from, term, body);
         self.work()
     }
 
@@ -155,12 +166,14 @@ impl Member {
     }
 
     /// Makes a candidate of a follower; returns what is sent.
+    #[track_caller]
     pub fn campaign(&mut self) -> Vec<Message> {
-        self.node.campaign().unwrap();
+        self.node.campaign().expect("a voter that does not lead may campaign");
         self.work()
     }
 
     /// Makes a leader: campaigns and gets the votes of all others.
+    #[track_caller]
     pub fn lead(&mut self) -> Vec<Message> {
         self.campaign();
         let term = self.node.term().0;
@@ -170,7 +183,7 @@ impl Member {
                 sent.extend(self.hear(id.0, term, Body::VoteResponse(Vote::GRANTED)));
             }
         }
-        assert!(self.node.is_leader());
+        assert!(self.node.is_leader(), "a candidate with the votes of all members must lead");
         sent
     }
 
