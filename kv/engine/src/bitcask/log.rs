@@ -80,8 +80,7 @@ impl Log {
 impl Shared {
     /// Writes a group and reports the result to each request.
     pub(super) fn commit(&self, group: &[Arc<Request<Draft>>]) {
-        let committed = self.commit_group(&mut self.log.lock(), group);
-        match committed {
+        match self.try_commit(group) {
             Ok(()) => {}
             // One of them may fit, or find room after merges.
             Err(Error::DiskFull { .. }) => {
@@ -104,12 +103,26 @@ impl Shared {
     fn commit_after_merges(&self, request: &Arc<Request<Draft>>) -> Result<()> {
         let only_removes = request.draft.as_ref().is_none_or(Draft::only_removes);
         loop {
-            let committed = self.commit_group(&mut self.log.lock(), std::slice::from_ref(request));
-            match committed {
+            match self.try_commit(std::slice::from_ref(request)) {
                 Err(Error::DiskFull { .. }) if self.free_space(only_removes) => {}
                 committed => return committed,
             }
         }
+    }
+
+    /// Commits a group under the log's lock. Then bounds the write buffer, and starts an early
+    /// sync if much is unsynced.
+    fn try_commit(&self, group: &[Arc<Request<Draft>>]) -> Result<()> {
+        let mut log = self.log.lock();
+        self.commit_group(&mut log, group)?;
+        log.buffer.shrink_to(BUFFER_BYTES_KEPT);
+        if group.iter().any(|request| request.durability == Durability::Always) {
+            log.sync_begun = log.end;
+        } else if log.end - log.sync_begun > SYNC_AHEAD_BYTES {
+            log.sync_begun = log.end;
+            self.signal.sync_ahead();
+        }
+        Ok(())
     }
 
     /// Commits a group of requests with one write and at most one sync.
@@ -122,9 +135,7 @@ impl Shared {
     /// - Otherwise, if any is `Interval`, schedule a sync with `await_sync`.
     ///
     /// Only after all of that has succeeded, advance `log.last_seq` (by one for each draft),
-    /// `log.end` and `log.segment.end`, and count the batches and bytes in `self.counters`. Once
-    /// more than `SYNC_AHEAD_BYTES` lie past `log.sync_begun`, move that mark and call
-    /// `self.signal.sync_ahead`.
+    /// `log.end` and `log.segment.end`, and count the batches and bytes in `self.counters`.
     fn commit_group(&self, log: &mut Log, group: &[Arc<Request<Draft>>]) -> Result<()> {
         // stage 1a
         self.check_poison()?;
@@ -145,12 +156,6 @@ impl Shared {
         log.last_seq += drafts.len() as u64;
         log.end += bytes;
         log.segment.end.store(log.end, Ordering::Relaxed);
-        if sync {
-            log.sync_begun = log.end;
-        } else if log.end - log.sync_begun > SYNC_AHEAD_BYTES {
-            log.sync_begun = log.end;
-            self.signal.sync_ahead();
-        }
         self.counters.batches.fetch_add(drafts.len() as u64, Ordering::Relaxed);
         self.counters.written_bytes.fetch_add(bytes, Ordering::Relaxed);
         Ok(())
@@ -220,7 +225,6 @@ impl Shared {
             draft.finish(Seal { salt: segment.salt, offset, seq, durable: *durable }, buffer);
         }
         let Err(error) = segment.file.write_all_at(buffer, *end) else {
-            buffer.shrink_to(BUFFER_BYTES_KEPT);
             return Ok(());
         };
         let error = segment.failed("write to the segment", error);

@@ -492,8 +492,8 @@ impl Shared {
     ///
     /// When the scanner yields no frame, either the input is finished (`Scanner::is_sealed`), so go
     /// on to the next one, or it is damaged, so call `copy_damaged`. After the last input, the
-    /// phase becomes `Seal`. Write with `write_output`, advance `merge.end`, and sync the output
-    /// every `SYNC_BYTES`. Do not change the index here.
+    /// phase becomes `Seal`. Write with `write_output`, and advance `merge.end`. Do not change the
+    /// index here.
     fn copy_slice(&self, merge: &mut Merge) -> Result<()> {
         // stage 1a
         let Merge { inputs, horizon, output, end, synced, phase } = merge;
@@ -542,12 +542,8 @@ impl Shared {
                 *scanner = None;
             }
         }
-        self.write_output(output, *end, &out)?;
+        self.write_output(output, *end, synced, &out)?;
         *end += out.len() as u64;
-        if *end - *synced > SYNC_BYTES {
-            output.file.sync_data().map_err(|e| output.failed("sync the segment", e))?;
-            *synced = *end;
-        }
         Ok(())
     }
 
@@ -563,13 +559,25 @@ impl Shared {
         self.index.is_needed(record.cf, record.key, seq, horizon, here)
     }
 
-    fn write_output(&self, output: &Segment, end: u64, bytes: &[u8]) -> Result<()> {
+    /// Writes to the output at `end`, and syncs it once more than `SYNC_BYTES` lie past `synced`.
+    fn write_output(
+        &self,
+        output: &Segment,
+        end: u64,
+        synced: &mut u64,
+        bytes: &[u8],
+    ) -> Result<()> {
         if end + bytes.len() as u64 + FRAME_HEAD as u64 > u64::from(u32::MAX) {
             return Err(Error::Invalid("a merged segment would pass 4 GiB".to_owned()));
         }
         let written = output.file.write_all_at(bytes, end);
         written.map_err(|e| output.failed("write to the segment", e))?;
         self.counters.written_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        let end = end + bytes.len() as u64;
+        if end - *synced > SYNC_BYTES {
+            output.file.sync_data().map_err(|e| output.failed("sync the segment", e))?;
+            *synced = end;
+        }
         Ok(())
     }
 

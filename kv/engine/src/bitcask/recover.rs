@@ -122,8 +122,7 @@ struct Log {
 
 /// Rebuilds the engine's state from a folder whose lock is held. A new folder has no segments.
 ///
-/// 1. Read the manifest, delete the files that it does not list (`Folder::sweep`), and sync the
-///    folder.
+/// 1. Read the manifest, and delete the files that it does not list (`remove_leftovers`).
 /// 2. Open each listed segment for writing. Get its keys from `hint::read`, or from `read` if it
 ///    has no hint. A merged segment must pass `check_merged`.
 /// 3. Pass the log segments to `cut`, with the highest `clean_seq` of any merged segment, and take
@@ -136,12 +135,7 @@ struct Log {
 pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     // stage 1a
     let mut listed = folder.read_manifest()?;
-    let swept = folder.sweep(&listed)?;
-    if swept > 0 {
-        log::info!("removed files of an unfinished start or merge"; "files" => swept);
-    }
-    // The manifest may have been renamed by a process that was stopped before it synced the folder.
-    folder.sync()?;
+    remove_leftovers(folder, &listed)?;
     let mut runs: Vec<(NonZeroU32, Run)> = Vec::new();
     let mut segments = Vec::new();
     let mut logs = Vec::new();
@@ -193,6 +187,16 @@ pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     Ok(Recovered { segments: map, listed, open, index, usage, last_seq })
 }
 
+/// Deletes the files that the manifest does not list, and syncs the folder.
+fn remove_leftovers(folder: &Folder, listed: &[Listed]) -> Result<()> {
+    let swept = folder.sweep(listed)?;
+    if swept > 0 {
+        log::info!("removed files of an unfinished start or merge"; "files" => swept);
+    }
+    // The manifest may have been renamed by a process that was stopped before it synced the folder.
+    folder.sync()
+}
+
 fn read(segment: Arc<Segment>) -> Result<Log> {
     let mut run = Run::default();
     let mut unproven = VecDeque::new();
@@ -221,11 +225,10 @@ fn check_merged(segment: &Segment, scan: &Scan) -> Result<()> {
 ///
 /// Ask `judge`, passing on `merged`. `Corrupt` is an error (`Segment::corrupt`), and changes no
 /// file. For `Cut`, log a warning, truncate that segment to `scan.end`, mark it open, and drop all
-/// later ones from `logs`. Sync the truncation before the manifest stops listing them.
+/// later ones from `logs`.
 ///
-/// Then `seal` every open segment but the newest. Frames that no scan proves durable
-/// (`Log::unproven`) may exist only in the page cache: `rewrite` each segment from its first such
-/// frame on. Finally `sync` the newest segment.
+/// Finish with `make_durable`, also if nothing was cut: what was just read may exist only in the
+/// page cache.
 fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<Vec<NonZeroU32>> {
     // stage 1a
     let scans: Vec<_> = logs.iter().map(|log| (log.segment.head.first_seq, &log.scan)).collect();
@@ -249,6 +252,13 @@ fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<Vec<NonZeroU
             }
         }
     }
+    make_durable(folder, logs, &dropped)?;
+    Ok(dropped)
+}
+
+/// Makes the outcome of a recovery durable: unlists the `dropped` segments, seals every open
+/// segment but the newest, and syncs the frames that no scan proves durable.
+fn make_durable(folder: &Folder, logs: &mut [Log], dropped: &[NonZeroU32]) -> Result<()> {
     if !dropped.is_empty() {
         // The cut must be durable before the manifest says that nothing follows it.
         sync(&logs[logs.len() - 1].segment)?;
@@ -272,7 +282,7 @@ fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<Vec<NonZeroU
     if let Some(log) = logs.last() {
         sync(&log.segment)?;
     }
-    Ok(dropped)
+    Ok(())
 }
 
 /// Writes the frames from `at` on again, and syncs them. If a sync of them failed before this
