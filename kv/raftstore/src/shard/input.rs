@@ -142,7 +142,7 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Tells a raft group that a portion of its output is durable, with `Node::persisted`.
     ///
     /// Ignore a portion whose token is not `peer.token`: it belongs to an earlier peer of the
-    /// region. If it `restored` a snapshot, call the storage's `truncated_to` first.
+    /// region. From stage 2c on, if it `restored` a snapshot, call the storage's `truncated_to` first.
     ///
     /// Mark the region `dirty`, since raft may now win an election or commit. If
     /// `Node::awaited_leader` has changed, add the region to `self.out.leader_changes`, so that the
@@ -152,6 +152,7 @@ impl<M: StateMachine> Shard<'_, M> {
         if peer.token != portion.peer {
             return;
         }
+        // since 2c: the log begins after a snapshot that was restored
         if let Some(last) = portion.restored {
             peer.node.storage_mut().truncated_to(last);
         }
@@ -196,15 +197,16 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Records how far a region is applied: in `peer.applied`, in its clock
     /// (`RegionClock::executed`), and in raft (`Node::applied`).
     ///
-    /// Mark the region `dirty`, since reads may be due. If `peer.log_bytes` exceeds
-    /// `log_bytes_max`, `refer` a `Referral::Compaction`: large values fill a log long before the
-    /// periodic check.
+    /// Mark the region `dirty`, since reads may be due. From stage 2c on, if `peer.log_bytes`
+    /// exceeds `log_bytes_max`, `refer` a `Referral::Compaction`: large values fill a log long
+    /// before the periodic check.
     pub(crate) fn advance(&mut self, peer: &mut Peer<M::Local>, applied: &Applied<M::Response>) {
         // stage 2b
         peer.applied = applied.last;
         peer.clock.executed(applied.time);
         peer.node.applied(applied.last.index);
         self.dirty.insert(applied.region);
+        // since 2c: a log with too many bytes is compacted at once
         // Large values fill a log long before the next periodic check.
         if peer.log_bytes > self.shared.config.log_bytes_max {
             self.refer(Referral::Compaction(applied.region));

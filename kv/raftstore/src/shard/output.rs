@@ -108,6 +108,7 @@ impl<M: StateMachine> Shard<'_, M> {
                     repaired: std::mem::take(&mut ready.repaired),
                     promises,
                 };
+                // since 2c: a snapshot is installed before anything after it is written
                 self.begin_install(peer, installing);
             }
             None => {
@@ -181,8 +182,8 @@ impl<M: StateMachine> Shard<'_, M> {
     /// differ, so `append` it.
     ///
     /// Append `entries` as `LogEntry`s, split by `parts`, calling `NextWrite::roll` before each
-    /// part. Add their size to `peer.log_bytes`. Finally tell the peer's storage with
-    /// `replaced_from` and `repaired`.
+    /// part. From stage 2c on, add their size to `peer.log_bytes`. Finally tell the peer's storage
+    /// with `replaced_from` and `repaired`.
     pub(crate) fn write(
         &mut self,
         peer: &mut Peer<M::Local>,
@@ -229,6 +230,7 @@ impl<M: StateMachine> Shard<'_, M> {
                 self.log.roll(bytes_of(part), &mut self.out.logs, self.shared.config);
                 self.log.batch.append(group, part).expect("raft's entries follow each other");
             }
+            // since 2c: the size of the log decides when it is compacted
             peer.log_bytes += run.iter().map(Entry::size_bytes).sum::<u64>();
         }
         if let Some(first) = first {
@@ -330,10 +332,11 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Releases the reads whose read index is applied (`Reads::due` at `peer.applied`).
     ///
     /// Each goes through `Peer::permit`, which checks the epoch again: add it to `self.out.reads`
-    /// and count it in `metrics.reads`, or `fail` it. Release none while the peer `is_installing`,
-    /// because the engine then holds part of a snapshot.
+    /// and count it in `metrics.reads`, or `fail` it. From stage 2c on, release none while the peer
+    /// `is_installing`, because the engine then holds part of a snapshot.
     fn deliver_reads(&mut self, peer: &mut Peer<M::Local>) {
         // stage 2b
+        // since 2c: no read is released while a snapshot is being installed
         // During an installation the engine contains a part of the snapshot.
         if peer.is_installing() {
             return;
