@@ -2,6 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -19,8 +20,11 @@ fn options() -> Options {
     }
 }
 
+#[track_caller]
 fn open(fs: &MemFs) -> Wal<RawEntry> {
-    Wal::open(Arc::new(fs.clone()), Path::new("log"), options()).unwrap().0
+    Wal::open(Arc::new(fs.clone()), Path::new("log"), options())
+        .expect("a log must open after any crash")
+        .0
 }
 
 /// Entries of 200 bytes each, also in a log that compresses them.
@@ -30,10 +34,35 @@ fn entries(range: std::ops::Range<u64>, term: u64) -> Vec<RawEntry> {
     range.map(|index| RawEntry { index, term, data: data(index) }).collect()
 }
 
+#[track_caller]
 fn append(wal: &mut Wal<RawEntry>, group: u64, entries: &[RawEntry]) {
     let mut batch = LogBatch::new();
     batch.append(GroupId(group), entries).unwrap();
     wal.write(batch, Durability::Synced).unwrap();
+}
+
+/// Fails unless a group has these entries. Names the first wrong one instead of printing their bytes.
+#[track_caller]
+fn assert_entries(wal: &Wal<RawEntry>, group: u64, expected: &[RawEntry], rule: &str) {
+    let (Some(first), Some(last)) = (expected.first(), expected.last()) else { return };
+    let range = first.index..last.index + 1;
+    let found = match wal.fetch(GroupId(group), range.clone(), u64::MAX) {
+        Ok(found) => found,
+        Err(error) => panic!("{rule}: entries {range:?} of group {group} must be there: {error}"),
+    };
+    let wrong = expected.iter().enumerate().find(|(at, entry)| found.get(*at) != Some(entry));
+    assert_eq!(
+        wrong.map(|(_, entry)| entry.index),
+        None,
+        "{rule}: this entry of group {group} differs"
+    );
+}
+
+#[track_caller]
+fn write(wal: &mut Wal<RawEntry>, fill: impl FnOnce(&mut LogBatch<RawEntry>)) {
+    let mut batch = LogBatch::new();
+    fill(&mut batch);
+    wal.write(batch, Durability::Synced).expect("a valid batch must be written");
 }
 
 #[test]
@@ -43,8 +72,8 @@ fn entries_are_read_back_also_after_a_restart() {
     append(&mut wal, 1, &entries(1..11, 1));
     append(&mut wal, 2, &entries(100..103, 4));
     for wal in [wal, open(&fs.crash(&mut Seeded::new(1)))] {
-        assert_eq!(wal.fetch(GroupId(1), 1..11, u64::MAX).unwrap(), entries(1..11, 1));
-        assert_eq!(wal.fetch(GroupId(2), 101..102, u64::MAX).unwrap(), entries(101..102, 4));
+        assert_entries(&wal, 1, &entries(1..11, 1), "what was synced must be read back");
+        assert_entries(&wal, 2, &entries(101..102, 4), "what was synced must be read back");
         assert_eq!(wal.first_index(GroupId(2)), Some(100));
         assert_eq!(wal.last_index(GroupId(1)), Some(10));
         assert_eq!(wal.term(GroupId(2), 101), Some(4));
@@ -107,7 +136,10 @@ fn a_batch_over_several_groups_is_whole_or_not_there() {
             assert_eq!(wal.groups(), [GroupId(1)]);
         }
     }
-    assert!(there > 0 && gone > 0, "{there} {gone}");
+    assert!(
+        there > 0 && gone > 0,
+        "an unsynced batch must sometimes survive a crash and sometimes not: {there} and {gone} times"
+    );
 }
 
 #[test]
@@ -164,7 +196,7 @@ fn what_was_acknowledged_survives_every_crash() {
     let found = fs.crash_states(300, 1);
     for fs in found.states {
         let wal = open(&fs);
-        assert_eq!(wal.fetch(GroupId(1), 1..6, u64::MAX).unwrap(), entries(1..6, 1));
+        assert_entries(&wal, 1, &entries(1..6, 1), "what was synced must be read back");
     }
 }
 
@@ -189,7 +221,7 @@ fn a_segment_is_durable_before_the_next_one_is() {
     wal.sync().unwrap();
     for seed in 0..200 {
         let wal = open(&memory.crash(&mut Seeded::new(seed)));
-        assert_eq!(wal.fetch(GroupId(1), 1..next, u64::MAX).unwrap(), entries(1..next, 1));
+        assert_entries(&wal, 1, &entries(1..next, 1), "what was synced must be read back");
     }
 }
 
@@ -288,9 +320,9 @@ fn purge_frees_what_nobody_needs_and_names_who_blocks_it() {
     batch.compact_to(GroupId(1), 11);
     wal.write(batch, Durability::Synced).unwrap();
     assert!(wal.purge().unwrap().freed > 0);
-    assert_eq!(wal.fetch(GroupId(2), 1..3, u64::MAX).unwrap(), entries(1..3, 1), "rewritten");
+    assert_entries(&wal, 2, &entries(1..3, 1), "a rewritten entry must not change");
     drop(wal);
-    assert_eq!(open(&fs).fetch(GroupId(2), 1..3, u64::MAX).unwrap(), entries(1..3, 1));
+    assert_entries(&open(&fs), 2, &entries(1..3, 1), "what was synced must be read back");
 }
 
 #[test]
@@ -337,6 +369,252 @@ fn many_threads_write_and_all_of_it_is_there() {
     let crashed = fs.crash(&mut Seeded::new(3));
     let wal = open(&crashed);
     for group in 1..=4 {
-        assert_eq!(wal.fetch(GroupId(group), 1..51, u64::MAX).unwrap(), entries(1..51, 1));
+        assert_entries(&wal, group, &entries(1..51, 1), "what was synced must be read back");
+    }
+}
+
+#[test]
+fn runs_must_fit_the_bounds_of_their_group() {
+    let mut wal = open(&MemFs::new());
+    append(&mut wal, 1, &entries(5..9, 1));
+    // Whether it is a repair, its group and its entries; then the error, if any.
+    let cases = [
+        (false, 1, 4..6, "Gap"),
+        (false, 1, 10..11, "Gap"),
+        (true, 1, 4..6, "Compacted"),
+        (true, 1, 5..10, "Unavailable"),
+        (true, 2, 5..6, "Unavailable"),
+        (true, 1, 5..9, ""),
+        (true, 1, 6..7, ""),
+    ];
+    for (is_repair, group, range, expected) in cases {
+        let mut batch = LogBatch::new();
+        let add = if is_repair { LogBatch::repair } else { LogBatch::append };
+        add(&mut batch, GroupId(group), &entries(range.clone(), 1)).unwrap();
+        let error = wal
+            .write(batch, Durability::Synced)
+            .err()
+            .map(|it| format!("{it:?}"))
+            .unwrap_or_default();
+        let case = format!("repair: {is_repair}, entries {range:?} of group {group}");
+        assert_eq!(error.split(' ').next(), Some(expected), "{case}: the log has 5..9 of group 1");
+        assert_entries(&wal, 1, &entries(5..9, 1), &case);
+    }
+    let mut batch = LogBatch::new();
+    batch.append(GroupId(1), &entries(9..10, 1)).unwrap();
+    batch.append(GroupId(1), &entries(11..12, 1)).unwrap();
+    let gap = wal.write(batch, Durability::Synced);
+    assert!(
+        matches!(gap, Err(Error::Gap { low: 5, high: 10, .. })),
+        "a run moves the bounds for the next, got {gap:?}"
+    );
+    append(&mut wal, 1, &entries(5..6, 2));
+    assert_eq!(wal.last_index(GroupId(1)), Some(5), "an append may replace the whole log");
+}
+
+#[test]
+fn a_block_is_counted_and_has_a_size_limit() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    let before = wal.metrics();
+    append(&mut wal, 1, &entries(1..3, 1));
+    let after = wal.metrics();
+    let counts =
+        (after.batches - before.batches, after.blocks - before.blocks, after.syncs - before.syncs);
+    assert_eq!(counts, (1, 1, 1), "the counters of batches, blocks and syncs");
+    assert!(
+        after.block_bytes > after.payload_bytes && after.payload_bytes >= 400,
+        "the counters of bytes: {after:?}"
+    );
+    let operations = fs.operations();
+    wal.sync().unwrap();
+    assert_eq!(
+        fs.operations(),
+        operations,
+        "`sync` must not touch the disk if nothing is `unsynced`"
+    );
+    let mut batch = LogBatch::new();
+    batch.append(GroupId(1), &entries(3..60, 1)).unwrap();
+    let result = wal.write(batch, Durability::Synced);
+    assert!(
+        matches!(result, Err(Error::TooLarge { .. })),
+        "11 kB exceed `batch_bytes_max`, got {result:?}"
+    );
+}
+
+/// A process that is killed leaves its unsynced blocks in the page cache, where recovery finds them.
+#[test]
+fn recovery_syncs_what_it_keeps() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    let mut batch = LogBatch::new();
+    batch.append(GroupId(1), &entries(1..9, 1)).unwrap();
+    wal.write(batch, Durability::Deferred).unwrap();
+    let killed = fs.fork();
+    let _restarted = open(&killed);
+    for state in killed.crash_states(10, 1).states {
+        assert_entries(
+            &open(&state),
+            1,
+            &entries(1..9, 1),
+            "what recovery has kept must survive a power loss",
+        );
+    }
+}
+
+#[test]
+fn damage_in_the_last_block_is_reported_by_every_restart() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    append(&mut wal, 1, &entries(1..3, 1));
+    let fs = fs.fork();
+    let data = &entries(2..3, 1)[0].data;
+    for name in fs.list(Path::new("log")).unwrap() {
+        let path = Path::new("log").join(name);
+        let file = fs.open(&path, OpenMode::Read).unwrap();
+        let mut bytes = vec![0; file.len().unwrap() as usize];
+        file.read_exact_at(&mut bytes, 0).unwrap();
+        if let Some(offset) = bytes.windows(data.len()).position(|it| it == data) {
+            Damage::FlipBit { offset: offset as u64, bit: 0 }.apply(&fs, &path).unwrap();
+        }
+    }
+    for restart in 1..=3 {
+        let (mut wal, report) =
+            Wal::<RawEntry>::open(Arc::new(fs.clone()), Path::new("log"), options()).unwrap();
+        let faulty: Vec<u64> = report.faulty.iter().map(|it| it.index).collect();
+        assert_eq!(
+            faulty,
+            [2],
+            "restart {restart}: the damage must be kept, and noted in the next block"
+        );
+        append(&mut wal, 2, &entries(restart..restart + 1, 1));
+        wal.mark().unwrap();
+    }
+}
+
+/// The entries and keys that a group must have.
+type Model = (Vec<RawEntry>, BTreeMap<Vec<u8>, Vec<u8>>);
+
+/// Makes one change to a group and its model. `draw` returns a number below its argument.
+fn change(
+    batch: &mut LogBatch<RawEntry>,
+    group: GroupId,
+    (log, keys): &mut Model,
+    term: u64,
+    mut draw: impl FnMut(u64) -> u64,
+) {
+    let (first, len) = (log.first().map_or(1 + draw(9), |it| it.index), log.len() as u64);
+    let key = vec![draw(3) as u8];
+    match draw(8) {
+        0 => {
+            batch.delete(group, key.clone());
+            keys.remove(&key);
+        }
+        1 => {
+            batch.put(group, key.clone(), term.to_string());
+            keys.insert(key, term.to_string().into());
+        }
+        2 | 3 if len > 0 => {
+            let count = draw(len);
+            batch.compact_to(group, first + count);
+            log.drain(..count as usize);
+        }
+        kind => {
+            log.truncate(if kind == 4 { draw(len + 1) } else { len } as usize);
+            let from = first + log.len() as u64;
+            let new = entries(from..from + 1 + draw(5), term);
+            batch.append(group, &new).unwrap();
+            log.extend(new);
+        }
+    }
+}
+
+#[test]
+fn purges_and_restarts_change_no_group() {
+    let (fs, mut models, mut state) = (MemFs::new(), BTreeMap::<u64, Model>::new(), 1u64);
+    let mut draw = move |below: u64| {
+        state = state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);
+        (state >> 33) % below
+    };
+    let mut wal = open(&fs);
+    for step in 1..=400 {
+        // Higher groups change less often, so their entries get old and are rewritten.
+        let group = [1, 1, 1, 1, 2, 2, 3, 4 + draw(6)][draw(8) as usize];
+        write(&mut wal, |batch| {
+            change(batch, GroupId(group), models.entry(group).or_default(), 1 + step / 9, &mut draw)
+        });
+        if step % 10 == 0 {
+            wal.purge().unwrap();
+        }
+        if step % 40 == 0 {
+            let before = wal.metrics();
+            assert!(
+                before.log_bytes <= 128 << 10,
+                "purges must bound the log, but it has {} bytes",
+                before.log_bytes
+            );
+            drop(wal);
+            wal = open(&fs);
+            assert_eq!(
+                wal.metrics().live_bytes,
+                before.live_bytes,
+                "`Usage` must be the same after a replay"
+            );
+        }
+        for (group, (log, keys)) in models.iter().filter(|(id, _)| step % 20 == 0 || **id == group)
+        {
+            let (id, when) = (GroupId(*group), format!("after step {step}"));
+            let bounds = (log.first().map(|it| it.index), log.last().map(|it| it.index));
+            assert_eq!(
+                (wal.first_index(id), wal.last_index(id)),
+                bounds,
+                "the bounds of group {group} {when}"
+            );
+            assert_entries(&wal, *group, log, &when);
+            assert_eq!(
+                wal.keys(id),
+                Vec::from_iter(keys.clone()),
+                "the keys of group {group} {when}"
+            );
+        }
+    }
+    for group in models.keys().map(|id| GroupId(*id)) {
+        write(&mut wal, |batch| {
+            (0..3).for_each(|key| batch.delete(group, [key]));
+            batch.compact_to(group, 1 << 20);
+        });
+    }
+    assert_eq!(wal.metrics().live_bytes, 0, "every removal must subtract its bytes from `Usage`");
+}
+
+/// Writes 40 entries of group 1, 2 of group 2, and then garbage until the log has this many segments.
+fn with_stragglers(segments: u64, options: Options) -> Wal<RawEntry> {
+    let mut wal = Wal::open(Arc::new(MemFs::new()), Path::new("log"), options).unwrap().0;
+    append(&mut wal, 1, &entries(1..21, 1));
+    append(&mut wal, 1, &entries(21..41, 1));
+    append(&mut wal, 2, &entries(1..3, 1));
+    let is_full = (0..100).any(|_| {
+        append(&mut wal, 3, &entries(1..21, 1));
+        wal.metrics().segments == segments
+    });
+    assert!(is_full, "the log must roll to new segments");
+    wal
+}
+
+#[test]
+fn purge_rewrites_only_as_much_as_the_size_of_the_log_demands() {
+    // The segments before; then those freed, and whether anything is rewritten and group 1 reported.
+    let cases =
+        [(2, 0, false, false), (3, 0, false, true), (4, 0, false, true), (5, 4, true, true)];
+    for (segments, freed, rewrites, blocks) in cases {
+        let mut wal = with_stragglers(segments, Options { straggler_bytes_max: 1000, ..options() });
+        let report = wal.purge().unwrap();
+        let found = (report.freed, report.rewritten_bytes > 0, !report.blocked_by.is_empty());
+        assert_eq!(
+            found,
+            (freed, rewrites, blocks),
+            "{segments} segments, and `purge_bytes` is two: {report:?}"
+        );
+        assert_entries(&wal, 1, &entries(1..41, 1), "a purge loses no entry");
     }
 }
