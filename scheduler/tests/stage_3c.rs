@@ -55,10 +55,18 @@ fn regions(count: u64, replicas: u64, stores: u64) -> Vec<RegionReport> {
 }
 
 /// Checks that exactly these regions are known, and that the counts and sizes of the stores are their sums.
+#[track_caller]
 fn check(shell: &mut Shell, expected: &[RegionReport]) {
     let mut expected = expected.to_vec();
     expected.sort_by(|one, other| one.region.start.cmp(&other.region.start));
-    assert_eq!(shell.all_regions(), expected);
+    let known = shell.all_regions();
+    for at in 0..known.len().max(expected.len()) {
+        assert_eq!(
+            known.get(at),
+            expected.get(at),
+            "the newest report of each range must be known"
+        );
+    }
     for store in shell.stores() {
         let id = store.store;
         let sum = |counts: &dyn Fn(&RegionReport) -> Option<u64>| -> u64 {
@@ -70,8 +78,16 @@ fn check(shell: &mut Shell, expected: &[RegionReport]) {
         assert_eq!(store.regions, sum(&|it| on(it).then_some(1)), "regions of store {id}");
         assert_eq!(store.leaders, sum(&|it| leads(it).then_some(1)), "leaders of store {id}");
         assert_eq!(store.pending, sum(&|it| lags(it).then_some(1)), "pending peers of store {id}");
-        assert_eq!(store.region_bytes, sum(&|it| on(it).then_some(it.bytes)), "store {id}");
-        assert_eq!(store.leader_bytes, sum(&|it| leads(it).then_some(it.bytes)), "store {id}");
+        assert_eq!(
+            store.region_bytes,
+            sum(&|it| on(it).then_some(it.bytes)),
+            "region bytes of store {id}"
+        );
+        assert_eq!(
+            store.leader_bytes,
+            sum(&|it| leads(it).then_some(it.bytes)),
+            "leader bytes of store {id}"
+        );
     }
 }
 
@@ -85,6 +101,7 @@ fn three_regions() -> (Shell, Vec<RegionReport>) {
 }
 
 /// Reports a change of the second region, and checks whether it is taken.
+#[track_caller]
 fn change(is_taken: bool, change: impl FnOnce(&mut RegionReport)) {
     let (mut shell, mut regions) = three_regions();
     // The region has changed before, so that it can be reported as it was.
@@ -425,6 +442,15 @@ fn a_move_that_would_be_undone_is_not_made() {
         balance.report();
         assert_eq!(balance.moved(), expected, "{units} regions against 1");
     }
+}
+
+#[test]
+fn a_store_that_can_give_nothing_does_not_stop_the_next() {
+    let mut balance = Balance::new(1, &[1, 2, 3]);
+    balance.weigh(1, 20);
+    (0..5).for_each(|_| _ = balance.region(&[2], 1));
+    balance.report();
+    assert_eq!(balance.moved(), Some((2, 3)), "the only region of store 1 is too large to move");
 }
 
 /// Reports come late, twice and in any order. What is known in the end is the truth.
