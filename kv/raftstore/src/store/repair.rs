@@ -165,7 +165,7 @@ impl<M: StateMachine> Store<M> {
         let is_repair = |peer: &Peer<M::Local>| {
             peer.installing.is_none() && peer.repair.as_ref().is_some_and(|it| it.is_installing)
         };
-        if !self.peers.get(&region).is_some_and(|peer| is_repair(peer)) {
+        if !self.peers.get(&region).is_some_and(is_repair) {
             return false;
         }
         let Some(mut peer) = self.peers.remove(&region) else { return false };

@@ -44,7 +44,7 @@ fn each_write_counts_once_and_a_folder_opens_with_any_number_of_shards() {
     for id in 1..=3 {
         let mut client = cluster.client(id);
         for region in 0..REGIONS {
-            assert_eq!(client.run(&format!("GET {}", key(region))), (6 * ROUNDS).to_string());
+            assert_eq!(client.run(&format!("GET {}", key(region))), format!("\"{}\"", 6 * ROUNDS));
         }
     }
 }

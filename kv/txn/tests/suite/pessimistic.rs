@@ -6,7 +6,7 @@ use proto::txn::{
 };
 
 use crate::store::{
-    PREWRITTEN, Store, b, commit, keys, locked, prewrite, put, rollback, rolled_back, status, ts,
+    PREWRITTEN, Store, b, commit, keys, locked, prewrite, put, rolled_back, status, ts,
 };
 
 fn lock(start_ts: u64, for_update_ts: u64, names: &[&str]) -> PessimisticLock {

@@ -143,6 +143,10 @@ impl Topology {
         regions.silent_ticks(region) > self.election_ticks.saturating_mul(2) && !has_relay
     }
 
+    fn lacks_leader(&self, id: RegionId) -> bool {
+        self.directory.leader(id).is_none()
+    }
+
     fn reaches(&self, store: StoreId) -> bool {
         store == self.own || self.stores.is_connected(store)
     }
@@ -226,7 +230,7 @@ impl Topology {
     ) -> Vec<Bytes> {
         let leaderless = parking.regions().filter(|id| match self.is_local(*id) {
             true => self.is_cut_off(regions, *id),
-            false => self.directory.leader(*id).is_none(),
+            false => self.lacks_leader(*id),
         });
         let mut keys: Vec<Bytes> = parking.unlocated_keys().cloned().collect();
         keys.extend(leaderless.filter_map(|id| Some(self.directory.region(id)?.start.clone())));
@@ -246,9 +250,8 @@ impl Topology {
         if parking.len() == 0 || self.urgent_rounds == URGENT_ROUNDS_MAX {
             return Vec::new();
         }
-        let leaderless = parking
-            .regions()
-            .filter(|id| !self.is_local(*id) && self.directory.leader(*id).is_none());
+        let leaderless =
+            parking.regions().filter(|id| !self.is_local(*id) && self.lacks_leader(*id));
         let starts = leaderless.filter_map(|id| Some(&self.directory.region(id)?.start));
         let keys = parking.unlocated_keys().chain(starts).take(LOCATE_MAX);
         let keys: BTreeSet<Bytes> =
