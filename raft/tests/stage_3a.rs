@@ -310,6 +310,33 @@ fn an_answer_teaches_a_committed_change() {
     assert_eq!(*member.node.membership(), after);
     member.campaign();
     assert_eq!(member.node.role(), Leader);
+    assert_answers_teach_nothing_else();
+}
+
+/// Only a change that is committed, in our log and new to us stops a campaign.
+fn assert_answers_teach_nothing_else() {
+    let entry = |index, payload| Entry { term: Term(1), index: Index(index), payload };
+    let change = Payload::Change(Change::simple(learner(9)).into());
+    // What the voter has committed, whether it grants its vote, and what the candidate commits.
+    let cases = [((1, 1), false, 0), ((2, 2), false, 0), ((1, 2), true, 0), ((1, 2), false, 2)];
+    for ((term, index), granted, commit) in cases {
+        let mut storage = storage_of(&[1, 2, 3, 4, 5], &[], hard_state(2, None, 0));
+        storage.append(&Entries::new(vec![entry(1, Payload::NOOP), entry(2, change.clone())]));
+        let mut member = Member::new(stage_config(1), storage);
+        member.campaign();
+        member.hear(
+            2,
+            3,
+            Body::VoteResponse(Vote { granted, committed: EntryId::new(term, index) }),
+        );
+        let expected = (if commit == 0 { Candidate } else { Follower }, Index(commit));
+        let case = format!("the voter has committed ({term}, {index}), granted: {granted}");
+        assert_eq!((member.node.role(), member.node.committed()), expected, "{case}");
+        if granted {
+            let _ = member.node.campaign();
+            assert_eq!(member.node.committed(), Index(2), "{case}: the next campaign learns it");
+        }
+    }
 }
 
 /// The election that a leader asks for is not held up by those who hear the leader.
@@ -543,33 +570,6 @@ fn a_transfer_that_ends_lets_a_joint_configuration_be_left() {
     );
     transfer(&mut cluster, 1, 1).unwrap();
     assert_eq!(sets(cluster.node(1).membership()), "123//45/", "`abort_transfer` must try again");
-}
-
-/// Only a change that is committed, in our log and new to us stops a campaign.
-#[test]
-fn an_answer_teaches_nothing_else() {
-    let entry = |index, payload| Entry { term: Term(1), index: Index(index), payload };
-    let change = Payload::Change(Change::simple(learner(9)).into());
-    // What the voter has committed, whether it grants its vote, and what the candidate commits.
-    let cases = [((1, 1), false, 0), ((2, 2), false, 0), ((1, 2), true, 0), ((1, 2), false, 2)];
-    for ((term, index), granted, commit) in cases {
-        let mut storage = storage_of(&[1, 2, 3, 4, 5], &[], hard_state(2, None, 0));
-        storage.append(&Entries::new(vec![entry(1, Payload::NOOP), entry(2, change.clone())]));
-        let mut member = Member::new(stage_config(1), storage);
-        member.campaign();
-        member.hear(
-            2,
-            3,
-            Body::VoteResponse(Vote { granted, committed: EntryId::new(term, index) }),
-        );
-        let expected = (if commit == 0 { Candidate } else { Follower }, Index(commit));
-        let case = format!("the voter has committed ({term}, {index}), granted: {granted}");
-        assert_eq!((member.node.role(), member.node.committed()), expected, "{case}");
-        if granted {
-            let _ = member.node.campaign();
-            assert_eq!(member.node.committed(), Index(2), "{case}: the next campaign learns it");
-        }
-    }
 }
 
 #[test]

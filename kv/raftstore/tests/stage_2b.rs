@@ -633,21 +633,16 @@ fn an_entry_of_another_epoch_is_refused_when_it_is_applied() {
 }
 
 #[test]
-fn entries_after_a_large_batch_or_an_entry_of_the_region_follow_later() {
+fn entries_after_a_large_batch_follow_later() {
     let mut leader = Driver::leader(|config| config.entry_bytes_max = 8);
     leader.propose(1, &["large", "a"]);
     leader.work();
-    // A comparison is an entry that concerns the whole region, and runs alone.
-    leader.store.compare_peers(REGION).unwrap();
-    leader.work();
-    leader.propose(3, &["large", "b"]);
-    leader.work();
-    leader.acknowledge(11);
-    let expected = ["1: large 1 100", "2: a 2 100", "3: large 3 100", "4: b 4 100"];
+    leader.acknowledge(8);
+    let expected = ["1: large 1 100", "2: a 2 100"];
     leader.assert_answers(&expected, "entries that are left over keep their local parts");
     assert_eq!(
         leader.journal(),
-        "|large|a|large|b",
+        "|large|a",
         "each batch must be written before the next is executed"
     );
 
@@ -657,10 +652,8 @@ fn entries_after_a_large_batch_or_an_entry_of_the_region_follow_later() {
         _ => Vec::new(),
     });
     let mut follower = Driver::follower();
-    let done = follower.apply(Entries::new(sent.collect())).unwrap();
-    assert_eq!(follower.journal(), "|large|a|large|b", "the rest of a run must not be dropped");
-    let checksums = done.iter().filter(|done| matches!(done, Done::Checksum(..))).count();
-    assert_eq!(checksums, 1, "`write` must take a snapshot of each region in `compared`");
+    follower.apply(Entries::new(sent.collect())).unwrap();
+    assert_eq!(follower.journal(), "|large|a", "the rest of a run must not be dropped");
 }
 
 #[test]

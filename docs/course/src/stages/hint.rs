@@ -25,7 +25,7 @@ pub(super) const CODE_LEVEL: usize = LEVELS.len();
 /// What to ask about.
 #[derive(Debug, Args)]
 pub(crate) struct HintOptions {
-    /// [STAGE] [ABOUT] [LEVEL], as in `2ab`, `2ab conflicts 2` or `Leader::propose 3`
+    /// A stage, a subject or function, and a level, all optional, as in `2ab`, `2ab conflicts 2` or `Leader::propose 3`
     ///
     /// ABOUT is a subject, a function or a test; without it, the subjects of the stage are listed.
     /// LEVEL is 1 for a nudge, 2 the invariant, 3 where to look, 4 an outline, 5 the code.
