@@ -28,7 +28,7 @@ macro_rules! refusable {
             Refusal::Undetermined(text) => Err(Status::unavailable(text)),
         );)*
         $(refusable!($none,
-            Refusal::Text(text) => Ok(Self { region_error: Some(fatal(text)), ..Self::default() }),
+            Refusal::Text(text) => Err(Status::invalid_argument(text)),
             Refusal::Undetermined(text) => Err(Status::unavailable(text)),
         );)*
     };
@@ -52,8 +52,13 @@ refusable! {
         TxnHeartBeatResponse CheckTxnStatusResponse CheckSecondaryLocksResponse ScanLockResponse
         ResolveLockResponse GcResponse KeyRefusal;
     keys: PrewriteResponse PessimisticLockResponse PessimisticRollbackResponse;
-    none: RawBatchGetResponse RawScanResponse RawBatchScanResponse SplitRegionResponse;
+    none: RawBatchGetResponse RawScanResponse RawBatchScanResponse;
 }
+
+refusable!(SplitRegionResponse,
+    Refusal::Text(text) => Ok(Self { region_error: Some(fatal(text)), ..Self::default() }),
+    Refusal::Undetermined(text) => Err(Status::unavailable(text)),
+);
 
 fn abort(text: String) -> kvrpcpb::KeyError {
     kvrpcpb::KeyError { abort: text, ..kvrpcpb::KeyError::default() }
