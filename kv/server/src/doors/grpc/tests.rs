@@ -356,7 +356,9 @@ async fn random_requests_are_answered() {
     let scheduler = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
     let (store, scheduler) =
         (Client::connect(address(&store)).await, Client::connect(address(&scheduler)).await);
+    let mut rounds = Vec::new();
     for round in 0..100 {
+        let mut calls = Vec::new();
         for (method, request) in &schema.methods {
             let client = if method.starts_with("tikvpb") { &store } else { &scheduler };
             let mut bytes = schema.message(request, &mut random);
@@ -381,9 +383,16 @@ async fn random_requests_are_answered() {
                 }
                 _ => {}
             }
-            send(client, method, bytes).await;
+            calls.push(send(client, method, bytes));
         }
+        rounds.push(async {
+            for call in calls {
+                call.await;
+            }
+        });
     }
+    // Some requests wait for a timeout, so the rounds run side by side.
+    futures_util::future::join_all(rounds).await;
     let request = GetRequest { key: "k".into(), version: 1, ..GetRequest::default() };
     let found = store.call::<()>("tikvpb.Tikv/KvGet", &request).await;
     assert_eq!(found, Ok(()));
