@@ -98,7 +98,7 @@ check-all: export PATH := $(CURDIR)/target/python/bin:$(PATH)
 check-all: ## .ci/run, and the checks that take long (hours)
 	.ci/run
 	$(MAKE) --keep-going grpc-check benches-check test-lsm test-rocksdb sim sim-raft course-gate mutants designs \
-	  faults rolling-update test-package test-install
+	  faults rolling-update test-browser test-prometheus test-package test-install
 
 PYTHON_SOURCE = $(shell git ls-files '*.py' | grep -v /test_ | grep -vxF "$$(sed -n 's/^ *"\(.*\)",$$/\1/p' .ci/ruff.toml)")
 
@@ -142,7 +142,7 @@ tidy: ## check the source tree: allowed arrows, circles of files, file rules, li
 include docs/course/stages.mk
 
 # What needs programs that this repository does not bring along.
-.PHONY: test-interop test-browser test-tikv test-tikv-clients test-surrealdb test-full-disk grpc grpc-check
+.PHONY: test-interop test-browser test-prometheus test-tikv test-tikv-clients test-surrealdb test-full-disk grpc grpc-check
 INTEROP_NODE := target/interop/node_modules
 # With the packages of `make test`, so that nothing else is compiled again.
 TEST_OUTSIDE = $(CARGO) build --bins --examples && $(1) $(CARGO) test --test outside
@@ -153,10 +153,15 @@ test-interop: $(INTEROP_NODE)/redis ## compare with redis, and run its clients a
 	@command -v redis-server redis-cli redis-benchmark > /dev/null || { echo 'install redis 7: apt install redis-server'; exit 1; }
 	@python3 -c 'import redis' || { echo 'install redis-py: python3 -m pip install redis'; exit 1; }
 	@$(HAS_TIKV_CLIENTS)
-	$(call TEST_OUTSIDE,NODE_MODULES=$(abspath $(INTEROP_NODE))) interop:: $(ARGS) -- --skip browser
+	$(call TEST_OUTSIDE,NODE_MODULES=$(abspath $(INTEROP_NODE))) interop:: $(ARGS) -- --skip browser --skip prometheus
 
 test-browser: ## open the pages of a store and a scheduler in headless Chromium
 	$(TEST_OUTSIDE) interop::browser $(ARGS)
+
+test-prometheus: ## run the dashboard's queries in Prometheus, and fire each alert by a real fault
+	@command -v prometheus promtool > /dev/null || { echo 'install Prometheus: apt install prometheus'; exit 1; }
+	promtool check rules --lint-fatal docs/ops/alerts.yaml
+	$(TEST_OUTSIDE) interop::prometheus $(ARGS)
 
 test-tikv: ## run TiKV's clients for Python against a cluster
 	@$(HAS_TIKV_CLIENTS)

@@ -27,13 +27,13 @@ impl Histogram {
     }
 
     /// The sum of all values, their number, and for each bucket its upper bound (inclusive) and
-    /// its count.
+    /// its count. The last bound is infinite: without that bucket Prometheus computes no quantile.
     pub(crate) fn snapshot(&self) -> (u64, u64, Vec<(f64, u64)>) {
         let mut total = 0;
         let buckets = self.counts.iter().enumerate().map(|(bits, count)| {
             let count = count.load(Ordering::Relaxed);
             total += count;
-            let bound = if bits == BUCKETS - 1 { f64::MAX } else { ((1_u64 << bits) - 1) as f64 };
+            let bound = if bits == BUCKETS - 1 { f64::INFINITY } else { ((1_u64 << bits) - 1) as f64 };
             (bound, count)
         });
         let buckets = buckets.collect();
@@ -54,6 +54,6 @@ mod tests {
         let (_, total, buckets) = histogram.snapshot();
         assert_eq!(total, 6);
         assert_eq!(&buckets[..4], [(0.0, 1), (1.0, 1), (3.0, 2), (7.0, 1)]);
-        assert_eq!(buckets.last(), Some(&(f64::MAX, 1)));
+        assert_eq!(buckets.last(), Some(&(f64::INFINITY, 1)));
     }
 }

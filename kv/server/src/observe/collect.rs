@@ -77,10 +77,7 @@ fn signed(out: &mut DescriptorEncoder<'_>, name: &str, help: &str, value: i64) -
 /// Writes a histogram, whose values are multiplied by `scale` to the unit.
 fn histogram(out: &mut MetricEncoder<'_>, histogram: &Histogram, scale: f64) -> fmt::Result {
     let (sum, count, buckets) = histogram.snapshot();
-    let scaled: Vec<(f64, u64)> = buckets
-        .into_iter()
-        .map(|(bound, count)| (if bound == f64::MAX { bound } else { bound * scale }, count))
-        .collect();
+    let scaled: Vec<_> = buckets.into_iter().map(|(bound, count)| (bound * scale, count)).collect();
     out.encode_histogram::<NoLabelSet>(sum as f64 * scale, count, &scaled, None)
 }
 

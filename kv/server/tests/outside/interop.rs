@@ -6,4 +6,5 @@ mod commands;
 mod connection;
 mod differential;
 mod programs;
+mod prometheus;
 mod redis;

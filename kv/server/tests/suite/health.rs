@@ -83,6 +83,7 @@ fn a_scheduler_counts_stores_and_regions_under_the_names_of_pd() {
     let address = cluster.doors[&1][0].address;
     let labels = format!("address=\"{address}\",store=\"1\",type=\"leader_count\"");
     assert_eq!(metric(&format!("pd_scheduler_store_status{{{labels}}}")), 1.0);
+    assert!(metric("tinykv_write_group_chunks_bucket{le=\"+Inf\"}") > 0.0);
     // The metrics of its own store are there as well.
     assert!(metric("tinykv_engine_batches_total") > 0.0);
 }

@@ -9,6 +9,7 @@ pub(crate) mod process;
 pub(crate) mod program;
 pub(crate) mod proxy;
 pub(crate) mod resp;
+pub(crate) mod rot;
 pub(crate) mod start;
 pub(crate) mod timestamps;
 pub(crate) mod wall_clock;
