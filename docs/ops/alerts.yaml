@@ -12,6 +12,18 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} does not answer"
+      - alert: TinykvKeysUnavailable
+        expr: tinykv_cluster_regions_unavailable > 0
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} regions cannot be served; `tinykv admin status` names their keys"
+      - alert: TinykvKeysAtRisk
+        expr: tinykv_cluster_regions_at_risk > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "one more failure would make {{ $value }} regions unavailable"
       - alert: TinykvNoLeader
         expr: tinykv_raft_requests_parked > 0
         for: 1m
@@ -81,7 +93,7 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} reports regions that one more failure may leave without a majority"
+          summary: "{{ $labels.instance }} reports regions with a replica on a silent store"
       - alert: TinykvHintsPending
         expr: tinykv_ring_hints > 0
         for: 30m

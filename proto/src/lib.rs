@@ -10,6 +10,7 @@
 //!   [`store`], [`link`]: messages between stores; [`peer`]: messages between peers of a region, and region errors.
 //! - [`ring`]: the API of a leaderless cluster; [`dynamo`]: messages between its stores.
 //! - [`scheduler`]: what stores report to the scheduler, and what it has them do.
+//! - [`monitor`]: the health and the activity of a cluster.
 //! - [`keys`]: keys of clients, and those of engines and regions.
 //! - [`txn`]: the transactional API, and its keys.
 //! - [`outcome`]: outcomes of requests and their errors, which every door translates.
@@ -32,6 +33,7 @@ pub mod greeting;
 pub mod keys;
 pub mod link;
 pub mod message;
+pub mod monitor;
 pub mod outcome;
 pub mod packet;
 pub mod peer;

@@ -3,6 +3,7 @@
 //! The parts know nothing of each other; this struct routes requests to them. What is answered goes through
 //! [`Saving::answer`], timestamps aside, which have a rule of their own.
 
+mod health;
 mod heartbeat;
 mod lookup;
 mod members;
@@ -12,6 +13,7 @@ mod registration;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use proto::monitor::{Query, Report};
 use proto::outcome::Time;
 use proto::peer::StoreId;
 use proto::scheduler::{Request, Response, StoreState};
@@ -20,6 +22,7 @@ use rand::rngs::SmallRng;
 use crate::deadlocks::Waits;
 use crate::error::Error;
 use crate::ids::Ids;
+use crate::liveness::Liveness;
 use crate::operators::Operators;
 use crate::options;
 use crate::placement::Planner;
@@ -50,6 +53,7 @@ pub(crate) struct Leadership {
     collect: Option<Collect>,
     waits: Waits,
     stores: Stores,
+    liveness: Liveness,
     places: Places,
     /// When a store had a new address last.
     addresses_ms: u64,
@@ -94,6 +98,7 @@ impl Leadership {
             collect: None,
             waits: Waits::default(),
             stores: Stores::new(state.stores.keys().copied()),
+            liveness: Liveness::default(),
             places: places(state),
             addresses_ms: 0,
             regions: Regions::default(),
@@ -120,6 +125,7 @@ impl Leadership {
 
     pub(crate) fn tick(&mut self, elapsed_ms: u64) {
         self.now_ms += elapsed_ms.min(TICK_MS_MAX);
+        self.liveness.tick(elapsed_ms);
         if self.planner.is_due(self.now_ms) {
             self.plan();
         }
@@ -150,6 +156,14 @@ impl Leadership {
                 let result = self.execute(other);
                 self.saving.answer(tag, result);
             }
+        }
+    }
+
+    pub(crate) fn query(&mut self, query: Query) -> Result<Report, Error> {
+        match query {
+            Query::Pulse(pulse) => self.pulse(pulse).map(|()| Report::Done),
+            Query::Health => Ok(Report::Health(Box::new(self.health()))),
+            _ => Err(Error::invalid("a scheduler does not answer this query: ask a store")),
         }
     }
 

@@ -21,7 +21,7 @@
 //! | `state`, `saving` | the durable state: one value, and the answers that wait for it |
 //! | `ids`, `timestamps`, `safe_points` | numbers that never repeat or fall |
 //! | `deadlocks` | transactions that wait for each other |
-//! | `stores`, `places`, `regions` | the cluster, as the stores report it |
+//! | `stores`, `liveness`, `places`, `regions` | the cluster, as the stores report it |
 //! | `placement`, `operator`, `operators` | what is to be moved, and the steps to it |
 //!
 //! # Example
@@ -73,6 +73,7 @@ mod deadlocks;
 mod error;
 mod ids;
 mod leadership;
+mod liveness;
 mod operator;
 mod operators;
 mod options;

@@ -42,6 +42,8 @@ pub(crate) struct Known {
     pub(crate) range_since_ms: u64,
     /// When a peer was reported down first, if one has been ever since.
     pub(crate) down_since_ms: Option<u64>,
+    /// Since when every report has had a pending voter.
+    pub(crate) lagging_since_ms: Option<u64>,
 }
 
 impl Known {
@@ -52,10 +54,13 @@ impl Known {
             true => None,
             false => before.and_then(|known| known.down_since_ms).or(Some(now_ms)),
         };
+        let lags = report.pending.iter().any(|peer| !peer.learner);
+        let lagging_since_ms =
+            lags.then(|| before.and_then(|known| known.lagging_since_ms).unwrap_or(now_ms));
         let is_same = |known: &&Known| known.region().epoch.version == report.region.epoch.version;
         let range_since_ms = before.filter(is_same).map_or(now_ms, |known| known.range_since_ms);
         let flow = flow.after(report.written_bytes, now_ms);
-        Known { flow, range_since_ms, down_since_ms, report }
+        Known { flow, range_since_ms, down_since_ms, lagging_since_ms, report }
     }
 
     /// Whether a report differs in nothing that stores are counted by, sizes aside.

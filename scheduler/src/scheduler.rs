@@ -1,6 +1,7 @@
 //! The interface: inputs are calls, output is a [`Ready`].
 
 use bytes::Bytes;
+use proto::monitor::{Query, Report};
 use proto::outcome::Time;
 use proto::scheduler::Request;
 use rand::SeedableRng as _;
@@ -106,6 +107,14 @@ impl Scheduler {
             Some(leadership) => leadership.request(tag, request),
             None => self.answers.push((tag, Err(Error::NotLeading))),
         }
+    }
+
+    /// Answers a query of the monitoring API at once, since none depends on a save.
+    ///
+    /// # Errors
+    /// [`Error::NotLeading`], or the refusal of a store's pulse.
+    pub fn query(&mut self, query: Query) -> Result<Report, Error> {
+        self.leadership.as_mut().ok_or(Error::NotLeading)?.query(query)
     }
 
     /// Reports the result of [`Ready::save`]: whether the value is stored, or a new leader has

@@ -21,6 +21,8 @@ pub(crate) struct Store {
     pub(crate) split_limits: SplitLimits,
     /// Number of regions of which it says that it has a peer.
     pub(crate) regions: u64,
+    /// Number of regions that it says it leads.
+    pub(crate) leaders: u64,
 }
 
 /// Size at which a store splits its regions; 0 if it is not known, or if it does not split them.
@@ -45,9 +47,14 @@ impl Store {
             Phase::Removed => StoreState::Tombstone,
             Phase::Draining => StoreState::Offline,
             Phase::Serving if silent_ms >= config.store_down_ms => StoreState::Down,
-            Phase::Serving if silent_ms >= config.store_disconnected_ms => StoreState::Disconnected,
+            Phase::Serving if self.is_disconnected(config, now_ms) => StoreState::Disconnected,
             Phase::Serving => StoreState::Up,
         }
+    }
+
+    /// Whether its heartbeats are overdue by the configuration.
+    pub(crate) fn is_disconnected(&self, config: &Config, now_ms: u64) -> bool {
+        now_ms - self.heard_ms.unwrap_or(self.since_ms) >= config.store_disconnected_ms
     }
 
     /// Whether it has reported lately.
@@ -91,6 +98,7 @@ impl Stores {
             knows_joint: heartbeat.knows_joint,
             split_limits: SplitLimits { bytes: heartbeat.split_bytes, keys: heartbeat.split_keys },
             regions: heartbeat.regions,
+            leaders: heartbeat.leaders,
         };
     }
 }

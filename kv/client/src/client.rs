@@ -1,5 +1,7 @@
 //! The client: routing, retries and timeouts.
 
+mod monitor;
+
 use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;

@@ -18,6 +18,7 @@ use std::time::Duration;
 use bytes::BytesMut;
 use parking_lot::Mutex;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
+use proto::monitor::{Query, Report};
 use proto::{Hello, Message, Response, greeting};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
@@ -55,7 +56,13 @@ pub(crate) struct Answer {
     pub(crate) frame: Frame,
 }
 
-type Outcome = std::result::Result<Answer, Failure>;
+/// A response of any family.
+enum Received {
+    Answer(Answer),
+    Report(Report),
+}
+
+type Outcome = std::result::Result<Received, Failure>;
 
 /// State shared by the callers and the connection's task.
 struct Shared {
@@ -151,12 +158,36 @@ impl Connection {
 
 impl Slot<'_> {
     /// Sends `message` and waits for its response. Dropping the future discards the response.
-    pub(crate) async fn call(self, message: &Message) -> Outcome {
-        let mut waiting = self.connection.shared.send(message)?;
+    pub(crate) async fn call(self, message: &Message) -> Result<Answer, Failure> {
+        match self.exchange(|id, limits, out| message.encode_cut(id, limits, out)).await? {
+            Received::Answer(answer) => Ok(answer),
+            Received::Report(_) => Err(mismatch()),
+        }
+    }
+
+    /// The same for the monitoring API.
+    pub(crate) async fn query(self, query: &Query) -> Result<Report, Failure> {
+        match self.exchange(|id, limits, out| query.encode(id, limits, out)).await? {
+            Received::Report(report) => Ok(report),
+            Received::Answer(_) => Err(mismatch()),
+        }
+    }
+
+    async fn exchange(self, encode: impl Encode) -> Outcome {
+        let mut waiting = self.connection.shared.send(encode)?;
         let outcome = (&mut waiting.answer).await;
         waiting.answered = true;
         outcome.expect("the end of a connection answers every waiting caller")
     }
+}
+
+/// A function that appends a request with an id to a buffer.
+trait Encode: FnOnce(u64, SizeLimits, &mut BytesMut) -> Result<(), FrameError> {}
+
+impl<F: FnOnce(u64, SizeLimits, &mut BytesMut) -> Result<(), FrameError>> Encode for F {}
+
+fn mismatch() -> Failure {
+    Failure::Lost { sent: true, cause: Cause::protocol("an answer of another API") }
 }
 
 impl Drop for Connection {
@@ -185,7 +216,7 @@ impl Drop for Waiting<'_> {
 
 impl Shared {
     /// Registers a request and queues its frame.
-    fn send(&self, message: &Message) -> Result<Waiting<'_>, Failure> {
+    fn send(&self, encode: impl Encode) -> Result<Waiting<'_>, Failure> {
         let (sender, answer) = oneshot::channel();
         let mut state = self.state.lock();
         if let Some(cause) = &state.end {
@@ -193,8 +224,7 @@ impl Shared {
         }
         let id = state.id_next;
         let was_empty = state.out.is_empty();
-        message
-            .encode_cut(id, self.limits, &mut state.out)
+        encode(id, self.limits, &mut state.out)
             .map_err(|error| Failure::TooLarge(error.to_string()))?;
         state.id_next += 1;
         state.in_flight.insert(id, sender);
@@ -335,9 +365,11 @@ async fn read_answers(
                 Ok(None) => break,
                 Ok(Some(frame)) => {
                     let id = frame.id;
-                    if let Err(cause) =
-                        take(shared, id, Message::decode(&frame).map(|it| (it, frame)))
-                    {
+                    let taken = match Report::of_frame(&frame) {
+                        Some(report) => shared.answer(id, Ok(Received::Report(report))),
+                        None => take(shared, id, Message::decode(&frame).map(|it| (it, frame))),
+                    };
+                    if let Err(cause) = taken {
                         return cause;
                     }
                 }
@@ -365,7 +397,7 @@ fn take(
 ) -> Result<(), Cause> {
     match message {
         Ok((Message::Response(response), frame)) => {
-            shared.answer(id, Ok(Answer { response, frame }))
+            shared.answer(id, Ok(Received::Answer(Answer { response, frame })))
         }
         Ok((Message::Error(error), _)) if id != 0 => {
             shared.answer(id, Err(Failure::Refused(error)))

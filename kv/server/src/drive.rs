@@ -16,6 +16,7 @@ mod inbox;
 pub(crate) mod leaderless;
 mod metrics;
 pub(crate) mod open;
+mod pulse;
 pub(crate) mod raft;
 pub(crate) mod scheduled;
 mod scrub;

@@ -33,7 +33,8 @@ impl Histogram {
         let buckets = self.counts.iter().enumerate().map(|(bits, count)| {
             let count = count.load(Ordering::Relaxed);
             total += count;
-            let bound = if bits == BUCKETS - 1 { f64::INFINITY } else { ((1_u64 << bits) - 1) as f64 };
+            let bound =
+                if bits == BUCKETS - 1 { f64::INFINITY } else { ((1_u64 << bits) - 1) as f64 };
             (bound, count)
         });
         let buckets = buckets.collect();

@@ -3,7 +3,8 @@
 //! - `/live`: the process runs. A supervisor restarts it if it does not respond.
 //! - `/ready`: clients are served. A load balancer sends them elsewhere otherwise: while the store
 //!   recovers, has no leader it can reach, or is being stopped.
-//! - `/health`: clients are served, and writes succeed. Somebody should look otherwise.
+//! - `/health`: clients are served, and writes succeed. Somebody should look otherwise. A scheduler answers for
+//!   the whole cluster.
 //! - `/metrics` for Prometheus, `/status` as JSON.
 //! - `/`: a page for people. `/pd/api/v1`: what a scheduler knows.
 
@@ -22,6 +23,7 @@ use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use net::tls::{Accept, Tls};
+use proto::monitor::{Health, Verdict};
 use tokio::net::TcpListener;
 
 use crate::doors::Context;
@@ -30,6 +32,9 @@ use listener::Bounded;
 
 /// Content type of Prometheus' text format.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// Maximum number of key ranges in a line of `/health`.
+const RANGES_MAX: usize = 10;
 
 /// The server, once it has recovered its data.
 pub(crate) type Observed = Arc<OnceLock<Arc<Context>>>;
@@ -90,11 +95,33 @@ async fn health(State(observed): State<Observed>) -> Response {
             .map(|it| format!("the disk is {it}: writes that need space are refused")),
     };
     let damage = alarms::damage(context, inspection.as_ref());
-    match (unready(context, inspection.as_ref()).or_else(refuses), damage) {
-        // The store goes on serving what is sound, and in a cluster the rest through other stores.
-        (None, Some(damage)) => format!("ok, but {damage}\n").into_response(),
-        (problem, _) => answer(problem),
+    let mut problem = unready(context, inspection.as_ref()).or_else(refuses);
+    // The store goes on serving what is sound, and in a cluster the rest through other stores.
+    let mut concerns = Vec::from_iter(damage);
+    if let (None, Some(scheduling)) = (&problem, context.scheduling.get()) {
+        match scheduling.health().await {
+            Ok(health) if health.verdict == Verdict::Healthy => {}
+            Ok(health) if health.verdict == Verdict::Unavailable => {
+                problem = Some(describe(&health))
+            }
+            Ok(health) => concerns.push(describe(&health)),
+            Err(error) => problem = Some(format!("the cluster's health is unknown: {error}")),
+        }
     }
+    match problem {
+        None if !concerns.is_empty() => {
+            format!("ok, but {}\n", concerns.join("; ")).into_response()
+        }
+        problem => answer(problem),
+    }
+}
+
+/// Describes a cluster that is not healthy, with the affected keys.
+fn describe(health: &Health) -> String {
+    let keys = [("unavailable", &health.unavailable), ("at risk", &health.at_risk)];
+    let keys = keys.into_iter().filter(|(_, keys)| keys.regions > 0);
+    let lines = keys.map(|(name, keys)| format!("\nkeys {name}: {}", keys.describe(RANGES_MAX)));
+    lines.fold(health.summary.clone(), |text, line| text + &line)
 }
 
 /// Returns the reason why clients are not served; `None` if they are.

@@ -25,6 +25,7 @@ use engine::Cf;
 use node::{Chunk, Condition, Expiry, Op, Read, RequestError, Response, Write};
 use parking_lot::Mutex;
 use proto::admin::EventKind;
+use proto::monitor::{Health, Query, Report};
 use proto::scheduler::{Request, Timestamp};
 use scheduler::{Collect, Error, Notice, Options, Ready, Save, Scheduler};
 use tokio::sync::{mpsc, oneshot};
@@ -65,8 +66,11 @@ impl Member {
     }
 }
 
-/// A request with its reply.
-type Call = (Request, Reply);
+/// A request or a query, with its reply.
+enum Call {
+    Request(Request, Reply),
+    Query(Query, oneshot::Sender<Result<Report, RequestError>>),
+}
 
 /// The scheduler of this process. Dropping it stops it.
 #[derive(Debug)]
@@ -155,7 +159,38 @@ impl Scheduling {
     pub(crate) fn call(&self, request: Request, reply: Reply) {
         // If the thread has ended, the reply is dropped, and answers.
         if let Some(calls) = &self.calls {
-            let _ = calls.send((request, reply));
+            let _ = calls.send(Call::Request(request, reply));
+        }
+    }
+
+    /// Sends a query to the scheduler of this process.
+    pub(crate) async fn query(&self, query: Query) -> Result<Report, RequestError> {
+        let (to, report) = oneshot::channel();
+        if let Some(calls) = &self.calls {
+            let _ = calls.send(Call::Query(query, to));
+        }
+        report.await.unwrap_or(Err(RequestError::Stopped))
+    }
+
+    /// Sends a query to the scheduler that leads, in this process or another one.
+    pub(crate) async fn query_leader(&self, query: Query) -> Result<Report, RequestError> {
+        let address = match self.query(query.clone()).await {
+            Err(RequestError::NotLeader { address }) => address,
+            report => return report,
+        };
+        let options = client::Options { timeout: LEADER_WAIT, ..self.client.clone() };
+        let forward = async { Client::connect(address, options).await?.query(&query).await };
+        forward.await.map_err(|error| match error {
+            client::Error::Rejected(error) => RequestError::Refused(error.message),
+            _ => RequestError::NoLeader,
+        })
+    }
+
+    /// Returns the health of the cluster, according to the scheduler that leads.
+    pub(crate) async fn health(&self) -> Result<Health, RequestError> {
+        match self.query_leader(Query::Health).await? {
+            Report::Health(health) => Ok(*health),
+            _ => Err(RequestError::lost()),
         }
     }
 
@@ -237,7 +272,7 @@ impl Host {
                     if count == 0 {
                         return;
                     }
-                    many.drain(..).for_each(|call| self.request(call));
+                    many.drain(..).for_each(|call| self.take(call));
                 }
                 Some(done) = self.work.join_next() => {
                     if let Ok(done) = done {
@@ -257,7 +292,28 @@ impl Host {
         }
     }
 
-    fn request(&mut self, (request, reply): Call) {
+    fn take(&mut self, call: Call) {
+        match call {
+            Call::Request(request, reply) => self.request(request, reply),
+            Call::Query(query, to) => {
+                let report = self.scheduler.query(query);
+                let _ = to.send(report.map_err(|error| self.refusal(&error)));
+            }
+        }
+    }
+
+    fn refusal(&self, error: &Error) -> RequestError {
+        match (error, &self.leader) {
+            (Error::NotLeading, Some(leader)) => {
+                RequestError::NotLeader { address: leader.clone() }
+            }
+            (Error::NotLeading, None) => RequestError::NoLeader,
+            (Error::NotYet { .. }, _) => RequestError::Busy(error.to_string()),
+            _ => RequestError::Refused(error.to_string()),
+        }
+    }
+
+    fn request(&mut self, request: Request, reply: Reply) {
         if matches!(request, Request::Timestamps { .. }) && self.scheduler.cluster() == Some(0) {
             return reply.answer(Err(RequestError::Busy(NO_CLUSTER.to_owned())));
         }
@@ -341,12 +397,7 @@ impl Host {
             let Some(reply) = self.replies.remove(&tag) else { continue };
             reply.answer(match answer {
                 Ok(response) => Ok(vec![Response::Scheduler(Box::new(response))]),
-                Err(Error::NotLeading) => Err(match &self.leader {
-                    Some(address) => RequestError::NotLeader { address: address.clone() },
-                    None => RequestError::NoLeader,
-                }),
-                Err(error @ Error::NotYet { .. }) => Err(RequestError::Busy(error.to_string())),
-                Err(error) => Err(RequestError::Refused(error.to_string())),
+                Err(error) => Err(self.refusal(&error)),
             });
         }
         for notice in ready.notices {

@@ -11,8 +11,7 @@ pub struct Config {
     /// Labels that tell where a store is, the widest place first. Replicas are spread over as many places
     /// as possible. Stores without a label share a place.
     pub location_labels: Vec<String>,
-    /// Silence after which a store is [`StoreState::Disconnected`](super::StoreState): it gets no new
-    /// peers or leaders.
+    /// Silence after which a store gets no new peers or leaders.
     pub store_disconnected_ms: u64,
     /// Silence after which a store is [`StoreState::Down`](super::StoreState): its peers are replaced.
     pub store_down_ms: u64,

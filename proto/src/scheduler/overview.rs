@@ -27,7 +27,7 @@ pub enum StoreState {
     #[default]
     #[serde(rename = "up")]
     Up,
-    /// It has been silent for a while.
+    /// It has been silent for some seconds.
     #[serde(rename = "disconnected")]
     Disconnected,
     /// It has been silent for so long that its peers are replaced.
@@ -76,7 +76,7 @@ pub struct StoreInfo {
     pub is_short: bool,
     /// Number of its peers.
     pub regions: u64,
-    /// Number of regions that it leads.
+    /// Number of regions that it leads; 0 while it is silent.
     pub leaders: u64,
     /// Number of its peers that lack many entries, or their snapshot.
     pub pending: u64,

@@ -32,6 +32,7 @@ impl Leadership {
             false => Vec::new(),
         };
         self.stores.hear(&heartbeat, self.now_ms);
+        self.liveness.hear(store);
         heartbeat.reports.into_iter().for_each(|report| self.take_report(report));
         self.note_operators();
         let (first_id, ids) = match heartbeat.ids {

@@ -59,21 +59,26 @@ impl Leadership {
         let info = |(id, record): (&StoreId, &StoreRecord)| {
             let store = self.stores.get(*id);
             let load = self.regions.load(*id);
+            let is_silent = self.is_silent(*id);
+            let led = load.filter(|_| !is_silent);
             StoreInfo {
                 store: *id,
                 addresses: record.addresses.clone(),
                 labels: record.labels.clone(),
-                state: store.state(record, &state.config, self.now_ms),
+                state: match store.state(record, &state.config, self.now_ms) {
+                    StoreState::Up if is_silent => StoreState::Disconnected,
+                    state => state,
+                },
                 evicts_leaders: record.evicts_leaders,
                 silent_ms: store.heard_ms.map(|heard_ms| self.now_ms - heard_ms),
                 disk_bytes: store.disk_bytes,
                 free_bytes: store.free_bytes,
                 is_short: store.is_short,
                 regions: load.map_or(0, Load::regions),
-                leaders: load.map_or(0, |load| load.leaders.len() as u64),
+                leaders: led.map_or(0, |load| load.leaders.len() as u64),
                 pending: load.map_or(0, |load| load.pending.len() as u64),
                 region_bytes: load.map_or(0, |load| load.region_bytes),
-                leader_bytes: load.map_or(0, |load| load.leader_bytes),
+                leader_bytes: led.map_or(0, |load| load.leader_bytes),
             }
         };
         Response::Stores(state.stores.iter().map(info).collect())
@@ -85,12 +90,8 @@ impl Leadership {
         let count = |is_so: &dyn Fn(&Known) -> bool| {
             self.regions.iter().filter(|known| is_so(known)).count() as u64
         };
-        let is_lost = |(store, record): &(&StoreId, &StoreRecord)| {
-            let state = self.stores.get(**store).state(record, &state.config, self.now_ms);
-            state == StoreState::Down
-        };
         let lost: BTreeSet<StoreId> =
-            state.stores.iter().filter(is_lost).map(|(store, _)| *store).collect();
+            state.stores.keys().copied().filter(|store| self.is_silent(*store)).collect();
         let has_lost =
             |known: &Known| known.region().peers.iter().any(|peer| lost.contains(&peer.store));
         Response::Status(Box::new(Status {

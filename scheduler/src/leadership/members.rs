@@ -54,6 +54,7 @@ impl Leadership {
         }
         self.saving.change().stores.remove(&store);
         self.stores.forget(store);
+        self.liveness.forget(store);
         self.find_places();
         Ok(Response::Done)
     }
@@ -86,7 +87,7 @@ impl Leadership {
         empty.into_iter().for_each(|store| self.set_phase(store, Phase::Removed));
     }
 
-    fn record(&self, store: StoreId) -> Result<&StoreRecord, Error> {
+    pub(super) fn record(&self, store: StoreId) -> Result<&StoreRecord, Error> {
         self.saving.state().stores.get(&store).ok_or(Error::UnknownStore { store })
     }
 

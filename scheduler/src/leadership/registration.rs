@@ -49,6 +49,7 @@ impl Leadership {
             StoreId(0) => self.join(record)?,
             known => self.return_as(known, record)?,
         };
+        self.liveness.hear(store);
         let state = self.saving.state();
         if !state.is_founded
             && (state.founding.is_none() || is_waiting && self.has_offer_lapsed(store))

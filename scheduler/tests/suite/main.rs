@@ -3,6 +3,8 @@
 
 mod balance;
 mod by_hand;
+mod faults;
+mod health;
 mod leading;
 mod members;
 mod merge;

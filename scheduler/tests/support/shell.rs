@@ -1,6 +1,7 @@
 //! A shell around a scheduler, as the server has one: it stores what is to be saved, and proves who leads.
 
 use bytes::Bytes;
+use proto::monitor::{Health, Query, Report};
 use proto::outcome::Time;
 use proto::peer::StoreId;
 use proto::scheduler::{
@@ -144,6 +145,13 @@ impl Shell {
     pub fn operators(&mut self) -> Vec<OperatorInfo> {
         match self.ask(Request::Operators).unwrap() {
             Response::Operators(operators) => operators,
+            other => panic!("{other:?}"),
+        }
+    }
+
+    pub fn health(&mut self) -> Health {
+        match self.scheduler.query(Query::Health).unwrap() {
+            Report::Health(health) => *health,
             other => panic!("{other:?}"),
         }
     }

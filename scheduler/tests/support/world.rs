@@ -2,10 +2,12 @@
 //!
 //! Stores keep no data, only regions with their peers and sizes. A new peer needs time to get its copy, a store that
 //! dies takes its leaders with it until the others have elected new ones, and what changes is reported at once.
+//! A store can also be cut off from the others, while it still reaches the scheduler.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use proto::monitor::{Pulse, Query};
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Heartbeat, RegionReport, Request, Response, Step};
 use scheduler::{Error, Options};
@@ -15,8 +17,11 @@ use crate::shell::Shell;
 /// Time between two ticks of the scheduler.
 const TICK_MS: u64 = 100;
 
-/// Time between two heartbeats of a store, unless something has changed.
+/// The default of [`World::heartbeat_ms`].
 const HEARTBEAT_MS: u64 = 10_000;
+
+/// Time between two pulses.
+const PULSE_MS: u64 = 1000;
 
 /// Time until a change is reported.
 const REPORT_MS: u64 = 50;
@@ -34,8 +39,10 @@ const DISK_BYTES: u64 = 1 << 44;
 /// A store.
 #[derive(Debug)]
 pub struct SimStore {
-    /// When it died, if it has.
+    /// When it died or was cut off, if it is out of the others' reach.
     dead_since_ms: Option<u64>,
+    /// Whether it is out of their reach, but runs.
+    is_cut_off: bool,
     /// Regions that it has to report.
     dirty: BTreeSet<RegionId>,
     /// When it sends its next heartbeat.
@@ -44,6 +51,12 @@ pub struct SimStore {
     /// Number of its peers, and their bytes.
     pub peers: usize,
     pub bytes: u64,
+}
+
+impl SimStore {
+    fn runs(&self) -> bool {
+        self.dead_since_ms.is_none() || self.is_cut_off
+    }
 }
 
 /// A region.
@@ -80,6 +93,9 @@ pub struct World {
     pub split_bytes: u64,
     /// Stores of a release without joint membership changes.
     pub old_stores: BTreeSet<StoreId>,
+    /// Time between two heartbeats of a store, unless something has changed.
+    pub heartbeat_ms: u64,
+    cluster: u64,
 }
 
 impl World {
@@ -95,6 +111,8 @@ impl World {
             transfers: 0,
             split_bytes: 0,
             old_stores: BTreeSet::new(),
+            heartbeat_ms: HEARTBEAT_MS,
+            cluster: 0,
         }
     }
 
@@ -103,10 +121,12 @@ impl World {
         let nonce = 1000 + self.stores.len() as u64;
         let registered = self.shell.register(nonce, labels);
         let store = registered.store;
+        self.cluster = registered.cluster;
         // Stores do not send their heartbeats all at once.
-        let next_ms = self.now_ms + nonce * 37 % HEARTBEAT_MS;
+        let next_ms = self.now_ms + nonce * 37 % self.heartbeat_ms;
         let new = SimStore {
             dead_since_ms: None,
+            is_cut_off: false,
             dirty: BTreeSet::new(),
             next_ms,
             generation: 0,
@@ -187,7 +207,7 @@ impl World {
         let store = self.stores.get_mut(&leader).unwrap();
         store.dirty.insert(region);
         let soon_ms = self.now_ms + REPORT_MS;
-        if store.dead_since_ms.is_none() && store.next_ms > soon_ms {
+        if store.runs() && store.next_ms > soon_ms {
             self.heartbeats.remove(&(store.next_ms, leader));
             store.next_ms = soon_ms;
             self.heartbeats.insert((soon_ms, leader));
@@ -200,11 +220,48 @@ impl World {
         self.touch(region);
     }
 
-    /// Kills a store for good.
+    /// Kills a store.
     pub fn kill(&mut self, store: StoreId) {
+        self.cut_off(store);
         let dead = self.stores.get_mut(&store).unwrap();
-        dead.dead_since_ms = Some(self.now_ms);
+        dead.is_cut_off = false;
         self.heartbeats.remove(&(dead.next_ms, store));
+    }
+
+    /// Cuts a running store off from all others.
+    pub fn cut_off(&mut self, store: StoreId) {
+        let cut = self.stores.get_mut(&store).unwrap();
+        (cut.dead_since_ms, cut.is_cut_off) = (Some(self.now_ms), true);
+        self.wake_regions_of(store);
+    }
+
+    /// Restarts or reconnects a store.
+    pub fn revive(&mut self, store: StoreId) {
+        let back = self.stores.get_mut(&store).unwrap();
+        (back.dead_since_ms, back.is_cut_off) = (None, false);
+        self.heartbeats.remove(&(back.next_ms, store));
+        back.next_ms = self.now_ms;
+        self.heartbeats.insert((back.next_ms, store));
+        self.wake_regions_of(store);
+    }
+
+    /// Whether the other stores reach a store.
+    pub fn is_reached(&self, store: StoreId) -> bool {
+        self.stores[&store].dead_since_ms.is_none()
+    }
+
+    /// Returns the number of a region's voters, and of those that its leader reaches.
+    pub fn votes(&self, report: &RegionReport) -> (usize, usize) {
+        let leader = report.leader.store;
+        let voters = || report.region.peers.iter().filter(|peer| !peer.learner);
+        let is_reached = |peer: &&Peer| match peer.store == leader {
+            true => self.stores[&leader].runs(),
+            false => self.is_reached(leader) && self.is_reached(peer.store),
+        };
+        (voters().count(), voters().filter(is_reached).count())
+    }
+
+    fn wake_regions_of(&mut self, store: StoreId) {
         let has_peer = |it: &&SimRegion| it.report.region.peer_on(store).is_some();
         for region in self.regions.values().filter(has_peer) {
             let id = region.report.region.id;
@@ -235,6 +292,20 @@ impl World {
             self.now_ms = tick_ms;
             self.shell.scheduler.tick(TICK_MS);
             assert_eq!(self.shell.work(), []);
+            if tick_ms.is_multiple_of(PULSE_MS) {
+                self.send_pulses();
+            }
+        }
+    }
+
+    fn send_pulses(&mut self) {
+        let all: Vec<StoreId> = self.stores.keys().copied().collect();
+        let away: Vec<StoreId> = all.iter().copied().filter(|it| !self.is_reached(*it)).collect();
+        for (id, store) in self.stores.iter().filter(|(_, store)| store.runs()) {
+            let mut pulse = Pulse::new(self.cluster, *id);
+            let unreachable = if store.is_cut_off { &all } else { &away };
+            pulse.unreachable = unreachable.iter().copied().filter(|it| it != id).collect();
+            self.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
         }
     }
 
@@ -265,7 +336,7 @@ impl World {
 
     fn send_heartbeat(&mut self, id: StoreId) {
         let store = self.stores.get_mut(&id).unwrap();
-        store.next_ms = self.now_ms + HEARTBEAT_MS;
+        store.next_ms = self.now_ms + self.heartbeat_ms;
         self.heartbeats.insert((store.next_ms, id));
         let dirty = std::mem::take(&mut store.dirty);
         let mut reports = Vec::new();
@@ -305,13 +376,22 @@ impl World {
         }
     }
 
+    /// Whether a step is for a region as it is, which `store` leads with a quorum.
+    fn may_take(&self, store: StoreId, step: &Step) -> bool {
+        self.regions.get(&step.region).is_some_and(|it| {
+            let (voters, reached) = self.votes(&it.report);
+            (it.report.region.epoch, it.report.leader.store) == (step.epoch, store)
+                && 2 * reached > voters
+        })
+    }
+
     /// Takes a step, as the leader of a region on `store`.
     fn take_step(&mut self, store: StoreId, step: &Step) {
-        let Some(it) = self.regions.get_mut(&step.region) else { return };
-        let region = &mut it.report.region;
-        if region.epoch != step.epoch || it.report.leader.store != store {
+        if !self.may_take(store, step) {
             return;
         }
+        let it = self.regions.get_mut(&step.region).unwrap();
+        let region = &mut it.report.region;
         let is_alive = |peer: &Peer| self.stores[&peer.store].dead_since_ms.is_none();
         match &step.action {
             Action::TransferLeader { to } => {

@@ -4,6 +4,7 @@
 mod consistency;
 mod events;
 mod placement;
+mod status;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -48,6 +49,11 @@ pub(crate) struct Admin {
 
 #[derive(Subcommand)]
 enum Subject {
+    /// The health of the cluster: which keys are unavailable, and which are one failure away from it
+    ///
+    /// Exits with 0 if the cluster is healthy, with 3 if it is degraded, and with 1 if keys are unavailable or
+    /// its health is unknown.
+    Status,
     #[command(flatten)]
     Cluster(Command),
     #[command(flatten)]
@@ -129,19 +135,20 @@ enum Command {
 impl Admin {
     pub(super) async fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
         loop {
-            let has_failed = match &self.subject {
+            let code = match &self.subject {
+                Subject::Status => status::run(global, &mut out, self.watch).await?,
                 Subject::Cluster(command) => {
                     let (answer, columns) = command.run(global).await?;
                     table::print(&mut out, &answer, columns, self.watch)?;
-                    consistency::has_failed(&answer)
+                    ExitCode::from(u8::from(consistency::has_failed(&answer)))
                 }
                 Subject::Transactions(command) => {
                     command.run(&global.connect().await?, &mut out).await?;
-                    false
+                    ExitCode::SUCCESS
                 }
             };
             if !self.watch {
-                return Ok(if has_failed { ExitCode::FAILURE } else { ExitCode::SUCCESS });
+                return Ok(code);
             }
             tokio::time::sleep(table::WATCH).await;
         }

@@ -9,6 +9,7 @@
 mod availability;
 mod backup;
 mod faults;
+mod health;
 mod leaderless;
 mod monitoring;
 mod partition;
@@ -64,6 +65,7 @@ fn tests() -> Vec<Trial> {
             "no_store_forwards_a_batch_of_one_region",
             routing::no_store_forwards_a_batch_of_one_region,
         ),
+        test("an_outage_is_reported_everywhere", health::an_outage_is_reported_everywhere),
         test("scaling_loses_nothing", scale::scaling_loses_nothing),
         test(
             "without_a_scheduler_the_stores_are_fixed",

@@ -111,6 +111,12 @@ impl Running<'_> {
         String::from_utf8(output.stderr).unwrap()
     }
 
+    /// Runs `tinykv` as a client of all stores. Returns its exit code, and its stdout followed by its stderr.
+    pub(crate) fn attempt(&self, command: &str) -> (i32, String) {
+        let Output { status, stdout, stderr } = self.output(&self.native, command);
+        (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
+    }
+
     fn output(&self, address: &str, command: &str) -> Output {
         let program = self.programs.folder.path().join("tinykv");
         let args = ["--timeout=1h", "--addr", address];

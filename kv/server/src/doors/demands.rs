@@ -6,6 +6,7 @@
 
 use bytes::Bytes;
 use node::{Command, Op, Read, Write};
+use proto::monitor::Query;
 use proto::{admin, ring, scheduler, txn};
 
 use crate::acl::{Demand, KeyAccess, Operation, Target, Users};
@@ -72,6 +73,16 @@ impl<'a> Demands<'a> {
             | Request::Status => {}
             Request::Wait(_) => demands.keys("exec", [], KeyAccess::METADATA),
             Request::Operators | Request::Config => demands.admin("view"),
+            _ => demands.admin("change"),
+        }
+        demands
+    }
+
+    pub(super) fn of_query(query: &Query, users: &'a Users) -> Demands<'a> {
+        let mut demands = Demands { users, list: Vec::new(), bytes: 0 };
+        match query {
+            // It shows no more than the lookups of stores and regions.
+            Query::Health => {}
             _ => demands.admin("change"),
         }
         demands

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use node::{Op, Outcome};
+use proto::monitor::Query;
 use proto::store::outcome_bytes;
 use proto::{Credentials, DEFAULT_USER, scheduler};
 
@@ -93,6 +94,11 @@ impl Gate {
             return Ok(());
         }
         self.admit_all(&Demands::of_scheduler(request, &self.context.users))
+    }
+
+    /// Checks a query of the monitoring API.
+    pub(super) fn admit_query(&self, query: &Query) -> Result<(), Denial> {
+        self.admit_all(&Demands::of_query(query, &self.context.users))
     }
 
     /// Accounts for the outcome of an operation. A slow one is logged as the equivalent command with its keys.

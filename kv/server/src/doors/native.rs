@@ -6,6 +6,7 @@
 
 mod admin;
 pub(super) mod answer;
+mod monitor;
 mod request;
 
 use std::io;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
+use proto::monitor::Query;
 use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer, greeting};
 
 use crate::config::Config;
@@ -54,22 +56,20 @@ pub(crate) async fn serve(
                 Ok(Some(frame)) => {
                     stream.connection.begin();
                     let id = frame.id;
-                    let answer = receive(&frame, &stream, &mut flight, context, &mut limits);
-                    if let Some(answer) = answer {
+                    if let Some(query) = Query::of_frame(&frame) {
+                        let report =
+                            monitor::answer(query, &mut flight.gate, stream.certificate(), context);
+                        monitor::write(Box::pin(report).await, id, limits, &mut output);
+                    } else if let Some(answer) =
+                        receive(&frame, &stream, &mut flight, context, &mut limits)
+                    {
                         flight.count(&answer);
                         write_at_once(&answer, id, &context.config, limits, &mut output);
                     }
                 }
                 Ok(None) => break,
                 Err(error) => {
-                    let answer = refuse(&error);
-                    let id = error.request_id();
-                    answer::write(&answer, id.unwrap_or(0), limits, &mut output);
-                    if id.is_none() {
-                        // The stream is lost; earlier requests are still answered.
-                        context.metrics.rejected.protocol.inc();
-                        may_read = false;
-                    }
+                    may_read = refuse_frame(&error, context, limits, &mut output);
                 }
             }
         }
@@ -109,6 +109,22 @@ pub(crate) async fn serve(
             }
         }
     }
+}
+
+/// Appends the answer to an invalid frame. Returns whether later frames can be found; earlier requests are answered
+/// in any case.
+fn refuse_frame(
+    error: &FrameError,
+    context: &Context,
+    limits: SizeLimits,
+    output: &mut BytesMut,
+) -> bool {
+    let id = error.request_id();
+    answer::write(&refuse(error), id.unwrap_or(0), limits, output);
+    if id.is_none() {
+        context.metrics.rejected.protocol.inc();
+    }
+    id.is_some()
 }
 
 /// Appends an answer that needed no work of the store.

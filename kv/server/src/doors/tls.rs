@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use net::tls::{Certificate, Role, is_handshake};
+use proto::peer::StoreId;
 use proto::scheduler::Request as SchedulerRequest;
 use proto::{Error, ErrorCode, Message, Request};
 use tokio::net::TcpStream;
@@ -74,10 +75,20 @@ pub(super) fn refuse_impostor(
 ) -> Option<Message> {
     let Message::Request(Request::Scheduler(request)) = message else { return None };
     let (store, address) = match request {
-        SchedulerRequest::Register(it) => (it.store, Some(&it.addresses.peer)),
+        SchedulerRequest::Register(it) => (it.store, Some(it.addresses.peer.as_str())),
         SchedulerRequest::Heartbeat(it) => (it.store, None),
         _ => return None,
     };
+    refuse_other_store(store, address, caller, context)
+}
+
+/// Returns a refusal unless the caller has proved to be `store`, at `address` if there is one.
+pub(super) fn refuse_other_store(
+    store: StoreId,
+    address: Option<&str>,
+    caller: Option<&Certificate>,
+    context: &Context,
+) -> Option<Message> {
     // If the authority states no roles, stores have none either.
     let role = context.config.tls.opened()?.certificate()?.role.map(|_| Role::Store);
     let check = || -> Result<(), String> {

@@ -26,10 +26,13 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use engine::Engine;
 use net::transport::Peers;
+use node::{EngineWrite, RawMachine};
 use parking_lot::Mutex;
 use proto::packet::Packet;
 use proto::peer::StoreId;
+use raftstore::Applier;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 
@@ -37,6 +40,7 @@ use super::apply;
 use super::inbox::{Event, Inbox, Inspection, deliver};
 use super::metrics::ClusterMetrics;
 use super::open::{Opened, native_address};
+use super::pulse::{Leaderless, Pulses};
 use super::scheduled;
 use super::scrub::Scrubber;
 use super::{shards, write};
@@ -72,6 +76,41 @@ async fn run_beside(raft: RaftThread, report: impl Future<Output = ()> + Send + 
     // As a task it is woken by the connections without a system call.
     drop(tokio::spawn(raft.run()).await);
     report.abort();
+}
+
+/// Returns the task that sends the node's requests and the store's pulses to the scheduler.
+fn report(
+    config: &Config,
+    requests: mpsc::UnboundedReceiver<proto::scheduler::Request>,
+    inbox: &Arc<Inbox>,
+    peers: &Arc<Peers<Packet>>,
+    leaderless: &Arc<Leaderless>,
+) -> impl Future<Output = ()> + Send + use<> {
+    let link = Link::new(config.scheduler.0.clone(), config.client_options())
+        .of_cluster(config.cluster_id);
+    let requests = scheduled::report(link, requests, Arc::clone(inbox), Arc::clone(peers));
+    let pulses = Pulses::new(config, Arc::clone(peers), Arc::clone(leaderless)).run();
+    async move {
+        tokio::join!(requests, pulses);
+    }
+}
+
+/// Returns the body of the thread that writes to the engine.
+fn storage(
+    applier: Option<Applier<RawMachine>>,
+    engine: Arc<dyn Engine>,
+    (mut tasks, mut writes): (
+        mpsc::UnboundedReceiver<apply::Tasks>,
+        mpsc::UnboundedReceiver<EngineWrite>,
+    ),
+    inbox: &Arc<Inbox>,
+    metrics: &Arc<ClusterMetrics>,
+) -> impl FnOnce() + Send + use<> {
+    let (inbox, metrics) = (Arc::clone(inbox), Arc::clone(metrics));
+    move || match applier {
+        Some(applier) => apply::run(applier, &mut tasks, &inbox, &metrics),
+        None => write::run(&*engine, &mut writes, &inbox),
+    }
 }
 
 /// Components that the cluster shares with the rest of the server.
@@ -111,12 +150,11 @@ impl Cluster {
         let sockets = socket_threads(config)?;
         let handle = sockets.as_ref().unwrap_or(&runtime).handle();
         let peers = Arc::new(Peers::start(handle, listener, options, deliver)?);
-        let (tasks, mut tasks_out) = mpsc::unbounded_channel();
-        let (writes, mut writes_out) = mpsc::unbounded_channel();
+        let (tasks, tasks_out) = mpsc::unbounded_channel();
+        let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
-        let link = Link::new(config.scheduler.0.clone(), config.client_options())
-            .of_cluster(config.cluster_id);
-        let report = scheduled::report(link, scheduler_out, Arc::clone(&inbox), Arc::clone(&peers));
+        let leaderless = Arc::<Leaderless>::default();
+        let report = report(config, scheduler_out, &inbox, &peers, &leaderless);
         let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;
         let parts = Parts {
@@ -141,16 +179,11 @@ impl Cluster {
             log_scrub: Arc::default(),
             data_scrub: Arc::default(),
             server_metrics,
+            leaderless,
         };
         let raft = RaftThread::new(parts);
         let storage_name = if applier.is_some() { "apply" } else { "write" };
-        let storage = {
-            let (inbox, metrics) = (Arc::clone(&inbox), Arc::clone(&metrics));
-            move || match applier {
-                Some(applier) => apply::run(applier, &mut tasks_out, &inbox, &metrics),
-                None => write::run(&*engine, &mut writes_out, &inbox),
-            }
-        };
+        let storage = storage(applier, engine, (tasks_out, writes_out), &inbox, &metrics);
         let run = move || {
             runtime.block_on(run_beside(raft, report));
             drop(sockets);

@@ -31,6 +31,8 @@ pub(super) fn text(
     let facts = Facts { context: Arc::clone(context), inspection };
     registry.sub_registry_with_prefix("tinykv").register_collector(Box::new(facts));
     if let Some(overview) = overview {
+        let health = scheduler::ClusterHealth(overview.health.clone());
+        registry.sub_registry_with_prefix("tinykv_cluster").register_collector(Box::new(health));
         registry.sub_registry_with_prefix("pd").register_collector(Box::new(overview));
     }
     let mut text = String::new();

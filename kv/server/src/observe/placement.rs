@@ -109,9 +109,11 @@ async fn all_stores(observed: &Observed) -> Result<Vec<StoreInfo>, Refusal> {
 /// Returns what the metrics tell of the cluster; `None` unless this process is the scheduler that leads.
 pub(super) async fn overview(observed: &Observed) -> Option<Overview> {
     let context = observed.get()?;
-    let own = context.scheduling.get()?.ask(&context.service, Request::Status).await;
+    let scheduling = context.scheduling.get()?;
+    let own = scheduling.ask(&context.service, Request::Status).await;
     let Ok(Response::Status(status)) = own else { return None };
-    Some(Overview { status, stores: all_stores(observed).await.ok()? })
+    let (stores, health) = (all_stores(observed).await.ok()?, scheduling.health().await.ok()?);
+    Some(Overview { status, stores, health })
 }
 
 async fn stores(State(observed): State<Observed>) -> Answer {

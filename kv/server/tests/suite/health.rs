@@ -73,8 +73,7 @@ fn a_scheduler_counts_stores_and_regions_under_the_names_of_pd() {
     let scheduler = &cluster.schedulers.as_ref().unwrap().stores[&1];
     let status = scheduler.field("status").parse().unwrap();
     let metric = |name: &str| http::metric(status, name);
-    // It knows its stores at once, and the first region once that is reported.
-    assert_eq!(metric("pd_cluster_status{type=\"store_up_count\"}"), 2.0);
+    wait_until("both are up", || metric("pd_cluster_status{type=\"store_up_count\"}") == 2.0);
     wait_until("the scheduler knows a leader", || {
         metric("pd_cluster_status{type=\"leader_count\"}") >= 1.0
     });
@@ -82,7 +81,9 @@ fn a_scheduler_counts_stores_and_regions_under_the_names_of_pd() {
     assert_eq!(metric("pd_regions_status{type=\"miss-peer-region-count\"}"), 1.0);
     let address = cluster.doors[&1][0].address;
     let labels = format!("address=\"{address}\",store=\"1\",type=\"leader_count\"");
-    assert_eq!(metric(&format!("pd_scheduler_store_status{{{labels}}}")), 1.0);
+    wait_until("store 1 leads", || {
+        metric(&format!("pd_scheduler_store_status{{{labels}}}")) == 1.0
+    });
     assert!(metric("tinykv_write_group_chunks_bucket{le=\"+Inf\"}") > 0.0);
     // The metrics of its own store are there as well.
     assert!(metric("tinykv_engine_batches_total") > 0.0);

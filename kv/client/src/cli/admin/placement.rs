@@ -5,14 +5,16 @@ use std::ffi::OsString;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::Subcommand;
+use proto::ErrorCode;
 use proto::keys::encode_key;
+use proto::monitor::{Health, Query, Ranges, Report};
 use proto::peer::{RegionId, StoreId};
 use proto::region::{EpochInfo, Located, PeerInfo, RegionLeader, RegionRange, readable_bound};
 use proto::scheduler::{
-    Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, Status, StoreInfo,
+    Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, StoreInfo,
 };
 use serde_json::{Value, json};
-use tinykv_client::{AdminRequest, AdminResponse, Client, Options};
+use tinykv_client::{AdminRequest, AdminResponse, Client, Error, Options};
 
 use crate::cli::encoding::escape;
 use crate::cli::{Global, input};
@@ -31,8 +33,6 @@ const LOST: [(&str, &str); 4] = [
 /// Commands that the scheduler carries out.
 #[derive(Subcommand)]
 pub(super) enum Placement {
-    /// Whether the cluster is well: what is missing, and what is being moved
-    Status,
     /// The schedulers of the cluster, and which one leads
     #[command(visible_alias = "schedulers")]
     Members,
@@ -160,16 +160,35 @@ pub(super) async fn scheduler(global: &Global) -> anyhow::Result<Option<Client>>
     found.map(Some).with_context(|| format!("the scheduler at {}", addresses.join(",")))
 }
 
+/// Returns a client of the scheduler, for a command that needs one.
+pub(super) async fn required_scheduler(global: &Global) -> anyhow::Result<Client> {
+    scheduler(global).await?.context(
+        "this cluster has no scheduler: start tinyscheduler-server, and stores with --scheduler",
+    )
+}
+
+/// Sends a query; `None` if the scheduler is of a release that does not know it.
+pub(super) async fn query(client: &Client, query: &Query) -> anyhow::Result<Option<Report>> {
+    match client.query(query).await {
+        Err(Error::Rejected(error)) if error.code == ErrorCode::Unsupported => Ok(None),
+        report => Ok(Some(report?)),
+    }
+}
+
+/// Returns the health of the cluster; `None` if the scheduler is of a release that does not compute it.
+pub(super) async fn health(client: &Client) -> anyhow::Result<Option<Health>> {
+    match query(client, &Query::Health).await? {
+        Some(Report::Health(health)) => Ok(Some(*health)),
+        Some(_) => bail!("the scheduler answered another request"),
+        None => Ok(None),
+    }
+}
+
 impl Placement {
     pub(super) async fn run(&self, global: &Global) -> anyhow::Result<Answer> {
-        let Some(client) = scheduler(global).await? else {
-            bail!(
-                "this cluster has no scheduler: start tinyscheduler-server, and stores with --scheduler"
-            );
-        };
+        let client = required_scheduler(global).await?;
         let operate = |operation| Request::Operate(operation);
         let request = match self {
-            Placement::Status => Request::Status,
             Placement::Members => return members(global).await,
             Placement::Operators => Request::Operators,
             Placement::Cancel { region } => Request::Cancel { region: RegionId(*region) },
@@ -211,7 +230,6 @@ impl Placement {
             }
         };
         Ok(match client.scheduler(request).await? {
-            Response::Status(status) => (status_row(&status), STATUS),
             Response::Operators(operators) => {
                 (operators.iter().map(operator_row).collect(), OPERATOR)
             }
@@ -263,13 +281,14 @@ pub(super) async fn stores(client: &Client) -> anyhow::Result<Answer> {
 
 /// All regions of the cluster.
 pub(super) async fn regions(client: &Client) -> anyhow::Result<Answer> {
+    let unavailable = health(client).await?.unwrap_or_default().unavailable;
     let (mut rows, mut start) = (Vec::new(), Bytes::new());
     loop {
         let request = Request::Regions { start: start.clone(), limit: REGIONS_PAGE };
         let Response::Regions(page) = client.scheduler(request).await? else {
             bail!("the scheduler answered another request");
         };
-        rows.extend(page.regions.iter().map(region_row));
+        rows.extend(page.regions.iter().map(|it| region_row(it, &unavailable)));
         match page.regions.last().map(|last| last.region.end.clone()) {
             Some(end) if !end.is_empty() && end > start => start = end,
             _ => return Ok((rows.into(), REGION)),
@@ -291,7 +310,7 @@ pub(super) async fn locate(client: &Client, key: &[u8]) -> anyhow::Result<Option
     }))
 }
 
-fn region_row(report: &RegionReport) -> Value {
+fn region_row(report: &RegionReport, unavailable: &Ranges) -> Value {
     let region = &report.region;
     json!({
         "id": region.id.0,
@@ -299,7 +318,7 @@ fn region_row(report: &RegionReport) -> Value {
         "end": escape(&readable_bound(&region.end)),
         "epoch": EpochInfo::from(region.epoch),
         "peers": region.peers.iter().map(PeerInfo::from).collect::<Vec<_>>(),
-        "leader_store": report.leader.store.0,
+        "leader_store": (!unavailable.contains(&region.start)).then_some(report.leader.store.0),
         "bytes": report.bytes,
         "keys": report.keys,
         "pending": report.pending.len(),
@@ -368,34 +387,6 @@ fn step(action: &Action) -> String {
         Action::Merge { source } => format!("merge with region {source}"),
     }
 }
-
-fn status_row(status: &Status) -> Value {
-    let uncovered = status.uncovered.iter().map(|range| {
-        [&range.start, &range.end].map(|bound| escape(&readable_bound(bound))).join("..")
-    });
-    json!({
-        "cluster": status.cluster,
-        "regions": status.regions,
-        "operators": status.operators,
-        "missing_peers": status.missing_peers,
-        "down_peers": status.down_peers,
-        "pending_peers": status.pending_peers,
-        "extra_peers": status.extra_peers,
-        "is_planning": status.is_planning,
-        "uncovered": uncovered.collect::<Vec<_>>().join(" "),
-    })
-}
-
-const STATUS: &[&str] = &[
-    "regions",
-    "operators",
-    "missing_peers",
-    "down_peers",
-    "pending_peers",
-    "extra_peers",
-    "is_planning",
-    "uncovered",
-];
 
 const CONFIG: &[&str] = &[
     "replicas",

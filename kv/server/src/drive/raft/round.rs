@@ -26,6 +26,7 @@ use crate::clock::{Clock, running};
 use crate::drive::apply::Tasks;
 use crate::drive::inbox::{Event, Inbox, Inspection};
 use crate::drive::metrics::ClusterMetrics;
+use crate::drive::pulse::Leaderless;
 use crate::drive::scrub::{DataScrub, LogScrub, Scrubber};
 use crate::halt::Halt;
 use crate::metrics::Metrics;
@@ -73,6 +74,7 @@ pub(super) struct Parts {
     pub(super) data_scrub: Arc<DataScrub>,
     /// Metrics of the whole server.
     pub(super) server_metrics: Arc<Metrics>,
+    pub(super) leaderless: Arc<Leaderless>,
 }
 
 /// The raft thread.
@@ -301,6 +303,7 @@ impl RaftThread {
         work.into_iter().for_each(|work| self.begin(work));
         for notice in ready.notices {
             notices::record(&notice, &self.parts.server_metrics.events);
+            self.parts.leaderless.observe(&notice);
             if matches!(notice, Notice::Damaged(..)) {
                 self.parts.metrics.data_damaged.inc();
             }

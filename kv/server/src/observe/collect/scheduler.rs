@@ -1,5 +1,5 @@
-//! The metrics of a scheduler that leads: the cluster as PD describes it, under PD's names, so that its dashboards
-//! and alert rules fit.
+//! The metrics of a scheduler that leads: the health of the cluster, and the cluster as PD describes it, under PD's
+//! names, so that its dashboards and alert rules fit.
 
 use std::fmt;
 
@@ -7,13 +7,47 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
+use proto::monitor::Health;
 use proto::scheduler::{Status, StoreInfo, StoreState};
+
+use super::gauge;
 
 /// State of the cluster in the scheduler.
 #[derive(Debug)]
 pub(in crate::observe) struct Overview {
     pub(in crate::observe) status: Box<Status>,
     pub(in crate::observe) stores: Vec<StoreInfo>,
+    pub(in crate::observe) health: Health,
+}
+
+/// The health of the cluster as gauges.
+#[derive(Debug)]
+pub(super) struct ClusterHealth(pub(super) Health);
+
+impl Collector for ClusterHealth {
+    fn encode(&self, mut out: DescriptorEncoder<'_>) -> fmt::Result {
+        let health = &self.0;
+        [
+            ("regions_unavailable", "Regions that cannot be served", health.unavailable.regions),
+            (
+                "regions_at_risk",
+                "Regions that one more failure makes unavailable",
+                health.at_risk.regions,
+            ),
+            (
+                "regions_under_replicated",
+                "Regions that lack a working replica",
+                health.under_replicated,
+            ),
+            (
+                "stores_silent",
+                "Stores that were not heard lately",
+                health.silent_stores.len() as u64,
+            ),
+        ]
+        .into_iter()
+        .try_for_each(|(name, help, value)| gauge(&mut out, name, help, value))
+    }
 }
 
 impl Collector for Overview {

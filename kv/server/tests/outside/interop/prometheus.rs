@@ -108,8 +108,10 @@ fn lose_stores(_: &Path) -> Prometheus {
     let hasty = Config { store_disconnected_ms: 5000, store_down_ms: 5000, ..Config::default() };
     configure(hasty.clone());
     cluster.kill(3);
-    prometheus.await_alerts(&["TinykvDown", "TinykvStoreDown", "TinykvReplicasDown"], || ());
+    let alerts = ["TinykvDown", "TinykvStoreDown", "TinykvReplicasDown", "TinykvKeysAtRisk"];
+    prometheus.await_alerts(&alerts, || ());
     cluster.kill(2);
+    prometheus.await_alerts(&["TinykvKeysUnavailable"], || ());
     let mut clients = Vec::new();
     prometheus.await_alerts(&["TinykvNoLeader"], || {
         clients.push(cluster.client(1));

@@ -1,0 +1,116 @@
+//! The monitoring API: a [`Query`] and its [`Report`].
+//!
+//! On the wire they are the family `m` of native requests and responses. A server of an earlier release answers
+//! [`ErrorCode::Unsupported`](crate::ErrorCode). No query changes durable state, so each can be repeated.
+
+mod health;
+
+use bytes::BytesMut;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
+use crate::message::{encode_payload, read_whole};
+
+pub use health::{Health, Pulse, Ranges, Verdict};
+
+/// Request of the monitoring API. A scheduler that does not lead redirects it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Query {
+    /// A store's sign of life, for the scheduler. Answered by [`Report::Done`].
+    Pulse(Pulse),
+    /// Asks the scheduler for the health of the cluster. Answered by [`Report::Health`].
+    Health,
+}
+
+/// Response to a [`Query`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum Report {
+    /// The query was recorded.
+    Done,
+    /// The health of the cluster.
+    Health(Box<Health>),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Family<T> {
+    #[serde(rename = "m")]
+    Monitor(T),
+}
+
+/// The first bytes of the family in MessagePack: a map of one entry with the key `m`.
+const PREFIX: &[u8] = b"\x81\xa1m";
+
+impl Query {
+    /// Appends it to `out` as request `id`.
+    ///
+    /// # Errors
+    /// [`FrameError::TooLarge`] if it is beyond the limits. `out` is then unchanged.
+    pub fn encode(
+        &self,
+        id: u64,
+        limits: SizeLimits,
+        out: &mut BytesMut,
+    ) -> Result<(), FrameError> {
+        let family = Family::Monitor(self);
+        frame::encode_cut(Kind::Request, id, limits, out, |out| encode_payload(&family, out))
+    }
+
+    /// Decodes a frame; `None` if it holds anything but a known query.
+    #[must_use]
+    pub fn of_frame(frame: &Frame) -> Option<Query> {
+        decode(frame, Kind::Request)
+    }
+}
+
+impl Report {
+    /// Appends it to `out` as the response to request `id`.
+    ///
+    /// # Errors
+    /// [`FrameError::TooLarge`] if it is beyond the limits. `out` is then unchanged.
+    pub fn encode(
+        &self,
+        id: u64,
+        limits: SizeLimits,
+        out: &mut BytesMut,
+    ) -> Result<(), FrameError> {
+        let family = Family::Monitor(self);
+        frame::encode_cut(Kind::Response, id, limits, out, |out| encode_payload(&family, out))
+    }
+
+    /// Decodes a frame; `None` if it holds anything but a known report.
+    #[must_use]
+    pub fn of_frame(frame: &Frame) -> Option<Report> {
+        decode(frame, Kind::Response)
+    }
+}
+
+fn decode<T: DeserializeOwned>(frame: &Frame, kind: Kind) -> Option<T> {
+    if frame.kind != kind || !frame.payload.starts_with(PREFIX) {
+        return None;
+    }
+    read_whole(&frame.payload).ok().map(|Family::Monitor(content)| content)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Message;
+    use crate::frame::{FRAME_BYTES_MAX, FrameDecoder};
+
+    #[test]
+    fn a_query_fails_alone_at_a_server_that_does_not_know_it() {
+        let mut bytes = BytesMut::new();
+        Query::Health.encode(7, SizeLimits::of_frame(FRAME_BYTES_MAX), &mut bytes).unwrap();
+        let frame = FrameDecoder::default().decode(&mut bytes).unwrap().unwrap();
+        assert_eq!(
+            (Query::of_frame(&frame), Report::of_frame(&frame)),
+            (Some(Query::Health), None)
+        );
+        assert_eq!(Message::decode(&frame).unwrap_err().request_id(), Some(7));
+    }
+}

@@ -1,0 +1,70 @@
+//! The stores that were heard in the last seconds, and their connections: [`Liveness`].
+//!
+//! Health uses it, and must be quick. Placement uses the much longer times of the configuration, since moving data
+//! costs more than a false alarm.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use proto::monitor::Pulse;
+use proto::peer::{RegionId, StoreId};
+
+/// Time without a heartbeat or a pulse after which a store is silent. Each comes once a second.
+const SILENT_MS: u64 = 3500;
+
+/// Longest time that counts for one tick: a scheduler that was paused has not listened.
+const STEP_MS_MAX: u64 = 500;
+
+/// The latest signs of life of all stores.
+#[derive(Debug, Default)]
+pub(crate) struct Liveness {
+    /// Time for which this leader has listened.
+    now_ms: u64,
+    by_store: BTreeMap<StoreId, Signs>,
+}
+
+#[derive(Debug, Default)]
+struct Signs {
+    heard_ms: u64,
+    unreachable: BTreeSet<StoreId>,
+    leaderless: BTreeSet<RegionId>,
+}
+
+impl Liveness {
+    pub(crate) fn tick(&mut self, elapsed_ms: u64) {
+        self.now_ms += elapsed_ms.min(STEP_MS_MAX);
+    }
+
+    /// Records a registration or a heartbeat.
+    pub(crate) fn hear(&mut self, store: StoreId) {
+        self.by_store.entry(store).or_default().heard_ms = self.now_ms;
+    }
+
+    pub(crate) fn pulse(&mut self, pulse: Pulse) {
+        let unreachable = pulse.unreachable.into_iter().collect();
+        let leaderless = pulse.leaderless.into_iter().collect();
+        self.by_store.insert(pulse.store, Signs { heard_ms: self.now_ms, unreachable, leaderless });
+    }
+
+    pub(crate) fn forget(&mut self, store: StoreId) {
+        self.by_store.remove(&store);
+    }
+
+    /// Whether a store was heard in this leadership, or has had enough time to be.
+    pub(crate) fn is_decided(&self, store: StoreId) -> bool {
+        self.now_ms >= SILENT_MS || self.by_store.contains_key(&store)
+    }
+
+    pub(crate) fn is_silent(&self, store: StoreId) -> bool {
+        self.now_ms - self.by_store.get(&store).map_or(0, |it| it.heard_ms) >= SILENT_MS
+    }
+
+    /// Whether `from` has reported that it has no connection to `to`.
+    pub(crate) fn is_cut(&self, from: StoreId, to: StoreId) -> bool {
+        self.by_store.get(&from).is_some_and(|it| it.unreachable.contains(&to))
+    }
+
+    /// Whether a store has reported that it knows no leader of a region.
+    pub(crate) fn is_leaderless(&self, store: StoreId, region: RegionId) -> bool {
+        self.by_store.get(&store).is_some_and(|it| it.leaderless.contains(&region))
+    }
+}

@@ -1,0 +1,85 @@
+//! The verdict on a cluster's health, and its words.
+
+use bytes::Bytes;
+use proto::monitor::{Pulse, Query, Verdict};
+use proto::peer::StoreId;
+use proto::scheduler::{Config, StoreState};
+
+use crate::world::World;
+
+/// Five stores with a region on the first three, and one on the last three.
+fn cluster() -> (World, Vec<StoreId>) {
+    let config = Config { balance_regions: false, balance_leaders: false, ..Config::default() };
+    let mut world = World::new(config, 1);
+    world.heartbeat_ms = 1000;
+    let ids: Vec<StoreId> = (0..5).map(|_| world.add_store(&[])).collect();
+    world.fill(&[ids[..3].to_vec(), ids[2..].to_vec()], |_| 0);
+    world.run(5000);
+    (world, ids)
+}
+
+fn said(world: &mut World) -> String {
+    let health = world.shell.health();
+    format!("{}: {}", health.verdict, health.summary)
+}
+
+#[test]
+fn the_summary_names_effect_and_cause() {
+    let (mut world, ids) = cluster();
+    assert_eq!(said(&mut world), "healthy: 2 regions on 5 stores, with all replicas");
+    world.kill(ids[0]);
+    world.run(5000);
+    assert_eq!(
+        said(&mut world),
+        "degraded: one more failure would make 1 region unavailable; store 1 is silent"
+    );
+    world.kill(ids[2]);
+    world.run(5000);
+    assert_eq!(
+        said(&mut world),
+        "unavailable: the keys of 1 region cannot be served; stores 1 and 3 are silent"
+    );
+    let health = world.shell.health();
+    assert!(health.unavailable.contains(b"") && health.at_risk.contains(b"z"), "{health:?}");
+    assert_eq!(world.shell.status().down_peers, 2);
+    let dead = world.shell.store(ids[2]);
+    assert_eq!((dead.state, dead.leaders), (StoreState::Disconnected, 0));
+}
+
+#[test]
+fn a_new_leader_does_not_guess() {
+    let (mut world, _) = cluster();
+    world.shell.scheduler.lead(world.shell.stored.0.clone()).unwrap();
+    assert_eq!(world.shell.health().verdict, Verdict::Unknown);
+    world.run(2000);
+    assert_eq!(world.shell.health().verdict, Verdict::Healthy);
+}
+
+#[test]
+fn a_scheduler_that_was_paused_raises_no_alarm() {
+    let (mut world, _) = cluster();
+    world.shell.scheduler.tick(60_000);
+    assert_eq!(world.shell.health().verdict, Verdict::Healthy);
+}
+
+#[test]
+fn a_leader_that_stepped_down_without_a_successor_is_noticed() {
+    let (mut world, ids) = cluster();
+    let mut pulse = Pulse::new(world.shell.status().cluster, ids[0]);
+    pulse.leaderless = world.regions.keys().copied().collect();
+    world.shell.scheduler.query(Query::Pulse(pulse)).unwrap();
+    assert_eq!(world.shell.health().unavailable.regions, 1, "the other one has a leader");
+}
+
+#[test]
+fn half_of_a_split_is_missed_only_after_some_seconds() {
+    let (mut world, _) = cluster();
+    let mut report = world.regions.values().last().unwrap().report.clone();
+    report.region.end = Bytes::from_static(b"m");
+    report.region.epoch.version += 1;
+    world.shell.report(report);
+    assert_eq!(world.shell.health().verdict, Verdict::Healthy);
+    world.run(5000);
+    let lost = world.shell.health().unavailable;
+    assert!(lost.contains(b"m") && !lost.contains(b"l"), "{lost:?}");
+}
