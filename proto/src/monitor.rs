@@ -5,6 +5,8 @@
 
 mod health;
 
+use std::collections::BTreeMap;
+
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -23,6 +25,8 @@ pub enum Query {
     Pulse(Pulse),
     /// Asks the scheduler for the health of the cluster. Answered by [`Report::Health`].
     Health,
+    /// Asks the scheduler why recent operators failed. Answered by [`Report::Causes`].
+    Causes,
 }
 
 /// Response to a [`Query`].
@@ -34,6 +38,8 @@ pub enum Report {
     Done,
     /// The health of the cluster.
     Health(Box<Health>),
+    /// The cause of each failure in words, by the id of the operator.
+    Causes(BTreeMap<u64, String>),
 }
 
 #[derive(Serialize, Deserialize)]

@@ -163,6 +163,7 @@ impl Leadership {
         match query {
             Query::Pulse(pulse) => self.pulse(pulse).map(|()| Report::Done),
             Query::Health => Ok(Report::Health(Box::new(self.health()))),
+            Query::Causes => Ok(Report::Causes(self.operators.causes())),
             _ => Err(Error::invalid("a scheduler does not answer this query: ask a store")),
         }
     }

@@ -4,7 +4,7 @@
 //! it is done. Then comes the next one. So every message may be lost or come twice.
 //!
 //! An operator ends early if the region changes in another way than by its steps, since the plan was made for
-//! the region as it was.
+//! the region as it was. Each step has a deadline, so that no operator keeps its region from being repaired.
 
 use proto::peer::{Peer, Region, RegionId};
 use proto::scheduler::{Action, OperatorEnd, OperatorInfo, Reason, RegionReport, Step};
@@ -12,11 +12,17 @@ use proto::scheduler::{Action, OperatorEnd, OperatorInfo, Reason, RegionReport, 
 use crate::mark;
 use crate::regions::Known;
 
-/// Time for a transfer of leadership.
-const TRANSFER_MS: u64 = 60_000;
+/// Time for a split, beside that for reading the region.
+const SPLIT_MS: u64 = 15_000;
 
-/// Time for any other step, beside that for the data.
-const STEP_MS: u64 = 600_000;
+/// Slowest read of a region that is waited for.
+const READ_BYTES_PER_MS_MIN: u64 = 10_000;
+
+/// Time for a step that moves no data.
+const STEP_MS: u64 = 30_000;
+
+/// Time for a new peer to catch up, beside that for the data. The operator ends earlier if a store falls silent.
+const COPY_MS: u64 = 600_000;
 
 /// Slowest copy of a region that is waited for.
 const BYTES_PER_MS_MIN: u64 = 1000;
@@ -139,9 +145,33 @@ impl Operator {
     fn set_deadline(&mut self, report: &RegionReport, now_ms: u64) {
         self.deadline_ms = now_ms
             + match self.remaining().first() {
-                Some(Action::TransferLeader { .. }) => TRANSFER_MS,
-                _ => STEP_MS + report.bytes / BYTES_PER_MS_MIN,
+                Some(Action::Promote { .. }) => COPY_MS + report.bytes / BYTES_PER_MS_MIN,
+                Some(Action::Split { .. }) => SPLIT_MS + report.bytes / READ_BYTES_PER_MS_MIN,
+                _ => STEP_MS,
             };
+    }
+
+    /// Explains a step that has passed its deadline.
+    pub(crate) fn lateness(&self) -> String {
+        match self.remaining().first() {
+            Some(Action::TransferLeader { to }) => {
+                format!("store {} did not take the lead", to.store)
+            }
+            Some(Action::AddLearner { peer }) => {
+                format!("the leader did not add store {}", peer.store)
+            }
+            Some(Action::Promote { peer, .. }) => format!("store {} did not catch up", peer.store),
+            Some(Action::Remove { peer }) => format!(
+                "the leader did not remove store {}: the others may be no majority",
+                peer.store
+            ),
+            Some(Action::Split { keys }) if keys.is_empty() => {
+                "the leader found no key to split at: a region needs two".to_owned()
+            }
+            Some(Action::Split { .. }) => "the leader did not split the region".to_owned(),
+            Some(Action::Merge { source }) => format!("region {source} was not merged in time"),
+            None => OperatorEnd::TimedOut.to_string(),
+        }
     }
 
     /// Whether the present step is a transfer of leadership that is done, or not needed any more.

@@ -25,6 +25,8 @@ pub(crate) struct Operators {
     sources: BTreeSet<RegionId>,
     /// The last operators that ended, the newest first.
     ended: VecDeque<(Operator, OperatorEnd)>,
+    /// Why the last ones failed, by id.
+    causes: BTreeMap<u64, String>,
     /// Regions whose last operator ended not long ago.
     resting: Recent<RegionId>,
     /// Regions, and stores from which a peer of theirs was removed not long ago.
@@ -93,17 +95,33 @@ impl Operators {
                 self.left.insert((region, peer.store), now_ms);
             }
         }
-        self.ended.truncate(ENDED_MAX - 1);
+        if self.ended.len() == ENDED_MAX
+            && let Some((oldest, _)) = self.ended.pop_back()
+        {
+            self.causes.remove(&oldest.id);
+        }
         self.ended.push_front((operator, end));
         true
+    }
+
+    /// Ends the operator of a region, and records the cause in words.
+    pub(crate) fn fail(&mut self, region: RegionId, end: OperatorEnd, cause: String, now_ms: u64) {
+        let Some(id) = self.get(region).map(|operator| operator.id) else { return };
+        self.end(region, end, now_ms);
+        self.causes.insert(id, cause);
+    }
+
+    /// Returns the causes that [`Operators::fail`] has recorded for the remembered operators.
+    pub(crate) fn causes(&self) -> BTreeMap<u64, String> {
+        self.causes.clone()
     }
 
     /// Ends the operators whose present step takes too long, and forgets regions that have rested enough.
     pub(crate) fn pass_time(&mut self, cool_down_ms: u64, now_ms: u64) {
         let late = self.running.iter().filter(|(_, it)| it.operator.is_late(now_ms));
-        let late: Vec<RegionId> = late.map(|(region, _)| *region).collect();
-        for region in late {
-            self.end(region, OperatorEnd::TimedOut, now_ms);
+        let late: Vec<_> = late.map(|(region, it)| (*region, it.operator.lateness())).collect();
+        for (region, cause) in late {
+            self.fail(region, OperatorEnd::TimedOut, cause, now_ms);
         }
         self.resting.forget_before(now_ms.saturating_sub(cool_down_ms));
         self.left.forget_before(now_ms.saturating_sub(RETURN_MS));

@@ -7,6 +7,7 @@ mod encoding;
 mod folder;
 mod input;
 mod output;
+mod progress;
 mod table;
 mod tls;
 mod words;
@@ -96,7 +97,7 @@ struct Global {
     #[arg(long, global = true, help_heading = GLOBAL)]
     json: bool,
     /// How long one request may take, like 500ms or 5s [default: 10s]; if it is given, also how long
-    /// `admin add-peer` waits until the peer has all data
+    /// `admin add-peer` and `admin --wait` wait
     #[arg(
         long,
         value_name = "TIME",

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use proto::peer::{Peer, RegionId, StoreId};
+use proto::peer::{Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Operation, OperatorEnd, Reason, Response};
 
 use super::Leadership;
 use crate::error::Error;
+use crate::operator::Operator;
 use crate::placement::{self, Cluster};
 use crate::ready::Notice;
 
@@ -18,6 +19,7 @@ impl Leadership {
     /// Runs a round of planning.
     pub(super) fn plan(&mut self) {
         self.operators.pass_time(self.saving.state().config.cool_down_ms, self.now_ms);
+        self.fail_hopeless();
         if !self.is_planning && (self.regions.cover_all() || self.now_ms >= COLLECT_MS) {
             self.is_planning = true;
             self.notices.push(Notice::Plans);
@@ -50,6 +52,36 @@ impl Leadership {
         self.note_operators();
     }
 
+    /// Ends the operators that cannot go on, without waiting for their deadlines.
+    fn fail_hopeless(&mut self) {
+        let obstacle =
+            |(it, leader): (&Operator, StoreId)| Some((it.region(), self.obstacle(it, leader)?));
+        let hopeless: Vec<_> = self.operators.running().filter_map(obstacle).collect();
+        for (region, (end, cause)) in hopeless {
+            self.operators.fail(region, end, cause, self.now_ms);
+        }
+    }
+
+    fn obstacle(&self, operator: &Operator, leader: StoreId) -> Option<(OperatorEnd, String)> {
+        let step = operator.remaining().first()?;
+        let target = match step {
+            Action::AddLearner { peer } | Action::Promote { peer, .. } => peer.store,
+            Action::TransferLeader { to } => to.store,
+            Action::Remove { .. } | Action::Split { .. } | Action::Merge { .. } => leader,
+        };
+        let config = &self.saving.state().config;
+        let is_away =
+            |store: &StoreId| self.stores.get(*store).is_disconnected(config, self.now_ms);
+        if let Some(store) = [leader, target].into_iter().find(is_away) {
+            return Some((OperatorEnd::StoreLost, format!("store {store} is silent")));
+        }
+        let Action::Merge { source } = step else { return None };
+        let region = self.regions.get(operator.region())?.region();
+        let fits = self.regions.get(*source).is_some_and(|it| can_merge(region, it.region()));
+        let cause = || format!("region {source} has been split, merged or moved meanwhile");
+        (!fits).then(|| (OperatorEnd::RegionChanged, cause()))
+    }
+
     /// Begins a change that a person wants. It takes the place of an operator that the scheduler made itself.
     pub(super) fn operate(&mut self, operation: &Operation) -> Result<Response, Error> {
         let region = operation.region();
@@ -58,6 +90,9 @@ impl Leadership {
             return Err(Error::not_yet("the stores have not reported all regions"));
         }
         let running = self.operators.get(region);
+        if running.is_none() && self.operators.is_busy(region) {
+            return Err(Error::not_yet(format!("region {region} is being merged")));
+        }
         if running.is_some_and(|operator| operator.reason == Reason::ByHand) {
             return Err(Error::invalid(format!(
                 "region {region} is being changed by hand: wait, or cancel that"
@@ -106,4 +141,12 @@ impl Leadership {
         }
         self.operators.start(known, reason, steps, self.now_ms)
     }
+}
+
+/// Whether two regions are neighbours on the same stores.
+fn can_merge(one: &Region, other: &Region) -> bool {
+    let follows = |one: &Region, next: &Region| !one.end.is_empty() && one.end == next.start;
+    (follows(one, other) || follows(other, one))
+        && one.peers.len() == other.peers.len()
+        && one.peers.iter().all(|peer| other.peer_on(peer.store).is_some())
 }

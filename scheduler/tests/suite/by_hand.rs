@@ -149,3 +149,40 @@ fn regions_of_one_place_are_scattered() {
     let leaders = world.leaders();
     assert!(leaders.values().all(|leaders| (2..=6).contains(leaders)), "{leaders:?}");
 }
+
+#[test]
+fn a_split_that_is_impossible_does_not_block_a_drain() {
+    let (mut world, ids, region) = cluster();
+    operate(&mut world, Operation::Split { region, keys: Vec::new() }).unwrap();
+    world.shell.ask(Request::Drain { store: ids[0] }).unwrap();
+    world.run(40_000);
+    assert!(world.shell.last_cause().unwrap().contains("no key to split at"));
+    assert_eq!(stores(&world, region), ids[1..]);
+}
+
+#[test]
+fn a_move_to_a_store_that_dies_fails_soon() {
+    let (mut world, ids, region) = cluster();
+    operate(&mut world, Operation::MovePeer { region, from: ids[0], to: ids[3] }).unwrap();
+    world.kill(ids[3]);
+    world.run(21_000);
+    assert_eq!(world.shell.last_cause().unwrap(), "store 4 is silent");
+}
+
+#[test]
+fn a_merge_fails_once_its_neighbour_is_split() {
+    let config = Config { balance_regions: false, balance_leaders: false, ..Config::default() };
+    let mut world = World::new(config, 1);
+    let ids: Vec<StoreId> = (0..3).map(|_| world.add_store(&[])).collect();
+    world.fill(&[ids.clone(), ids], |_| 0);
+    world.run(30_000);
+    let [region, source] = [0, 1].map(|nth| *world.regions.keys().nth(nth).unwrap());
+    operate(&mut world, Operation::Merge { region, source }).unwrap();
+    let busy = operate(&mut world, Operation::Scatter { region: source });
+    assert!(matches!(busy, Err(Error::NotYet { .. })), "{busy:?}");
+    let mut report = world.regions[&source].report.clone();
+    (report.region.start, report.region.epoch.version) = ("m".into(), 3);
+    world.shell.report(report);
+    world.shell.scheduler.tick(100);
+    assert!(world.shell.last_cause().unwrap().contains("has been split"));
+}

@@ -1,18 +1,20 @@
 //! Random faults: stores die, are cut off and return, and schedulers fail over, while regions move.
 //!
-//! Invariant: the reported health of each region equals its true state, once that has lasted five seconds.
+//! Invariants: the reported health of each region equals its true state, once that has lasted five seconds; every
+//! operator ends within two minutes, unless a partition holds up its copy.
 
 use std::collections::BTreeMap;
 
 use proto::monitor::Verdict;
 use proto::peer::{RegionId, StoreId};
-use proto::scheduler::{Config, RegionReport};
+use proto::scheduler::{Action, Config, Operation, RegionReport, Request};
 use rand::rngs::SmallRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::world::World;
 
 const BOUND_MS: u64 = 5000;
+const OPERATOR_MS: u64 = 120_000;
 const STEP_MS: u64 = 100;
 const REPLICAS: usize = 3;
 
@@ -59,6 +61,27 @@ impl Run {
             _ => return,
         }
         self.fault_ms = world.now_ms;
+    }
+
+    /// Asks for a change of a region, which may be refused or impossible.
+    fn operate(&mut self) {
+        let nth = self.rng.random_range(0..self.world.regions.len());
+        let region = *self.world.regions.keys().nth(nth).unwrap();
+        let [from, to] = [(); 2].map(|()| self.stores[self.rng.random_range(0..self.stores.len())]);
+        let operation = match self.rng.random_range(0..3) {
+            0 => Operation::Split { region, keys: Vec::new() },
+            1 => Operation::TransferLeader { region, to },
+            _ => Operation::MovePeer { region, from, to },
+        };
+        let _ = self.world.shell.ask(Request::Operate(operation));
+    }
+
+    fn check_operators(&mut self) {
+        for operator in self.world.shell.operators().iter().filter(|it| it.end.is_none()) {
+            let copies = operator.steps.iter().any(|step| matches!(step, Action::Promote { .. }));
+            let limit_ms = OPERATOR_MS + if copies { 600_000 } else { 0 };
+            assert!(operator.age_ms < limit_ms, "seed {}: {operator:?}", self.seed);
+        }
     }
 
     fn pass(&mut self, ms: u64) {
@@ -119,10 +142,14 @@ fn the_scheduler_tells_the_truth_and_heals_under_random_faults() {
             let pause_ms = run.rng.random_range(0..12_000);
             run.pass(pause_ms);
             run.inject_fault();
+            run.operate();
+            run.check_operators();
         }
         run.stores.iter().for_each(|store| run.world.revive(*store));
         run.fault_ms = run.world.now_ms;
         run.pass(90_000);
+        let is_old = |it: &proto::scheduler::OperatorInfo| it.end.is_none() && it.age_ms >= 90_000;
+        assert_eq!(run.world.shell.operators().into_iter().find(is_old), None, "seed {seed}");
         let health = run.world.shell.health();
         assert_eq!(health.verdict, Verdict::Healthy, "seed {seed}: {health:?}");
         run.compared.iter().for_each(|(it, count)| *compared.entry(*it).or_default() += count);

@@ -149,6 +149,14 @@ impl Shell {
         }
     }
 
+    /// Returns the cause of the last operator's failure.
+    pub fn last_cause(&mut self) -> Option<String> {
+        match self.scheduler.query(Query::Causes).unwrap() {
+            Report::Causes(mut causes) => causes.pop_last().map(|(_, cause)| cause),
+            other => panic!("{other:?}"),
+        }
+    }
+
     pub fn health(&mut self) -> Health {
         match self.scheduler.query(Query::Health).unwrap() {
             Report::Health(health) => *health,

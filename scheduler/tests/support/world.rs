@@ -446,7 +446,8 @@ impl World {
                 let bytes = it.report.bytes;
                 self.count(peer.store, bytes, false);
             }
-            Action::Split { .. } => panic!("nobody splits regions here"),
+            // These regions have no keys to split at.
+            Action::Split { .. } => return,
             Action::Merge { source } => return self.merge(step.region, *source),
         }
         self.touch(step.region);

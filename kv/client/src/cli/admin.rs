@@ -4,7 +4,9 @@
 mod consistency;
 mod events;
 mod placement;
+mod queries;
 mod status;
+mod wait;
 
 use std::ffi::OsString;
 use std::io::Write;
@@ -32,7 +34,7 @@ Examples:
   tinykv admin regions
   tinykv admin status --watch
   tinykv admin events --kind election,disk
-  tinykv admin drain 3
+  tinykv admin drain 3 --wait
   tinykv admin locate user:7
   tinykv admin transfer-leader 1 --to 2
   tinykv admin add-peer 1 --store 4
@@ -43,6 +45,9 @@ pub(crate) struct Admin {
     /// Print again every second, until ctrl-c
     #[arg(long, global = true)]
     watch: bool,
+    /// Wait until a drain, split, merge or move has ended, and exit with 1 if it failed
+    #[arg(long, global = true, conflicts_with = "watch")]
+    wait: bool,
     #[command(subcommand)]
     subject: Subject,
 }
@@ -134,11 +139,13 @@ enum Command {
 
 impl Admin {
     pub(super) async fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
+        let may_wait = matches!(&self.subject, Subject::Cluster(command) if command.takes_time());
+        ensure!(may_wait || !self.wait, "this command has nothing to wait for: leave out --wait");
         loop {
             let code = match &self.subject {
                 Subject::Status => status::run(global, &mut out, self.watch).await?,
                 Subject::Cluster(command) => {
-                    let (answer, columns) = command.run(global).await?;
+                    let (answer, columns) = command.run(global, self.wait).await?;
                     table::print(&mut out, &answer, columns, self.watch)?;
                     ExitCode::from(u8::from(consistency::has_failed(&answer)))
                 }
@@ -156,9 +163,25 @@ impl Admin {
 }
 
 impl Command {
-    async fn run(&self, global: &Global) -> anyhow::Result<Answer> {
+    fn takes_time(&self) -> bool {
+        matches!(
+            self,
+            Command::AddPeer { .. }
+                | Command::RemovePeer { .. }
+                | Command::TransferLeader { .. }
+                | Command::Placement(
+                    Placement::Drain { undo: false, .. }
+                        | Placement::MovePeer { .. }
+                        | Placement::Split { .. }
+                        | Placement::Merge { .. }
+                        | Placement::Scatter { .. }
+                )
+        )
+    }
+
+    async fn run(&self, global: &Global, waits: bool) -> anyhow::Result<Answer> {
         let (request, columns): (_, &'static [&'static str]) = match self {
-            Command::Placement(command) => return command.run(global).await,
+            Command::Placement(command) => return command.run(global, waits).await,
             Command::Events(command) => return command.run(global).await,
             Command::CheckConsistency { region } => {
                 return consistency::check(global, *region).await;
@@ -195,7 +218,7 @@ impl Command {
                     ensure!(!learner, "a scheduler makes every peer a voter: leave out --learner");
                     let (region, to) = (RegionId(region), StoreId(store));
                     let operation = Operation::AddPeer { region, to };
-                    return placement::change_peer(&scheduler, operation).await;
+                    return placement::operate(global, &scheduler, operation, waits).await;
                 }
                 (AdminRequest::AddPeer { region, store, learner }, &PEER)
             }
@@ -204,7 +227,7 @@ impl Command {
                 if let Some(scheduler) = placement::scheduler(global).await? {
                     let (region, from) = (RegionId(region), StoreId(store));
                     let operation = Operation::RemovePeer { region, from };
-                    return placement::change_peer(&scheduler, operation).await;
+                    return placement::operate(global, &scheduler, operation, waits).await;
                 }
                 (AdminRequest::RemovePeer { region, store }, &PEER)
             }

@@ -13,11 +13,10 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use backup::{Image, Manifest, Records, Repository, WriteOptions};
-use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 
 use crate::cli::output::Output;
-use crate::cli::{Global, table};
+use crate::cli::{Global, progress, table};
 pub(crate) use recover::Recover;
 pub(crate) use restore::Restore;
 pub(crate) use verify::Verify;
@@ -69,7 +68,7 @@ impl Backup {
                 remote::with_image(global, |image| write(&repository, image, self.incremental))?;
             if let Some(keep) = self.keep {
                 // Nothing is removed in favour of a backup that cannot be read back.
-                repository.verify(manifest.number)?;
+                verify(&repository, manifest.number)?;
                 repository.prune(keep)?;
             }
             row(&manifest)
@@ -97,15 +96,22 @@ fn write(
     incremental: bool,
 ) -> backup::Result<Manifest> {
     let options = WriteOptions { incremental, time_ms: now_ms(), consistency: image.consistency() };
-    repository.write(with_progress(image.records()), options)
+    // The newest backup is the best estimate of the number of keys.
+    let newest = repository.numbers().ok().and_then(|mut numbers| numbers.pop());
+    let keys = newest.and_then(|it| repository.manifest(it).ok()).map(|it| it.totals.keys());
+    repository.write(with_progress(image.records(), keys), options)
+}
+
+/// Checks a backup as [`Repository::verify`] does, and shows the progress.
+fn verify(repository: &Repository, number: u64) -> backup::Result<Manifest> {
+    let (records, manifest) = (repository.records(number)?, repository.manifest(number)?);
+    with_progress(records, Some(manifest.totals.keys())).try_for_each(|record| record.map(drop))?;
+    Ok(manifest)
 }
 
 /// Counts the records on stderr while they are read, if that is a terminal.
-fn with_progress(records: Records<'_>) -> Records<'_> {
-    let style =
-        ProgressStyle::with_template("{elapsed} {human_pos} keys").expect("a valid template");
-    let bar = ProgressBar::no_length().with_style(style).with_finish(ProgressFinish::AndClear);
-    Box::new(bar.wrap_iter(records))
+fn with_progress(records: Records<'_>, total: Option<u64>) -> Records<'_> {
+    Box::new(progress::bar(total, "keys").wrap_iter(records))
 }
 
 fn row(manifest: &Manifest) -> Value {

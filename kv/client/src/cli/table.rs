@@ -30,18 +30,25 @@ pub(crate) fn print(
             Value::Array(rows) => rows.as_slice(),
             one => std::slice::from_ref(one),
         };
-        lines(rows, columns).iter().try_for_each(|line| out.line(line))?;
+        lines(rows, columns, out.terminal).iter().try_for_each(|line| out.line(line))?;
     }
     out.flush()
 }
 
-/// Returns the lines of a table, or just `done` if it has no columns.
-fn lines(rows: &[Value], columns: &[&str]) -> Vec<String> {
+/// Returns the lines of a table, or just `done` if it has no columns. Scripts get plain numbers, people `units`.
+fn lines(rows: &[Value], columns: &[&str], units: bool) -> Vec<String> {
     if columns.is_empty() {
         return vec!["done".to_owned()];
     }
     let mut cells: Vec<Vec<String>> = vec![columns.iter().map(|it| (*it).to_owned()).collect()];
-    cells.extend(rows.iter().map(|row| columns.iter().map(|it| cell(&row[*it])).collect()));
+    let show = |column: &str, value: &Value| {
+        value
+            .as_u64()
+            .filter(|_| units)
+            .and_then(|it| with_unit(column, it))
+            .unwrap_or_else(|| cell(value))
+    };
+    cells.extend(rows.iter().map(|row| columns.iter().map(|it| show(it, &row[*it])).collect()));
     let width = |column: usize| cells.iter().map(|row| row[column].len()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..columns.len()).map(width).collect();
     let line = |row: &Vec<String>| {
@@ -49,6 +56,17 @@ fn lines(rows: &[Value], columns: &[&str]) -> Vec<String> {
         cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
     };
     cells.iter().map(line).collect()
+}
+
+/// Formats a size or a duration, by the name of its column.
+fn with_unit(column: &str, number: u64) -> Option<String> {
+    if column.ends_with("bytes") {
+        return Some(indicatif::HumanBytes(number).to_string());
+    }
+    // `time_ms` is a point in time.
+    let is_duration = column.ends_with("_ms") && column != "time_ms";
+    let ms = if number >= 60_000 { number / 1000 * 1000 } else { number };
+    is_duration.then(|| humantime::format_duration(Duration::from_millis(ms)).to_string())
 }
 
 /// A value in a table.
@@ -68,5 +86,17 @@ fn cell(value: &Value) -> String {
             peers.iter().map(name).collect::<Vec<_>>().join(",")
         }
         other => other.to_string(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::lines;
+
+    #[test]
+    fn people_get_units_and_scripts_numbers() {
+        let rows = [serde_json::json!({ "free_bytes": 3 << 20, "age_ms": 1_800_000 })];
+        assert_eq!(lines(&rows, &["free_bytes", "age_ms"], true)[1], "3.00 MiB    30m");
+        assert_eq!(lines(&rows, &["free_bytes", "age_ms"], false)[1], "3145728     1800000");
     }
 }

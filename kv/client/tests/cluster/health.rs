@@ -26,3 +26,16 @@ pub(crate) fn an_outage_is_reported_everywhere() {
     expect(1, "keys unavailable: all keys", " 503 ", "regions_unavailable 1");
     assert!(running.client("--json admin regions").contains(r#""leader_store":null"#));
 }
+
+pub(crate) fn commands_wait_for_their_result() {
+    let programs = Programs::new();
+    let running = programs.start(" --nodes 4");
+    assert!(running.client("admin config store_down_ms=1h").contains("done"));
+    assert!(running.client("--json admin config").contains(r#""store_down_ms":3600000"#));
+    assert!(running.client_fails("admin stores --wait").contains("nothing to wait for"));
+    // The scheduler may still be moving the first region.
+    wait_until("the region is split", || running.attempt("admin split 1 --at m --wait").0 == 0);
+    assert_eq!(running.client("admin regions").lines().count(), 3);
+    assert!(running.client("admin drain 1 --wait").contains("drained"));
+    assert!(running.client("admin stores").contains("tombstone"));
+}

@@ -66,6 +66,7 @@ fn tests() -> Vec<Trial> {
             routing::no_store_forwards_a_batch_of_one_region,
         ),
         test("an_outage_is_reported_everywhere", health::an_outage_is_reported_everywhere),
+        test("commands_wait_for_their_result", health::commands_wait_for_their_result),
         test("scaling_loses_nothing", scale::scaling_loses_nothing),
         test(
             "without_a_scheduler_the_stores_are_fixed",

@@ -83,6 +83,7 @@ impl<'a> Demands<'a> {
         match query {
             // It shows no more than the lookups of stores and regions.
             Query::Health => {}
+            Query::Causes => demands.admin("view"),
             _ => demands.admin("change"),
         }
         demands

@@ -5,17 +5,18 @@ use std::ffi::OsString;
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use clap::Subcommand;
-use proto::ErrorCode;
 use proto::keys::encode_key;
-use proto::monitor::{Health, Query, Ranges, Report};
+use proto::monitor::Ranges;
 use proto::peer::{RegionId, StoreId};
 use proto::region::{EpochInfo, Located, PeerInfo, RegionLeader, RegionRange, readable_bound};
 use proto::scheduler::{
     Action, Config, Operation, OperatorInfo, RegionReport, Request, Response, StoreInfo,
 };
 use serde_json::{Value, json};
-use tinykv_client::{AdminRequest, AdminResponse, Client, Error, Options};
+use tinykv_client::{AdminRequest, AdminResponse, Client, Options};
 
+use super::queries::{causes, health};
+use super::wait;
 use crate::cli::encoding::escape;
 use crate::cli::{Global, input};
 
@@ -98,7 +99,7 @@ pub(super) enum Placement {
         /// The region
         region: u64,
     },
-    /// The rules of placement; NAME=VALUE changes them, as in: replicas=5
+    /// The rules of placement; NAME=VALUE changes them, as in: replicas=5 store_down_ms=10m
     Config {
         /// Rules to change
         #[arg(value_name = "NAME=VALUE")]
@@ -167,32 +168,17 @@ pub(super) async fn required_scheduler(global: &Global) -> anyhow::Result<Client
     )
 }
 
-/// Sends a query; `None` if the scheduler is of a release that does not know it.
-pub(super) async fn query(client: &Client, query: &Query) -> anyhow::Result<Option<Report>> {
-    match client.query(query).await {
-        Err(Error::Rejected(error)) if error.code == ErrorCode::Unsupported => Ok(None),
-        report => Ok(Some(report?)),
-    }
-}
-
-/// Returns the health of the cluster; `None` if the scheduler is of a release that does not compute it.
-pub(super) async fn health(client: &Client) -> anyhow::Result<Option<Health>> {
-    match query(client, &Query::Health).await? {
-        Some(Report::Health(health)) => Ok(Some(*health)),
-        Some(_) => bail!("the scheduler answered another request"),
-        None => Ok(None),
-    }
-}
-
 impl Placement {
-    pub(super) async fn run(&self, global: &Global) -> anyhow::Result<Answer> {
+    pub(super) async fn run(&self, global: &Global, waits: bool) -> anyhow::Result<Answer> {
         let client = required_scheduler(global).await?;
         let operate = |operation| Request::Operate(operation);
         let request = match self {
             Placement::Members => return members(global).await,
-            Placement::Operators => Request::Operators,
+            Placement::Operators => return operators(&client).await,
             Placement::Cancel { region } => Request::Cancel { region: RegionId(*region) },
-            Placement::Drain { store, undo: false } => Request::Drain { store: StoreId(*store) },
+            Placement::Drain { store, undo: false } => {
+                return drain(global, &client, StoreId(*store), waits).await;
+            }
             Placement::Drain { store, undo: true } => {
                 Request::CancelDrain { store: StoreId(*store) }
             }
@@ -229,11 +215,10 @@ impl Placement {
                 return Ok((json!(rows), &["lost", "remedy"]));
             }
         };
+        if let Request::Operate(operation) = request {
+            return self::operate(global, &client, operation, waits).await;
+        }
         Ok(match client.scheduler(request).await? {
-            Response::Operators(operators) => {
-                (operators.iter().map(operator_row).collect(), OPERATOR)
-            }
-            Response::Operator { id } => (json!({ "operator": id }), &["operator"]),
             Response::Done => (json!({ "done": true }), &[]),
             Response::Config(config) => (serde_json::to_value(config)?, CONFIG),
             Response::Timestamps { first, .. } => {
@@ -257,18 +242,59 @@ async fn changed(client: &Client, changes: &[String]) -> anyhow::Result<Config> 
         let place = place.with_context(|| format!("there is no `{name}`: see `admin config`"))?;
         *place = match place {
             Value::Array(_) => value.split(',').filter(|it| !it.is_empty()).collect(),
+            _ if name.ends_with("_ms") && value.parse::<u64>().is_err() => {
+                let wrong = || {
+                    format!("`{value}` for {name}: write milliseconds, or a time like 90s or 1h")
+                };
+                let time = humantime::parse_duration(value).with_context(wrong)?;
+                u64::try_from(time.as_millis()).with_context(wrong)?.into()
+            }
             _ => serde_json::from_str(value).with_context(|| format!("`{value}` for {name}"))?,
         };
     }
     serde_json::from_value(values).context("that is no configuration")
 }
 
-/// Asks the scheduler to add or remove a peer.
-pub(super) async fn change_peer(client: &Client, operation: Operation) -> anyhow::Result<Answer> {
-    match client.scheduler(Request::Operate(operation)).await? {
-        Response::Operator { id } => Ok((json!({ "operator": id }), &["operator"])),
-        _ => bail!("the scheduler answered another request"),
+/// Starts an operator, and waits for its end if `waits`.
+pub(super) async fn operate(
+    global: &Global,
+    client: &Client,
+    operation: Operation,
+    waits: bool,
+) -> anyhow::Result<Answer> {
+    let generation = if waits { Some(wait::generation(client).await?) } else { None };
+    let Response::Operator { id } = client.scheduler(Request::Operate(operation)).await? else {
+        bail!("the scheduler answered another request");
+    };
+    if let Some((id, generation)) = id.zip(generation) {
+        wait::within(global.timeout, wait::operated(client, id, generation)).await?;
     }
+    let state = if waits || id.is_none() { "done" } else { "started" };
+    Ok((json!({ "operator": id, "state": state }), &["operator", "state"]))
+}
+
+/// Starts a drain, and waits for its end if `waits`.
+async fn drain(
+    global: &Global,
+    client: &Client,
+    store: StoreId,
+    waits: bool,
+) -> anyhow::Result<Answer> {
+    client.scheduler(Request::Drain { store }).await?;
+    if waits {
+        wait::within(global.timeout, wait::drained(client, store)).await?;
+    }
+    let state = if waits { "drained" } else { "draining: keep it running, and follow with --wait" };
+    // Scripts read `done` as "the command was accepted".
+    Ok((json!({ "done": true, "store": store.0, "state": state }), &["store", "state"]))
+}
+
+async fn operators(client: &Client) -> anyhow::Result<Answer> {
+    let Response::Operators(operators) = client.scheduler(Request::Operators).await? else {
+        bail!("the scheduler answered another request");
+    };
+    let causes = causes(client).await?;
+    Ok((operators.iter().map(|it| operator_row(it, causes.get(&it.id))).collect(), OPERATOR))
 }
 
 /// All stores of the cluster.
@@ -359,7 +385,7 @@ const STORE: &[&str] = &[
     "resp_address",
 ];
 
-fn operator_row(operator: &OperatorInfo) -> Value {
+fn operator_row(operator: &OperatorInfo, cause: Option<&String>) -> Value {
     let steps: Vec<String> = operator.steps.iter().map(step).collect();
     json!({
         "id": operator.id,
@@ -369,10 +395,11 @@ fn operator_row(operator: &OperatorInfo) -> Value {
         "done": format!("{}/{}", operator.done, operator.steps.len()),
         "age_ms": operator.age_ms,
         "end": operator.end.map(|end| end.to_string()),
+        "cause": cause,
     })
 }
 
-const OPERATOR: &[&str] = &["id", "region", "reason", "done", "steps", "age_ms", "end"];
+const OPERATOR: &[&str] = &["id", "region", "reason", "done", "steps", "age_ms", "end", "cause"];
 
 fn step(action: &Action) -> String {
     match action {

@@ -9,7 +9,7 @@ use proto::region::readable_bound;
 use proto::scheduler::{Request, Response, Status};
 use serde_json::{Value, json};
 
-use super::{STEP, placement};
+use super::{STEP, placement, queries};
 use crate::cli::encoding::escape;
 use crate::cli::output::{Output, complain};
 use crate::cli::{Global, table};
@@ -30,7 +30,7 @@ pub(super) async fn run(
 ) -> anyhow::Result<ExitCode> {
     let (client, began) = (placement::required_scheduler(global).await?, Instant::now());
     let (status, health) = loop {
-        let health = placement::health(&client).await?;
+        let health = queries::health(&client).await?;
         let Response::Status(status) = client.scheduler(Request::Status).await? else {
             bail!("the scheduler answered another request");
         };

@@ -83,7 +83,9 @@ struct Flight {
 impl Restore {
     pub(in crate::cli) fn run(self, global: &Global, mut out: Output) -> anyhow::Result<ExitCode> {
         let (repository, number) = (self.folder.repository(), self.folder.choose(self.number)?);
-        let manifest = repository.verify(number)?;
+        let manifest = super::verify(&repository, number)?;
+        let records =
+            || repository.records(number).map(|it| with_progress(it, Some(manifest.totals.keys())));
         let (restored, expired) = match &self.database {
             Some(database) => {
                 ensure!(
@@ -97,11 +99,11 @@ impl Restore {
                     self.table.as_deref(),
                     self.overwrite,
                 )?;
-                block_on(load_tables(global, tables, repository.records(number)?))?
+                block_on(load_tables(global, tables, records()?))?
             }
             None => {
                 self.check_target(global, &repository, &manifest)?;
-                block_on(self.load_keys(global, repository.records(number)?))?
+                block_on(self.load_keys(global, records()?))?
             }
         };
         let row = json!({ "number": number, "restored": restored, "expired": expired });
@@ -163,7 +165,7 @@ impl Restore {
 
     async fn load_keys(&self, global: &Global, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
         let flight = Flight::new(global.connect().await?, global);
-        let loaded = flight.load(with_progress(self.chosen(records))).await;
+        let loaded = flight.load(self.chosen(records)).await;
         loaded.context("the restore is incomplete; repeat it with --overwrite")
     }
 }
@@ -178,7 +180,7 @@ async fn load_tables(
     let moved = records.filter_map(|record| {
         record.map(|(key, value)| Some((tables.moved(&key)?, value))).transpose()
     });
-    let loaded = Flight::new(client.clone(), global).load(with_progress(Box::new(moved))).await;
+    let loaded = Flight::new(client.clone(), global).load(Box::new(moved)).await;
     if loaded.is_err() && tables.abandon(&client).await.is_err() {
         complain("the rows that were written take space, and belong to no table");
     }

@@ -50,14 +50,16 @@ impl Verify {
         let (repository, number) = (self.folder.repository(), self.folder.choose(self.number)?);
         let is_good = if self.compare {
             let found = remote::with_image(global, |image| {
-                compare(repository.records(number)?, image.records())
+                let keys = repository.manifest(number)?.totals.keys();
+                compare(with_progress(repository.records(number)?, Some(keys)), image.records())
             })?;
             let columns = ["same", "different", "only_in_backup", "only_in_store"];
             table::print(&mut out, &json!(found), &columns, false)?;
             found.different + found.only_in_backup + found.only_in_store == 0
         } else {
             let numbers = if self.all { repository.numbers()? } else { vec![number] };
-            let row = |number| match repository.verify(number).map_err(anyhow::Error::new) {
+            let row = |number| match super::verify(&repository, number).map_err(anyhow::Error::new)
+            {
                 Ok(it) => json!({ "number": number, "keys": it.totals.keys(), "result": "intact" }),
                 Err(error) => json!({ "number": number, "result": format!("{error:#}") }),
             };
@@ -71,7 +73,7 @@ impl Verify {
 
 fn compare<'a>(saved: Records<'a>, stored: Records<'a>) -> backup::Result<Comparison> {
     let mut found = Comparison::default();
-    for both in align(saved, with_progress(stored)) {
+    for both in align(saved, stored) {
         match both?.1 {
             (Some(saved), Some(stored)) if is_same(&saved, &stored) => found.same += 1,
             (Some(_), Some(_)) => found.different += 1,
