@@ -21,7 +21,7 @@ pub use health::{Health, Pulse, Ranges, Verdict};
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum Query {
-    /// A store's sign of life, for the scheduler. Answered by [`Report::Done`].
+    /// A store's sign of life, for the scheduler. Answered by [`Report::Done`] or [`Report::Superseded`].
     Pulse(Pulse),
     /// Asks the scheduler for the health of the cluster. Answered by [`Report::Health`].
     Health,
@@ -36,6 +36,8 @@ pub enum Query {
 pub enum Report {
     /// The query was recorded.
     Done,
+    /// Another process has registered with the id of the store, at this address. The store must stop.
+    Superseded(String),
     /// The health of the cluster.
     Health(Box<Health>),
     /// The cause of each failure in words, by the id of the operator.

@@ -161,7 +161,7 @@ impl Leadership {
 
     pub(crate) fn query(&mut self, query: Query) -> Result<Report, Error> {
         match query {
-            Query::Pulse(pulse) => self.pulse(pulse).map(|()| Report::Done),
+            Query::Pulse(pulse) => self.pulse(pulse),
             Query::Health => Ok(Report::Health(Box::new(self.health()))),
             Query::Causes => Ok(Report::Causes(self.operators.causes())),
             _ => Err(Error::invalid("a scheduler does not answer this query: ask a store")),

@@ -9,7 +9,7 @@ use proto::monitor::Pulse;
 use proto::peer::{RegionId, StoreId};
 
 /// Time without a heartbeat or a pulse after which a store is silent. Each comes once a second.
-const SILENT_MS: u64 = 3500;
+pub(crate) const SILENT_MS: u64 = 3500;
 
 /// Longest time that counts for one tick: a scheduler that was paused has not listened.
 const STEP_MS_MAX: u64 = 500;

@@ -77,6 +77,9 @@ pub(crate) struct StoreRecord {
     /// Whether it should lead nothing.
     #[serde(default)]
     pub(crate) evicts_leaders: bool,
+    /// Whether a new store has taken its address since it was last heard, so that its disk is presumably lost.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_displaced: bool,
 }
 
 /// A service that reads old versions.

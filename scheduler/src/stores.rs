@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use proto::peer::StoreId;
 use proto::scheduler::{Config, Heartbeat, StoreState};
 
+use crate::liveness::SILENT_MS;
 use crate::state::{Phase, StoreRecord};
 
 /// A store as this leader has heard it.
@@ -46,6 +47,7 @@ impl Store {
         match record.phase {
             Phase::Removed => StoreState::Tombstone,
             Phase::Draining => StoreState::Offline,
+            Phase::Serving if record.is_displaced && silent_ms >= SILENT_MS => StoreState::Down,
             Phase::Serving if silent_ms >= config.store_down_ms => StoreState::Down,
             Phase::Serving if self.is_disconnected(config, now_ms) => StoreState::Disconnected,
             Phase::Serving => StoreState::Up,

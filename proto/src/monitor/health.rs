@@ -18,6 +18,8 @@ pub struct Pulse {
     pub cluster: u64,
     /// The store.
     pub store: StoreId,
+    /// Its `HOST:PORT` for other stores, which tells two processes with one id apart; empty if unknown.
+    pub address: String,
     /// The stores to which it has no connection.
     pub unreachable: Vec<StoreId>,
     /// Regions that have had no known leader for longer than an election takes.

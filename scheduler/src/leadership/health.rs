@@ -13,7 +13,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use proto::monitor::{Health, Pulse, Verdict};
+use proto::monitor::{Health, Pulse, Report, Verdict};
 use proto::peer::{Peer, StoreId};
 
 use super::Leadership;
@@ -28,14 +28,17 @@ const SETTLE_MS: u64 = 3000;
 const NAMED_MAX: usize = 5;
 
 impl Leadership {
-    pub(super) fn pulse(&mut self, pulse: Pulse) -> Result<(), Error> {
+    pub(super) fn pulse(&mut self, pulse: Pulse) -> Result<Report, Error> {
         let ours = self.saving.state().cluster;
         if pulse.cluster != ours {
             return Err(Error::WrongCluster { theirs: pulse.cluster, ours });
         }
-        self.record(pulse.store)?;
+        let registered = &self.record(pulse.store)?.addresses.peer;
+        if !pulse.address.is_empty() && !registered.is_empty() && pulse.address != *registered {
+            return Ok(Report::Superseded(registered.clone()));
+        }
         self.liveness.pulse(pulse);
-        Ok(())
+        Ok(Report::Done)
     }
 
     /// Whether a store was not heard in the last seconds, or its heartbeats have stopped although its process lives.

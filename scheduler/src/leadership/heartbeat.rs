@@ -33,6 +33,10 @@ impl Leadership {
         };
         self.stores.hear(&heartbeat, self.now_ms);
         self.liveness.hear(store);
+        // It lives after all, and merely advertises the same address as another store.
+        if self.record(store)?.is_displaced {
+            self.saving.change().stores.entry(store).and_modify(|it| it.is_displaced = false);
+        }
         heartbeat.reports.into_iter().for_each(|report| self.take_report(report));
         self.note_operators();
         let (first_id, ids) = match heartbeat.ids {

@@ -68,7 +68,7 @@ impl Leadership {
         Ok(Response::Done)
     }
 
-    /// Makes tombstones of drained stores that have no peers any more. Only regions that are known tell that, so all
+    /// Makes tombstones of drained or displaced stores that have no peers any more. Only regions that are known tell that, so all
     /// must be.
     pub(super) fn remove_empty_stores(&mut self) {
         if !self.regions.cover_all() {
@@ -81,7 +81,10 @@ impl Leadership {
             peers == 0 && !(is_heard && live.regions > 0) && !self.operators.has_target(store)
         };
         let stores = self.saving.state().stores.iter();
-        let draining = stores.filter(|(_, record)| record.phase == Phase::Draining);
+        let draining = stores.filter(|(store, record)| match record.phase {
+            Phase::Serving => record.is_displaced && self.liveness.is_silent(**store),
+            phase => phase == Phase::Draining,
+        });
         let empty: Vec<StoreId> =
             draining.map(|(store, _)| *store).filter(|store| is_empty(*store)).collect();
         empty.into_iter().for_each(|store| self.set_phase(store, Phase::Removed));

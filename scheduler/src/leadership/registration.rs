@@ -118,6 +118,9 @@ impl Leadership {
         let state = self.saving.change();
         let store = StoreId(state.store_next);
         state.store_next += 1;
+        for old in state.stores.values_mut().filter(|old| shares_address(old, &record)) {
+            old.is_displaced = true;
+        }
         state.stores.insert(store, record);
         self.stores.join(store, self.now_ms);
         self.addresses_ms = self.now_ms;
@@ -177,4 +180,11 @@ impl Leadership {
             state.cluster = cluster;
         }
     }
+}
+
+/// Whether two stores listen at one address, which only one of them can.
+fn shares_address(one: &StoreRecord, other: &StoreRecord) -> bool {
+    let (one, other) = (&one.addresses, &other.addresses);
+    // Stores behind one proxy share their peer address, so it counts only if there is no other.
+    one.native == other.native && (one.native.is_some() || one.peer == other.peer)
 }

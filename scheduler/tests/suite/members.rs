@@ -1,5 +1,6 @@
 //! Stores that come, are drained, die and come back.
 
+use proto::monitor::{Pulse, Query, Report};
 use proto::peer::StoreId;
 use proto::scheduler::{Addresses, Config, Heartbeat, Registration, Request, Response, StoreState};
 use tinykv_scheduler::{Error, Options};
@@ -218,4 +219,33 @@ fn the_first_region_goes_to_another_store_only_if_its_founder_has_not_accepted_i
         assert_eq!(shell.register(2, &[]).first.is_some(), !accepts);
         assert_eq!(accept(&mut shell), accepts);
     }
+}
+
+#[test]
+fn a_store_that_returns_empty_at_its_address_is_rebuilt_at_once() {
+    let (mut world, ids) = cluster(3, Config::default());
+    world.kill(ids[0]);
+    let new = world.add_store(&[]);
+    let mut addresses = world.shell.store(new).addresses;
+    assert_eq!(state(&mut world, ids[0]), StoreState::Up);
+    // Any new store may take the address; the simulated one then receives the replicas.
+    addresses.peer = world.shell.store(ids[0]).addresses.peer;
+    let registration = Registration { nonce: 7, addresses, ..Registration::default() };
+    world.shell.ask(Request::Register(registration)).unwrap();
+    world.run(120_000);
+    assert_eq!((state(&mut world, ids[0]), world.lost_peers()), (StoreState::Tombstone, 0));
+}
+
+#[test]
+fn the_earlier_of_two_processes_with_one_id_is_told_to_stop() {
+    let mut shell = Shell::new(Options::default(), 1);
+    let first = shell.register(10, &[]);
+    let mut pulse = Pulse::new(first.cluster, first.store);
+    pulse.address = shell.store(first.store).addresses.peer;
+    assert_eq!(shell.scheduler.query(Query::Pulse(pulse.clone())), Ok(Report::Done));
+    let addresses = Addresses { peer: "copy:1".to_owned(), ..Addresses::default() };
+    let (cluster, store) = (first.cluster, first.store);
+    let copy = Registration { cluster, store, addresses, ..Registration::default() };
+    shell.ask(Request::Register(copy)).unwrap();
+    assert_eq!(shell.scheduler.query(Query::Pulse(pulse)), Ok(Report::Superseded("copy:1".into())));
 }

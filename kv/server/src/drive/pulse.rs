@@ -9,12 +9,13 @@ use client::Client;
 use net::transport::Peers;
 use node::Notice;
 use parking_lot::Mutex;
-use proto::monitor::{Pulse, Query};
+use proto::monitor::{Pulse, Query, Report};
 use proto::packet::Packet;
 use proto::peer::{RegionId, StoreId};
 use tokio::time::MissedTickBehavior;
 
 use crate::config::Config;
+use crate::halt::Halt;
 
 /// Interval between pulses, which is also the time that each may take.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -64,8 +65,10 @@ impl Pulses {
         peers: Arc<Peers<Packet>>,
         leaderless: Arc<Leaderless>,
     ) -> Pulses {
+        let mut own = Pulse::new(config.cluster_id, StoreId(config.store_id));
+        own.address = config.cluster.0.get(&config.store_id).cloned().unwrap_or_default();
         Pulses {
-            own: Pulse::new(config.cluster_id, StoreId(config.store_id)),
+            own,
             schedulers: config.scheduler.0.join(","),
             options: client::Options { timeout: INTERVAL, ..config.client_options() },
             peers,
@@ -74,7 +77,7 @@ impl Pulses {
     }
 
     /// Sends pulses for the life of the store. Failures are not logged, since those of heartbeats are.
-    pub(super) async fn run(self) {
+    pub(super) async fn run(self, halt: Arc<Halt>) {
         let mut ticks = tokio::time::interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut scheduler = None;
@@ -85,8 +88,15 @@ impl Pulses {
             if scheduler.is_none() {
                 scheduler = Client::connect(&self.schedulers, self.options.clone()).await.ok();
             }
-            if let Some(scheduler) = &scheduler {
-                let _ = scheduler.query(&Query::Pulse(self.pulse())).await;
+            if let Some(scheduler) = &scheduler
+                && let Ok(Report::Superseded(address)) =
+                    scheduler.query(&Query::Pulse(self.pulse())).await
+            {
+                return halt.halt(format!(
+                    "another process has registered as store {}, at {address}: one of them runs on a copy of the \
+                     other's folder, which is never safe. Keep the original, and start the copy with an empty folder",
+                    self.own.store
+                ));
             }
         }
     }

@@ -85,11 +85,13 @@ fn report(
     inbox: &Arc<Inbox>,
     peers: &Arc<Peers<Packet>>,
     leaderless: &Arc<Leaderless>,
+    halt: &Arc<Halt>,
 ) -> impl Future<Output = ()> + Send + use<> {
     let link = Link::new(config.scheduler.0.clone(), config.client_options())
         .of_cluster(config.cluster_id);
     let requests = scheduled::report(link, requests, Arc::clone(inbox), Arc::clone(peers));
-    let pulses = Pulses::new(config, Arc::clone(peers), Arc::clone(leaderless)).run();
+    let pulses =
+        Pulses::new(config, Arc::clone(peers), Arc::clone(leaderless)).run(Arc::clone(halt));
     async move {
         tokio::join!(requests, pulses);
     }
@@ -154,7 +156,7 @@ impl Cluster {
         let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
         let leaderless = Arc::<Leaderless>::default();
-        let report = report(config, scheduler_out, &inbox, &peers, &leaderless);
+        let report = report(config, scheduler_out, &inbox, &peers, &leaderless, &surroundings.halt);
         let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;
         let parts = Parts {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -11,7 +11,9 @@ use net::transport::Peers;
 use node::Report;
 use proto::packet::Packet;
 use proto::peer::StoreId;
-use proto::scheduler::{Addresses, Registered, Registration, Request, Response};
+use proto::scheduler::{
+    Addresses, Registered, Registration, Request, Response, StoreInfo, StoreState,
+};
 use tokio::sync::mpsc;
 
 use super::inbox::{Event, Inbox};
@@ -35,6 +37,9 @@ const RETRY: Duration = Duration::from_millis(200);
 /// Interval between messages that say what a store waits for.
 const TELL_EVERY: Duration = Duration::from_secs(10);
 
+/// Time after which a heartbeat cannot be one that a dead process had left in flight.
+const IN_FLIGHT: Duration = Duration::from_secs(1);
+
 /// Listeners of a store, whose addresses the scheduler is told.
 pub(crate) struct Listening {
     /// The one for other stores, as they reach it.
@@ -57,6 +62,7 @@ pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartEr
     let registration = registration(config, at, known.unwrap_or_default())?;
     let engine = open::open_engine(config)?;
     let mut registrar = Registrar::new(config)?;
+    registrar.refuse_twin(&registration)?;
     let mut registered = registrar.register(&registration)?;
     let (cluster, store) = (registered.cluster, registered.store);
     if known != Some((cluster, store.0)) {
@@ -151,6 +157,35 @@ impl Registrar {
         }
     }
 
+    /// Fails if a process with this store's id still sends heartbeats from another address. It waits until that is
+    /// known: at once if nothing listens there, otherwise until the next heartbeat, or until the store is silent.
+    fn refuse_twin(&mut self, own: &Registration) -> Result<(), StartError> {
+        let mut began = None;
+        while own.store != StoreId(0) {
+            let Response::Stores(stores) = self.call(&Request::Stores)? else { break };
+            let is_twin = |it: &StoreInfo| {
+                it.store == own.store
+                    && matches!(it.state, StoreState::Up | StoreState::Offline)
+                    && ![own.addresses.peer.as_str(), ""].contains(&it.addresses.peer.as_str())
+            };
+            let Some(twin) = stores.into_iter().find(is_twin) else { break };
+            let waited = began.get_or_insert_with(Instant::now).elapsed();
+            if twin.silent_ms.is_some_and(|ms| Duration::from_millis(ms) + IN_FLIGHT < waited) {
+                let reason = format!(
+                    "store {} is running already, at {}: this folder is a copy of its own. Start a further store \
+                     with an empty folder",
+                    own.store, twin.addresses.peer
+                );
+                return Err(StartError::Cluster { reason });
+            }
+            if waited >= TELL_EVERY || waited < RETRY && is_closed(&twin.addresses.peer) {
+                break;
+            }
+            self.pause(RETRY);
+        }
+        Ok(())
+    }
+
     /// Whether the scheduler knows a region. If not, this pauses.
     fn has_regions(&mut self) -> Result<bool, StartError> {
         if !matches!(self.call(&Request::Status)?, Response::Status(status) if status.regions == 0)
@@ -190,6 +225,15 @@ impl Registrar {
     fn pause(&self, time: Duration) {
         self.runtime.block_on(async { tokio::time::sleep(time).await });
     }
+}
+
+/// Whether an address refuses connections.
+fn is_closed(address: &str) -> bool {
+    let refuses = |at| {
+        TcpStream::connect_timeout(&at, RETRY)
+            .is_err_and(|it| it.kind() == io::ErrorKind::ConnectionRefused)
+    };
+    address.to_socket_addrs().is_ok_and(|mut all| all.all(refuses))
 }
 
 /// Reads the numbers of the cluster and of the store; `None` if the folder is new.

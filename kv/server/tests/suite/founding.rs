@@ -128,3 +128,17 @@ async fn a_scheduler_that_lost_its_folder_serves_nobody_of_the_old_cluster() {
     let new = Client::connect(cluster.natives(), Options::default()).await.unwrap();
     assert!(client.timestamp().await.is_err() && new.timestamp().await.is_err());
 }
+
+#[test]
+fn a_copy_of_a_running_store_is_refused() {
+    let (cluster, copy) = (Cluster::start_scheduled(1, 1, &[]), tempfile::tempdir().unwrap());
+    cluster.wait_ready(1);
+    fs::copy(cluster.path(1).join("CLUSTER"), copy.path().join("CLUSTER")).unwrap();
+    let flag = format!("--scheduler={}", cluster.schedulers.as_ref().unwrap().natives());
+    // On a busy machine the original may count as silent. Then it is the one that must stop.
+    let line = complaint(copy.path(), &[&flag, "--peer-addr=127.0.0.1:0"]);
+    wait_until("one of the two is refused", || {
+        line.contains("store 1 is running already")
+            || fs::read_to_string(cluster.log_file(1)).unwrap().contains("another process")
+    });
+}
