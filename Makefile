@@ -155,7 +155,7 @@ test-interop: $(INTEROP_NODE)/redis ## compare with redis, and run its clients a
 	@$(HAS_TIKV_CLIENTS)
 	$(call TEST_OUTSIDE,NODE_MODULES=$(abspath $(INTEROP_NODE))) interop:: $(ARGS) -- --skip browser --skip prometheus
 
-test-browser: ## open the pages of a store and a scheduler in headless Chromium
+test-browser: ## open the console of a store and a scheduler in headless Chromium
 	$(TEST_OUTSIDE) interop::browser $(ARGS)
 
 test-prometheus: ## run the dashboard's queries in Prometheus, and fire each alert by a real fault

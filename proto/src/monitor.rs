@@ -3,6 +3,7 @@
 //! On the wire they are the family `m` of native requests and responses. A server of an earlier release answers
 //! [`ErrorCode::Unsupported`](crate::ErrorCode). No query changes durable state, so each can be repeated.
 
+mod activity;
 mod health;
 
 use std::collections::BTreeMap;
@@ -14,9 +15,10 @@ use serde::{Deserialize, Serialize};
 use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
 use crate::message::{encode_payload, read_whole};
 
+pub use activity::{BackupNote, Sample, SlowRequest, Statement};
 pub use health::{Health, Pulse, Ranges, Verdict};
 
-/// Request of the monitoring API. A scheduler that does not lead redirects it.
+/// Request of the monitoring API. A scheduler that does not lead redirects those about the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
@@ -27,6 +29,13 @@ pub enum Query {
     Health,
     /// Asks the scheduler why recent operators failed. Answered by [`Report::Causes`].
     Causes,
+    /// Asks a store for its activity. Answered by [`Report::Sample`].
+    Sample,
+    /// Tells a store of a finished backup, for the console. Answered by [`Report::Done`].
+    Backup(BackupNote),
+    /// Tells a scheduler of the most expensive statements of an SQL server, which the number identifies. Answered by
+    /// [`Report::Done`].
+    Statements(u64, Vec<Statement>),
 }
 
 /// Response to a [`Query`].
@@ -42,6 +51,8 @@ pub enum Report {
     Health(Box<Health>),
     /// The cause of each failure in words, by the id of the operator.
     Causes(BTreeMap<u64, String>),
+    /// The activity of a store.
+    Sample(Box<Sample>),
 }
 
 #[derive(Serialize, Deserialize)]

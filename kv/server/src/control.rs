@@ -174,6 +174,7 @@ impl Opened {
                 }
             };
         }
+        listening.spawn(observe::record(context));
         let _ = close.await;
         listening.shutdown().await;
         drop(workers);

@@ -5,9 +5,11 @@
 //!
 //! - [`listener`], [`worker`], [`connection`], [`tls`], [`stream`]: connections and their limits.
 //! - [`gate`], [`demands`]: the user of a connection, and the permissions that requests need. [`slow_log`].
+//! - [`console`]: the activity that the console shows, and who may see it.
 //! - [`resp`]: the protocol of Redis. [`native`]: ours. [`grpc`]: that of TiKV and PD.
 
 mod connection;
+mod console;
 mod context;
 mod demands;
 mod gate;
@@ -21,6 +23,7 @@ mod tls;
 mod worker;
 
 pub(crate) use connection::Door;
+pub(crate) use console::{Remote, admit_viewer, sample};
 pub(crate) use context::Context;
 pub(crate) use listener::Listener;
 pub(crate) use resp::{COMMANDS, OPERATIONS};

@@ -6,7 +6,7 @@
 //! ```text
 //!  program      what the programs do around a server
 //!  start        builds everything once
-//!  observe      /live, /ready, /health, /metrics, /status
+//!  observe      /live, /ready, /health, /metrics, /status, the console
 //!  doors        RESP and the native protocol  <->  operations and outcomes of the node
 //!  acl          users, their permissions and quotas
 //!  scheduling   the scheduler, in a process that is one
@@ -14,7 +14,7 @@
 //!  service      requests on their way to the node, and outcomes back to their connections
 //!  peer         conditions for connections between stores
 //!  link         the way to the schedulers
-//!  pool, config, clock, descriptors, events, glob, halt, metrics
+//!  pool, config, clock, descriptors, events, glob, halt, history, key_sample, metrics
 //! ```
 //!
 //! Each folder uses only those below it.
@@ -32,6 +32,8 @@ mod events;
 mod glob;
 mod halt;
 mod histogram;
+mod history;
+mod key_sample;
 mod link;
 mod metrics;
 mod observe;

@@ -10,6 +10,7 @@ use proto::outcome::{EngineFailureKind, Failure};
 
 use crate::events::Events;
 use crate::histogram::Histogram;
+use crate::key_sample::KeySample;
 
 /// All counters of a server.
 #[derive(Debug)]
@@ -35,6 +36,9 @@ pub(crate) struct Metrics {
     /// Checks of the engine's data.
     pub(crate) data: DataMetrics,
     pub(crate) events: Arc<Events>,
+    /// Microseconds from the arrival of a native or gRPC request for keys to its answer.
+    pub(crate) keyed_latency_us: Histogram,
+    pub(crate) keys: KeySample,
 }
 
 /// Checks of the engine's data, and what they found.
@@ -168,6 +172,8 @@ impl Metrics {
             rejected: Rejected::default(),
             data: DataMetrics::default(),
             events: Arc::default(),
+            keyed_latency_us: Histogram::default(),
+            keys: KeySample::default(),
         }
     }
 }

@@ -6,14 +6,15 @@
 //! - `/health`: clients are served, and writes succeed. Somebody should look otherwise. A scheduler answers for
 //!   the whole cluster.
 //! - `/metrics` for Prometheus, `/status` as JSON.
-//! - `/`: a page for people. `/pd/api/v1`: what a scheduler knows.
+//! - `/`: the console. `/pd/api/v1`: what a scheduler knows.
 
 mod alarms;
 mod collect;
+mod console;
 mod json;
 mod listener;
-mod pages;
 mod placement;
+mod recorder;
 
 use std::sync::{Arc, OnceLock};
 
@@ -26,9 +27,11 @@ use net::tls::{Accept, Tls};
 use proto::monitor::{Health, Verdict};
 use tokio::net::TcpListener;
 
-use crate::doors::Context;
+use crate::doors::{Context, Remote};
 use crate::drive::{Inspection, Mode};
 use listener::Bounded;
+
+pub(crate) use recorder::record;
 
 /// Content type of Prometheus' text format.
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -41,7 +44,8 @@ pub(crate) type Observed = Arc<OnceLock<Arc<Context>>>;
 
 /// Serves requests until the server has ended.
 pub(crate) async fn serve(listener: TcpListener, tls: Option<(Tls, Accept)>, observed: Observed) {
-    if let Err(error) = axum::serve(Bounded::new(listener, tls), router(observed)).await {
+    let pages = router(observed).into_make_service_with_connect_info::<Remote>();
+    if let Err(error) = axum::serve(Bounded::new(listener, tls), pages).await {
         log::error!("the status address failed"; "error" => error.to_string());
     }
 }
@@ -54,7 +58,7 @@ pub(crate) fn router(observed: Observed) -> Router {
         .route("/ready", get(ready))
         .route("/health", get(health))
         .route("/status", get(status));
-    placement::routes(pages::routes(router)).with_state(observed)
+    placement::routes(console::routes(router)).with_state(observed)
 }
 
 /// Answers whether all is well, or what is not.

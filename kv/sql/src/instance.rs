@@ -2,6 +2,7 @@
 
 mod metrics;
 mod process;
+mod statements;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,6 +18,7 @@ use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
 pub(crate) use metrics::Metrics;
 pub(crate) use process::{Activity, Process, Processes};
+use statements::Statements;
 
 /// Limits of a server.
 #[derive(Clone, Debug)]
@@ -48,6 +50,7 @@ pub struct Instance {
     pub(crate) options: Options,
     pub(crate) processes: Processes,
     pub(crate) metrics: Metrics,
+    pub(crate) statements: Statements,
     pub(crate) started: Instant,
     /// Raised when the server begins to stop.
     pub(crate) stopping: Interrupt,
@@ -71,6 +74,7 @@ impl Instance {
             options,
             processes: Processes::new(),
             metrics: Metrics::new(),
+            statements: Statements::default(),
             started: Instant::now(),
             stopping: Interrupt::default(),
             is_protected: AtomicBool::new(true),
@@ -109,6 +113,11 @@ impl Instance {
     /// The cluster cannot be reached. It can be repeated at any time.
     pub fn clean_up(&self) -> Result<()> {
         cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))
+    }
+
+    /// Returns up to `count` statements with the most total time since the start, without their literals.
+    pub fn top_statements(&self, count: usize) -> Vec<proto::monitor::Statement> {
+        self.statements.top(count)
     }
 
     /// Returns the figures of `SHOW STATUS`.

@@ -186,7 +186,16 @@ async fn wait_for_cluster(flags: &Flags, client: client::Options) -> Result<Arc<
     let mut logged = String::new();
     loop {
         let error = match open(flags, client.clone()).await {
-            Ok(instance) => return Ok(instance),
+            Ok(instance) => {
+                for scheduler in flags.path.split(',') {
+                    tokio::spawn(publish(
+                        Arc::downgrade(&instance),
+                        scheduler.to_owned(),
+                        client.clone(),
+                    ));
+                }
+                return Ok(instance);
+            }
             Err(error) => error,
         };
         if let Some(client::Error::Invalid(_) | client::Error::Rejected(_)) = error.downcast_ref() {
@@ -197,6 +206,18 @@ async fn wait_for_cluster(flags: &Flags, client: client::Options) -> Result<Arc<
             log::warn!("waiting for the cluster: {error:#}");
         }
         tokio::time::sleep(CONNECT_PAUSE).await;
+    }
+}
+
+/// Sends the most expensive statements to a scheduler's console every few seconds. A failure only leaves them out.
+async fn publish(instance: std::sync::Weak<Instance>, scheduler: String, options: client::Options) {
+    let id = std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), std::process::id());
+    loop {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let Some(top) = instance.upgrade().map(|it| it.top_statements(50)) else { return };
+        if let Ok(client) = client::Client::connect(&scheduler, options.clone()).await {
+            let _ = client.query(&proto::monitor::Query::Statements(id, top)).await;
+        }
     }
 }
 

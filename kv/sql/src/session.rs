@@ -185,6 +185,7 @@ impl Session {
         self.publish(None);
         let (time, metrics) = (start.elapsed(), &self.instance.metrics);
         metrics.statements.inc();
+        self.instance.statements.record(&parsed.shape, time);
         metrics.seconds.get_or_create(&[("kind", kind)]).observe(time.as_secs_f64());
         if time >= self.instance.options.slow_time {
             metrics.slow_statements.inc();

@@ -33,6 +33,8 @@ pub struct Parsed {
     pub(crate) locking: Option<ast::Locking>,
     /// The beginning of its text, for logs and the process list. It contains no password.
     pub(crate) summary: String,
+    /// The beginning of its text without literals, by which statements are grouped.
+    pub(crate) shape: String,
 }
 
 /// The statements of a text, which are separated by semicolons.

@@ -13,10 +13,11 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Context;
 use backup::{Image, Manifest, Records, Repository, WriteOptions};
+use proto::monitor::{BackupNote, Query};
 use serde_json::{Value, json};
 
 use crate::cli::output::Output;
-use crate::cli::{Global, progress, table};
+use crate::cli::{Global, block_on, progress, table};
 pub(crate) use recover::Recover;
 pub(crate) use restore::Restore;
 pub(crate) use verify::Verify;
@@ -71,10 +72,23 @@ impl Backup {
                 verify(&repository, manifest.number)?;
                 repository.prune(keep)?;
             }
+            // The backup is complete, whether or not the console hears of it.
+            let _ = block_on(self.announce(global, &manifest));
             row(&manifest)
         };
         table::print(&mut out, &answer, COLUMNS, false)?;
         Ok(ExitCode::SUCCESS)
+    }
+
+    /// Tells a store of the backup, for the console.
+    async fn announce(&self, global: &Global, manifest: &Manifest) -> anyhow::Result<()> {
+        let mut note = BackupNote::default();
+        note.folder = std::path::absolute(&self.folder.path)?.display().to_string();
+        (note.time_ms, note.number) = (manifest.time_ms, manifest.number);
+        (note.keys, note.bytes) = (manifest.totals.keys(), manifest.bytes);
+        note.is_incremental = manifest.base.is_some();
+        global.connect().await?.query(&Query::Backup(note)).await?;
+        Ok(())
     }
 }
 

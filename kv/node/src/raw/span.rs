@@ -34,6 +34,16 @@ pub(crate) fn span_of<'a>(
     spans.reduce(joined).unwrap_or_else(|| KeySpan::none_in(region))
 }
 
+impl Command {
+    /// Returns the first key that it touches, as the engine has it.
+    #[must_use]
+    pub fn first_engine_key(&self) -> Option<Bytes> {
+        let mut first = None;
+        for_keys(self, &mut |_, key| _ = first.get_or_insert_with(|| encode_key(key)));
+        first.or_else(|| Some(span_apart(self)?.first))
+    }
+}
+
 /// Returns the span of a command that touches a range of raw keys, or keys of transactions.
 fn span_apart(command: &Command) -> Option<KeySpan> {
     let range = match command {

@@ -17,6 +17,7 @@ use crate::config::Config;
 use crate::drive::Mode;
 use crate::drive::open::native_address;
 use crate::halt::Halt;
+use crate::history::History;
 use crate::metrics::Metrics;
 use crate::scheduling::{Member, Scheduling};
 use crate::service::{Backlog, Intake, Service};
@@ -30,6 +31,7 @@ pub(crate) struct Context {
     pub(crate) connections: Arc<Connections>,
     pub(crate) users: Users,
     pub(crate) slow_log: SlowLog,
+    pub(crate) history: Mutex<History>,
     pub(crate) started: Instant,
     /// Limit of answers that wait for their clients.
     pub(crate) backlog: Arc<Backlog>,
@@ -69,6 +71,7 @@ impl Context {
             slow_log: SlowLog::new(&config),
             config,
             service,
+            history: Mutex::default(),
             started: Instant::now(),
             addresses: OnceLock::new(),
             run_id: format!("{:032x}{:08x}", rand::random::<u128>(), rand::random::<u32>()),

@@ -84,6 +84,11 @@ impl<'a> Demands<'a> {
             // It shows no more than the lookups of stores and regions.
             Query::Health => {}
             Query::Causes => demands.admin("view"),
+            // It shows the names of any keys.
+            Query::Sample => {
+                demands.admin("view");
+                demands.push("scan", None, vec![(Target::Range(b"", None), KeyAccess::METADATA)]);
+            }
             _ => demands.admin("change"),
         }
         demands

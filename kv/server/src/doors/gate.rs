@@ -105,6 +105,10 @@ impl Gate {
     pub(super) fn finish(&self, admitted: &Admitted, outcome: &Outcome) {
         self.charge(|| outcome_bytes(outcome));
         let duration = admitted.since.elapsed();
+        if !matches!(admitted.op, Op::Admin(_)) {
+            let us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
+            self.context.metrics.keyed_latency_us.observe(us);
+        }
         if self.context.slow_log.is_slow(duration)
             && let Some(demand) = Demands::of_op(&admitted.op, &self.context.users).list.first()
         {

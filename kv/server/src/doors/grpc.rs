@@ -31,6 +31,7 @@ use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use axum::extract::ConnectInfo;
 use axum::response::Response;
 use futures_util::{FutureExt, TryFutureExt, future};
 use hyper::body::Incoming;
@@ -43,6 +44,7 @@ use tonic::service::Routes;
 use tonic::{Code, Status};
 
 use crate::doors::connection::Connection;
+use crate::doors::console::Remote;
 use crate::doors::context::Context;
 use crate::service::Mailbox;
 use auth::Authentication;
@@ -91,11 +93,14 @@ pub(super) async fn serve(
     let grpc = grpc.add_service(HealthServer::new(Checks::new(pages.clone())));
     let grpc = grpc.prepare().into_axum_router();
     let limits = Arc::clone(context);
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
         if let Err(status) = caller.auth.check(&request, &caller.context, &caller.connection) {
             return future::ok(auth::refusal(status, is_grpc(&request))).left_future();
         }
         let method = request.uri().clone();
+        if !is_grpc(&request) {
+            request.extensions_mut().insert(ConnectInfo(Remote(caller.connection.peer.ip())));
+        }
         let response = match is_grpc(&request) {
             true => grpc.clone().call(request.map(|body| intake::limited(body, &limits))),
             false => pages.clone().call(request),

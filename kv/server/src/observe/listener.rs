@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use axum::extract::connect_info::Connected;
+use axum::serve::IncomingStream;
 use net::Stream;
 use net::tls::{Accept, Tls};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -16,6 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use crate::descriptors::{self, Peer};
+use crate::doors::Remote;
 
 /// Maximum number of connections; more are closed at once.
 const CONNECTIONS_MAX: usize = 64;
@@ -87,6 +90,12 @@ impl axum::serve::Listener for Bounded {
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
+    }
+}
+
+impl Connected<IncomingStream<'_, Bounded>> for Remote {
+    fn connect_info(stream: IncomingStream<'_, Bounded>) -> Remote {
+        Remote(stream.remote_addr().ip())
     }
 }
 

@@ -1,5 +1,7 @@
 //! The scheduler over HTTP: JSON at the paths of PD, for programs and for its page.
 
+use std::collections::BTreeMap;
+
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response as HttpResponse};
@@ -7,6 +9,7 @@ use axum::routing::get;
 use axum::{Json, Router};
 use bytes::Bytes;
 use node::RequestError;
+use proto::monitor::{Health, Query, Report};
 use proto::peer::{Region, RegionId, StoreId};
 use proto::region::readable_bound;
 use proto::scheduler::{OperatorInfo, RegionReport, Request, Response, StoreInfo, StoreState};
@@ -167,7 +170,9 @@ async fn regions(State(observed): State<Observed>) -> Answer {
     let request = Request::Regions { start: Bytes::new(), limit: REGIONS_MAX };
     match ask(&observed, request).await? {
         Response::Regions(found) => {
-            let rows: Vec<Value> = found.regions.iter().map(region_json).collect();
+            let health = cluster_health(&observed).await;
+            let rows: Vec<Value> =
+                found.regions.iter().map(|it| region_json(it, &health)).collect();
             let last = found.regions.last().map(|last| &last.region.end);
             let is_all = last.is_none_or(Bytes::is_empty);
             Ok(Json(json!({ "count": rows.len(), "is_all": is_all, "regions": rows })))
@@ -180,13 +185,26 @@ async fn region(State(observed): State<Observed>, Path(id): Path<u64>) -> Answer
     let missing = || Refusal(StatusCode::NOT_FOUND, format!("there is no region {id}"));
     match ask(&observed, Request::Region { region: RegionId(id) }).await? {
         Response::Regions(found) => {
-            found.regions.first().map(|it| Json(region_json(it))).ok_or_else(missing)
+            let health = cluster_health(&observed).await;
+            found.regions.first().map(|it| Json(region_json(it, &health))).ok_or_else(missing)
         }
         _ => Err(mismatch()),
     }
 }
 
-fn region_json(report: &RegionReport) -> Value {
+/// Sends a query to the scheduler that leads; `None` if that fails, as it does at an earlier release.
+async fn query(observed: &Observed, query: Query) -> Option<Report> {
+    observed.get()?.scheduling.get()?.query_leader(query).await.ok()
+}
+
+async fn cluster_health(observed: &Observed) -> Health {
+    match query(observed, Query::Health).await {
+        Some(Report::Health(health)) => *health,
+        _ => Health::default(),
+    }
+}
+
+fn region_json(report: &RegionReport, health: &Health) -> Value {
     let peer = |peer: &proto::peer::Peer| json!({ "id": peer.id.0, "store_id": peer.store.0, "is_learner": peer.learner });
     let region: &Region = &report.region;
     let escape = |bound| readable_bound(bound).escape_ascii().to_string();
@@ -197,6 +215,8 @@ fn region_json(report: &RegionReport) -> Value {
         "epoch": { "conf_ver": region.epoch.conf_ver, "version": region.epoch.version },
         "peers": region.peers.iter().map(peer).collect::<Vec<_>>(),
         "leader": peer(&report.leader),
+        "is_unavailable": health.unavailable.contains(&region.start),
+        "is_at_risk": health.at_risk.contains(&region.start),
         "pending_peers": report.pending.iter().map(peer).collect::<Vec<_>>(),
         "approximate_size": report.bytes,
         "approximate_keys": report.keys,
@@ -205,6 +225,10 @@ fn region_json(report: &RegionReport) -> Value {
 }
 
 async fn operators(State(observed): State<Observed>) -> Answer {
+    let causes = match query(&observed, Query::Causes).await {
+        Some(Report::Causes(causes)) => causes,
+        _ => BTreeMap::new(),
+    };
     let row = |operator: &OperatorInfo| {
         json!({
             "id": operator.id,
@@ -213,6 +237,7 @@ async fn operators(State(observed): State<Observed>) -> Answer {
             "steps": operator.steps,
             "done": operator.done,
             "age_ms": operator.age_ms,
+            "cause": causes.get(&operator.id),
             "end": operator.end.map(|end| end.to_string()),
         })
     };

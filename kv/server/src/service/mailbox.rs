@@ -35,6 +35,8 @@ pub(crate) struct Mailbox {
     reads: AtomicU64,
     /// Requests in flight at the driver. While there are some, no write may overtake them.
     handed_over: AtomicUsize,
+    /// Commands until the next one whose key is sampled.
+    skips: AtomicU64,
 }
 
 impl std::fmt::Debug for Mailbox {
@@ -54,6 +56,7 @@ impl Mailbox {
             arrivals: Mutex::new(Some(arrivals)),
             reads: AtomicU64::new(0),
             handed_over: AtomicUsize::new(0),
+            skips: AtomicU64::new(0),
         }
     }
 
@@ -61,7 +64,10 @@ impl Mailbox {
     pub(crate) fn read_now(&self, read: &Read, now: Time) -> Option<Response> {
         let direct = self.service.direct.as_ref()?;
         self.reads.fetch_add(1, Ordering::Relaxed);
-        direct.run_nowait(read, now).inspect(|_| self.service.memory.touch_read(read))
+        direct.run_nowait(read, now).inspect(|_| {
+            self.service.memory.touch_read(read);
+            self.service.metrics.keys.offer(&self.skips, || read.clone().into());
+        })
     }
 
     /// Submits an operation, and waits for its outcome.
@@ -116,6 +122,9 @@ impl Mailbox {
         })?;
         if let Op::Commands(chunk) = &op {
             self.service.memory.touch(chunk);
+            for command in chunk.commands.iter() {
+                self.service.metrics.keys.offer(&self.skips, || command.clone());
+            }
         }
         // Only clients of the native protocol follow redirects.
         let may_redirect = matches!(to, Destination::Tagged(_));

@@ -5,6 +5,7 @@
 mod clocks;
 mod cluster;
 mod config;
+mod console;
 mod events;
 mod fail_stop;
 mod failover;

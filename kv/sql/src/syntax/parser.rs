@@ -87,6 +87,29 @@ impl<'a> Parser<'a> {
         String::from_utf8_lossy(&self.text[self.span_since(start)])
     }
 
+    /// Returns the beginning of the tokens since the index `start`, with one `?` for each literal or list of them.
+    pub(super) fn shape_since(&self, start: usize) -> String {
+        const BYTES_MAX: usize = 256;
+        let (mut shape, mut end) = (String::new(), usize::MAX);
+        for (token, span) in &self.tokens[start..self.at] {
+            let is_literal = matches!(token, Token::Literal(_) | Token::Symbol("?"));
+            if shape.len() > BYTES_MAX {
+                break;
+            } else if is_literal && shape.ends_with("?,") {
+                shape.pop();
+            } else {
+                shape.extend((span.start > end).then_some(' '));
+                match is_literal {
+                    true => shape.push('?'),
+                    false => shape.push_str(&String::from_utf8_lossy(&self.text[span.clone()])),
+                }
+            }
+            end = span.end;
+        }
+        shape.truncate(shape.floor_char_boundary(BYTES_MAX));
+        shape
+    }
+
     /// Returns the position in the text of the tokens that were consumed since the index `start`.
     pub(super) fn span_since(&self, start: usize) -> Range<usize> {
         let tokens = &self.tokens[start..self.at];

@@ -21,6 +21,7 @@ impl Parser<'_> {
             Statement::Prepare(_, Some(_)) => "PREPARE",
             _ => &text[..text.floor_char_boundary(SUMMARY_BYTES_MAX)],
         };
+        let shape = self.shape_since(start);
         if !self.is_finished() {
             self.expect(";")?;
         }
@@ -32,6 +33,7 @@ impl Parser<'_> {
             is_ascii: text.is_ascii(),
             locking: self.locking.take(),
             summary: summary.to_owned(),
+            shape,
         })
     }
 

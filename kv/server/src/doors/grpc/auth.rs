@@ -3,16 +3,14 @@
 use std::sync::{Arc, OnceLock};
 
 use axum::response::{IntoResponse, Response};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use hyper::header::{AUTHORIZATION, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Request, StatusCode};
 use node::RequestError;
-use proto::Credentials;
 use tonic::Status;
 
 use crate::acl::Denial;
 use crate::doors::connection::Connection;
+use crate::doors::console::parse_basic;
 use crate::doors::context::Context;
 use crate::doors::gate::Gate;
 
@@ -41,7 +39,8 @@ impl Authentication {
             None => {
                 let malformed =
                     || Status::unauthenticated("send `authorization: Basic BASE64(USER:PASSWORD)`");
-                let credentials = header.map(|it| parse(it).ok_or_else(malformed)).transpose()?;
+                let credentials =
+                    header.map(|it| parse_basic(it).ok_or_else(malformed)).transpose()?;
                 let mut gate = Gate::new(context, connection);
                 gate.authenticate(credentials.as_ref())?;
                 self.0.get_or_init(|| (header.cloned(), gate))
@@ -68,13 +67,6 @@ pub(super) fn refusal(status: Status, is_grpc: bool) -> Response {
     }
     let challenge = [(WWW_AUTHENTICATE, "Basic realm=\"tinykv\"")];
     (StatusCode::UNAUTHORIZED, challenge, format!("{}\n", status.message())).into_response()
-}
-
-fn parse(header: &HeaderValue) -> Option<Credentials> {
-    let (scheme, encoded) = header.to_str().ok()?.split_once(' ')?;
-    let decoded = STANDARD.decode(encoded).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
-    let mut parts = decoded.splitn(2, |byte| *byte == b':');
-    Some(Credentials::new(str::from_utf8(parts.next()?).ok()?, parts.next()?.to_vec()))
 }
 
 impl From<Denial> for Status {

@@ -7,6 +7,7 @@ use proto::monitor::{Query, Report};
 use proto::{Error, ErrorCode, Message};
 
 use super::answer::{self, of_denial, of_error};
+use crate::doors::console::sample;
 use crate::doors::context::Context;
 use crate::doors::gate::Gate;
 use crate::doors::tls::refuse_other_store;
@@ -24,6 +25,18 @@ pub(super) async fn answer(
     {
         return Err(refusal);
     }
+    let query = match query {
+        Query::Sample => return Ok(Report::Sample(Box::new(sample(context)))),
+        Query::Backup(note) => {
+            context.history.lock().note_backup(note);
+            return Ok(Report::Done);
+        }
+        Query::Statements(server, statements) => {
+            context.history.lock().note_statements(server, statements);
+            return Ok(Report::Done);
+        }
+        query => query,
+    };
     let Some(scheduling) = context.scheduling.get() else {
         let text = "this server is a store, and no scheduler";
         return Err(Message::Error(Error::reject(ErrorCode::Unsupported, text)));

@@ -129,7 +129,11 @@ impl<'a> Flight<'a> {
                 let is_direct = named.is_none() && self.gate.is_unrestricted();
                 match is_direct.then(|| self.mailbox.read_now(&read, self.context.now())).flatten()
                 {
-                    Some(response) => Some(of_node(response)),
+                    Some(response) => {
+                        // It is not timed: a read from memory takes about a microsecond.
+                        self.context.metrics.keyed_latency_us.observe(1);
+                        Some(of_node(response))
+                    }
                     None => self.launch(id, Op::from(Chunk::from(vec![read.into()])), named),
                 }
             }
