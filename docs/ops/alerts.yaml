@@ -94,6 +94,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reports regions with a replica on a silent store"
+      - alert: TinykvGarbageStalled
+        expr: tinykv_cluster_gc_stalled == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "old versions are not collected; `tinykv admin status` gives the cause"
       - alert: TinykvHintsPending
         expr: tinykv_ring_hints > 0
         for: 30m

@@ -29,6 +29,9 @@ pub enum Query {
     Health,
     /// Asks the scheduler why recent operators failed. Answered by [`Report::Causes`].
     Causes,
+    /// Tells the scheduler that the transaction with this start is open, so that garbage collection waits for it.
+    /// It must be repeated within 30 seconds. Answered by [`Report::Done`].
+    Reading(crate::scheduler::Timestamp),
     /// Asks a store for its activity. Answered by [`Report::Sample`].
     Sample,
     /// Tells a store of a finished backup, for the console. Answered by [`Report::Done`].

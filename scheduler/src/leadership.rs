@@ -21,6 +21,7 @@ use rand::rngs::SmallRng;
 
 use crate::deadlocks::Waits;
 use crate::error::Error;
+use crate::garbage::Collector;
 use crate::ids::Ids;
 use crate::liveness::Liveness;
 use crate::operators::Operators;
@@ -48,8 +49,7 @@ pub(crate) struct Leadership {
     timestamps: Timestamps,
     ids: Ids,
     safe_points: Deadlines,
-    /// When garbage collection was due last.
-    collected_ms: u64,
+    pub(crate) collector: Collector,
     collect: Option<Collect>,
     waits: Waits,
     stores: Stores,
@@ -91,10 +91,10 @@ impl Leadership {
         let state = saving.state();
         Leadership {
             now_ms: 0,
+            collector: Collector::new(&timestamps),
             timestamps,
             ids: Ids::new(&saving),
             safe_points: Deadlines::new(&state.services, 0),
-            collected_ms: 0,
             collect: None,
             waits: Waits::default(),
             stores: Stores::new(state.stores.keys().copied()),
@@ -129,21 +129,14 @@ impl Leadership {
         if self.planner.is_due(self.now_ms) {
             self.plan();
         }
-        let keep_ms = self.saving.state().config.gc_keep_ms;
-        if keep_ms > 0 && self.now_ms - self.collected_ms >= keep_ms {
-            self.collected_ms = self.now_ms;
-            self.collect = self.garbage(keep_ms);
-        }
-    }
-
-    /// Returns the garbage collection that is due now. There is none if no transaction began since the safe
-    /// point: then nothing was overwritten, and idle regions stay asleep.
-    fn garbage(&self, keep_ms: u64) -> Option<Collect> {
         let state = self.saving.state();
-        let safe_point = self.timestamps.now().before_ms(keep_ms);
-        let is_due = safe_point > state.safe_point && self.timestamps.last() > state.safe_point;
-        let stores = state.stores.values().filter_map(|store| store.addresses.native.clone());
-        is_due.then(|| Collect { safe_point, stores: stores.collect() })
+        let (collected, keep_ms) = (state.safe_point, state.config.gc_keep_ms);
+        if let Some(safe_point) =
+            self.collector.due(&self.timestamps, collected, keep_ms, self.now_ms)
+        {
+            let stores = state.stores.values().filter_map(|store| store.addresses.native.clone());
+            self.collect = Some(Collect { safe_point, stores: stores.collect() });
+        }
     }
 
     pub(crate) fn request(&mut self, tag: u64, request: Request) {
@@ -163,6 +156,9 @@ impl Leadership {
         match query {
             Query::Pulse(pulse) => self.pulse(pulse),
             Query::Health => Ok(Report::Health(Box::new(self.health()))),
+            Query::Reading(start_ts) => {
+                self.collector.hold(start_ts, self.now_ms).map(|()| Report::Done)
+            }
             Query::Causes => Ok(Report::Causes(self.operators.causes())),
             _ => Err(Error::invalid("a scheduler does not answer this query: ask a store")),
         }

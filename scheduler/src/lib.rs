@@ -20,6 +20,7 @@
 //! | `leadership` | what a leader knows, and how it answers each request |
 //! | `state`, `saving` | the durable state: one value, and the answers that wait for it |
 //! | `ids`, `timestamps`, `safe_points` | numbers that never repeat or fall |
+//! | `garbage` | when old versions are collected, and up to where |
 //! | `deadlocks` | transactions that wait for each other |
 //! | `stores`, `liveness`, `places`, `regions` | the cluster, as the stores report it |
 //! | `placement`, `operator`, `operators` | what is to be moved, and the steps to it |
@@ -71,6 +72,7 @@ pub(crate) use mark::mark;
 
 mod deadlocks;
 mod error;
+mod garbage;
 mod ids;
 mod leadership;
 mod liveness;

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use proto::monitor::{Query, Report};
 use proto::outcome::Time;
-use proto::scheduler::Request;
+use proto::scheduler::{Request, Timestamp};
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 
@@ -132,6 +132,13 @@ impl Scheduler {
         match &mut self.leadership {
             Some(leadership) if is_leading => leadership.confirmed(number),
             _ => self.lose(number),
+        }
+    }
+
+    /// Reports the result of [`Ready::collect`]: the safe point that it reached, or why it failed.
+    pub fn collected(&mut self, result: Result<Timestamp, String>) {
+        if let Some(leadership) = &mut self.leadership {
+            leadership.collector.ended(result);
         }
     }
 

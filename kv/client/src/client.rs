@@ -18,6 +18,7 @@ use crate::connect::{Connect, Tcp};
 use crate::connection::{Answer, Connection, Failure};
 use crate::error::{Cause, Error, Result};
 use crate::leaders::Leaders;
+use crate::open_transactions::OpenTransactions;
 use crate::options::Options;
 use crate::regions::Regions;
 use crate::servers::{Server, Servers};
@@ -47,6 +48,7 @@ struct Inner {
     /// A client of the scheduler, connected on first use.
     scheduler: OnceCell<Client>,
     timestamps: Timestamps,
+    open: Arc<OpenTransactions>,
     /// The cluster of the first store that it met; shared with the client of the scheduler.
     cluster: Arc<OnceLock<u64>>,
 }
@@ -115,8 +117,17 @@ impl Client {
         let servers = Servers::new(address, &options)?;
         let (regions, scheduler) = (Regions::default(), OnceCell::new());
         let (leaders, timestamps) = (Leaders::default(), Timestamps::default());
-        let inner =
-            Inner { connector, servers, options, regions, leaders, scheduler, timestamps, cluster };
+        let inner = Inner {
+            connector,
+            servers,
+            options,
+            regions,
+            leaders,
+            scheduler,
+            timestamps,
+            open: Arc::default(),
+            cluster,
+        };
         let mut result = Ok(());
         for _ in 0..inner.servers.len() {
             let server = inner.servers.current();
@@ -191,6 +202,10 @@ impl Client {
     /// The callers that wait for a timestamp.
     pub(crate) fn timestamps(&self) -> &Timestamps {
         &self.inner.timestamps
+    }
+
+    pub(crate) fn open_transactions(&self) -> &Arc<OpenTransactions> {
+        &self.inner.open
     }
 
     /// The default request timeout.

@@ -75,6 +75,7 @@ pub struct Transaction {
     keep_alive: Option<KeepAlive>,
     /// Longest wait of a write for the locks of others.
     lock_wait: Duration,
+    _versions: Option<crate::open_transactions::VersionHold>,
 }
 
 /// Buffered operation on a key.
@@ -166,6 +167,7 @@ impl Transactions {
         let reads = (options.isolation == Isolation::Serializable).then(Reads::default);
         let (primary, keep_alive, lock_wait) = (None, None, WAIT_MAX);
         Ok(Transaction {
+            _versions: self.cluster.hold_versions(snapshot.ts()),
             options,
             snapshot,
             writes,

@@ -365,9 +365,11 @@ impl Host {
             }
             Done::Collected(Ok(safe_point)) => {
                 log::info!("old versions were removed"; "safe_point" => safe_point.to_string());
+                self.scheduler.collected(Ok(safe_point));
             }
             Done::Collected(Err(error)) => {
                 log::warn!("old versions were not removed"; "error" => error.to_string());
+                self.scheduler.collected(Err(error.to_string()));
             }
             Done::Confirmed { number, value } => {
                 let is_ours = value.is_some() && self.saved.contains(&value);

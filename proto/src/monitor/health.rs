@@ -79,6 +79,8 @@ pub struct Health {
     pub under_replicated: u64,
     /// Stores that have not been heard lately.
     pub silent_stores: Vec<StoreId>,
+    /// Why garbage collection does not advance; `None` if it does. It does not change the verdict.
+    pub gc_stall: Option<String>,
 }
 
 /// Regions in the same condition.

@@ -86,6 +86,7 @@ impl Leadership {
             (Verdict::Healthy, format!("{regions} on {stores}, with all replicas"))
         };
         let (stores, replicas) = (members.len() as u64, u64::from(state.config.replicas));
+        health.gc_stall = self.collector.stall(self.now_ms).filter(|_| state.config.gc_keep_ms > 0);
         let parts = [
             Some(effect),
             name(&survey.silent, "silent"),
@@ -93,6 +94,7 @@ impl Leadership {
             name(&short, "short of disk space"),
             (stores < replicas)
                 .then(|| format!("{} cannot hold {replicas} replicas", count(stores, "store"))),
+            health.gc_stall.as_ref().map(|cause| format!("garbage collection is stalled: {cause}")),
         ];
         health.summary = parts.into_iter().flatten().collect::<Vec<_>>().join("; ");
         health.silent_stores = survey.silent.into_iter().collect();

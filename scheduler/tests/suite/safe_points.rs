@@ -1,5 +1,6 @@
 //! Safe points: the oldest that a service needs, which never falls.
 
+use proto::monitor::Query;
 use proto::outcome::Time;
 use proto::scheduler::{Request, Response, SafePoints, ServiceSafePoint, Timestamp};
 use tinykv_scheduler::{Error, Options};
@@ -87,4 +88,46 @@ fn garbage_is_collected_while_there_may_be_some() {
     assert_eq!(collect(&mut shell), None, "nothing has changed since");
     shell.ask(Request::Timestamps { count: 1 }).unwrap();
     assert!(collect(&mut shell).is_some());
+}
+
+/// Returns a scheduler that collects every ten seconds.
+fn hasty() -> Shell {
+    let config = proto::scheduler::Config { gc_keep_ms: 10_000, ..Default::default() };
+    Shell::new(Options { config }, 1)
+}
+
+fn begin(shell: &mut Shell) -> Timestamp {
+    match shell.ask(Request::Timestamps { count: 1 }) {
+        Ok(Response::Timestamps { first, .. }) => first,
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Lets a period pass, and returns the safe point of its collection.
+fn collect(shell: &mut Shell) -> Timestamp {
+    pass(shell, 10_000);
+    shell.collect.take().map_or(Timestamp(0), |it| it.safe_point)
+}
+
+#[test]
+fn collection_waits_for_an_open_transaction_while_it_is_reported() {
+    let mut shell = hasty();
+    let (reader, writer) = (begin(&mut shell), begin(&mut shell));
+    for _ in 0..6 {
+        shell.scheduler.query(Query::Reading(reader)).unwrap();
+        assert!(collect(&mut shell) < reader);
+    }
+    pass(&mut shell, 30_000);
+    assert!(collect(&mut shell) >= writer);
+}
+
+#[test]
+fn collection_neither_hurries_nor_stalls_when_the_clock_jumps() {
+    let mut shell = hasty();
+    let young = begin(&mut shell);
+    shell.scheduler.set_time(Time(START.0 + (1 << 35)));
+    let ahead = begin(&mut shell);
+    assert!(collect(&mut shell) <= young);
+    shell.scheduler.set_time(START);
+    assert!(collect(&mut shell) >= ahead);
 }

@@ -6,11 +6,17 @@
 use std::pin::Pin;
 use std::time::Duration;
 
+use proto::monitor::Query;
+use proto::txn::Timestamp;
 use proto::{Request, Response};
 use rand::RngExt;
 
 use crate::client::Client;
 use crate::error::Result;
+use crate::open_transactions::VersionHold;
+
+/// Interval at which the oldest open transaction is reported.
+const REPORT: Duration = Duration::from_millis(500);
 
 /// A boxed future.
 pub type Pending<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -26,6 +32,11 @@ pub trait Cluster: Send + Sync {
 
     /// Runs a best-effort background task: if it is lost, other clients do its work.
     fn spawn(&self, task: Pending<'static, ()>);
+
+    /// Makes garbage collection wait for a transaction while the result lives; `None` means that it does not wait.
+    fn hold_versions(&self, _start_ts: Timestamp) -> Option<VersionHold> {
+        None
+    }
 }
 
 impl Cluster for Client {
@@ -49,6 +60,26 @@ impl Cluster for Client {
         // A transaction may be dropped after the runtime.
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(task);
+        }
+    }
+
+    fn hold_versions(&self, start_ts: Timestamp) -> Option<VersionHold> {
+        let (hold, must_report) = self.open_transactions().add(start_ts);
+        if must_report {
+            self.spawn(Box::pin(report_open(self.clone())));
+        }
+        Some(hold)
+    }
+}
+
+/// Reports the oldest open transaction to the scheduler, as long as there is one. If that fails for long, the
+/// transaction's reads fail; they never return wrong values.
+async fn report_open(client: Client) {
+    loop {
+        tokio::time::sleep(REPORT).await;
+        let Some((start_ts, is_old)) = client.open_transactions().oldest() else { return };
+        if let (true, Some(scheduler)) = (is_old, client.scheduler_client().get()) {
+            let _ = scheduler.query(&Query::Reading(start_ts)).await;
         }
     }
 }

@@ -124,6 +124,8 @@ pub(crate) fn old_versions_are_removed() {
         let pairs = txn.scan("", None, usize::MAX).await.unwrap();
         assert_eq!(pairs.len() as u64, ACCOUNTS - 1);
         assert!(pairs.iter().all(|(_, value)| value == "4"), "{pairs:?}");
+        // Garbage collection would wait for it.
+        drop(txn);
         let mut txn = client.begin().await.unwrap();
         txn.put(account(0), "5");
         txn.commit().await.unwrap();

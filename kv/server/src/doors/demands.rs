@@ -83,6 +83,7 @@ impl<'a> Demands<'a> {
         match query {
             // It shows no more than the lookups of stores and regions.
             Query::Health => {}
+            Query::Reading(_) => demands.keys("get", [], KeyAccess::METADATA),
             Query::Causes => demands.admin("view"),
             // It shows the names of any keys.
             Query::Sample => {

@@ -71,6 +71,10 @@ impl Cluster for Discovery {
     fn spawn(&self, task: Pending<'static, ()>) {
         self.scheduler.spawn(task);
     }
+
+    fn hold_versions(&self, start_ts: client::Timestamp) -> Option<client::VersionHold> {
+        self.stores.read().1.hold_versions(start_ts)
+    }
 }
 
 async fn cluster_of(scheduler: &Client) -> Result<u64> {

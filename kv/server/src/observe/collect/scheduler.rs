@@ -44,6 +44,11 @@ impl Collector for ClusterHealth {
                 "Stores that were not heard lately",
                 health.silent_stores.len() as u64,
             ),
+            (
+                "gc_stalled",
+                "Whether garbage collection does not advance",
+                health.gc_stall.is_some().into(),
+            ),
         ]
         .into_iter()
         .try_for_each(|(name, help, value)| gauge(&mut out, name, help, value))

@@ -112,6 +112,9 @@ fn lose_stores(_: &Path) -> Prometheus {
     prometheus.await_alerts(&alerts, || ());
     cluster.kill(2);
     prometheus.await_alerts(&["TinykvKeysUnavailable"], || ());
+    configure(Config { gc_keep_ms: 2000, ..hasty });
+    prometheus
+        .await_alerts(&["TinykvGarbageStalled"], || drop(ask(Request::Timestamps { count: 1 })));
     let mut clients = Vec::new();
     prometheus.await_alerts(&["TinykvNoLeader"], || {
         clients.push(cluster.client(1));
