@@ -118,6 +118,16 @@ enum Command {
         #[arg(long, value_name = "STORE")]
         store: u64,
     },
+    /// Make a scheduler that was started with --join one of the schedulers
+    AddScheduler {
+        /// Its --id
+        id: u64,
+    },
+    /// Remove a scheduler, such as one that has lost its folder; its id must never be used again
+    RemoveScheduler {
+        /// Its --id
+        id: u64,
+    },
     /// The newest entries of a region's raft log
     RaftLog {
         /// The region
@@ -182,6 +192,8 @@ impl Command {
     async fn run(&self, global: &Global, waits: bool) -> anyhow::Result<Answer> {
         let (request, columns): (_, &'static [&'static str]) = match self {
             Command::Placement(command) => return command.run(global, waits).await,
+            Command::AddScheduler { id } => return change_schedulers(global, *id, true).await,
+            Command::RemoveScheduler { id } => return change_schedulers(global, *id, false).await,
             Command::Events(command) => return command.run(global).await,
             Command::CheckConsistency { region } => {
                 return consistency::check(global, *region).await;
@@ -247,6 +259,20 @@ impl Command {
         };
         Ok((answer, columns))
     }
+}
+
+/// Adds or removes a peer of the only region of the schedulers' own stores.
+async fn change_schedulers(global: &Global, store: u64, adds: bool) -> anyhow::Result<Answer> {
+    let addresses = placement::addresses(global).await?;
+    ensure!(!addresses.is_empty(), "this cluster has no scheduler");
+    let options = Options { retries: 0, ..global.options() };
+    let client = Client::connect(addresses.join(","), options).await?;
+    let request = match adds {
+        true => AdminRequest::AddPeer { region: 1, store, learner: false },
+        false => AdminRequest::RemovePeer { region: 1, store },
+    };
+    let member = carry_out(&client, &request, global.timeout).await?;
+    Ok((json!({ "scheduler": store, "is": member["is"] }), &["scheduler", "is"]))
 }
 
 /// Time between two requests for the next step of a change.

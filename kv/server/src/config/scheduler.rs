@@ -6,7 +6,7 @@ use clap::Parser;
 
 use super::manual::Manual;
 use super::{
-    AccessConfig, Address, Config, LogConfig, Members, OptionalAddress, Period, TlsConfig,
+    AccessConfig, Address, Config, Join, LogConfig, Members, OptionalAddress, Period, TlsConfig,
 };
 
 /// The configuration of a scheduler.
@@ -43,8 +43,12 @@ pub struct SchedulerConfig {
     pub cluster: Members,
 
     /// The number of this scheduler in `cluster`.
-    #[arg(long, value_name = "ID", default_value = "0")]
+    #[arg(long, visible_alias = "store-id", value_name = "ID", default_value = "0")]
     pub id: u64,
+
+    /// A new, empty scheduler joins the others in `cluster`, and waits for `tinykv admin add-scheduler`.
+    #[arg(long, value_name = "BOOL", default_value = "false", default_missing_value = "true", num_args = 0..=1, action = clap::ArgAction::Set)]
+    pub join: bool,
 
     /// Address of the listener for other schedulers; empty for the address in `cluster`.
     #[arg(long, value_name = "HOST:PORT", default_value = "")]
@@ -101,6 +105,7 @@ impl SchedulerConfig {
             access: self.access,
             cluster: self.cluster,
             store_id: self.id,
+            join: if self.join { Join::Members } else { Join::No },
             peer_addr: self.peer_addr,
             advertise_addr: self.advertise_addr,
             log: self.log,

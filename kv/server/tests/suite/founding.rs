@@ -7,13 +7,14 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use client::{Client, Options};
+use client::{AdminRequest, Client, Options};
 use proto::scheduler::{Addresses, Registration, Request, Response};
 use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::program::{Program, command, complaint};
 use crate::support::resp::Resp;
+use crate::support::{http, members};
 
 /// Starts a scheduler without stores. Returns it with the flag that names it.
 fn scheduler() -> (Cluster, String) {
@@ -141,4 +142,18 @@ fn a_copy_of_a_running_store_is_refused() {
         line.contains("store 1 is running already")
             || fs::read_to_string(cluster.log_file(1)).unwrap().contains("another process")
     });
+}
+
+#[test]
+fn a_scheduler_that_lost_its_folder_is_replaced() {
+    let mut cluster = Cluster::start_scheduled(3, 0, &[]);
+    let schedulers = cluster.schedulers.as_mut().unwrap();
+    schedulers.kill(3);
+    members::admin(schedulers, &AdminRequest::RemovePeer { region: 1, store: 3 });
+    schedulers.start_joiner(4);
+    members::add(schedulers, 4);
+    // The other two are a majority only with the new one.
+    schedulers.kill(1);
+    let status = schedulers.stores[&4].field("status").parse().unwrap();
+    wait_until("a scheduler leads", || http::get(status, "/pd/api/v1/status").0 == 200);
 }

@@ -125,7 +125,7 @@ pub(super) enum Placement {
 pub(super) type Answer = (Value, &'static [&'static str]);
 
 /// Returns the addresses of the schedulers of the cluster.
-async fn addresses(global: &Global) -> anyhow::Result<Vec<String>> {
+pub(super) async fn addresses(global: &Global) -> anyhow::Result<Vec<String>> {
     Ok(match global.connect().await?.admin(AdminRequest::Schedulers).await {
         Ok(AdminResponse::Schedulers(addresses)) => addresses,
         // A store of an older version has none.
