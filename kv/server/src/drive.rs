@@ -18,6 +18,7 @@ mod metrics;
 pub(crate) mod open;
 mod pulse;
 pub(crate) mod raft;
+pub(crate) mod roster;
 pub(crate) mod scheduled;
 mod scrub;
 mod shards;

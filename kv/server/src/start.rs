@@ -26,6 +26,7 @@ use crate::control::{Control, Doors, listen};
 use crate::doors::{COMMANDS, Context, OPERATIONS, Worker};
 use crate::drive::open::Beginning;
 use crate::drive::raft::Surroundings;
+use crate::drive::roster::Roster;
 use crate::drive::scheduled::{self, Listening};
 use crate::drive::solo::SoloOptions;
 use crate::drive::{Cluster, Mode, SoloDrive, WriteThread, backend, leaderless, open};
@@ -347,7 +348,15 @@ fn bind_peer(config: &Config) -> Result<TcpListener, StartError> {
             format!("{host}:{port}")
         }
         // The scheduler tells the others which port it is.
-        None if config.is_scheduled() => format!("{host}:0"),
+        // The previous one is tried first, so that they find it without the scheduler.
+        None if config.is_scheduled() => {
+            let roster =
+                Roster::load(&config.path).filter(|_| config.advertise_peer_addr.0.is_none());
+            match roster.and_then(|it| listen(&format!("{host}:{}", it.peer_port()?)).ok()) {
+                Some(listener) => return Ok(listener),
+                None => format!("{host}:0"),
+            }
+        }
         // The configuration was checked for this store's being a member.
         None => config.cluster.0.get(&config.store_id).cloned().unwrap_or_default(),
     };

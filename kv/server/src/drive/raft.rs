@@ -89,7 +89,13 @@ fn report(
 ) -> impl Future<Output = ()> + Send + use<> {
     let link = Link::new(config.scheduler.0.clone(), config.client_options())
         .of_cluster(config.cluster_id);
-    let requests = scheduled::report(link, requests, Arc::clone(inbox), Arc::clone(peers));
+    let requests = scheduled::report(
+        link,
+        requests,
+        Arc::clone(inbox),
+        Arc::clone(peers),
+        config.path.clone(),
+    );
     let pulses =
         Pulses::new(config, Arc::clone(peers), Arc::clone(leaderless)).run(Arc::clone(halt));
     async move {

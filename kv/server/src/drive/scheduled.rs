@@ -3,7 +3,7 @@
 use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -18,6 +18,7 @@ use tokio::sync::mpsc;
 
 use super::inbox::{Event, Inbox};
 use super::open::{self, Beginning, Opened, native_address};
+use super::roster::Roster;
 use crate::config::Config;
 use crate::error::StartError;
 use crate::link::{Link, LinkError};
@@ -50,7 +51,7 @@ pub(crate) struct Listening {
 }
 
 /// Opens the folder of a store and registers it, which completes the configuration. It waits for a scheduler as long as
-/// there is none. Whatever can be checked is checked first, so that a start that fails leaves no store behind.
+/// there is none, unless it has registered the same addresses before. Whatever can be checked is checked first, so that a start that fails leaves no store behind.
 pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartError> {
     let path = config.path.clone();
     let folder = |source| StartError::Folder { folder: path.clone(), source };
@@ -62,6 +63,16 @@ pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartEr
     let registration = registration(config, at, known.unwrap_or_default())?;
     let engine = open::open_engine(config)?;
     let mut registrar = Registrar::new(config)?;
+    // A store that seems to be alone waits: only the scheduler knows whether another has a copy of a torn entry.
+    let is_known = !is_new
+        && Roster::load(&path).is_some_and(|it| it.has(&registration) && !it.others.is_empty());
+    if let Some((cluster, store)) = known.filter(|_| is_known && registrar.is_away()) {
+        log::warn!("no scheduler answers: this store starts with the addresses that it knows");
+        (config.cluster_id, config.store_id) = (cluster, store);
+        config.cluster.0.insert(store, registration.addresses.peer.clone());
+        let first = Box::new(move || Ok(Vec::from_iter(registrar.register(&registration)?.first)));
+        return open::open(config, engine, Beginning { first, is_alone: false }, native);
+    }
     registrar.refuse_twin(&registration)?;
     let mut registered = registrar.register(&registration)?;
     let (cluster, store) = (registered.cluster, registered.store);
@@ -76,6 +87,7 @@ pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartEr
     }
     (config.cluster_id, config.store_id) = (cluster, store.0);
     config.cluster.0.insert(store.0, registration.addresses.peer.clone());
+    Roster::new(&registration, &registered.stores).save(&path);
     let is_alone = registered.stores.is_empty();
     let first = Box::new(move || match registered.first {
         Some(_) => Ok(Vec::from_iter(
@@ -155,6 +167,14 @@ impl Registrar {
                 reason: "the scheduler answers another request".to_owned(),
             }),
         }
+    }
+
+    /// Whether no scheduler that leads answers at the first attempt.
+    fn is_away(&mut self) -> bool {
+        matches!(
+            self.runtime.block_on(self.link.call(Request::Config)),
+            Err(LinkError::Unreached(_))
+        )
     }
 
     /// Fails if a process with this store's id still sends heartbeats from another address. It waits until that is
@@ -258,7 +278,10 @@ pub(super) async fn report(
     mut requests: mpsc::UnboundedReceiver<Request>,
     inbox: Arc<Inbox>,
     peers: Arc<Peers<Packet>>,
+    folder: PathBuf,
 ) {
+    let mut roster = Roster::load(&folder).unwrap_or_default();
+    roster.others.iter().for_each(|(store, address)| peers.meet(*store, address));
     // Whether the last request failed, and if so whether it was refused.
     let mut last = None;
     while let Some(request) = requests.recv().await {
@@ -277,6 +300,11 @@ pub(super) async fn report(
             Ok(Response::Heard(heard)) => {
                 for store in &heard.stores {
                     peers.meet(store.store.0, &store.addresses.peer);
+                }
+                if !heard.stores.is_empty() && roster.with(&heard.stores) != roster {
+                    roster = roster.with(&heard.stores);
+                    let (roster, folder) = (roster.clone(), folder.clone());
+                    let _ = tokio::task::spawn_blocking(move || roster.save(&folder)).await;
                 }
             }
             Ok(_) => {}

@@ -157,3 +157,29 @@ fn a_scheduler_that_lost_its_folder_is_replaced() {
     let status = schedulers.stores[&4].field("status").parse().unwrap();
     wait_until("a scheduler leads", || http::get(status, "/pd/api/v1/status").0 == 200);
 }
+
+#[test]
+fn known_stores_restart_and_serve_without_the_scheduler() {
+    let ((mut cluster, flag), folder) = (scheduler(), tempfile::tempdir().unwrap());
+    // Their advertised addresses must stay, and the peer ports are remembered.
+    let start = |id: u64| {
+        let advertised = format!("--advertise-addr=127.0.0.1:{id}");
+        Program::start(
+            &folder.path().join(id.to_string()),
+            &[&flag, &advertised, "--resp-addr=off", "--status-addr=off"],
+        )
+    };
+    let stores = [1, 2].map(start);
+    let roster = folder.path().join("1/ROSTER");
+    wait_until("store 1 knows store 2", || fs::read_to_string(&roster).unwrap().contains("\"2\":"));
+    cluster.schedulers.as_mut().unwrap().kill(1);
+    drop(stores);
+    let stores = [1, 2].map(start);
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let client = Client::connect(stores[0].field("native"), Options::default()).await.unwrap();
+        let mut wait = testkit::Wait::new("a write succeeds");
+        while client.raw().put("key", "value").await.is_err() {
+            wait.pause();
+        }
+    });
+}
