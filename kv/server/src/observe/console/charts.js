@@ -45,6 +45,8 @@ export function heatMap({ rows, columns }, points) {
   const labels = document.getElementById("heat-keys"), step = Math.ceil(rows.length / 11);
   labels.replaceChildren(...rows.filter((_, row) => row % step === 0).map((key, nth) => {
     const label = Object.assign(document.createElement("span"), { textContent: key, title: key });
+    // A last label with less room than the others would be cut off.
+    if (rows.length - nth * step < step) label.textContent = "";
     label.style.gridRow = `span ${Math.min(step, rows.length - nth * step)}`;
     return label;
   }));

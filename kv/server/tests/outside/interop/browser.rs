@@ -58,7 +58,7 @@ fn the_console_of_a_store_shows_keys_as_text_and_no_values() {
     let page = render(&format!("http://{status}/"), "store");
     let limit = "of 1 KiB, noeviction";
     assert_shows(&page, &["<dd class=\"\">3<", limit, ">GET<", "Degraded: maxmemory is reached"]);
-    assert_shows(&page, &[">&lt;img/src=x&gt;<", "class=\"uplot\""]);
+    assert_shows(&page, &[">&lt;img/src=x&gt;<", "class=\"u-over\""]);
     assert!(!page.contains("private") && !page.contains("src=\"x\""), "{page}");
 }
 
