@@ -13,6 +13,7 @@ use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::program::{Program, command, complaint};
+use crate::support::proxy::Proxy;
 use crate::support::resp::Resp;
 use crate::support::{http, members};
 
@@ -162,12 +163,13 @@ fn a_scheduler_that_lost_its_folder_is_replaced() {
 fn known_stores_restart_and_serve_without_the_scheduler() {
     let ((mut cluster, flag), folder) = (scheduler(), tempfile::tempdir().unwrap());
     // Their advertised addresses must stay, and the peer ports are remembered.
-    let start = |id: u64| {
-        let advertised = format!("--advertise-addr=127.0.0.1:{id}");
-        Program::start(
-            &folder.path().join(id.to_string()),
-            &[&flag, &advertised, "--resp-addr=off", "--status-addr=off"],
-        )
+    let doors = [Proxy::start(), Proxy::start()];
+    let start = |id: usize| {
+        let advertised = format!("--advertise-addr={}", doors[id - 1].address);
+        let flags = [&flag, &advertised, "--resp-addr=off", "--status-addr=off"];
+        let store = Program::start(&folder.path().join(id.to_string()), &flags);
+        doors[id - 1].set_target(store.field("native").parse().unwrap());
+        store
     };
     let stores = [1, 2].map(start);
     let roster = folder.path().join("1/ROSTER");
