@@ -35,6 +35,9 @@ pub(super) fn install(root: &Path) -> Result<()> {
     fs::create_dir_all(&folder)?;
     // The launcher must never find half a program.
     let partial = folder.join("partial");
-    fs::copy(std::env::current_exe()?, &partial).context("cannot copy the course tool")?;
+    // A build that this program ran may have replaced its file. Linux then still has it under this name.
+    let running = Path::new("/proc/self/exe");
+    let program = if running.exists() { running.into() } else { std::env::current_exe()? };
+    fs::copy(program, &partial).context("cannot copy the course tool")?;
     Ok(fs::rename(partial, file)?)
 }
