@@ -320,6 +320,12 @@ impl<R> Router<R> {
         }
     }
 
+    /// Asks at once for the regions and leaders that parked requests lack.
+    fn locate_urgent(&mut self) {
+        let keys = self.topology.urgent_keys(&self.parking);
+        self.locate(&keys);
+    }
+
     /// Queues again what is parked for a region.
     fn unpark(&mut self, region: RegionId) {
         let (jobs, readers) = self.parking.take(region);

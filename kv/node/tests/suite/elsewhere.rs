@@ -138,7 +138,7 @@ fn it_asks_for_the_key_whose_region_it_lacks() {
 
 /// The old leader refuses a key of a region that has split off, which this store does not know.
 #[test]
-fn a_split_elsewhere_costs_a_busy_store_no_tick() {
+fn a_split_elsewhere_costs_no_tick() {
     let mut store = Store::open(0);
     store.hears(1, located(Some(1)));
     store.asks("write", put());
@@ -148,7 +148,6 @@ fn a_split_elsewhere_costs_a_busy_store_no_tick() {
         1,
         StoreMessage::Forwarded { id, outcomes: vec![Err(RequestError::Region(refusal))] },
     );
-    store.asks("next write", put());
     assert_eq!(located_at(&mut store), [1, 2]);
     store.hears(2, located(Some(2)));
     assert_eq!(store.forwarded().0, 2);

@@ -29,6 +29,7 @@ impl<R> Router<R> {
         message: StoreMessage,
     ) {
         self.heard(from);
+        let parked = self.parking.len();
         match message {
             StoreMessage::Peer(message) => shards.regions_mut().step(message),
             StoreMessage::Forward { id, ticks, operations, relay } => {
@@ -62,6 +63,10 @@ impl<R> Router<R> {
             }
             // It is of another kind of cluster.
             StoreMessage::Dynamo(_) => {}
+        }
+        // A request that was sent back leaves nothing to route, so an idle store would ask only at its next tick.
+        if self.parking.len() > parked {
+            self.locate_urgent();
         }
     }
 

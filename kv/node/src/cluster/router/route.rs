@@ -55,8 +55,7 @@ impl<R> Router<R> {
             self.route_job(&mut pass, job);
         }
         self.route_readers(pass.shards, &pass.admission);
-        let keys = self.topology.urgent_keys(&self.parking);
-        self.locate(&keys);
+        self.locate_urgent();
     }
 
     /// Queues again what is parked for regions that this store has begun to lead. Their writes become
