@@ -23,6 +23,9 @@ pub(crate) struct Hibernation {
     pub(crate) unheard_ticks: u32,
     /// Whether the link to the leader's store no longer shows that the leader leads.
     pub(crate) is_in_doubt: bool,
+    /// A `conf_ver` at which this peer is said to be no member. Until the peer has got that far itself, the link shows
+    /// nothing: the leader's store is up, but the leader no longer sends to this peer.
+    pub(crate) removed_at: u32,
 }
 
 /// Offer of a leader to hibernate.

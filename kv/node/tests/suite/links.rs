@@ -176,3 +176,18 @@ fn a_demoted_leader_is_replaced_though_its_first_notice_is_lost() {
     assert!(!cluster.raft(old).is_leader(RegionId(2)));
     cluster.until("another store leads", |cluster| is_led_without(cluster, 2, old));
 }
+
+/// The link to the leader's store stays up, so nothing else would tell it for minutes, and a drain would not end.
+#[test]
+fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
+    let mut cluster = cluster(&STORES);
+    let leader = cluster.leader(2);
+    let removed = leader % 3 + 1;
+    cluster.starved.insert(removed);
+    let remove = proto::admin::Request::RemovePeer { region: 2, store: removed };
+    let call = cluster.ask(leader, tinykv_node::Op::Admin(remove));
+    assert!(cluster.answers[&call].is_ok(), "{:?}", cluster.answers[&call]);
+    let is_gone = |cluster: &Cluster| cluster.raft(removed).region(RegionId(2)).is_none();
+    let ticks = cluster.until("the removed peer is destroyed", is_gone);
+    assert!(ticks <= 30, "it took {ticks} ticks");
+}

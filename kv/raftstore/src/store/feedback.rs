@@ -124,6 +124,7 @@ impl<M: StateMachine> Store<M> {
         if let ChangeKind::Merged(source) = kind {
             self.bury_merged(source, &now);
         }
+        self.tell_removed(&now);
         self.set_region(now);
         if let ChangeKind::Split(new) = kind {
             self.begin_parts(region, new);

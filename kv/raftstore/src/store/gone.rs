@@ -11,6 +11,9 @@
 //!     | leaves a tombstone, removes its data
 //! ```
 //!
+//! A follower that a link covers would never miss its leader. So each peer that applies a removal also sends an unasked
+//! `Gone` to the removed peer.
+//!
 //! Anybody who reaches the port for stores can send a `Gone`. So it removes nothing unless it repeats the
 //! random number `n` of this peer's own question, and the peer has missed its leader for an election
 //! timeout: a leader sends nothing to those that were removed. Any other `Gone` only makes it ask.
@@ -28,7 +31,7 @@
 use std::collections::BTreeMap;
 
 use mark::mark;
-use proto::peer::{Epoch, MergedInto, Peer, PeerBody, PeerMessage, RegionId, StoreId};
+use proto::peer::{Epoch, MergedInto, Peer, PeerBody, PeerMessage, Region, RegionId, StoreId};
 use raft::{Body, Term, Vote};
 
 use super::Store;
@@ -100,7 +103,18 @@ impl<M: StateMachine> Store<M> {
         self.out.messages.extend(others.into_values().map(ask));
     }
 
-    /// Tells the sender that it was removed, if it asks (for votes or for its membership) and this store
+    /// Tells the peers that a change of its members removes from a region. They may lack the entry.
+    pub(super) fn tell_removed(&mut self, now: &Region) {
+        let Some(peer) = self.peers.get(&now.id).filter(|_| self.links.is_on()) else { return };
+        let (region, from, epoch) = (now.id, peer.me, now.epoch);
+        let is_removed = |it: &&Peer| it.id != from.id && now.peer(it.id).is_none();
+        for &to in peer.region.peers.iter().filter(is_removed) {
+            let body = PeerBody::Gone { question: 0, into: None };
+            self.out.messages.push(PeerMessage { region, from, to, epoch, time: 0, body });
+        }
+    }
+
+    /// Tells the sender that it was removed, if it asks (for votes, a heartbeat or its membership) and this store
     /// is sure.
     pub(super) fn tell_if_gone(&mut self, message: &PeerMessage) {
         let question = match &message.body {
@@ -110,6 +124,7 @@ impl<M: StateMachine> Store<M> {
             {
                 0
             }
+            PeerBody::WakeUp if self.links.is_on() => 0,
             _ => return,
         };
         let known = match (self.peers.get(&message.region), self.tombstones.get(&message.region)) {
@@ -172,6 +187,10 @@ impl<M: StateMachine> Store<M> {
             return Some(());
         }
         if question == 0 || question != peer.question || !self.is_abandoned(message.region) {
+            if into.is_none() {
+                let conf_ver = u32::try_from(message.epoch.conf_ver).unwrap_or(u32::MAX);
+                self.peers.get_mut(&message.region)?.hibernation.removed_at = conf_ver;
+            }
             self.doubt_membership(message.region);
             return None;
         }

@@ -19,6 +19,7 @@
 //! | a link goes down | followers of that store wake, and so do leaders that have lost their quorum |
 //! | a link comes up | leaders wake if their follower there lags; after a long outage they all send a heartbeat |
 //! | a leader steps down | it sends `WakeUp`, which puts it in doubt; a peer that does not campaign repeats that until there is a leader |
+//! | a peer is removed | the others tell it `Gone`; it is no longer covered, misses its leader, and asks |
 //! | a request for votes, or [`Store::doubt_leader`] | the leader is in doubt until it is heard |
 //!
 //! Leases stay safe, since every skipped tick is counted (`raft::Node::skip_ticks`), and none twice.
@@ -157,7 +158,9 @@ impl<L> Peer<L> {
         // A commit index takes a round trip, and then waits for the next heartbeat of the link.
         let is_overdue =
             !is_committed && self.hibernation.unheard_ticks > 2 * config.heartbeat_ticks;
-        !self.hibernation.is_in_doubt && !is_overdue && self.linked_leader(links).is_some()
+        let is_in_doubt = self.hibernation.is_in_doubt
+            || self.region.epoch.conf_ver < u64::from(self.hibernation.removed_at);
+        !is_in_doubt && !is_overdue && self.linked_leader(links).is_some()
     }
 
     /// Whether it is time to tell the others that this peer has no leader, since it does not campaign itself.
