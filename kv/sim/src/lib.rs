@@ -22,6 +22,7 @@ mod draw;
 
 pub mod client;
 pub mod corpus;
+#[cfg(feature = "transactions")]
 pub mod counts;
 pub mod invariants;
 pub mod marks;

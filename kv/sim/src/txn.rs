@@ -20,8 +20,10 @@ pub mod bank;
 pub mod internal;
 pub mod isolation;
 
+#[cfg(feature = "transactions")]
 pub mod workload;
 
+#[cfg(feature = "transactions")]
 pub(crate) mod remote;
 
 use history::Txn;

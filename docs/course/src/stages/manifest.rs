@@ -18,6 +18,9 @@ const TESTKIT: &str = "kv/testkit";
 /// Its dependencies that no two suites disagree about, and that 1a need not wait for.
 const TESTKIT_UNNEEDED: [&str; 2] = ["either", "syn2"];
 
+/// The simulator, whose default features no stage needs.
+const SIMULATOR: &str = "kv/sim";
+
 /// The dev-dependencies that stay even if no suite names them, because they unify features.
 const UNIFYING: [&str; 4] = ["engine", "futures-core", "slab", "testkit"];
 
@@ -88,6 +91,10 @@ fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
             "[[test]]" | "[[bench]]" => {}
             "[dependencies]" | "[build-dependencies]" if folder == Path::new(TESTKIT) => {
                 kept += &dependencies(head, table, |name| !TESTKIT_UNNEEDED.contains(&name))?;
+            }
+            "[features]" if folder == Path::new(SIMULATOR) => {
+                let lines = table.split_inclusive('\n');
+                kept.extend(lines.filter(|line| !line.starts_with("default = ")));
             }
             "[dev-dependencies]" => kept += &dependencies(head, table, is_needed)?,
             _ => kept += table,
@@ -169,6 +176,13 @@ mod tests {
         let kept = "[dependencies]\nclient = \"1\"\n\n[dev-dependencies]\ntestkit = \"1\"\n";
         let text = format!("{kept}client = {{ features = [\"default\"] }}\n");
         assert_eq!(adapted("a/Cargo.toml", &text, "client::Client"), kept);
+    }
+
+    #[test]
+    fn the_simulator_has_no_default_features() {
+        let text = "[features]\ndefault = [\"a\"]\na = []\n";
+        assert_eq!(adapted("kv/sim/Cargo.toml", text, ""), "[features]\na = []\n");
+        assert_eq!(adapted("kv/client/Cargo.toml", text, ""), text);
     }
 
     #[test]

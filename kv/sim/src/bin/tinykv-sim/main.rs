@@ -14,6 +14,7 @@
 mod bundle;
 mod campaign;
 mod check;
+#[cfg(feature = "transactions")]
 mod counts;
 
 use std::process::ExitCode;
@@ -58,6 +59,7 @@ fn main() -> ExitCode {
     {
         return check::check(path, options);
     }
+    #[cfg(feature = "transactions")]
     if let [command, words @ ..] = &words[..]
         && command == "counts"
     {
