@@ -6,7 +6,7 @@ sim-raft: ## search SEEDS seeds of the raft simulator for a violation (SEEDS=100
 	$(CARGO) run --release --package tinykv-raft --example sim -- --seeds $(SEEDS)
 
 sim: ## search SEEDS seeds of the simulated cluster for a failure (SEEDS=10000, ARGS='--first 5000')
-	$(CARGO) run --release --package tinykv-sim --features marks -- --seeds $(SEEDS) $(ARGS)
+	$(CARGO) run --release --package tinykv-sim --features marks,transactions -- --seeds $(SEEDS) $(ARGS)
 
 sim-placement: ## placement by the scheduler with 10, 100 and 1,000 simulated stores (ARGS='--stores 100 --seed 7')
 	$(CARGO) run --release --package tinykv-scheduler --example placement -- $(ARGS)
@@ -28,7 +28,10 @@ bench-primer: ## the store of Project 0 beside other engines (BACKENDS=rocksdb c
 	  run --backends primer,$(BACKENDS) $(ARGS)
 
 # The stages of the course: one file tests/stage_<name>.rs in each crate that has a part in it.
+# The server's come last: they take longest to build, and `make` stops at the first suite that fails.
+SERVER_FILES := $(wildcard kv/server/tests/stage_*.rs)
 STAGE_FILES := $(wildcard raft/tests/stage_*.rs scheduler/tests/stage_*.rs kv/*/tests/stage_*.rs)
+STAGE_FILES := $(filter-out $(SERVER_FILES),$(STAGE_FILES)) $(SERVER_FILES)
 STAGES := $(sort $(patsubst stage_%,%,$(basename $(notdir $(STAGE_FILES)))))
 
 define newline

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
 
+use redis::Commands;
 use tinykv_server::pool::{
     NaivePool, PoolFull, PoolOptions, RayonPool, SharedQueuePool, ThreadPool,
 };
@@ -148,6 +149,26 @@ fn data_survives_a_restart_with_each_pool() {
         assert_eq!(client.run("GET key2"), "\"value3\"");
         assert_eq!(client.run("GET key1"), "(nil)");
     }
+}
+
+/// The last test of project 1: your server as a program, and the client that Rust programs use for Redis.
+#[test]
+fn your_server_keeps_what_it_acknowledged_through_a_kill() {
+    let folder = tempfile::tempdir().unwrap();
+    let connect = |server: &Program| {
+        let client = redis::Client::open(format!("redis://{}", server.resp())).unwrap();
+        client.get_connection().unwrap()
+    };
+    let mut server = Program::start(folder.path(), &[]);
+    let mut client = connect(&server);
+    () = client.mset(&[("kept", "1"), ("removed", "2"), ("counted", "3")]).unwrap();
+    assert_eq!(client.del("removed"), Ok(1));
+    assert_eq!(client.incr("counted", 4), Ok(7));
+    server.process.kill();
+
+    let server = Program::start(folder.path(), &[]);
+    let found: Vec<Option<u8>> = connect(&server).mget(&["kept", "removed", "counted"]).unwrap();
+    assert_eq!(found, [Some(1), None, Some(7)], "every acknowledged write survives a kill");
 }
 
 #[test]

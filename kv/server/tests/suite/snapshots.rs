@@ -55,17 +55,16 @@ fn a_store_that_was_away_gets_a_snapshot_while_clients_write() {
 #[test]
 fn a_store_that_lost_its_disk_does_not_come_back_under_its_number() {
     let mut cluster = Cluster::start(3, &["--request-timeout=300ms"]);
-    let mut client = cluster.client(1);
-    wait_until("a write succeeds", || client.run("SET key 1") == "OK");
+    cluster.set_keys(1, 0..1);
     (1..=3).for_each(|id| cluster.wait_ready(id));
     cluster.kill(2);
     cluster.wipe(2);
     cluster.start_store(2);
     let refused = |id| cluster.metric(id, "tinykv_peer_refused_total");
-    wait_until("both stores refuse it", || refused(1) > 0.0 && refused(3) > 0.0);
+    cluster.until("both stores refuse it", || refused(1) > 0.0 && refused(3) > 0.0);
     // It would answer that there is nothing.
-    assert!(cluster.client(2).run("GET key").starts_with("(error) CLUSTERDOWN"));
-    wait_until("the value is read", || client.run("GET key") == "\"1\"");
+    assert!(cluster.client(2).run("GET key0").starts_with("(error) CLUSTERDOWN"));
+    cluster.assert_keys(1, 0..1);
 }
 
 #[test]

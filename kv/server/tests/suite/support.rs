@@ -12,5 +12,6 @@ pub(crate) mod resp;
 pub(crate) mod rot;
 pub(crate) mod start;
 pub(crate) mod timestamps;
+pub(crate) mod user;
 pub(crate) mod wall_clock;
 pub(crate) mod writers;

@@ -39,6 +39,11 @@ impl Process {
         self.child.id()
     }
 
+    /// Whether it has written to stderr, which must be piped. A server with a log file does that only when it fails.
+    pub(crate) fn has_complained(&self) -> bool {
+        rustix::io::ioctl_fionread(self.child.stderr.as_ref().unwrap()).unwrap() > 0
+    }
+
     /// Kills it as `kill -9` does.
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
