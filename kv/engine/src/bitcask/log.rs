@@ -337,6 +337,10 @@ impl Shared {
     /// 4. Record the old segment's `last_seq`, add the new one to `self.segments`, replace `log`
     ///    (`Log::new`), and wake the merge thread (`self.signal.merge`).
     ///
+    /// A merge changes both lists concurrently: hold the lock of `self.listed` throughout step 3,
+    /// and update `self.segments` with `ArcSwap::rcu`. The new file needs only `SEGMENT_HEAD`
+    /// bytes; `make_room` allocates the rest.
+    ///
     /// If step 2 or 3 fails with `DiskFull`, `unseal` keeps the old segment writable; any other
     /// failure there poisons the engine. Keep the new file once a manifest on disk may name it.
     pub(super) fn roll(&self, log: &mut Log) -> Result<()> {
@@ -405,6 +409,9 @@ impl Shared {
     /// Merges depend on the byte counts. A put adds to the segment's `puts` and `live`; a
     /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
     /// version to `superseded` and each change to `self.usage`.
+    ///
+    /// `Slot::record_len` is the size of a put or a tombstone. For a range, use `record_len`: its
+    /// key is the start, and its value is one byte followed by the end, if there is one.
     fn apply(&self, log: &Log, drafts: &[&Draft]) {
         // stage 1a
         if drafts.is_empty() {

@@ -419,9 +419,9 @@ impl Shared {
     /// - `Copy`: call `copy_slice`.
     /// - `Seal`: call `sync_all` first, because a dropped record must not be lost together with the
     ///   unsynced write that replaced it. If nothing was copied, go straight to `Commit`. Otherwise
-    ///   `seal` the output, sort `moved.run`, write the hint (`hint::write`) unless `is_short`, set
-    ///   the output's `end`, `puts` and `removals`, add it to `self.segments`, and go to
-    ///   `Relocate`.
+    ///   `seal` the output at `merge.end`, and set its `end`, `puts` and `removals`. Only then sort
+    ///   `moved.run` and, unless `is_short`, write the hint: `hint::write` looks for the seal at
+    ///   `end`. Add the output to `self.segments` with `ArcSwap::rcu`, and go to `Relocate`.
     /// - `Relocate`: call `relocate`; go to `Commit` after the last item.
     /// - `Commit`: call `commit_merge`, which switches the manifest and removes the inputs.
     ///
