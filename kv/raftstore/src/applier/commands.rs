@@ -41,7 +41,8 @@ enum Kind {
 
 impl<L> CommandRun<L> {
     /// Adds the commands of an entry, each with its local part, if there is one.
-    /// `loaded.applied.id` is already this entry's.
+    /// `locals` is empty on a store that did not propose the entry. `loaded.applied.id` is already
+    /// this entry's.
     ///
     /// An entry that `Envelope::decode` rejects, such as a no-op, adds nothing. If the envelope's
     /// epoch version is not the region's, the region has changed since the proposal: record

@@ -172,10 +172,10 @@ impl<M: StateMachine> Shard<'_, M> {
     /// Adds a region's hard state and entries to `self.log.batch`, in the wal group
     /// `format::group`.
     ///
-    /// The hard state goes first, under `format::HARD_STATE_KEY`, and into `peer.written`. The
-    /// entries may land in later batches, so cap its commit index just before the first of them:
-    /// otherwise a crash could commit the entries that they replace. Do not lower it below the
-    /// commit index already written.
+    /// The hard state goes first, under `format::HARD_STATE_KEY` (`format::encode_hard_state`), and
+    /// into `peer.written`. The entries may land in later batches, so cap its commit index just
+    /// before the first of them: otherwise a crash could commit the entries that they replace. Do
+    /// not lower it below the commit index already written.
     ///
     /// Write each `repaired` entry in place with `LogBatch::repair`, and set `must_sync`. The
     /// exception is the last entry before `entries`, or of the log if there are none: its term may
