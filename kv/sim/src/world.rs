@@ -50,75 +50,23 @@ use transact::Transactions;
 const JUDGE_STEPS: [u64; 2] = [3_000_000, 100_000_000];
 
 /// Something that will happen.
+#[cfg_attr(not(feature = "transactions"), expect(dead_code, reason = "`TimeOver` is theirs"))]
 enum Event<M> {
-    Tick {
-        store: Place,
-        life: u32,
-    },
-    Deliver {
-        from: Place,
-        to: Place,
-        sent: Micros,
-        message: M,
-    },
-    Request {
-        client: Place,
-        store: Place,
-        call: u64,
-        ask: Ask,
-    },
-    Reply {
-        store: Place,
-        client: Place,
-        call: u64,
-        reply: Reply,
-    },
-    Work {
-        store: Place,
-        life: u32,
-        lane: Lane,
-    },
-    Start {
-        store: Place,
-        life: u32,
-    },
-    Client {
-        client: Place,
-    },
-    TimedOut {
-        client: Place,
-        call: u64,
-    },
-    Fault {
-        number: usize,
-    },
-    HealNetwork {
-        number: u64,
-    },
-    HealDisk {
-        store: Place,
-    },
-    Connect {
-        from: Place,
-        to: Place,
-    },
-    Disconnect {
-        from: Place,
-        to: Place,
-        link: u64,
-    },
-    Unsent {
-        from: Place,
-        life: u32,
-        to: Place,
-        message: M,
-    },
-    #[cfg(feature = "transactions")]
-    TimeOver {
-        client: Place,
-        life: u64,
-        number: u64,
-    },
+    Tick { store: Place, life: u32 },
+    Deliver { from: Place, to: Place, sent: Micros, message: M },
+    Request { client: Place, store: Place, call: u64, ask: Ask },
+    Reply { store: Place, client: Place, call: u64, reply: Reply },
+    Work { store: Place, life: u32, lane: Lane },
+    Start { store: Place, life: u32 },
+    Client { client: Place },
+    TimedOut { client: Place, call: u64 },
+    Fault { number: usize },
+    HealNetwork { number: u64 },
+    HealDisk { store: Place },
+    Connect { from: Place, to: Place },
+    Disconnect { from: Place, to: Place, link: u64 },
+    Unsent { from: Place, life: u32, to: Place, message: M },
+    TimeOver { client: Place, life: u64, number: u64 },
 }
 
 /// A store: its disk, its clock, and its program while it runs.
@@ -333,7 +281,6 @@ impl<'a, P: Process> World<'a, P> {
             Event::Connect { from, to } => self.connect(from, to),
             Event::Disconnect { from, to, link } => self.disconnect(from, to, link),
             Event::Unsent { from, life, to, message } => self.unsent(from, life, to, message),
-            #[cfg(feature = "transactions")]
             Event::TimeOver { client, life, number } => {
                 self.time_over(client, life, number);
                 Ok(())
@@ -359,7 +306,6 @@ impl<'a, P: Process> World<'a, P> {
             Event::Connect { from, to } => [12, *from, *to, 0],
             Event::Disconnect { from, to, link } => [13, *from, *to, *link],
             Event::Unsent { from, to, message, .. } => [14, *from, *to, P::digest(message)],
-            #[cfg(feature = "transactions")]
             Event::TimeOver { client, life, number } => [15, *client, *life, *number],
         };
         self.trace.count(&[now]);

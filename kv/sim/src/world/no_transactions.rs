@@ -35,6 +35,8 @@ impl Transactions {
 impl<P: Process> World<'_, P> {
     pub(super) fn begin_transactions(&mut self) {}
 
+    pub(super) fn time_over(&mut self, _place: Place, _life: u64, _number: u64) {}
+
     pub(super) fn replied(&mut self, _place: Place, _call: u64, _reply: Reply) {}
 
     pub(super) fn end_transactions(&mut self, _end: Micros) -> Result<(), Failure> {
