@@ -174,6 +174,11 @@ fn known_stores_restart_and_serve_without_the_scheduler() {
     let stores = [1, 2].map(start);
     let roster = folder.path().join("1/ROSTER");
     wait_until("store 1 knows store 2", || fs::read_to_string(&roster).unwrap().contains("\"2\":"));
+    let status = cluster.schedulers.as_ref().unwrap().stores[&1].field("status").parse().unwrap();
+    wait_until("both have the region", || {
+        let operators = http::get(status, "/pd/api/v1/operators").1;
+        operators.contains("\"end\":\"done\"")
+    });
     cluster.schedulers.as_mut().unwrap().kill(1);
     drop(stores);
     let stores = [1, 2].map(start);
