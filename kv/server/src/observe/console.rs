@@ -24,8 +24,8 @@ use crate::doors::{Context, Remote, admit_viewer, sample};
 /// The path, type and text of each file.
 const FILES: [(&str, &str, &str); 6] = [
     ("/", "text/html; charset=utf-8", include_str!("console/index.html")),
-    ("/console/page.css", "text/css", include_str!("console/page.css")),
-    ("/console/page.js", "text/javascript", include_str!("console/page.js")),
+    ("/page.css", "text/css", include_str!("console/page.css")),
+    ("/page.js", "text/javascript", include_str!("console/page.js")),
     ("/console/charts.js", "text/javascript", include_str!("console/charts.js")),
     ("/console/uplot.css", "text/css", include_str!("console/uplot/uPlot.min.css")),
     ("/console/uplot.js", "text/javascript", include_str!("console/uplot/uPlot.min.js")),

@@ -1,6 +1,6 @@
 // The console: polls the server, and fills the page. Text enters the page only as text nodes.
 
-import { clock, count, heatMap, lines, micros } from "./charts.js";
+import { clock, count, heatMap, lines, micros } from "./console/charts.js";
 
 const POLL_MS = 2000, PATIENCE_MS = 5000, REGION_ROWS_MAX = 200;
 const byId = id => document.getElementById(id);
