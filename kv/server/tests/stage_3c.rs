@@ -14,6 +14,7 @@ use suite::support::cluster::Cluster;
 #[test]
 fn your_cluster_splits_its_regions_and_fills_a_new_store() {
     let mut cluster = Cluster::start_scheduled(1, 3, &["--region-keys=8", "--request-timeout=2s"]);
+    cluster.wait_replicated();
     cluster.set_keys(1, 0..60);
     let regions = |cluster: &Cluster, store| cluster.metric(store, "tinykv_raft_regions");
     cluster.until("the first region has split into five", || regions(&cluster, 1) >= 5.0);

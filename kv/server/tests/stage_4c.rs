@@ -49,6 +49,7 @@ impl User {
 #[test]
 fn your_cluster_runs_transactions_and_recovers_from_a_dead_client() {
     let mut cluster = Cluster::start_scheduled(1, 3, &["--request-timeout=2s"]);
+    cluster.wait_replicated();
     let user = User::connect(&cluster);
     user.run(&cluster, "an optimistic transaction commits", async |client| {
         let mut txn = client.begin().await?;

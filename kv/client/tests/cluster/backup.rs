@@ -82,6 +82,7 @@ pub(crate) fn a_restore_takes_a_prefix_and_mixes_no_sql_data() {
 pub(crate) fn a_leaderless_backup_keeps_siblings() {
     let (old, new) = (Programs::new(), Programs::new());
     let (running, path) = (old.start(" --mode leaderless"), backups(&old));
+    running.wait_connected();
     for command in ["ring put cart milk", "ring put cart eggs", "set removed 1", "rm removed"] {
         running.client(command);
     }

@@ -9,6 +9,7 @@ pub(crate) fn a_leaderless_store_is_missed_by_nobody() {
     let programs = Programs::new();
     let running = programs.start(" --mode leaderless");
     assert_eq!(programs.column("member"), ["1", "2", "3"]);
+    running.wait_connected();
     running.client("ring put before 1");
 
     programs.ok("kill 2");

@@ -117,6 +117,15 @@ impl Running<'_> {
         (status.code().unwrap(), String::from_utf8([stdout, stderr].concat()).unwrap())
     }
 
+    /// Waits until each store of a leaderless cluster reaches all replicas. A write that is sent before the stores are
+    /// connected ends with an unknown outcome.
+    pub(crate) fn wait_connected(&self) {
+        for address in self.native.split(',') {
+            let read = || self.output(address, "--json ring get absent --level all").stdout;
+            testkit::wait_until("all replicas answer a read", || !read().is_empty());
+        }
+    }
+
     fn output(&self, address: &str, command: &str) -> Output {
         let program = self.programs.folder.path().join("tinykv");
         let args = ["--timeout=1h", "--addr", address];

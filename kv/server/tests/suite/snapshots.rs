@@ -55,6 +55,7 @@ fn a_store_that_was_away_gets_a_snapshot_while_clients_write() {
 #[test]
 fn a_store_that_lost_its_disk_does_not_come_back_under_its_number() {
     let mut cluster = Cluster::start(3, &["--request-timeout=300ms"]);
+    cluster.wait_replicated();
     cluster.set_keys(1, 0..1);
     (1..=3).for_each(|id| cluster.wait_ready(id));
     cluster.kill(2);

@@ -10,6 +10,7 @@ use redis::{Commands, RedisResult};
 use testkit::Wait;
 
 use super::cluster::Cluster;
+use super::members::region_of;
 
 /// Longest wait for one reply of a store.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -48,6 +49,16 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn until(&self, what: &str, mut is_so: impl FnMut() -> bool) {
         self.retry(what, || if is_so() { Ok(()) } else { Err("not yet") });
+    }
+
+    /// Waits until the first region has three voters, as each of its stores knows, so that it can lose one.
+    #[track_caller]
+    pub(crate) fn wait_replicated(&self) {
+        let voters = |store| {
+            let peers = region_of(self, store)["peers"].as_array().cloned().unwrap_or_default();
+            peers.iter().filter(|peer| peer["learner"] == false).count()
+        };
+        self.until("the region has three voters", || (1..=3).all(|store| voters(store) == 3));
     }
 
     /// Sets `key7` to `value7` and so on, through a store, with the `redis` crate.
