@@ -121,7 +121,7 @@ fn first_failure(programs: &[Program], seed: u64) -> Result<Option<(u64, String,
                 Outcome::Passed => continue,
                 Outcome::Todo(todo) => todo.to_string(),
                 Outcome::Failed(why) => why.lines().next().unwrap_or_default().to_owned(),
-                Outcome::Hung => "it had not ended after a minute".to_owned(),
+                Outcome::Hung => "it had not ended after three minutes".to_owned(),
             };
             return Ok(Some((seed, test.name, why)));
         }

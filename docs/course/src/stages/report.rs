@@ -120,7 +120,7 @@ pub(super) fn complaint(stage: &Stage, test: &Test) -> Option<String> {
         }
         Outcome::Todo(todo) => todo.to_string(),
         Outcome::Failed(why) => why.clone(),
-        Outcome::Hung => "it had not ended after a minute".to_owned(),
+        Outcome::Hung => "it had not ended after three minutes".to_owned(),
     })
 }
 

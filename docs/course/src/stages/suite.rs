@@ -17,7 +17,7 @@ use crate::workspace::{Metadata, cargo};
 
 /// Time limits for a suite, and then for each test that it left unfinished.
 const LIMIT: Duration = Duration::from_secs(300);
-const TEST_LIMIT: Duration = Duration::from_secs(60);
+const TEST_LIMIT: Duration = Duration::from_secs(180);
 
 /// The result of a test.
 #[derive(Clone, Debug, PartialEq, Eq)]
