@@ -29,7 +29,7 @@ pub enum Query {
     Health,
     /// Asks the scheduler why recent operators failed. Answered by [`Report::Causes`].
     Causes,
-    /// Tells the scheduler that the transaction with this start is open, so that garbage collection waits for it.
+    /// Reports the start timestamp of an open transaction, so that garbage collection keeps its versions.
     /// It must be repeated within 30 seconds. Answered by [`Report::Done`].
     Reading(crate::scheduler::Timestamp),
     /// Asks a store for its activity. Answered by [`Report::Sample`].

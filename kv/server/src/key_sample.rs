@@ -66,6 +66,7 @@ impl KeySample {
 
 impl State {
     fn forget_old(&mut self, now: Instant) {
-        while self.keys.pop_front_if(|(at, _)| now.duration_since(*at) > WINDOW).is_some() {}
+        let old = self.keys.iter().take_while(|(at, _)| now.duration_since(*at) > WINDOW).count();
+        self.keys.drain(..old);
     }
 }

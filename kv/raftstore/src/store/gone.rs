@@ -103,7 +103,7 @@ impl<M: StateMachine> Store<M> {
         self.out.messages.extend(others.into_values().map(ask));
     }
 
-    /// Tells the peers that a change of its members removes from a region. They may lack the entry.
+    /// Sends `Gone` to each peer that a membership change removes, since that peer may never receive the entry.
     pub(super) fn tell_removed(&mut self, now: &Region) {
         let Some(peer) = self.peers.get(&now.id).filter(|_| self.links.is_on()) else { return };
         let (region, from, epoch) = (now.id, peer.me, now.epoch);
@@ -114,8 +114,8 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Tells the sender that it was removed, if it asks (for votes, a heartbeat or its membership) and this store
-    /// is sure.
+    /// Answers a vote request, a wake-up or a membership query with `Gone`, if this store knows that the sender was
+    /// removed.
     pub(super) fn tell_if_gone(&mut self, message: &PeerMessage) {
         let question = match &message.body {
             PeerBody::StillMember { question } => *question,
