@@ -19,7 +19,8 @@
 //! - **Cancel** ends a merge whose source has changed.
 //!
 //! The source's log alone decides. Once `Prepare` is applied, the source never changes again. While it is
-//! not, a later epoch of the source proves that it never will be.
+//! not, a later epoch of the source proves that it never will be. A target's leader whose store has no copy of the
+//! source can tell neither, and hands over to another voter.
 //!
 //! Nothing is lost with a minority of the stores. A majority has all of the source, and a majority has `Commit`.
 //! Among those that remain is one of the first, and it gets `Commit` from the others.

@@ -58,6 +58,9 @@ use watch::Watch;
 /// proposal one tick later, and the answers of parts are joined.
 const DEADLINE_SLACK: u64 = 4;
 
+/// Minimum deadline of a scan, which visits the regions on other stores one after another.
+const SCAN_TICKS_MIN: u32 = 10;
+
 /// Ticks between two checks of all data.
 const SCRUB_TICKS: u64 = 60;
 
@@ -288,10 +291,14 @@ impl Process for Store {
             return self.ask_scheduler(call, request);
         }
         let region = self.route(call, ask);
+        let deadline_ticks = match ask {
+            Ask::Scan(_) => self.deadline_ticks.max(SCAN_TICKS_MIN),
+            _ => self.deadline_ticks,
+        };
         let request = Request {
             region,
             may_redirect: mix(call, 1).is_multiple_of(4),
-            ..Request::new(convert::op(ask), self.deadline_ticks, call)
+            ..Request::new(convert::op(ask), deadline_ticks, call)
         };
         self.suspicions.asked(&request.op);
         if !self.has_rounds {

@@ -39,7 +39,9 @@ impl<M: StateMachine> Store<M> {
     /// source as of the beginning.
     pub(super) fn advance_merge(&mut self, target: RegionId, source: &Region) {
         let id = source.id;
-        let entry = match (self.peers.get(&id), self.tombstones.get(&id)) {
+        // A peer without data has the epoch of the message that created it, and no merge state to go with it.
+        let peer = self.peers.get(&id).filter(|peer| peer.is_initialised());
+        let entry = match (peer, self.tombstones.get(&id)) {
             (Some(peer), _) => match &peer.merge {
                 MergeState::Source { into, prepare } if *into == target => {
                     MergeEntry::Commit { source: id, prepare: Entry::clone(prepare) }
@@ -61,12 +63,27 @@ impl<M: StateMachine> Store<M> {
             {
                 MergeEntry::Cancel { source: id }
             }
-            (None, _) => return,
+            (None, _) => return self.hand_over_merge(target),
         };
         if matches!(entry, MergeEntry::Cancel { .. }) {
             mark!("a merge is cancelled");
         }
         self.propose_merge_step(target, &entry);
+    }
+
+    /// Offers the leadership of a target to each voter in turn, since this store has no copy of the source from which
+    /// to learn how the merge ends. Writes wait during a transfer, so attempts are spaced.
+    fn hand_over_merge(&mut self, target: RegionId) {
+        let interval = 2 * u64::from(self.config.election_ticks);
+        let Some(peer) = self.peers.get(&target).filter(|peer| peer.node.is_leader()) else {
+            return;
+        };
+        if self.tick.is_multiple_of(interval) {
+            let voters = peer.node.membership().voters.incoming.ids();
+            let next = voters[(self.tick / interval) as usize % voters.len()];
+            // A refused transfer is followed by the next attempt.
+            let _ = self.transfer_leader(target, next);
+        }
     }
 
     /// Proposes the last entry of a source.

@@ -1,10 +1,12 @@
 //! Region merges while stores are unreachable or lost.
 
+use node::Op as NodeOp;
+use proto::admin::{Membership, Request};
 use proto::peer::{Region, RegionId};
 use tinykv_sim::queue::{MILLI, SECOND};
 use tinykv_sim::scenario::Scenario;
 
-use crate::cluster::{Cluster, found, get, put, write};
+use crate::cluster::{Cluster, found, four_stores, get, must_be, operate, put, write};
 
 const ALL: [u64; 3] = [1, 2, 3];
 const SEEDS: u64 = 10;
@@ -214,6 +216,66 @@ fn a_deposed_leader_of_the_source_does_not_apply_its_own_entries() {
         script.heal();
         script.until("it has all", |script| script.peek(deposed[0], "k1").as_ref() == Some(&large));
         assert_eq!(script.peek(deposed[0], "k1 lost"), None, "seed {seed}");
+        script.end();
+    }
+}
+
+/// Transfers the leadership of a region to a store.
+fn lead(script: &mut Cluster<'_>, store: u64, region: RegionId) {
+    operate(script, store, Request::TransferLeader { region: region.0, store });
+    script.until("it leads", |script| script.store(store).regions().unwrap().is_leader(region));
+}
+
+/// Begins a merge whose target is then led by store 4, which the source's leader on store 2 has not reached yet.
+fn merge_led_without_the_source(script: &mut Cluster<'_>) {
+    let [target, source, _] = REGIONS;
+    fill(script, &ALL, "v");
+    must_be(script, 4, Membership::Voter);
+    lead(script, 1, target);
+    lead(script, 2, source);
+    script.cut(2, 4);
+    operate(script, 2, Request::AddPeer { region: source.0, store: 4, learner: true });
+    script.until("store 1 knows the learner", |script| regions(script, 1)[1].peers.len() == 4);
+    merge(script, &[1], target, source);
+    let transfer = Request::TransferLeader { region: target.0, store: 4 };
+    script.with(1, |store| store.probe(NodeOp::Admin(transfer), None));
+    let version = regions(script, 2)[1].epoch.version;
+    script.until("the source has ended", |script| {
+        regions(script, 2).iter().all(|it| it.id != source || it.epoch.version > version)
+    });
+}
+
+#[test]
+fn a_leader_without_a_peer_of_the_source_hands_the_merge_over() {
+    for seed in 0..SEEDS {
+        let mut scenario = four_stores(seed);
+        scenario.features.insert("regions".to_owned(), 3);
+        let mut script = Cluster::new(&scenario);
+        merge_led_without_the_source(&mut script);
+        script.until("they are merged", |script| ids(script, 1) == MERGED);
+        script.heal();
+        check(&mut script, &ALL, "v");
+        script.end();
+    }
+}
+
+/// Its epoch is later than that of `Begin`, though the source has not changed.
+#[test]
+fn an_empty_peer_of_the_source_does_not_cancel_the_merge() {
+    for seed in 0..SEEDS {
+        let mut scenario = four_stores(seed);
+        scenario.features.insert("regions".to_owned(), 3);
+        let mut script = Cluster::new(&scenario);
+        merge_led_without_the_source(&mut script);
+        script.heal();
+        script.until("the peer is created", |script| {
+            ids(script, 4).contains(&REGIONS[1]) || ids(script, 1) == MERGED
+        });
+        script.cut(2, 4);
+        script.pass(200 * MILLI);
+        script.heal();
+        script.until("they are merged", |script| ids(script, 1) == MERGED);
+        check(&mut script, &ALL, "v");
         script.end();
     }
 }
