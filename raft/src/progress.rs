@@ -92,12 +92,9 @@ impl Progress {
         self.enter(ProgressState::Replicate, self.matched.next());
     }
 
-    /// Enters the `Snapshot` state for a snapshot that ends at `index`, with `enter`.
-    ///
-    /// Replication will resume just after `index`. The snapshot carries its own commit index, so
-    /// that is the new `sent_commit`, and `snapshot_age` starts at zero.
+    /// Enters the `Snapshot` state for a snapshot that ends at `index`, which is also its commit
+    /// index.
     pub fn become_snapshot(&mut self, index: Index) {
-        // stage 2c
         self.enter(ProgressState::Snapshot(index), index.next());
         self.sent_commit = index;
         self.snapshot_age = 0;

@@ -603,25 +603,40 @@ impl<S: Storage> RaftLog<S> {
 
     /// Replaces the whole log with a snapshot, which stays pending until it is durable.
     ///
-    /// The log is empty afterwards: a new `Tail` starts just after the snapshot, and `last`,
-    /// `stable`, `handed`, `committed` and `searched` are at its last entry. Clear `faulty`,
-    /// `repaired`, `repairing` and `gathered`. Keep the snapshot, as not handed out yet. `applied`
-    /// moves only in `snapshot_stored`.
+    /// Call `drop_entries`, and move `last`, `handed` and `committed` to the snapshot's last entry. Keep
+    /// the snapshot, as not handed out yet. `applied` moves only in `snapshot_stored`.
     pub(crate) fn restore(&mut self, snapshot: Box<Snapshot>) {
         // stage 2c
         let last = snapshot.last;
-        self.tail = Tail::new(last.index.next());
+        self.drop_entries(last.index);
         self.last = last;
-        self.stable = last.index;
         self.handed = last.index;
         self.committed = last.index;
-        self.searched = last.index;
+        self.snapshot = Some(snapshot);
+        self.snapshot_handed = false;
+    }
+
+    /// Forgets all entries and their damage. The next one follows `last`.
+    fn drop_entries(&mut self, last: Index) {
+        self.tail = Tail::new(last.next());
+        (self.stable, self.searched) = (last, last);
         self.faulty.clear();
         self.repaired.clear();
         self.repairing.clear();
         self.gathered = Entries::default();
-        self.snapshot = Some(snapshot);
-        self.snapshot_handed = false;
+    }
+
+    /// Records that a snapshot is applied, which covers the entries that were being applied.
+    fn snapshot_applied(&mut self, index: Index) {
+        self.applied_to(index);
+        self.in_apply.chunks.clear();
+        self.in_apply.bytes = 0;
+        self.in_apply.paused = false;
+    }
+
+    /// Whether a snapshot reaches the last entry.
+    pub(crate) fn is_covered_by(&self, snapshot: &Snapshot) -> bool {
+        snapshot.last.index >= self.last.index
     }
 
     /// Returns the snapshot that is not durable yet.
@@ -643,23 +658,14 @@ impl<S: Storage> RaftLog<S> {
         self.snapshot.as_deref().cloned()
     }
 
-    /// Records that the snapshot up to `index` is durable, and with it applied.
+    /// Records that the snapshot up to `index` is durable, and calls `snapshot_applied`.
     ///
-    /// If that is the pending snapshot, clear it and `snapshot_handed`, and return its membership.
-    /// If a newer one has taken its place, keep that and return `None`.
-    ///
-    /// Either way, call `applied_to`, and empty and unpause `in_apply`: entries that were being
-    /// applied are covered.
+    /// If that is the pending snapshot, clear it, and return its membership. If a newer one has taken
+    /// its place, keep that and return `None`.
     pub(crate) fn snapshot_stored(&mut self, index: Index) -> Option<Membership> {
         // stage 2c
         let stored = self.snapshot.take_if(|snapshot| snapshot.last.index == index);
-        if stored.is_some() {
-            self.snapshot_handed = false;
-        }
-        self.applied_to(index);
-        self.in_apply.chunks.clear();
-        self.in_apply.bytes = 0;
-        self.in_apply.paused = false;
+        self.snapshot_applied(index);
         stored.map(|snapshot| snapshot.membership)
     }
 

@@ -99,9 +99,9 @@ impl<S: Storage> Raft<S> {
     /// log `matches` its last entry, only commit up to there: later entries may have been
     /// acknowledged, and must stay.
     ///
-    /// A log with a `first_faulty` entry has one rule instead: restore exactly if the snapshot
-    /// reaches its last index. Never refuse a snapshot because it does not list this node; the
-    /// change that adds it may follow.
+    /// A log with a `first_faulty` entry has one rule instead: restore exactly if it
+    /// `is_covered_by` the snapshot. Never refuse a snapshot because it does not list this node;
+    /// the change that adds it may follow.
     fn restore(&mut self, snapshot: Box<Snapshot>) -> bool {
         // stage 2c
         let log = &mut self.state.log;
@@ -110,7 +110,7 @@ impl<S: Storage> Raft<S> {
             None => snapshot.last.index > log.committed(),
             // The leader no longer has the damaged entry, and a snapshot is the only way past it. But
             // entries after the snapshot may be acknowledged, so it must cover all of the log.
-            Some(_) => snapshot.last.index >= log.last().index,
+            Some(_) => log.is_covered_by(&snapshot),
         };
         if !news {
             crate::mark!("a snapshot is older than what is committed");

@@ -29,6 +29,8 @@ fn a_snapshot_sets_log_and_membership() {
     assert_eq!(member.node.membership().ids(), [NodeId(1), NodeId(2), NodeId(3)]);
     assert_eq!(member.node.storage().first_index(), Index(12));
     assert_eq!(member.node.applied_index(), Index(11));
+    member.hear(2, 11, install(snapshot(11, 20, &[1, 2])));
+    assert_eq!(member.node.storage().first_index(), Index(21), "a second one is handed out too");
 }
 
 #[test]

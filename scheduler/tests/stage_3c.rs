@@ -434,6 +434,39 @@ fn a_peer_without_data_moves_first() {
 }
 
 #[test]
+fn a_move_takes_the_heaviest_region_that_fits() {
+    let mut balance = Balance::new(1, &[1, 2]);
+    let regions = [1, 2, 1].map(|units| balance.region(&[1], units));
+    balance.weigh(1, 20);
+    balance.report();
+    let heaviest = balance.regions[regions[1]].region.id;
+    assert_eq!(balance.balance().map(|operator| operator.region), Some(heaviest));
+}
+
+#[test]
+fn a_move_needs_a_source_that_is_heard() {
+    let mut balance = Balance::new(3, &[2, 3, 4]);
+    balance.region(&[2, 1, 3], 1);
+    balance.weigh(1, 20);
+    balance.report();
+    assert_eq!(balance.moved(), None, "store 1 is silent");
+    balance.alive.insert(1);
+    balance.pass(1);
+    assert_eq!(balance.moved(), Some((1, 4)));
+}
+
+#[test]
+fn a_move_passes_over_a_store_that_is_receiving_enough() {
+    let mut balance = Balance::new(1, &[1, 2, 3, 4]);
+    balance.configure(|config| config.snapshots_per_store = 1);
+    [1, 2].into_iter().for_each(|store| _ = balance.region(&[store], 1));
+    [(1, 30), (2, 20), (4, 5)].into_iter().for_each(|(store, units)| balance.weigh(store, units));
+    balance.report();
+    let moves: BTreeSet<(u64, u64)> = balance.operators().iter().map(stores_of).collect();
+    assert_eq!(moves, [(1, 3), (2, 4)].into(), "store 3 is the lightest, but takes one at a time");
+}
+
+#[test]
 fn a_move_that_would_be_undone_is_not_made() {
     for (units, expected) in [(3, None), (4, Some((1, 2)))] {
         let mut balance = Balance::new(1, &[1, 2]);

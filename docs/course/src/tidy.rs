@@ -7,6 +7,7 @@ mod links;
 mod manifests;
 mod rust;
 mod text;
+mod traps;
 
 use std::path::Path;
 
@@ -14,6 +15,7 @@ use anyhow::Result;
 
 use crate::Finding;
 use crate::files;
+use crate::mutants::Lists;
 use crate::stages;
 use crate::workspace::Metadata;
 
@@ -43,6 +45,7 @@ pub(crate) fn check(metadata: &Metadata) -> Result<Vec<Finding>> {
     }
     findings.extend(links::check(root, tree.keys())?);
     findings.extend(manifests::check(metadata, &tree)?);
+    findings.extend(traps::check(&tree, &Lists::read(metadata, &tree)?));
     findings.extend(stages::tidy(&tree)?);
     findings.sort();
     Ok(findings)

@@ -76,10 +76,12 @@ impl Update {
     /// non-empty vector: a tombstone's grace period starts then.
     ///
     /// # Errors
-    /// [`Error::WrongType`] if both the update and the object have a `kind`, and they differ;
-    /// [`Error::NotANumber`] from an increment. The caller must not store the object then.
+    /// From stage 5c on, [`Error::WrongType`] if both the update and the object have a `kind`, and
+    /// they differ; [`Error::NotANumber`] from an increment. The caller must not store the object
+    /// then.
     pub fn apply(&self, object: &mut Object, event: &Event<'_>) -> Result<usize> {
         // stage 5b
+        // since 5c: an update of one type does not change an object of another
         if let (Some(mine), Some(kind)) = (self.kind(), object.kind())
             && mine != kind
         {

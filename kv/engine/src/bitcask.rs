@@ -273,8 +273,8 @@ impl Shared {
     /// it.
     ///
     /// A merge may remove the segment between the two lookups. Call `find` again then: it returns
-    /// the new location. If it returns the same missing location twice, fail with `corrupt`. Take
-    /// no lock that a writer holds.
+    /// the new location. `check_moved` fails if it returns the same missing location twice. Take no
+    /// lock that a writer holds.
     fn read_with(
         &self,
         key: &[u8],
@@ -297,16 +297,19 @@ impl Shared {
                 }
                 return Ok(Some(value));
             }
-            if gone == Some(location) {
-                let path = self.folder.segment(location.segment);
-                return Err(corrupt(
-                    &path,
-                    location.offset.into(),
-                    "the index names a segment that is gone",
-                ));
-            }
-            gone = Some(location);
+            gone = Some(self.check_moved(gone, location)?);
         }
+    }
+
+    /// Returns a location whose segment is gone, unless the lookup before has found the same one: the
+    /// index is wrong then, and another lookup would not help.
+    fn check_moved(&self, before: Option<Location>, location: Location) -> Result<Location> {
+        if before == Some(location) {
+            let path = self.folder.segment(location.segment);
+            let reason = "the index names a segment that is gone";
+            return Err(corrupt(&path, location.offset.into(), reason));
+        }
+        Ok(location)
     }
 }
 

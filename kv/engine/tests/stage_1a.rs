@@ -112,6 +112,7 @@ fn unknown_keys_are_absent() {
 #[test]
 fn removed_keys_stay_removed() {
     let (folder, engine) = new();
+    set(&engine, "kept", "value0");
     set(&engine, "key1", "value1");
     remove(&engine, "key1");
     assert_eq!(get(&engine, "key1"), None);
@@ -122,6 +123,7 @@ fn removed_keys_stay_removed() {
     drop(engine);
     let engine = open(folder.path());
     assert_eq!(get(&engine, "key1"), None, "after a merge and a restart");
+    assert_has(&engine, "kept", "value0", "a removal takes no other key with it");
     set(&engine, "key1", "value2");
     assert_has(&engine, "key1", "value2", "the newest value counts");
 }
@@ -207,6 +209,10 @@ fn a_merge_forgets_removed_keys() {
 /// the first merge, however the threads are scheduled.
 #[test]
 fn merges_come_by_themselves() {
+    // A stub in the merge fails here, instead of unseen on the background thread.
+    let by_hand = bitcask::open(Arc::new(MemFs::new()), FOLDER, options()).unwrap();
+    (0..2).for_each(|round| write_round(&by_hand, round));
+    by_hand.merge().unwrap();
     let fs = MemFs::new();
     let engine = bitcask::open(Arc::new(fs.clone()), FOLDER, options()).unwrap();
     let mut round = 0;
@@ -851,6 +857,7 @@ fn a_restart_makes_durable_what_it_has_read() {
     drop(engine);
     let engine = tiny(fs).unwrap();
     let seen = get(&engine, "key");
+    assert!(seen.is_some(), "a whole record that is still in the page cache must be read");
     for state in disk.crash_states(10, 1).states {
         let after = get(&tiny(state).unwrap(), "key");
         assert_eq!(after, seen, "a power loss must not change what a restarted store has served");
@@ -1017,12 +1024,15 @@ fn a_merge_works_in_slices_and_counts_what_it_moves() {
     (0..600).for_each(|key| set(&engine, &format!("{key}"), "v"));
     set(&engine, "garbage", &"x".repeat(38_000));
     set(&engine, "garbage", &"y".repeat(38_000));
-    assert!(engine.stats().dead_bytes > 38_000, "an overwritten value is garbage");
+    let mut dead = engine.stats().dead_bytes;
+    assert!(dead > 38_000, "an overwritten value is garbage");
     let (mut written, mut copied) = (engine.stats().written_bytes, 0);
     while engine.merge_step().unwrap() {
         let slice = engine.stats().written_bytes - written;
         assert!(slice < 8 << 10, "a slice must read about 4 KiB, but this one wrote {slice} bytes");
         (written, copied) = (written + slice, copied + slice);
+        let before = std::mem::replace(&mut dead, engine.stats().dead_bytes);
+        assert!(dead >= before || dead == 0, "a moved record is garbage until its segment goes");
     }
     let stats = engine.stats();
     assert_eq!(stats.dead_bytes, 0, "all that a merge has copied is live");
@@ -1079,4 +1089,32 @@ fn a_merge_goes_past_damage_in_garbage() {
     engine.merge().expect("the damaged record is not needed");
     assert!(!files(&fs).contains_key(&name), "the damaged segment must be merged away");
     assert_has(&engine, "kept", "value", "records after the damage must be copied");
+}
+
+/// The disk has kept the second of two unsynced writes, and lost a part of the first.
+#[test]
+fn what_lies_behind_a_torn_write_never_comes_back() {
+    let fs = MemFs::new();
+    let engine = tiny(fs.clone()).unwrap();
+    engine.write(put("a", "torn"), Durability::Never).unwrap();
+    engine.write(put("b", "behind"), Durability::Never).unwrap();
+    let fs = fs.fork();
+    let (name, offset) = find(&files(&fs), "torn");
+    overwrite(&fs, &name, offset, b"T");
+    let engine = tiny(fs.clone()).unwrap();
+    engine.write(put("a", "anew"), Durability::Always).unwrap();
+    let rule = "the tail must be truncated, or a write of the same length makes it valid again";
+    assert_eq!(get(&tiny(fs.fork()).unwrap(), "b"), None, "{rule}");
+}
+
+#[test]
+fn a_merge_of_removed_keys_leaves_nothing() {
+    let fs = MemFs::new();
+    let engine = in_memory(Arc::new(fs.clone())).unwrap();
+    engine.write(put("first", "value"), Durability::Never).unwrap();
+    let count = files(&fs).len();
+    remove(&engine, "first");
+    engine.merge().unwrap();
+    let names = Vec::from_iter(files(&fs).into_keys());
+    assert_eq!(names.len(), count, "a tombstone that hides nothing needs no output: {names:?}");
 }

@@ -215,3 +215,17 @@ fn bitcask_passes_the_conformance_suite() {
         Box::new(move || bitcask_in(&fs))
     });
 }
+
+#[test]
+fn memory_counts_what_it_holds() {
+    let engine = Memory::new();
+    five_keys(&engine);
+    let mut batch = Batch::new();
+    batch.delete_range(Cf::Default, Range::all());
+    engine.write(batch, Durability::Never).unwrap();
+    assert_eq!(
+        engine.stats().cfs,
+        Memory::new().stats().cfs,
+        "a removed range must update `usage`"
+    );
+}

@@ -30,6 +30,10 @@ fn key(number: u64) -> Bytes {
 
 impl Store {
     fn new() -> Store {
+        Store::on(MemFs::new())
+    }
+
+    fn on(fs: MemFs) -> Store {
         let options = Options {
             memtable_bytes: 1 << 20,
             table_bytes: 1 << 10,
@@ -43,7 +47,7 @@ impl Store {
             background: false,
             ..Options::default()
         };
-        let engine = lsm::open(Arc::new(MemFs::new()), "data", options).unwrap();
+        let engine = lsm::open(Arc::new(fs), "data", options).unwrap();
         Store { engine, model: Model::new(), views: Vec::new(), puts: 0 }
     }
 
@@ -193,4 +197,53 @@ fn a_merge_shows_a_view_nothing_that_came_after_it() {
     store.put(5..20);
     store.engine.merge().unwrap();
     store.check_gets();
+}
+
+#[test]
+fn a_merge_cuts_its_tables_between_keys() {
+    let mut store = Store::new();
+    for round in 0..40 {
+        store.put([50, 150]);
+        store.put(round * 5..round * 5 + 5);
+        store.take_view();
+    }
+    store.engine.merge().unwrap();
+    let tables = store.counter("tables");
+    assert!((5..30).contains(&tables), "about 14 kB in tables of 1 kB, but there are {tables}");
+    store.check_gets();
+}
+
+#[test]
+fn a_table_that_lacks_a_key_is_not_read() {
+    let mut store = Store::new();
+    store.put((0..KEYS).step_by(2));
+    store.flush();
+    let cached_after = |first| {
+        let keys = (first..KEYS).step_by(2).map(key);
+        keys.for_each(|key| drop(store.engine.get(Cf::Default, &key).unwrap()));
+        store.counter("cache_bytes")
+    };
+    let (absent, present) = (cached_after(1), cached_after(0));
+    assert!(absent < present, "the Bloom filter must spare the blocks: {absent} bytes were read");
+}
+
+#[test]
+fn a_flush_keeps_the_order_of_batches() {
+    let fs = MemFs::new();
+    let mut store = Store::on(fs.clone());
+    let empty = store.counter("memtable_bytes");
+    store.put(0..KEYS);
+    assert!(store.counter("memtable_bytes") > empty, "`apply` must update the table's `bytes`");
+    let range = Range::new(key(0), key(1));
+    store.write(Batch::new().delete_range(Cf::Default, range).put(Cf::Default, key(0), "later"));
+    store.model.insert(key(0), "later".into());
+    store.flush();
+    let Store { engine, model, .. } = store;
+    drop(engine);
+    let mut store = Store { model, ..Store::on(fs) };
+    store.check_gets();
+    store.delete_range(0, 10);
+    store.flush();
+    store.engine.merge().unwrap();
+    store.check_scans();
 }

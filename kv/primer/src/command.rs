@@ -47,19 +47,14 @@ impl Command {
         // stage 0a
         let (name, arguments) = first_word(line);
         let (key, rest) = first_word(arguments);
-        let usage = |form: &str| Err(Error::Usage(format!("usage: {form}")));
         let is_one_word = !key.is_empty() && rest.is_empty();
         let key = key.to_owned();
         match name {
             "get" if is_one_word => Ok(Command::Get { key }),
-            "get" => usage("get KEY"),
             "set" if !rest.is_empty() => Ok(Command::Set { key, value: rest.to_owned() }),
-            "set" => usage("set KEY VALUE"),
             "rm" if is_one_word => Ok(Command::Remove { key }),
-            "rm" => usage("rm KEY"),
             "compact" if arguments.is_empty() => Ok(Command::Compact),
-            "compact" => usage("compact"),
-            _ => usage("get KEY | set KEY VALUE | rm KEY | compact"),
+            _ => Err(Error::Usage("usage: get KEY | set KEY VALUE | rm KEY | compact".to_owned())),
         }
     }
 

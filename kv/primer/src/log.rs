@@ -153,11 +153,11 @@ impl Log {
     /// Truncates the log at `offset`, where a replay has failed, if the bytes from there on are a torn tail.
     ///
     /// A torn tail is a proper prefix of one record, possibly empty, followed by any number of zeros. Read the bytes
-    /// and ask `Record::decode`. Call `Disk::truncate` through `Log::change`, and keep `end` right.
+    /// and ask `Record::decode`. Call `Disk::truncate` through `Log::change`. The caller opens the log anew.
     ///
     /// # Errors
     /// `Corrupt` for anything else. Leave the file untouched then: durable records may follow the damage.
-    pub(crate) fn cut_torn_tail(&mut self, offset: u64) -> Result<()> {
+    pub(crate) fn cut_torn_tail(mut self, offset: u64) -> Result<()> {
         // stage 0e
         let mut tail = self.disk.read(self.file, offset, usize::MAX)?;
         while tail.last() == Some(&0) {
@@ -166,9 +166,7 @@ impl Log {
         if Record::decode(&tail) != Decoded::Incomplete {
             return Err(Error::Corrupt { offset });
         }
-        self.change(|disk, file| disk.truncate(file, offset))?;
-        self.end = offset;
-        Ok(())
+        self.change(|disk, file| disk.truncate(file, offset))
     }
 
     /// Runs an action that changes the log's file, as in `self.change(|disk, name| disk.sync(name))`.

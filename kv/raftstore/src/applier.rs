@@ -180,15 +180,9 @@ impl<M: StateMachine> Applier<M> {
         }
     }
 
-    /// Writes `self.group.batch` to the engine at the group's durability, unless it is empty.
-    ///
-    /// On an error leave the group untouched, so that a full disk can be retried. On success reset
-    /// its `batch`, `bytes`, `regions` and `durability` (to `Never`), but keep `done`.
-    ///
-    /// Then drain `compared`: for each region, `take_snapshot` with id 0, and add a
-    /// `Done::Checksum` if there is a source.
+    /// Writes the group's batch at its durability, and takes the views of the regions that are
+    /// compared. An error leaves the group untouched, so that a full disk can be retried.
     fn write(&mut self) -> Result<()> {
-        // stage 2b
         let group = &mut self.group;
         if !group.batch.is_empty() {
             self.engine.write(group.batch.clone(), group.durability)?;
@@ -233,6 +227,7 @@ impl<M: StateMachine> Applier<M> {
             }
             Task::Install { meta } => {
                 self.install(meta)?;
+                self.damaged.remove(&meta.state.region.id);
                 Ok(Some(Done::Installed(meta.clone())))
             }
             Task::Destroy { region } => {
@@ -258,87 +253,87 @@ impl<M: StateMachine> Applier<M> {
         }
     }
 
-    /// Applies committed entries of a region into `self.group`. Returns the entries that are left,
-    /// if any.
-    ///
-    /// Drop the entries of a region that is `damaged` or unknown. Work on a copy of its
-    /// `AppliedRegion`, and skip entries at or below its applied index, so that each is applied
-    /// once.
-    ///
-    /// - A `Payload::Normal` that is not `is_of_region` holds commands, or is a no-op. Advance the
-    ///   applied id, and give it to `CommandRun::add` with its local parts from `locals`.
-    /// - Any other entry concerns the whole region. First `execute` the commands before it; if all
-    ///   of them ran, call `execute_alone`. Then stop. The entries after it are left for the next
-    ///   call, or dropped if `execute_alone` returns `false`.
-    ///
-    /// `execute` the remaining commands at the end. If it hands entries back, return their local
-    /// parts to `locals`, and leave all of `entries` for the next call, which skips the applied
-    /// ones.
-    ///
-    /// If the applied id has moved, `put_applied` into the same batch as the data, add the region
-    /// to `group.regions`, and store the copy. Always add a `Done::Applied` with the last applied
-    /// id, the region's time, the outcomes and the changes.
+    /// Applies committed entries of a region into `self.group`, up to and including the first one that
+    /// concerns the whole region. Returns them again if some are left.
     fn apply(
         &mut self,
-        entered: EntriesToApply<M::Local>,
+        mut entered: EntriesToApply<M::Local>,
     ) -> Result<Option<EntriesToApply<M::Local>>> {
-        // stage 2b
-        let EntriesToApply { region, entries, mut locals } = entered;
+        let region = entered.region;
         if self.damaged.contains(&region) {
             return Ok(None);
         }
         // The region was removed meanwhile, and its entries with it.
         let Some(mut loaded) = self.regions.get(&region).cloned() else { return Ok(None) };
-        let before = loaded.applied.id;
         let (outcomes, changes, written) = (Vec::new(), Vec::new(), Written::default());
-        let mut done = Applied { region, last: before, time: 0, outcomes, changes, written };
-        let mut pending = CommandRun::default();
-        let (mut rest, mut unexecuted) = (Vec::new(), Vec::new());
-        'runs: for (place, run) in entries.iter().enumerate() {
-            for (at, entry) in run.iter().enumerate() {
-                if entry.index <= loaded.applied.id.index {
-                    continue;
-                }
-                match &entry.payload {
-                    Payload::Normal(data) if !is_of_region(data) => {
-                        loaded.applied.id = entry.id();
-                        let kept = locals.iter_mut().find(|(id, _)| *id == entry.id());
-                        let kept = kept.map(|(_, kept)| std::mem::take(kept)).unwrap_or_default();
-                        pending.add((data, kept), &mut loaded);
-                    }
-                    _ => {
-                        unexecuted = self.execute(&mut pending, &mut loaded, &mut done)?;
-                        if unexecuted.is_empty()
-                            && self.execute_alone(entry, &mut loaded, &mut done.changes)
-                        {
-                            let of_run: Vec<Entry> = run.iter().skip(at + 1).cloned().collect();
-                            rest.extend((!of_run.is_empty()).then(|| Entries::from(of_run)));
-                            rest.extend(entries[place + 1..].iter().cloned());
-                        }
-                        break 'runs;
-                    }
-                }
-            }
-        }
-        unexecuted.extend(self.execute(&mut pending, &mut loaded, &mut done)?);
-        if !unexecuted.is_empty() {
-            for (id, kept) in unexecuted {
-                if let Some(taken) = locals.iter_mut().find(|(at, _)| *at == id) {
-                    taken.1 = kept;
-                }
-            }
-            // Those that are applied are passed over.
-            rest = entries;
-        }
-        if before != loaded.applied.id {
-            done.last = loaded.applied.id;
-            done.time = loaded.applied.time;
-            put_applied(&mut self.group.batch, region, loaded.applied);
-            self.group.regions.push(region);
-            self.regions.insert(region, loaded);
+        let last = loaded.applied.id;
+        let mut done = Applied { region, last, time: 0, outcomes, changes, written };
+        let is_cut = self.apply_commands(&mut entered, &mut loaded, &mut done)?;
+        let after = |index| entered.entries.iter().flatten().find(move |entry| entry.index > index);
+        let goes_on = after(loaded.applied.id.index).is_some_and(|entry| {
+            is_cut || self.execute_alone(entry, &mut loaded, &mut done.changes)
+        });
+        let has_rest = goes_on && after(loaded.applied.id.index).is_some();
+        if loaded.applied.id != last {
+            self.record(loaded, &mut done);
         }
         self.group.done.push(Done::Applied(done));
-        Ok((!rest.is_empty()).then_some(EntriesToApply { region, entries: rest, locals }))
+        Ok(has_rest.then_some(entered))
+    }
+
+    /// Executes the leading entries that hold commands, or are no-ops: each `Payload::Normal` that is
+    /// not `is_of_region`. Stops before any other entry, which the caller handles.
+    ///
+    /// Skip entries at or below the applied index of `loaded`, so that each is applied once. For each
+    /// of the others, advance the applied id, and give its data to `CommandRun::add`, with its local
+    /// parts taken out of `entered.locals`.
+    ///
+    /// Then `execute` the run. If that hands entries back, return their local parts to
+    /// `entered.locals`, and return `true`: they come again after the batch is written.
+    fn apply_commands(
+        &mut self,
+        entered: &mut EntriesToApply<M::Local>,
+        loaded: &mut AppliedRegion,
+        done: &mut Applied<M::Response>,
+    ) -> Result<bool> {
+        // stage 2b
+        let EntriesToApply { entries, locals, .. } = entered;
+        let mut pending = CommandRun::default();
+        for entry in entries.iter().flatten() {
+            if entry.index <= loaded.applied.id.index {
+                continue;
+            }
+            let data = match &entry.payload {
+                Payload::Normal(data) if !is_of_region(data) => data,
+                _ => break,
+            };
+            loaded.applied.id = entry.id();
+            let kept = locals.iter_mut().find(|(id, _)| *id == entry.id());
+            let kept = kept.map(|(_, kept)| std::mem::take(kept)).unwrap_or_default();
+            pending.add((data, kept), loaded);
+        }
+        let unexecuted = self.execute(&mut pending, loaded, done)?;
+        let is_cut = !unexecuted.is_empty();
+        for (id, kept) in unexecuted {
+            if let Some(taken) = locals.iter_mut().find(|(at, _)| *at == id) {
+                taken.1 = kept;
+            }
+        }
+        Ok(is_cut)
+    }
+
+    /// Records that a region has applied entries.
+    ///
+    /// `put_applied` into the group's batch, which has their data: a crash must keep both or neither.
+    /// Add the region to `group.regions`, store `loaded` in `self.regions`, and give `done` the last
+    /// applied id and the region's time.
+    fn record(&mut self, loaded: AppliedRegion, done: &mut Applied<M::Response>) {
+        // stage 2b
+        done.last = loaded.applied.id;
+        done.time = loaded.applied.time;
+        put_applied(&mut self.group.batch, done.region, loaded.applied);
+        self.group.regions.push(done.region);
+        self.regions.insert(done.region, loaded);
     }
 
     /// Executes an entry that concerns its whole region. Returns whether the entries after it can be applied.
@@ -443,7 +438,11 @@ impl<M: StateMachine> Applier<M> {
 
 /// Carries out a membership change.
 fn change_members(entry: &Entry, change: &Arc<Change>, state: &mut RegionState) -> Changed {
-    let new = if change.leaves_joint() { leave_joint(state) } else { try_change(change, state) };
+    let new = if change.leaves_joint() {
+        leave_joint(state)
+    } else {
+        state.merge.check_none().and_then(|()| try_change(change, state))
+    };
     let refused = match new {
         Ok(new) => {
             *state = new;
@@ -467,16 +466,14 @@ fn changed(
 
 /// Returns a region's state after a membership change, or the reason to refuse it on every replica.
 ///
-/// `change.context` is a packed `PeerChange`. Refuse during a merge (`MergeState::check_none`), and
-/// with `EpochNotMatch` if its `conf_ver` is not the region's. A context that does not unpack, or
-/// an error of `Change::apply`, is `ServerIsBusy`.
+/// `change.context` is a packed `PeerChange`. Refuse with `EpochNotMatch` if its `conf_ver` is not
+/// the region's. A context that does not unpack, or an error of `Change::apply`, is `ServerIsBusy`.
 ///
 /// Otherwise take the new membership, and remove, add or replace the peer in `region.peers`, which
 /// stays sorted by id. Raise `conf_ver` by one, and keep the `horizon`.
 fn try_change(change: &Change, state: &RegionState) -> CommandResult<RegionState> {
     // stage 3b
     let refuse = |reason: String| RegionError::ServerIsBusy { reason };
-    state.merge.check_none()?;
     let wanted: PeerChange = format::unpack(&change.context)
         .ok_or_else(|| refuse("the membership change cannot be read".to_owned()))?;
     if wanted.epoch.conf_ver != state.region.epoch.conf_ver {

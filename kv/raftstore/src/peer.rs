@@ -536,8 +536,10 @@ impl<L> Peer<L> {
     /// Returns the lowest match index of the active followers, after their snapshots.
     fn needed_by_followers(&self) -> Option<Index> {
         let status = self.node.is_leader().then(|| self.node.status())?;
-        let others = status.progress.iter().filter(|it| it.id != self.me.id && it.recent_active);
-        let has = others.map(|it| match it.state {
+        let others = status.progress.iter().filter(|it| it.id != self.me.id);
+        // Raft clears all flags once in each election timeout, which may be the very tick of each compaction.
+        let is_known = others.clone().any(|it| it.recent_active);
+        let has = others.filter(|it| it.recent_active || !is_known).map(|it| match it.state {
             ProgressState::Snapshot(index) => it.matched.max(index),
             _ => it.matched,
         });

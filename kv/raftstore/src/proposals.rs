@@ -114,14 +114,9 @@ impl<L> Proposals<L> {
     ) {
         // stage 2b
         self.overtaken(id.index.prev(), answer);
-        let Some(front) = self.proposed.front() else { return };
-        if front.id.index != id.index {
-            return;
-        }
-        if front.id.term != id.term {
+        let Some(front) = self.proposed.pop_front_if(|front| front.id == id) else {
             return self.overtaken(id.index, answer);
-        }
-        let Some(front) = self.proposed.pop_front() else { return };
+        };
         for (tag, outcome) in front.tags.into_iter().zip(outcomes) {
             if let Some(tag) = tag {
                 self.len -= 1;

@@ -93,8 +93,8 @@ impl Cursor {
     ///
     /// Begin with the rest of a `cut` value, if there is one. Then `put` the pairs of the source's
     /// ranges in order, resuming at `place` and `start`. Stop once the chunk is full, keeping the
-    /// next key in `start`, or once `put` has cut a value; it sets `start` itself then. Every pair
-    /// must be sent exactly once.
+    /// next key in `start`. A value that `put` cuts fills the chunk, and sets `start` too. Every
+    /// pair must be sent exactly once.
     ///
     /// Chunks are numbered from 0. `crc` is the running CRC-32C of all data so far
     /// (`crc32c_append`), and `last` is set when no range and no cut value is left. `message` stays
@@ -120,9 +120,6 @@ impl Cursor {
                     break;
                 }
                 self.put(&mut data, *cf, key, value);
-                if self.cut.is_some() {
-                    break;
-                }
             }
             if self.start.is_some() {
                 break;

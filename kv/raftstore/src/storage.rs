@@ -158,6 +158,15 @@ impl PeerStorage {
             _ => Ok(()),
         }
     }
+
+    /// Like `check`, and fails for an entry that recovery gave up, whose term is only a guess.
+    fn check_term(&self, index: Index) -> Result<(), StorageError> {
+        self.check(index)?;
+        match !self.knows_terms && self.faulty.contains(&index) {
+            true => Err(StorageError::Faulty { index }),
+            false => Ok(()),
+        }
+    }
 }
 
 impl Storage for PeerStorage {
@@ -212,25 +221,19 @@ impl Storage for PeerStorage {
     /// Returns the term of an entry, from the wal's index in memory (`self.reader.term`).
     ///
     /// The last truncated entry still has a term, in `self.truncated`: raft needs it as `prev`. Any
-    /// other index must pass `check`. An entry in `faulty` is `StorageError::Faulty` unless
-    /// `knows_terms`, and one that the wal lacks is `Unavailable`.
+    /// other index must pass `check_term`. An entry that the wal lacks is `Unavailable`.
     fn term(&self, index: Index) -> Result<Term, StorageError> {
         // stage 2b
         if index == self.truncated.index {
             return Ok(self.truncated.term);
         }
-        self.check(index)?;
-        if !self.knows_terms && self.faulty.contains(&index) {
-            // The term of a range that recovery gave up is only a guess.
-            return Err(StorageError::Faulty { index });
-        }
+        self.check_term(index)?;
         let term = self.reader.term(self.group(), index.0);
         term.map(Term).ok_or(StorageError::Unavailable { last: self.last_index() })
     }
 
     /// Returns the index after the last truncated entry, even if the log is empty.
     fn first_index(&self) -> Index {
-        // stage 2b
         self.truncated.index.next()
     }
 

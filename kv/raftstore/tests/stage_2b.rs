@@ -12,6 +12,7 @@ use bytes::Bytes;
 use engine::{Batch, Cf, Engine, Memory};
 use proto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionError, RegionId, StoreId};
 use raft::{Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, Term, Vote};
+use raftstore_testkit::open_store;
 use tinykv_raftstore::format::{self, AppliedState, RegionState};
 use tinykv_raftstore::{
     Applier, Config, Done, Executed, KeySpan, LogEntry, Proposal, StateMachine, Store, Task, Timed,
@@ -100,18 +101,7 @@ struct Driver {
 
 impl Driver {
     fn open(fs: MemFs, engine: Arc<dyn Engine>, config: Config) -> Driver {
-        let options = wal::Options {
-            segment_bytes: 64 << 10,
-            pool_segments: 1,
-            verify_all: true,
-            ..wal::Options::default()
-        };
-        let (mut wal, report) = Wal::open(Arc::new(fs.clone()), Path::new("log"), options).unwrap();
-        let applier = Applier::open(Arc::clone(&engine), Journal).unwrap();
-        let reader = wal.reader();
-        let write = |batch| wal.write(batch, Durability::Synced).map(drop);
-        let store = Store::open(config.clone(), reader, &report, &*engine, write)
-            .expect("a store must start from what it has written");
+        let (wal, applier, store) = open_store(&fs, engine, config.clone(), Journal);
         let (tasks, sent, answers, reads) = Default::default();
         Driver {
             fs,
@@ -724,4 +714,18 @@ fn a_read_that_is_never_confirmed_fails() {
     driver.work();
     driver.hear(7, heartbeat(6));
     driver.assert_answers(&["1: NotLeader"], "raft refuses the read when its leadership ends");
+}
+
+#[test]
+fn commands_after_an_entry_of_the_whole_region_wait_for_it() {
+    let mut driver = Driver::follower();
+    // A split that cannot be read, and is refused.
+    let data = [envelope(0, 100, "a"), Bytes::from_static(&[2]), envelope(0, 100, "b")];
+    let done = driver.apply(entries(6, 6, data)).unwrap();
+    let last = done.iter().filter_map(|done| match done {
+        Done::Applied(applied) => Some(applied.last.index.0),
+        _ => None,
+    });
+    assert_eq!(last.collect::<Vec<_>>(), [7, 8], "stop before an entry that `is_of_region`");
+    assert_eq!(driver.journal(), "|a|b");
 }

@@ -100,10 +100,9 @@ impl Drop for JobPermit {
 /// Runs a job, and then releases its permit.
 ///
 /// A panic must end only the job, not the thread: catch it with `catch_unwind`, and log it.
-fn run(job: Job, permit: JobPermit) {
+fn run(job: Job, _permit: JobPermit) {
     // stage 1c
     if catch_unwind(AssertUnwindSafe(job)).is_err() {
         log::error!("a job panicked; the pool goes on");
     }
-    drop(permit);
 }

@@ -56,6 +56,26 @@ fn every_job_runs() {
 }
 
 #[test]
+fn no_more_jobs_run_at_once_than_a_pool_has_threads() {
+    for pool in pools(2, 100) {
+        let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
+        for _ in 0..20 {
+            let (running, most) = (Arc::clone(&running), Arc::clone(&most));
+            let job = move || {
+                most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                (0..20).for_each(|_| thread::yield_now());
+                running.fetch_sub(1, Ordering::SeqCst);
+            };
+            pool.spawn(Box::new(job)).unwrap();
+        }
+        let name = format!("{pool:?}");
+        drop(pool);
+        let most = most.load(Ordering::SeqCst);
+        assert!(most <= 2, "{most} jobs ran at once on two threads of {name}");
+    }
+}
+
+#[test]
 fn jobs_that_panic_cost_no_thread() {
     for pool in pools(4, 10_000) {
         for _ in 0..1000 {

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use dynamo::{Claim, Refusal, Start, claim};
-use proto::dynamo::{Health, Ring, Role};
+use proto::dynamo::{Health, Message, Ring, Role, State};
 use proto::peer::StoreId;
 use sim_testkit::leaderless::{TICK, World, options, seeds};
+use sim_testkit::lone::{Lone, Sent};
 use tinykv_sim::network::Conditions;
 use tinykv_sim::queue::{MILLI, SECOND};
 
@@ -291,4 +292,77 @@ fn news_spreads_fast_and_agreement_is_silent() {
     world.sent.clear();
     world.pass(5 * SECOND);
     assert_eq!(world.sent.get("State"), None);
+}
+
+#[test]
+fn a_plan_that_refills_a_partition_moves_no_other_replica_of_it() {
+    for stores in 4..10 {
+        let old = claim(&Ring::default(), &cluster(stores, stores + 3));
+        let mut changed = cluster(stores + 3, stores + 3);
+        changed.stores.remove(&StoreId(1));
+        for (old, new) in old.replicas.iter().zip(claim(&old, &changed).replicas) {
+            let moved = new.iter().filter(|store| !old.contains(store)).count();
+            assert!(
+                moved <= 1,
+                "one of {stores} stores leaves and three join: {old:?} becomes {new:?}"
+            );
+        }
+    }
+}
+
+/// Whether a store is sent a state, with or without the wish for an answer.
+fn is_told(sent: &Sent, store: u64, wish: bool) -> bool {
+    let is_state =
+        |it: &Message| matches!(it, Message::State { wants_answer, .. } if *wants_answer == wish);
+    sent.iter().any(|(to, message)| *to == store && is_state(message))
+}
+
+#[test]
+fn gossip_is_answered_only_if_the_sender_asks_and_lacks_something() {
+    let mut lone = Lone::new(3, |_| {});
+    let lacks = |state: &mut State| drop(state.members.remove(&StoreId(2)));
+    assert!(is_told(&lone.gossip(true, lacks), 3, false), "it asks, and lacks a member");
+    assert!(!is_told(&lone.gossip(false, lacks), 3, false), "it does not ask");
+    assert!(!is_told(&lone.gossip(true, |_| {}), 3, false), "it lacks nothing");
+}
+
+#[test]
+fn gossip_about_the_store_itself_is_corrected() {
+    let mut lone = Lone::new(3, |_| {});
+    lone.gossip(false, |state| {
+        let me = state.members.get_mut(&StoreId(1)).expect("it is a member");
+        (me.incarnation, me.rack, me.address) = (7, "former".into(), "former:1".into());
+    });
+    let me = &lone.store.state().members[&StoreId(1)];
+    assert_eq!((me.incarnation, &*me.rack, &*me.address), (8, "rack 1", "store-1:1"));
+}
+
+#[test]
+fn a_suspect_is_told_until_its_time_is_up() {
+    let mut lone = Lone::new(7, |_| {});
+    let rumour = |lone: &mut Lone, incarnation, health| {
+        lone.gossip(false, |state| {
+            let member = state.members.get_mut(&StoreId(2)).expect("it is a member");
+            (member.incarnation, member.health) = (incarnation, health);
+        });
+    };
+    // An earlier suspicion, which it refutes.
+    rumour(&mut lone, 5, Health::Suspect);
+    lone.tick();
+    rumour(&mut lone, 6, Health::Alive);
+    (0..9).for_each(|_| drop(lone.tick()));
+    rumour(&mut lone, 6, Health::Suspect);
+    for ticks in 0..=12 {
+        let sent = lone.tick();
+        assert!(
+            ticks % 4 != 0 || is_told(&sent, 2, true),
+            "it is told every `probe_ticks`: {ticks}"
+        );
+        let is_dead = lone.store.state().members[&StoreId(2)].health == Health::Dead;
+        assert_eq!(
+            is_dead,
+            ticks == 12,
+            "after {ticks} ticks; 7 members and 4 `suspicion_ticks` make 12"
+        );
+    }
 }

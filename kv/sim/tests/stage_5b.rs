@@ -1,10 +1,11 @@
 //! 5b: quorums and versions: no acknowledged write is lost
 
 use bytes::Bytes;
-use dynamo::{Error, Level, Quorum, Reply, Request, Seen, Update};
-use proto::dynamo::Message;
+use dynamo::{Error, Level, Object, Quorum, Reply, Request, Seen, Update};
+use proto::dynamo::{Message, Receipt};
 use proto::peer::StoreId;
 use sim_testkit::leaderless::{TICK, World, get, put, seeds, texts, update};
+use sim_testkit::lone::{Lone, Sent, after, apply_after, value};
 use sim_testkit::siblings::Chaos;
 use tinykv_sim::queue::{MILLI, SECOND};
 
@@ -431,4 +432,97 @@ fn a_write_may_wait_for_fewer_disks() {
     let began = world.now();
     world.call(1, write).unwrap();
     assert!(world.now() - began <= 2 * TICK);
+}
+
+#[test]
+fn a_delete_hides_a_value_that_its_replica_has_missed() {
+    let (old, mut replica) = (value("old"), Object::default());
+    assert_eq!(apply_after(&mut replica, Update::Delete, (1, 5), &old), Ok(0));
+    replica.join(&old);
+    assert!(replica.is_tombstone(), "the value arrives after its removal: {replica:?}");
+}
+
+#[test]
+fn a_delete_starts_the_grace_period_of_its_tombstone() {
+    let tombstone = |times: &[u64]| {
+        let put = (Update::Put("value".into()), times[0]);
+        after(
+            Object::default(),
+            [put].into_iter().chain(times[1..].iter().map(|at| (Update::Delete, *at))),
+        )
+    };
+    assert_ne!(tombstone(&[1, 5]), tombstone(&[1, 9]), "a delete raises `object.time`");
+    assert_ne!(tombstone(&[9, 5]), tombstone(&[1, 5]), "so does a put, and it never goes back");
+    assert_eq!(tombstone(&[1, 5, 9]), tombstone(&[1, 9]), "so does the delete of a tombstone");
+    let mut joined = tombstone(&[1, 5]);
+    joined.join(&tombstone(&[1, 9]));
+    assert_eq!(joined, tombstone(&[1, 9]), "a join takes the later time");
+    let absent = after(Object::default(), [(Update::Delete, 5)]);
+    assert_eq!(absent, Object::default(), "the delete of nothing leaves nothing");
+}
+
+#[test]
+fn a_level_is_a_number_of_replicas() {
+    let levels = [Level::Count(2), Level::Quorum, Level::All];
+    let counts = [1, 2, 3, 4, 5].map(|copies| levels.map(|level| level.of(copies)));
+    assert_eq!(
+        counts,
+        [[1, 1, 1], [2, 2, 2], [2, 2, 3], [2, 3, 4], [2, 3, 5]],
+        "{levels:?} of 1 to 5"
+    );
+}
+
+fn receipts(sent: Sent) -> Vec<Receipt> {
+    let receipt = |(_, message)| match message {
+        Message::Pushed { receipt, .. } => Some(receipt),
+        _ => None,
+    };
+    sent.into_iter().filter_map(receipt).collect()
+}
+
+#[test]
+fn a_replica_whose_disk_is_behind_is_busy() {
+    let mut lone = Lone::new(3, |options| options.waiting_bytes_max = 0);
+    assert_eq!(receipts(lone.push("first", &value("1"))), [Receipt::Durable], "and no early one");
+    lone.is_disk_stalled = true;
+    assert_eq!(receipts(lone.push("second", &value("2"))), [], "it is not durable");
+    assert_eq!(receipts(lone.push("third", &value("3"))), [Receipt::Busy]);
+    assert_eq!(lone.store.replica(b"third"), Object::default(), "a busy replica merges nothing");
+}
+
+/// Starts a quorum read at a store that has nothing. Returns the function that makes the others' replies.
+fn begin_read(lone: &mut Lone) -> impl Fn(&Object, bool) -> Message + use<> {
+    let id = lone.request(get("key", Level::Quorum)).into_iter().find_map(|(_, it)| match it {
+        Message::Read { id, .. } => Some(id),
+        _ => None,
+    });
+    let id = id.expect("a read asks the other replicas");
+    move |object, is_complete| Message::Found { id, object: object.encode(), is_complete }
+}
+
+#[test]
+fn incomplete_replicas_count_once_all_have_replied() {
+    let mut lone = Lone::new(3, |_| {});
+    let found = begin_read(&mut lone);
+    lone.step(2, found(&Object::default(), false));
+    assert_eq!(lone.answers.len(), 0, "store 3 may have the value that store 2 has lost");
+    lone.step(3, found(&Object::default(), false));
+    assert_eq!(lone.answers.len(), 1, "nobody is left to wait for");
+}
+
+#[test]
+fn the_receipt_of_an_earlier_repair_confirms_no_later_one() {
+    let mut lone = Lone::new(3, |_| {});
+    let (old, empty) = (value("old"), Object::default());
+    lone.push("key", &old);
+    let found = begin_read(&mut lone);
+    let repair = lone.step(2, found(&empty, true)).into_iter().find_map(|(_, it)| match it {
+        Message::Push { id, .. } => Some(id),
+        _ => None,
+    });
+    lone.is_disk_stalled = true;
+    lone.step(3, found(&after(old, [(Update::Put("new".into()), 2)]), true));
+    let id = repair.expect("a replica that lacks the value is repaired");
+    lone.step(2, Message::Pushed { id, receipt: Receipt::Durable });
+    assert_eq!(lone.answers.len(), 0, "only store 3 is known to have the new value");
 }

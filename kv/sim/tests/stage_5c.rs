@@ -1,11 +1,12 @@
 //! 5c: repair and handoff: replicas that were away, lost or given away
 
 use bytes::Bytes;
-use dynamo::{Error, Level, Object, Options, Seen, Update};
+use dynamo::{Error, Level, Object, Options, Seen, Start, Update};
 use engine::{Batch, Cf, Durability, Engine, Range};
-use proto::dynamo::{Message, Role};
+use proto::dynamo::{Health, Message, Receipt, Role};
 use proto::peer::StoreId;
 use sim_testkit::leaderless::{TICK, World, get, put, seeds, texts, update};
+use sim_testkit::lone::{Lone, Sent, after, apply_after, value};
 use sim_testkit::siblings::Chaos;
 use tinykv_sim::queue::{MILLI, SECOND};
 
@@ -343,4 +344,170 @@ fn everything_at_once() {
         let clients = chaos.run(seed);
         assert!(clients.acknowledged > 100, "SEED={seed}");
     }
+}
+
+/// Returns the receivers and the ids of the pushes.
+fn pushes(sent: &Sent) -> Vec<(u64, u64)> {
+    let push = |(to, message): &(u64, Message)| match message {
+        Message::Push { id, .. } => Some((*to, *id)),
+        _ => None,
+    };
+    sent.iter().filter_map(push).collect()
+}
+
+/// Returns a key that store 1 of five keeps for others, or one of its own.
+fn key_of_five(is_hint: bool) -> String {
+    let fits = |key: &String| {
+        let mut lone = Lone::new(5, |_| {});
+        lone.push(key, &value("value"));
+        lone.store.status().hints == usize::from(is_hint)
+    };
+    (0..100).map(key).find(fits).expect("a store of five has some of the partitions")
+}
+
+#[test]
+fn hints_go_to_one_fallback_for_each_busy_replica() {
+    let mut lone = Lone::new(5, |_| {});
+    let asked = pushes(&lone.request(put(&key_of_five(false), "value", Level::Quorum)));
+    let (busy, id) = asked[0];
+    let mut refuse = || pushes(&lone.step(busy, Message::Pushed { id, receipt: Receipt::Busy }));
+    let fallback = refuse();
+    assert!(fallback.len() == 1 && !asked.contains(&fallback[0]), "{asked:?}, then {fallback:?}");
+    assert_eq!(refuse(), [], "a store is replaced once");
+}
+
+#[test]
+fn hints_are_sent_again_until_all_owners_have_them() {
+    let (mut lone, key) = (Lone::new(5, |_| {}), key_of_five(true));
+    lone.push(&key, &value("old"));
+    let answer = |lone: &mut Lone, page: &[(u64, u64)], receipt| {
+        page.iter()
+            .for_each(|(from, id)| drop(lone.step(*from, Message::Pushed { id: *id, receipt })));
+        lone.store.status().hints
+    };
+    let page = pushes(&lone.tick());
+    assert_eq!(page.len(), 3, "a page goes to all owners");
+    assert_eq!(answer(&mut lone, &page, Receipt::Busy), 1, "only `Durable` counts");
+    let waited = (1..100)
+        .find_map(|ticks| Some((ticks, pushes(&lone.tick()))).filter(|it| !it.1.is_empty()));
+    let (ticks, page) = waited.expect("a page that is not confirmed must be sent again");
+    assert_eq!(ticks, 24, "one page of a partition is in flight, until its deadline");
+    lone.push(&key, &after(value("old"), [(Update::Put("new".into()), 2)]));
+    assert_eq!(answer(&mut lone, &page, Receipt::Durable), 1, "the owners lack the new value");
+    let page = pushes(&lone.tick());
+    assert_eq!(answer(&mut lone, &page, Receipt::Durable), 0, "now they have all");
+}
+
+#[test]
+fn hints_wait_for_dead_owners_and_go_four_pages_at_a_time() {
+    for (dead, pages) in [(0, 4), (2, 0)] {
+        let mut lone = Lone::new(5, |options| options.partitions = 32);
+        (0..100).for_each(|number| drop(lone.push(&key(number), &value("value"))));
+        // Any two of the other four include an owner of each partition that is not this store's.
+        lone.gossip(false, |state| {
+            state.members.values_mut().skip(1).take(dead).for_each(|it| it.health = Health::Dead);
+        });
+        assert_eq!(pushes(&lone.tick()).len(), 3 * pages, "with {dead} dead stores");
+    }
+}
+
+#[test]
+fn a_page_that_was_not_asked_for_ends_no_fill() {
+    let state = Lone::new(3, |_| {}).store.state().clone();
+    let mut lone = Lone::new(3, |options| options.start = Start::Join(vec![StoreId(2)]));
+    let mut sent = lone.step(2, Message::State { state, wants_answer: false });
+    (0..2).for_each(|_| sent.extend(lone.tick()));
+    let incomplete = lone.store.status().incomplete;
+    for (from, message) in sent {
+        if let Message::Fetch { partition, .. } = message {
+            let (after, objects) = (Bytes::from("elsewhere"), Vec::new());
+            lone.step(from, Message::Page { partition, after, objects, next: None });
+        }
+    }
+    assert!(incomplete > 0 && lone.store.status().incomplete == incomplete, "pages can be late");
+}
+
+#[test]
+fn hash_trees_exchange_what_either_side_lacks() {
+    for is_hint in [false, true] {
+        let (mut lone, key) = (Lone::new(5, |_| {}), key_of_five(is_hint));
+        lone.push(&key, &value("value"));
+        let leaves = (0..8).flat_map(|partition| (0..256).map(move |leaf| (partition, leaf)));
+        let compare =
+            |(partition, leaf)| lone.step(2, Message::Digests { partition, leaf, digests: vec![] });
+        let sent: Sent = leaves.flat_map(compare).collect();
+        let expected = usize::from(!is_hint);
+        assert_eq!(
+            (pushes(&sent).len(), sent.len()),
+            (expected, expected),
+            "only an owner sends it"
+        );
+    }
+    let (keys, digests) = (vec![Bytes::from("theirs")], vec![(Bytes::from("theirs"), 1)]);
+    let sent = Lone::new(3, |_| {}).step(2, Message::Digests { partition: 0, leaf: 0, digests });
+    assert_eq!(sent, [(2, Message::Want { keys })], "it asks for what it lacks");
+}
+
+/// Ticks until the store proposes to forget tombstones; returns the last such proposal.
+fn next_reap(lone: &mut Lone) -> Vec<(Bytes, u64)> {
+    let mut reaps = (0..40).flat_map(|_| lone.tick()).filter_map(|(_, message)| match message {
+        Message::Reap { tombstones, .. } => Some(tombstones),
+        _ => None,
+    });
+    reaps.next().unwrap_or_default()
+}
+
+#[test]
+fn tombstones_wait_for_their_last_delete_and_for_writes_of_their_key() {
+    let mut lone = Lone::new(3, |_| {});
+    // More stale notes than fit on a page.
+    for key in (0..9).map(key) {
+        let first = after(value("value"), [(Update::Delete, 2)]);
+        lone.push(&key, &first);
+        lone.push(
+            &key,
+            &after(first, [(Update::Put("again".into()), 3), (Update::Delete, 15_000)]),
+        );
+    }
+    lone.push("old", &after(value("value"), [(Update::Delete, 5)]));
+    lone.store.set_time(21_000);
+    let tombstones = next_reap(&mut lone);
+    let keys: Vec<Bytes> = tombstones.iter().map(|(key, _)| key.clone()).collect();
+    assert_eq!(keys, ["old"], "`grace_ms` is 20 s, and stale notes are dropped");
+    lone.request(put("other", "value", Level::All));
+    let sent = lone.step(2, Message::Reap { id: 7, tombstones });
+    assert_eq!(
+        sent,
+        [(2, Message::Reapable { id: 7, keys })],
+        "a write of another key is no reason"
+    );
+}
+
+#[test]
+fn convergent_updates_count_what_they_change() {
+    let set = |names: &[&'static str], text: &'static str| {
+        Update::SetFields(names.iter().map(|name| (Bytes::from(*name), text.into())).collect())
+    };
+    let add = |by| Update::Increment { field: Some("a".into()), by };
+    let remove = Update::RemoveFields(vec!["b".into(), "absent".into()]);
+    // An update and its store; then its count, and the value of the field `a`.
+    let steps = [
+        (set(&["a", "b"], "5"), 1, Ok(2), "5"),
+        (set(&["a", "c"], "7"), 1, Ok(1), "7"),
+        (add(1), 1, Ok(1), "8"),
+        (add(2), 1, Ok(1), "10"),
+        (add(i64::MAX - 9), 2, Err(Error::NotANumber), "10"),
+        (remove, 1, Ok(1), "10"),
+    ];
+    let mut object = Object::default();
+    for (update, store, count, expected) in steps {
+        let (seen, case) = (object.clone(), format!("{update:?}"));
+        assert_eq!(apply_after(&mut object, update, (store, 1), &seen), count, "{case}");
+        assert_eq!(object.value(Some(&"a".into())), Some(expected.into()), "{case}");
+    }
+    assert_eq!(Vec::from_iter(object.fields().into_keys()), ["a", "c"]);
+    let bytes = object.encode().len();
+    let seen = object.clone();
+    apply_after(&mut object, add(1), (1, 1), &seen).expect("it is a number");
+    assert_eq!(object.encode().len(), bytes, "an actor has one entry in a counter");
 }

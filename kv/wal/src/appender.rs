@@ -15,7 +15,7 @@ use crate::id::Lsn;
 use crate::metrics::count;
 use crate::record::{Item, NOTE_BYTES_MAX};
 use crate::store::{Segment, Store};
-use crate::tail::{Seal, Tail};
+use crate::tail::{Block, Seal, Tail};
 
 /// The point at which a write is acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,28 +75,13 @@ impl Appender {
         self.commit_or_keep(&mut batches, durability)
     }
 
-    /// Writes validated batches as one block, and returns its LSN. Leaves `batches` unchanged if
-    /// the disk is full, so that the caller can retry.
-    ///
-    /// 1. Fail if the log is poisoned (`Store::check_alive`), or with `TooLarge` if the sum of
-    ///    `Ops::bytes_max` exceeds `Options::batch_bytes_max`.
-    /// 2. If the index `wants_notes`, put the `unwritten_notes` that fit before the batches.
-    /// 3. `roll` unless the block `fits` the tail. Note whether the tail `is_fresh`.
-    /// 4. Build the block with `Tail::form`, which takes the items out of the batches, and write it
-    ///    at its header's offset. On failure, return the items with `give_back`, without the start
-    ///    item of a fresh tail or the notes, and map the error with `write_failed`.
-    /// 5. Set `unsynced`. For `Synced`, call `sync_data`.
-    /// 6. Only now `advance` the tail and update the shared state: add a fresh segment to
-    ///    `segments`, `apply` the items to the index, add the bytes to `recent`, and set `written`.
-    ///
-    /// For `Synced`, also set `synced` and call `seal_old`. `marked` says whether the block has no
-    /// items. Report the block's length to `earn_rewrite_credit`, and update the store's counters.
+    /// Writes validated batches as one block, after the damage notes that fit, and returns its LSN.
+    /// Leaves `batches` unchanged if the disk is full, so that the caller can retry.
     pub(crate) fn commit_or_keep(
         &mut self,
         batches: &mut Vec<Ops>,
         durability: Durability,
     ) -> Result<Lsn> {
-        // stage 1d
         let store = Arc::clone(&self.store);
         store.check_alive()?;
         let count_batches = batches.len() as u64;
@@ -105,9 +90,9 @@ impl Appender {
         if bytes_max > limit {
             return Err(Error::TooLarge { bytes: bytes_max, limit });
         }
-        let (synced, first_seq, wants_notes) = {
+        let (horizon, wants_notes) = {
             let state = store.state.read();
-            (state.synced, state.first_seq, state.index.wants_notes())
+            ((state.synced, state.first_seq), state.index.wants_notes())
         };
         if wants_notes {
             let items_max = (limit - bytes_max) as usize / NOTE_BYTES_MAX;
@@ -116,57 +101,85 @@ impl Appender {
             batches.insert(0, Ops { items, ..Ops::default() });
             bytes_max += batches[0].bytes_max();
         }
-        if !self.tail.fits(bytes_max)
-            && let Err(error) = self.roll(batches.iter().all(Ops::frees_space))
-        {
-            batches.drain(..usize::from(wants_notes));
-            return Err(error);
+        let appended = self.append(batches, bytes_max, horizon, durability);
+        batches.drain(..usize::from(wants_notes));
+        let block = appended?;
+        let lsn = block.header.lsn;
+        count(&store.counters.batches, count_batches);
+        self.account(block);
+        if durability == Durability::Synced {
+            self.seal_old();
         }
-        let fresh = self.tail.is_fresh();
-        let buffer = std::mem::take(&mut self.buffer);
-        let lens: Vec<usize> = batches.iter().map(|batch| batch.items.len()).collect();
-        let block = self.tail.form(batches.as_mut_slice(), (synced, first_seq), buffer);
-        if let Err(error) = self.segment.file.write_all_at(&block.bytes, block.header.offset) {
-            give_back(batches, lens, block.items.into_iter().skip(usize::from(fresh)));
-            batches.drain(..usize::from(wants_notes));
-            return Err(self.write_failed(error));
+        Ok(lsn)
+    }
+
+    /// Writes batches of at most `bytes_max` as one block, and publishes it.
+    ///
+    /// 1. `roll` unless the block `fits` the tail. A roll `frees_space` if all batches do.
+    /// 2. Note whether the tail `is_fresh`, and call `write_block` with the `horizon`.
+    /// 3. Set `unsynced`. For `Synced`, call `sync_data`.
+    /// 4. Only now `advance` the tail and update the shared state: add a fresh segment to
+    ///    `segments`, `apply` the block's items to the index, and set `written`. For `Synced`, also
+    ///    set `synced`.
+    fn append(
+        &mut self,
+        batches: &mut [Ops],
+        bytes_max: u64,
+        horizon: (Lsn, u32),
+        durability: Durability,
+    ) -> Result<Block> {
+        // stage 1d
+        if !self.tail.fits(bytes_max) {
+            self.roll(batches.iter().all(Ops::frees_space))?;
         }
+        let is_fresh = self.tail.is_fresh();
+        let block = self.write_block(batches, horizon)?;
         self.unsynced = true;
         if durability == Durability::Synced {
             self.sync_data()?;
         }
         self.tail.advance(&block);
-        self.marked = block.header.items == 0;
-        self.earn_rewrite_credit(u64::from(block.header.total_len));
-        count(&store.counters.batches, count_batches);
-        count(&store.counters.blocks, 1);
-        count(&store.counters.block_bytes, block.bytes.len() as u64);
-        count(&store.counters.payload_bytes, u64::from(block.header.payload_len));
-        let lsn = block.header.lsn;
-        let mut state = store.state.write();
-        let seq = self.tail.header.id.seq;
-        if fresh {
-            let bytes = store.options.segment_bytes;
-            state.segments.insert(seq, Segment { file: self.segment.clone(), bytes });
+        let mut state = self.store.state.write();
+        if is_fresh {
+            let bytes = self.store.options.segment_bytes;
+            state.segments.insert(self.seq(), Segment { file: self.segment.clone(), bytes });
         }
-        state.index.apply(&block.items, seq, block.header.payload_offset());
-        let (mut bytes, offset) = (block.bytes, block.header.offset);
-        if block.used <= bytes.len() / 2 {
-            state.recent.push(seq, offset, bytes[..block.used].to_vec());
-            self.buffer = bytes;
-        } else {
-            bytes.truncate(block.used);
-            state.recent.push(seq, offset, bytes);
-        }
-        state.written = lsn;
+        state.index.apply(&block.items, self.seq(), block.header.payload_offset());
+        state.written = block.header.lsn;
         if durability == Durability::Synced {
-            state.synced = lsn;
+            state.synced = state.written;
         }
-        drop(state);
-        if durability == Durability::Synced {
-            self.seal_old();
+        Ok(block)
+    }
+
+    /// Takes the items out of the batches, and writes them at the tail; gives them back if that fails.
+    /// `horizon` is the durable position and the first segment that the block declares.
+    fn write_block(&mut self, batches: &mut [Ops], horizon: (Lsn, u32)) -> Result<Block> {
+        let lens: Vec<usize> = batches.iter().map(|batch| batch.items.len()).collect();
+        let block = self.tail.form(batches, horizon, std::mem::take(&mut self.buffer));
+        if let Err(error) = self.segment.file.write_all_at(&block.bytes, block.header.offset) {
+            let start_items = usize::from(self.tail.is_fresh());
+            give_back(batches, lens, block.items.into_iter().skip(start_items));
+            return Err(self.write_failed(error));
         }
-        Ok(lsn)
+        Ok(block)
+    }
+
+    /// Counts a published block, and keeps its bytes for reads.
+    fn account(&mut self, block: Block) {
+        let Block { header, mut bytes, used, .. } = block;
+        self.marked = header.items == 0;
+        self.earn_rewrite_credit(u64::from(header.total_len));
+        let counters = &self.store.counters;
+        count(&counters.blocks, 1);
+        count(&counters.block_bytes, bytes.len() as u64);
+        count(&counters.payload_bytes, u64::from(header.payload_len));
+        if used <= bytes.len() / 2 {
+            let copy = bytes[..used].to_vec();
+            self.buffer = std::mem::replace(&mut bytes, copy);
+        }
+        bytes.truncate(used);
+        self.store.state.write().recent.push(self.seq(), header.offset, bytes);
     }
 
     /// Writes notes for all damage that recovery found.
@@ -285,7 +298,6 @@ impl Appender {
         let tail = self.tail.roll(next.header, next.bytes);
         let full = std::mem::replace(&mut self.tail, tail);
         let segment = std::mem::replace(&mut self.segment, next.segment);
-        self.unsynced = false;
         if let Some(seal) = full.seal() {
             store.pool.seal(&store.dir, &store.counters, segment, seal);
         }

@@ -203,7 +203,7 @@ impl Group {
     /// Puts an entry at its index, and moves `usage` from the slot that it replaces, if any, to the
     /// new one.
     ///
-    /// - The group is empty, or the index is just after the last entry: append it.
+    /// - The group is empty, or the index is just after the last entry: append it with `push_slot`.
     /// - The index is just before the first entry: prepend it. Replay meets rewritten entries late.
     /// - The index is present: replace its slot. The term stays the same.
     /// - Otherwise there is a gap: keep it in `strays`.
@@ -218,8 +218,7 @@ impl Group {
         }
         let end = self.first + self.slots.len() as u64;
         if index == end {
-            self.make_room();
-            self.slots.push_back(slot);
+            self.push_slot(slot);
             if self.terms.last().is_none_or(|run| run.term != term) {
                 self.terms.push(TermStart { first: index, term });
             }
@@ -241,13 +240,31 @@ impl Group {
         }
     }
 
-    /// An idle group has one entry, and many groups are idle: room for one more is enough then.
-    fn make_room(&mut self) {
+    /// Appends a slot. An idle group has one entry, and many groups are idle: room for one more is enough then.
+    fn push_slot(&mut self, slot: Slot) {
         if self.slots.is_empty() && self.slots.capacity() == 0 {
             self.slots.reserve_exact(1);
         }
         if self.terms.is_empty() && self.terms.capacity() == 0 {
             self.terms.reserve_exact(1);
+        }
+        self.slots.push_back(slot);
+    }
+
+    /// Inserts a key at its place in `keys`. Most groups have few.
+    fn insert_key(&mut self, at: usize, new: KeyValue) {
+        if self.keys.is_empty() {
+            self.keys.reserve_exact(1);
+        }
+        self.keys.insert(at, new);
+    }
+
+    /// Frees the memory that compaction has left unused, and the runs of terms before the first entry.
+    fn shrink(&mut self) {
+        let unneeded = self.terms.partition_point(|run| run.first <= self.first);
+        self.terms.drain(..unneeded.saturating_sub(1));
+        if self.slots.capacity() > 64 && self.slots.len() < self.slots.capacity() / 4 {
+            self.slots.shrink_to(2 * self.slots.len());
         }
     }
 
@@ -270,8 +287,7 @@ impl Group {
 
     /// Removes the entries below `index`, strays included (`drop_strays`), and advances `first`.
     ///
-    /// Subtract each removed slot's bytes from `usage`. `terms` must still cover the new first
-    /// entry. Shrink `slots` when most of its capacity is unused.
+    /// Subtract each removed slot's bytes from `usage`. Then call `shrink`.
     pub(crate) fn compact(&mut self, index: u64, usage: &mut Usage) {
         // stage 1d
         while self.bounds().is_some_and(|(first, _)| first < index) {
@@ -279,11 +295,7 @@ impl Group {
             usage.sub(slot.seq, slot.bytes());
             self.first += 1;
         }
-        let unneeded = self.terms.partition_point(|run| run.first <= self.first);
-        self.terms.drain(..unneeded.saturating_sub(1));
-        if self.slots.capacity() > 64 && self.slots.len() < self.slots.capacity() / 4 {
-            self.slots.shrink_to(2 * self.slots.len());
-        }
+        self.shrink();
         self.drop_strays(|stray| stray < index, usage);
     }
 
@@ -327,7 +339,8 @@ impl Group {
         missing
     }
 
-    /// Sets a key, written in segment `seq`. `keys` stays sorted, with each key once.
+    /// Sets a key, written in segment `seq`. `keys` stays sorted, with each key once
+    /// (`insert_key`).
     ///
     /// Add the new `KeyValue` to `usage`, and subtract the one that it replaces from its own
     /// segment.
@@ -340,12 +353,7 @@ impl Group {
                 let old = std::mem::replace(&mut self.keys[at], new);
                 usage.sub(old.seq, old.bytes());
             }
-            Err(at) => {
-                if self.keys.is_empty() {
-                    self.keys.reserve_exact(1);
-                }
-                self.keys.insert(at, new);
-            }
+            Err(at) => self.insert_key(at, new),
         }
     }
 

@@ -73,7 +73,7 @@ pub use options::{Options, TailPolicy};
 pub use progress::{Progress, Watch};
 pub use purge::PurgeReport;
 pub use reader::WalReader;
-pub use recovery::{FaultyEntry, RecoveryReport};
+pub use recovery::{Evidence, FaultyEntry, RecoveryReport, Verdict, decide};
 pub use replay::{Replayed, replay};
 pub use scrub::{Scrub, ScrubPosition};
 pub use tools::{dump, options_of, repair, verify};

@@ -39,23 +39,32 @@ pub(crate) struct PurgePlan {
 }
 
 /// Plans a purge of the segments before `current`, with `credit` bytes for rewriting.
-///
-/// Start from `wanted_limit`. If no live data lies below it, that is the whole plan. Otherwise,
-/// groups that hold more than `straggler_bytes_max` there (`held_below`) go into `blocked_by`,
-/// whether or not anything is rewritten, and the purge stops at the oldest segment that one of them
-/// needs.
-///
-/// A log above twice `purge_bytes` is purged regardless of them, with `rewrite_bytes_max` as its
-/// budget instead of `credit`. `affordable_limit` gives the final limit; `rewrite` lists the groups
-/// with data below it, in descending order.
 pub(crate) fn plan(state: &State, current: u32, options: &Options, credit: u64) -> PurgePlan {
-    // stage 1d
     let total: u64 = state.segments.values().map(|segment| segment.bytes).sum();
     let wanted = wanted_limit(state, current, total, options);
     if state.index.usage().oldest().is_none_or(|oldest| oldest >= wanted) {
         // The segments to free hold no live data: no need to scan the groups.
         return PurgePlan { limit: wanted, ..PurgePlan::default() };
     }
+    plan_rewrite(state, (wanted, total), options, credit)
+}
+
+/// Plans the purge of the segments below `wanted`, which hold live data, in a log of `total` bytes.
+///
+/// Groups that hold more than `straggler_bytes_max` there (`held_below`) go into `blocked_by`,
+/// whether or not anything is rewritten, and the purge stops at the oldest segment that one of them
+/// needs.
+///
+/// A log above twice `purge_bytes` is purged regardless of them, with `rewrite_bytes_max` as its
+/// budget instead of `credit`. `affordable_limit` gives the final limit; `rewrite` lists the groups
+/// with data below it, in descending order.
+fn plan_rewrite(
+    state: &State,
+    (wanted, total): (u32, u64),
+    options: &Options,
+    credit: u64,
+) -> PurgePlan {
+    // stage 1d
     let held = held_below(state, wanted);
     // Twice the wanted size is the bound that no group may break.
     let forced = total > 2 * options.purge_bytes;
@@ -110,13 +119,10 @@ fn wanted_limit(state: &State, current: u32, total: u64, options: &Options) -> u
     limit
 }
 
-/// Returns the highest limit, up to `free`, for which the live bytes below it fit `budget`.
-///
-/// Count whole segments from the oldest, but always include the first one with live data, so that
-/// even a segment over the budget is eventually freed. Returns `state.first_seq` if there is no
-/// segment below `free`.
+/// Returns the highest limit, up to `free`, for which the live bytes below it fit `budget`. The
+/// first segment with live data is always included, so that even one over the budget is eventually
+/// freed.
 fn affordable_limit(state: &State, free: u32, budget: u64) -> u32 {
-    // stage 1d
     let mut cost = 0;
     let mut limit = state.first_seq;
     for (seq, _) in state.segments.range(..free) {

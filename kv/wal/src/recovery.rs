@@ -31,6 +31,7 @@ use crate::record::Item;
 use crate::segment::{HEADER_BYTES, SegmentHeader, SegmentId, Trailer, push_summary};
 use crate::tail::{End, Seal};
 use assemble::{Kept, KeptBlock, assemble};
+pub use decision::{Evidence, Verdict, decide};
 pub(crate) use faulty::index_of;
 pub use report::{FaultyEntry, RecoveryReport};
 use scan::Scan;
@@ -56,29 +57,34 @@ pub(crate) struct Recovered {
     pub(crate) report: RecoveryReport,
 }
 
-/// Recovers the log in a folder without changing it.
-///
-/// `judge_all` scans the segments and judges their blocks. `given_up` are the blocks that the user
-/// has just given up, besides those that the log records as given up. Call `sync_kept` before
-/// `replay`: after a killed process, kept blocks may exist only in the page cache.
-///
-/// Complete the report: add each scan's `only_in_footer` to `repaired`, and set `took` with
-/// `Fs::now`.
+/// Recovers the log in a folder without changing it. `given_up` are the blocks that the user has just
+/// given up, besides those that the log records as given up.
 pub(crate) fn recover(
     dir: &Dir,
     options: &Options,
     ids: &[SegmentId],
     given_up: &[(Lsn, Lsn)],
 ) -> Result<Recovered> {
-    // stage 1d
     let started = dir.fs.now();
-    let (scans, kept, first_seq) = judge_all(dir, options, ids, given_up)?;
-    sync_kept(&scans, &kept)?;
-    let damaged: Vec<Lsn> = scans.iter().flat_map(|scan| scan.only_in_footer.clone()).collect();
-    let mut recovered = replay(scans, kept, first_seq, options);
-    recovered.report.repaired.extend(damaged);
+    let mut recovered = read_back(dir, options, ids, given_up)?;
     recovered.report.took = dir.fs.now().saturating_sub(started);
     Ok(recovered)
+}
+
+/// Rebuilds the state of a log from its segments.
+///
+/// `judge_all` scans the segments and judges their blocks. Call `sync_kept` before `replay`: after
+/// a killed process, kept blocks may exist only in the page cache.
+fn read_back(
+    dir: &Dir,
+    options: &Options,
+    ids: &[SegmentId],
+    given_up: &[(Lsn, Lsn)],
+) -> Result<Recovered> {
+    // stage 1d
+    let (scans, kept, first_seq) = judge_all(dir, options, ids, given_up)?;
+    sync_kept(&scans, &kept)?;
+    Ok(replay(scans, kept, first_seq, options))
 }
 
 /// Scans the segments and judges their blocks; also returns the lowest unpurged segment.
@@ -189,6 +195,7 @@ fn replay(scans: Vec<Scan>, mut kept: Kept, first_seq: u32, options: &Options) -
     let index = index_of(&scans, &mut kept);
     let mut report = kept.report;
     report.blocks = kept.blocks.len() as u64;
+    report.repaired.extend(scans.iter().flat_map(|scan| &scan.only_in_footer));
     let mut recovered = Recovered {
         index,
         end: End::default(),

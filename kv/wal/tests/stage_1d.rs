@@ -7,8 +7,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use tinykv_wal::{
-    Damage, Durability, ErrFs, Error, Failure, Fault, Fs, FsOp, GroupId, LogBatch, MemFs, OpenMode,
-    Options, RawEntry, Seeded, SharedWal, Wal,
+    Damage, Durability, ErrFs, Error, Evidence, Failure, Fault, Fs, FsOp, GroupId, LogBatch, MemFs,
+    OpenMode, Options, RawEntry, Seeded, SharedWal, Verdict, Wal, decide,
 };
 
 fn options() -> Options {
@@ -264,6 +264,7 @@ fn the_durable_position_is_reported() {
     let mut wal = open(&MemFs::new());
     append(&mut wal, 1, &entries(1..2, 1));
     let durable = wal.synced_lsn();
+    assert_eq!(durable, wal.last_lsn(), "a `Synced` write moves both positions");
     let mut batch = LogBatch::new();
     batch.append(GroupId(1), &entries(2..3, 1)).unwrap();
     let written = wal.write(batch, Durability::Deferred).unwrap();
@@ -337,6 +338,7 @@ fn a_failed_sync_closes_the_log() {
     assert!(wal.write(batch.clone(), Durability::Synced).is_err());
     fs.heal();
     assert!(matches!(wal.write(batch, Durability::Synced), Err(Error::Poisoned)));
+    assert!(matches!(wal.sync(), Err(Error::Poisoned)), "a failed sync is never tried again");
 }
 
 #[test]
@@ -522,7 +524,8 @@ fn change(
         kind => {
             log.truncate(if kind == 4 { draw(len + 1) } else { len } as usize);
             let from = first + log.len() as u64;
-            let new = entries(from..from + 1 + draw(5), term);
+            let mut new = entries(from..from + 1 + draw(5), 3 * term);
+            new.iter_mut().for_each(|entry| entry.term += (entry.index - from) / 2);
             batch.append(group, &new).unwrap();
             log.extend(new);
         }
@@ -541,7 +544,7 @@ fn purges_and_restarts_change_no_group() {
         // Higher groups change less often, so their entries get old and are rewritten.
         let group = [1, 1, 1, 1, 2, 2, 3, 4 + draw(6)][draw(8) as usize];
         write(&mut wal, |batch| {
-            change(batch, GroupId(group), models.entry(group).or_default(), 1 + step / 9, &mut draw)
+            change(batch, GroupId(group), models.entry(group).or_default(), step, &mut draw)
         });
         if step % 10 == 0 {
             wal.purge().unwrap();
@@ -617,4 +620,153 @@ fn purge_rewrites_only_as_much_as_the_size_of_the_log_demands() {
         );
         assert_entries(&wal, 1, &entries(1..41, 1), "a purge loses no entry");
     }
+}
+
+#[test]
+fn purge_names_only_the_groups_in_the_segments_that_must_go() {
+    let options = Options { straggler_bytes_max: 1000, ..options() };
+    let mut wal = Wal::open(Arc::new(MemFs::new()), Path::new("log"), options).unwrap().0;
+    // Group 20 has this key in the first segment, and its entries in the second.
+    write(&mut wal, |batch| batch.put(GroupId(20), b"key".to_vec(), b"value".to_vec()));
+    let last = (1..100).find(|group| {
+        append(&mut wal, *group, &entries(1..8, 1));
+        wal.metrics().segments == 4
+    });
+    let groups = (1..=last.expect("the log must roll to new segments")).map(GroupId);
+    let oldest = groups.map(|group| (group, wal.low_water_mark(group).unwrap()));
+    let expected: Vec<_> = oldest.filter(|(_, seq)| *seq <= 2).collect();
+    let rule = "two of four segments must go, and each group comes with its oldest";
+    assert_eq!(wal.purge().unwrap().blocked_by, expected, "{rule}");
+}
+
+#[test]
+fn purge_frees_a_dead_segment_of_a_small_log() {
+    let mut wal = with_stragglers(2, options());
+    write(&mut wal, |batch| [1, 2].into_iter().for_each(|group| batch.clean(GroupId(group))));
+    assert_eq!(wal.purge().unwrap().freed, 1, "a segment without live bytes can always go");
+}
+
+#[test]
+fn every_entry_keeps_its_term() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    // What is compacted first, and the index and the terms of an append; then all terms from index 1 on, 0 for none.
+    let steps: [(u64, u64, &[u64], &[u64]); 4] = [
+        (0, 1, &[1, 1, 2, 3, 3, 4], &[1, 1, 2, 3, 3, 4]),
+        (0, 2, &[5, 5, 5, 5, 5], &[1, 5, 5, 5, 5, 5]),
+        (4, 6, &[6], &[0, 0, 0, 5, 5, 6]),
+        (9, 2, &[7, 7, 8, 8, 8], &[0, 7, 7, 8, 8, 8]),
+    ];
+    for (compacted, first, terms, expected) in steps {
+        write(&mut wal, |batch| batch.compact_to(GroupId(1), compacted));
+        let new = (first..).zip(terms).flat_map(|(index, term)| entries(index..index + 1, *term));
+        append(&mut wal, 1, &new.collect::<Vec<_>>());
+        for wal in [&wal, &open(&fs.fork())] {
+            let found = Vec::from_iter((1..=6).map(|it| wal.term(GroupId(1), it).unwrap_or(0)));
+            assert_eq!(found, expected, "after the terms {terms:?} from index {first} on");
+        }
+    }
+}
+
+#[test]
+fn compaction_frees_the_memory_of_the_index() {
+    let mut wal = open(&MemFs::new());
+    (0..20).for_each(|run| append(&mut wal, 1, &entries(run * 20..run * 20 + 20, 1)));
+    let before = wal.metrics().index_bytes;
+    write(&mut wal, |batch| batch.compact_to(GroupId(1), 399));
+    let after = wal.metrics().index_bytes;
+    assert!(after < before / 4, "`compact` must `shrink`: {before} bytes became {after}");
+}
+
+#[test]
+fn full_and_earlier_segments_are_sealed() {
+    let fs = MemFs::new();
+    let sealed = || {
+        let opened = Wal::<RawEntry>::open(Arc::new(fs.fork()), Path::new("log"), options());
+        opened.unwrap().1.sealed_segments
+    };
+    let mut wal = open(&fs);
+    let defer = |wal: &mut Wal<RawEntry>| {
+        let mut batch = LogBatch::new();
+        batch.append(GroupId(1), &entries(1..21, 1)).unwrap();
+        wal.write(batch, Durability::Deferred).unwrap()
+    };
+    let first = defer(&mut wal);
+    let has_rolled = (0..100).any(|_| defer(&mut wal) > first && wal.metrics().segments == 2);
+    assert!(has_rolled && wal.synced_lsn() > first, "`roll` must raise `synced`");
+    assert_eq!(sealed(), 1, "`roll` must hand the full segment to the pool's `seal`");
+    drop(wal);
+    let mut wal = open(&fs);
+    defer(&mut wal);
+    wal.sync().unwrap();
+    assert_eq!(sealed(), 2, "`sync` must call `seal_old`");
+}
+
+#[test]
+fn a_block_that_ends_beyond_its_file_is_not_read() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    write(&mut wal, |batch| (0..100).for_each(|key| batch.put(GroupId(1), [key], [key; 10])));
+    let fs = fs.fork();
+    for name in fs.list(Path::new("log")).unwrap() {
+        let file = fs.open(&Path::new("log").join(name), OpenMode::Write).unwrap();
+        file.set_len(file.len().unwrap().min(4096 + 512)).unwrap();
+    }
+    let opened = Wal::<RawEntry>::open(Arc::new(fs), Path::new("log"), options());
+    let groups = opened.map(|(wal, _)| wal.groups()).unwrap_or_default();
+    assert_eq!(groups, [], "a block that is cut short must be dropped or refused");
+}
+
+/// The chapter's table of verdicts. `.` means either; the rows cover each of the 64 cases once.
+const VERDICTS: &[(&str, Verdict)] = &[
+    // header index payload chain named durable
+    ("11 1 1 . 1", Verdict::Intact),
+    ("11 0 1 . 1", Verdict::Faulty),
+    ("11 . 0 . 1", Verdict::Unchained),
+    ("0. 1 1 1 1", Verdict::Repaired),
+    ("10 1 1 1 1", Verdict::Repaired),
+    ("0. 0 1 1 1", Verdict::Faulty),
+    ("10 0 1 1 1", Verdict::Faulty),
+    ("0. . 0 1 1", Verdict::Unchained),
+    ("10 . 0 1 1", Verdict::Unchained),
+    ("0. . . 0 1", Verdict::Lost),
+    ("10 . . 0 1", Verdict::Lost),
+    ("11 1 1 . 0", Verdict::Intact),
+    ("11 0 1 . 0", Verdict::Ambiguous),
+    ("11 . 0 . 0", Verdict::Torn),
+    ("0. . . . 0", Verdict::Torn),
+    ("10 . . . 0", Verdict::Torn),
+];
+
+#[test]
+fn each_block_gets_the_verdict_of_the_table() {
+    for case in 0..64 {
+        let bits = [0, 1, 2, 3, 4, 5].map(|at| case >> at & 1 == 1);
+        let mut it = Evidence::default();
+        [it.header, it.index, it.payload, it.chain, it.named, it.durable] = bits;
+        let fits = |pattern: &str| {
+            let wanted = pattern.chars().filter(|c| *c != ' ');
+            wanted.zip(bits).all(|(c, bit)| c == '.' || (c == '1') == bit)
+        };
+        let rows = VERDICTS.iter().filter(|(pattern, _)| fits(pattern));
+        assert_eq!([decide(it)], rows.map(|row| row.1).collect::<Vec<_>>()[..], "{it:?}");
+    }
+}
+
+/// Replay meets the rewritten entries after the later one.
+#[test]
+fn purge_keeps_the_terms_of_what_it_rewrites() {
+    let fs = MemFs::new();
+    let mut wal = open(&fs);
+    let all: Vec<RawEntry> = (1..=4).flat_map(|index| entries(index..index + 1, index)).collect();
+    append(&mut wal, 1, &all[..3]);
+    let is_full = (0..100).any(|_| {
+        append(&mut wal, 2, &entries(1..21, 1));
+        wal.metrics().segments == 4
+    });
+    append(&mut wal, 1, &all[3..]);
+    assert!(is_full && wal.purge().unwrap().rewritten_bytes > 0, "group 1 must be rewritten");
+    drop(wal);
+    let terms = Vec::from_iter((1..=4).map(|index| open(&fs).term(GroupId(1), index)));
+    assert_eq!(terms, [1, 2, 3, 4].map(Some), "a prepended entry may begin a run of terms");
 }

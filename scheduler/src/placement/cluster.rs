@@ -50,7 +50,12 @@ impl Row {
 
     /// Whether it can accept a peer of size `bytes`.
     fn takes_peer(&self, bytes: u64) -> bool {
-        self.state == StoreState::Up && self.is_heard && bytes < self.room_bytes
+        self.is_serving() && bytes < self.room_bytes
+    }
+
+    /// Whether it is up, and has been heard lately.
+    pub(crate) fn is_serving(&self) -> bool {
+        self.state == StoreState::Up && self.is_heard
     }
 
     /// Returns the reason why its peers have to go elsewhere, if they have to.

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 
 use proto::peer::{Peer, RegionId, StoreId};
-use proto::scheduler::{Reason, StoreState};
+use proto::scheduler::Reason;
 
 use super::cluster::{Cluster, Row};
 use super::steps;
@@ -20,24 +20,19 @@ const PENDING_MAX: usize = 8;
 /// Plans at most one move away from each store, the fullest store first and the lower id among
 /// equals.
 ///
-/// Sources are the `Cluster::rows` that are `StoreState::Up` and `is_heard`. For each, take the
-/// first of its `candidates` for which `choose` finds a target, and `Cluster::plan` the
-/// `steps::replace` with `Reason::Size`. If a store has nothing to give, go on with the next.
+/// Sources are the `Cluster::rows` that pass `Row::is_serving`. For each, take the first of its
+/// `candidates` for which `choose` finds a target, and `Cluster::plan` the `steps::replace` with
+/// `Reason::Size`. If a store has nothing to give, go on with the next.
 ///
-/// To save work, stop once not even a region of `REGION_COST_BYTES` is worth moving to the lightest
-/// store that `can_receive`.
+/// To save work, stop once a source has no `lightest_target`.
 pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns) {
     // stage 3c
-    let is_source = |row: &&Row| row.state == StoreState::Up && row.is_heard;
+    let is_source = |row: &&Row| row.is_serving();
     let mut sources: Vec<(i64, StoreId)> =
         cluster.rows().iter().filter(is_source).map(|row| (row.weight, row.store)).collect();
     sources.sort_unstable_by_key(|(weight, store)| (Reverse(*weight), *store));
     for (weight, source) in sources {
-        let least = cluster.rows().iter().filter(|row| cluster.can_receive(row));
-        let least = least.map(|row| row.weight).min().unwrap_or(i64::MAX);
-        if !is_worth_it(weight, least, REGION_COST_BYTES) {
-            return;
-        }
+        let Some(least) = lightest_target(cluster, weight) else { return };
         let regions = candidates(cluster, source, turns);
         // The search for a target is for those regions that some store could take.
         let may_gain = |region: &RegionId| {
@@ -51,6 +46,16 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns) {
             cluster.plan(known, Reason::Size, steps);
         }
     }
+}
+
+/// Returns the weight of the lightest store that can receive; `None` if not even an empty region is
+/// worth moving there from a store of this weight.
+fn lightest_target(cluster: &Cluster<'_>, weight: i64) -> Option<i64> {
+    let targets = cluster.rows().iter().filter(|row| cluster.can_receive(row));
+    targets
+        .map(|row| row.weight)
+        .min()
+        .filter(|least| is_worth_it(weight, *least, REGION_COST_BYTES))
 }
 
 /// Returns regions of a store that may move, the best first. A store without a `Regions::load` has

@@ -93,6 +93,11 @@ impl Balance {
 
     /// Balances for a moment. Returns the first operator, which never begins; none if nothing is to be moved.
     pub(crate) fn balance(&mut self) -> Option<OperatorInfo> {
+        self.operators().into_iter().min_by_key(|it| it.id)
+    }
+
+    /// Balances for a moment, and returns all operators.
+    pub(crate) fn operators(&mut self) -> Vec<OperatorInfo> {
         self.configure(|config| config.balance_regions = true);
         self.pass(3);
         self.configure(|config| config.balance_regions = false);
@@ -102,7 +107,7 @@ impl Balance {
             let cancel = Request::Cancel { region: operator.region };
             assert_eq!(self.shell.ask(cancel), Ok(Response::Done));
         }
-        running.into_iter().filter(|it| it.reason == Reason::Size).min_by_key(|it| it.id)
+        running.into_iter().filter(|it| it.reason == Reason::Size).collect()
     }
 
     /// The same, as the stores that a peer leaves and comes to.

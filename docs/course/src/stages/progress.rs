@@ -51,6 +51,8 @@ pub(super) fn run_at(place: Place<'_>, course: &Course, options: &ProgressOption
         println!("{:#}", json!({ "complete": open.is_empty(), "next": next, "stages": stages }));
     } else if let Some((stage, report)) = next {
         advise(course, stage, report);
+    } else if !options.stages.is_empty() {
+        println!("\nThese stages pass. `cargo course progress` shows the others.");
     } else {
         println!("\nAll that is required passes.");
     }

@@ -54,24 +54,23 @@ impl Store {
         self.reap = Some(Reap { id, tombstones, waits_for, deadline });
     }
 
+    /// Returns the oldest notes of tombstones up to a time; none if the engine fails.
+    fn tombstone_notes(&mut self, before: u64) -> Vec<(u64, Bytes)> {
+        let notes = self.storage.tombstones(before, self.options.page_objects);
+        notes.inspect_err(|error| self.fail(error)).unwrap_or_default()
+    }
+
     /// Returns tombstones of this store's own partitions that are older than `grace_ms`, by user
     /// key, each with the `digest` of its encoded object.
     ///
-    /// `Storage::tombstones` lists up to `page_objects` notes of time and place; if it fails, call
-    /// `fail` and return none. A note is stale if the key's `record` has another time, is no
-    /// tombstone, or is empty. Drop such notes with `Storage::forget_tombstone`.
+    /// `tombstone_notes` lists a page of notes of time and place. A note is stale if the key's
+    /// `record` has another time, is no tombstone, or is empty. Drop such notes with
+    /// `Storage::forget_tombstone`.
     fn old_tombstones(&mut self) -> BTreeMap<Bytes, u64> {
         // stage 5c
         let before = self.now.saturating_sub(self.options.grace_ms);
-        let notes = match self.storage.tombstones(before, self.options.page_objects) {
-            Ok(notes) => notes,
-            Err(error) => {
-                self.fail(&error);
-                return BTreeMap::new();
-            }
-        };
         let mut tombstones = BTreeMap::new();
-        for (time, place) in notes {
+        for (time, place) in self.tombstone_notes(before) {
             let object = self.record(&place).object;
             if object.time != time || !object.is_tombstone() || object.seen.is_empty() {
                 // The key was written again, or is gone.

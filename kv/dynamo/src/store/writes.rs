@@ -22,6 +22,7 @@ use crate::error::{Error, Result};
 use crate::object::Object;
 use crate::request::{Op, Reply, Seen};
 use crate::ring::{clockwise, place_of};
+use crate::storage::Record;
 use crate::update::{Event, Update};
 use crate::version::{Actor, VersionVector};
 
@@ -70,10 +71,9 @@ impl Store {
     /// Applies a job's update to this store's replica. Returns the reply, and the number of its
     /// batch.
     ///
-    /// Read the key's `record` (at `place_of`), and `join` it with `latest`, if given. The event's
-    /// context depends on `Seen`: a `Context` is decoded with `VersionVector::from_context`;
-    /// `Nothing` is empty, unless the update `needs_read`; otherwise it is all that the object has
-    /// seen.
+    /// Read the key's record (at `place_of`) with `record_with`. The event's context depends on
+    /// `Seen`: a `Context` is decoded with `VersionVector::from_context`; `Nothing` is empty,
+    /// unless the update `needs_read`; otherwise it is all that the object has seen.
     ///
     /// The actor is this store with the record's `epoch`. If that is 0, draw a random non-zero one
     /// from `self.rng` and keep it in the record, so that no dot is ever reused.
@@ -88,11 +88,7 @@ impl Store {
         };
         let key = &job.request.key;
         let place = place_of(key);
-        let mut record = self.record(&place);
-        let old = record.object.clone();
-        if let Some(latest) = latest {
-            self.join(key, &mut record.object, latest);
-        }
+        let (old, mut record) = self.record_with(key, &place, latest);
         let seen = match seen {
             Seen::Context(context) => VersionVector::from_context(context)?,
             Seen::Nothing if !update.needs_read() => VersionVector::default(),
@@ -110,6 +106,21 @@ impl Store {
         self.check_limits(update, &record.object)?;
         let number = self.write_record(&place, &old, &record);
         Ok((Reply { object: record.object, changed }, number))
+    }
+
+    /// Returns a key's object as it is stored, and its record joined with what a read has returned.
+    fn record_with(
+        &mut self,
+        key: &Bytes,
+        place: &Bytes,
+        latest: Option<&Object>,
+    ) -> (Object, Record) {
+        let mut record = self.record(place);
+        let old = record.object.clone();
+        if let Some(latest) = latest {
+            self.join(key, &mut record.object, latest);
+        }
+        (old, record)
     }
 
     fn check_limits(&self, update: &Update, object: &Object) -> Result<()> {

@@ -209,10 +209,8 @@ impl Shared {
     /// frame's offset in the file, its sequence number (counting up from `log.last_seq + 1`) and
     /// `log.durable`. Leave `log.end` and `log.last_seq` to the caller.
     ///
-    /// A failed write poisons the engine, except for `DiskFull`: then, holding `self.syncing`,
-    /// truncate the file to `log.end` and sync it, so that a partial write cannot pass for a batch
-    /// after a crash. Reset `log.allocated` and return the error; poison only if that cleanup
-    /// fails.
+    /// A failed write poisons the engine, except for `DiskFull`, which goes to `cut_partial`. Wrap
+    /// the error with `Segment::failed` first.
     fn append(&self, log: &mut Log, drafts: &[&Draft]) -> Result<()> {
         // stage 1a
         if drafts.is_empty() {
@@ -224,22 +222,34 @@ impl Shared {
             let offset = *end + buffer.len() as u64;
             draft.finish(Seal { salt: segment.salt, offset, seq, durable: *durable }, buffer);
         }
-        let Err(error) = segment.file.write_all_at(buffer, *end) else {
-            return Ok(());
-        };
-        let error = segment.failed("write to the segment", error);
-        if matches!(error, Error::DiskFull { .. }) {
-            // The partial write must not be mistaken for batches after a crash.
-            let _syncing = self.syncing.lock();
-            self.check_poison()?;
-            let cut = segment.file.set_len(*end).and_then(|()| segment.file.sync_data());
-            if cut.is_ok() {
-                log.allocated = log.end;
-                return Err(error);
-            }
-            return Err(self.poison(error));
+        let written = segment.file.write_all_at(buffer, *end);
+        match written.map_err(|error| segment.failed("write to the segment", error)) {
+            Err(error @ Error::DiskFull { .. }) => Err(self.cut_partial(log, error)),
+            written => written.map_err(|error| self.poison(error)),
         }
-        Err(self.poison(error))
+    }
+
+    /// Truncates what a write on a full disk has left, so that it cannot pass for a batch after a
+    /// crash. Returns the error to report.
+    fn cut_partial(&self, log: &mut Log, error: Error) -> Error {
+        let _syncing = match self.lock_syncs() {
+            Ok(syncing) => syncing,
+            Err(poisoned) => return poisoned,
+        };
+        let file = &log.segment.file;
+        if file.set_len(log.end).and_then(|()| file.sync_data()).is_err() {
+            return self.poison(error);
+        }
+        log.allocated = log.end;
+        error
+    }
+
+    /// Takes the lock that every sync holds, unless the engine is poisoned: of two concurrent syncs,
+    /// the OS may report a lost write to only one.
+    fn lock_syncs(&self) -> Result<parking_lot::MutexGuard<'_, ()>> {
+        let syncing = self.syncing.lock();
+        self.check_poison()?;
+        Ok(syncing)
     }
 
     /// Syncs the newest segment, which makes all batches up to `seq` durable.
@@ -259,13 +269,11 @@ impl Shared {
 
     /// Syncs a segment's file, and counts the sync in `self.counters`.
     ///
-    /// Hold `self.syncing` throughout: of two concurrent syncs, the OS may report a lost write to
-    /// only one. Call `check_poison` under that lock. A failed sync is never retried: wrap it with
+    /// Hold `lock_syncs` throughout. A failed sync is never retried: wrap it with
     /// `Segment::sync_failed` and `poison` the engine.
     fn sync_segment(&self, segment: &Segment) -> Result<()> {
         // stage 1a
-        let _syncing = self.syncing.lock();
-        self.check_poison()?;
+        let _syncing = self.lock_syncs()?;
         self.counters.syncs.fetch_add(1, Ordering::Relaxed);
         let synced = segment.file.sync_data();
         synced.map_err(|e| self.poison(segment.sync_failed("sync the segment", e)))
@@ -331,18 +339,13 @@ impl Shared {
     /// 1. Create the file with `Segment::create`, numbered by `next_id`. Its head has
     ///    `Origin::Log`, the next sequence number as `first_seq`, `log.durable`, and a `clean_seq`
     ///    of 0.
-    /// 2. `seal` the old segment, holding `self.syncing` and after `check_poison`. This makes all
-    ///    its batches durable.
-    /// 3. Add the new segment to the manifest (`Folder::write_manifest`), then to `self.listed`.
+    /// 2. Call `seal_newest`, which makes all batches of the old segment durable.
+    /// 3. `list` the new segment.
     /// 4. Record the old segment's `last_seq`, add the new one to `self.segments`, replace `log`
     ///    (`Log::new`), and wake the merge thread (`self.signal.merge`).
     ///
-    /// A merge changes both lists concurrently: hold the lock of `self.listed` throughout step 3,
-    /// and update `self.segments` with `ArcSwap::rcu`. The new file needs only `SEGMENT_HEAD`
-    /// bytes; `make_room` allocates the rest.
-    ///
-    /// If step 2 or 3 fails with `DiskFull`, `unseal` keeps the old segment writable; any other
-    /// failure there poisons the engine. Keep the new file once a manifest on disk may name it.
+    /// A merge changes `self.segments` concurrently, so update it with `ArcSwap::rcu`. The new file
+    /// needs only `SEGMENT_HEAD` bytes; `make_room` allocates the rest.
     pub(super) fn roll(&self, log: &mut Log) -> Result<()> {
         // stage 1a
         let head = SegmentHead {
@@ -355,26 +358,8 @@ impl Shared {
         // The first write allocates more, if there is space.
         let allocated = SEGMENT_HEAD as u64;
         let segment = Arc::new(Segment::create(&self.folder, head, allocated)?);
-        let syncing = self.syncing.lock();
-        self.check_poison()?;
-        match seal(&log.segment, log.end, log.last_seq, log.durable) {
-            Err(error @ Error::DiskFull { .. }) => {
-                let _ = self.folder.remove(&segment.path);
-                return Err(self.unseal(log, error));
-            }
-            sealed => sealed.map_err(|error| self.poison(error))?,
-        }
-        drop(syncing);
-        let mut listed = self.listed.lock();
-        let mut lines: Vec<Listed> = listed.clone();
-        lines.push(head.listed);
-        match self.folder.write_manifest(&lines) {
-            // The new file stays, for the manifest that names it may be on disk.
-            Err(error @ Error::DiskFull { .. }) => return Err(self.unseal(log, error)),
-            written => written.map_err(|error| self.poison(error))?,
-        }
-        *listed = lines;
-        drop(listed);
+        self.seal_newest(log, &segment)?;
+        self.list(log, head.listed)?;
         log.segment.last_seq.store(log.last_seq, Ordering::Relaxed);
         self.segments.rcu(|segments| {
             let mut segments = (**segments).clone();
@@ -383,6 +368,37 @@ impl Shared {
         });
         *log = Log::new(segment, allocated, log.last_seq, log.last_seq);
         self.signal.merge();
+        Ok(())
+    }
+
+    /// Seals the newest segment, which makes all its batches durable. On a full disk it stays writable,
+    /// and `next` is removed; any other failure poisons the engine.
+    fn seal_newest(&self, log: &mut Log, next: &Segment) -> Result<()> {
+        let _syncing = self.lock_syncs()?;
+        match seal(&log.segment, log.end, log.last_seq, log.durable) {
+            Err(error @ Error::DiskFull { .. }) => {
+                let _ = self.folder.remove(&next.path);
+                Err(self.unseal(log, error))
+            }
+            sealed => sealed.map_err(|error| self.poison(error)),
+        }
+    }
+
+    /// Adds a line to the manifest, and then to `self.listed`.
+    ///
+    /// Hold the lock of `self.listed` throughout, since a merge changes the list too. If
+    /// `Folder::write_manifest` fails with `DiskFull`, `unseal` keeps the old segment writable; any
+    /// other failure poisons the engine. The new file stays, for the manifest on disk may name it.
+    fn list(&self, log: &mut Log, line: Listed) -> Result<()> {
+        // stage 1a
+        let mut listed = self.listed.lock();
+        let mut lines: Vec<Listed> = listed.clone();
+        lines.push(line);
+        match self.folder.write_manifest(&lines) {
+            Err(error @ Error::DiskFull { .. }) => return Err(self.unseal(log, error)),
+            written => written.map_err(|error| self.poison(error))?,
+        }
+        *listed = lines;
         Ok(())
     }
 
@@ -410,8 +426,7 @@ impl Shared {
     /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
     /// version to `superseded` and each change to `self.usage`.
     ///
-    /// `Slot::record_len` is the size of a put or a tombstone. For a range, use `record_len`: its
-    /// key is the start, and its value is one byte followed by the end, if there is one.
+    /// `Slot::record_len` is the size of a put or a tombstone, and `range_len` that of a range.
     fn apply(&self, log: &Log, drafts: &[&Draft]) {
         // stage 1a
         if drafts.is_empty() {
@@ -423,9 +438,7 @@ impl Shared {
         for draft in drafts {
             seq += 1;
             for (cf, range) in &draft.ranges {
-                let end = range.end.as_ref().map_or(0, |end| end.len());
-                let bytes = record_len(range.start.len(), 1 + end as u32);
-                log.segment.removals.fetch_add(bytes, Ordering::Relaxed);
+                log.segment.removals.fetch_add(range_len(range), Ordering::Relaxed);
                 writer.delete_range(*cf, range, seq, |key, before, _| {
                     self.superseded(key.len(), before);
                     let before = before.map(|location| location.value_len as usize);
@@ -475,4 +488,10 @@ impl Shared {
             segment.live.fetch_sub(bytes, Ordering::Relaxed);
         }
     }
+}
+
+/// Returns the size of a range tombstone. Its key is the start, and its value is one byte followed by the end.
+fn range_len(range: &crate::Range) -> u64 {
+    let end = range.end.as_ref().map_or(0, |end| end.len());
+    record_len(range.start.len(), 1 + end as u32)
 }

@@ -420,8 +420,8 @@ impl Shared {
     /// - `Seal`: call `sync_all` first, because a dropped record must not be lost together with the
     ///   unsynced write that replaced it. If nothing was copied, go straight to `Commit`. Otherwise
     ///   `seal` the output at `merge.end`, and set its `end`, `puts` and `removals`. Only then sort
-    ///   `moved.run` and, unless `is_short`, write the hint: `hint::write` looks for the seal at
-    ///   `end`. Add the output to `self.segments` with `ArcSwap::rcu`, and go to `Relocate`.
+    ///   `moved.run` and call `hint_output`, which looks for the seal at `end`. Add the output to
+    ///   `self.segments` with `ArcSwap::rcu`, and go to `Relocate`.
     /// - `Relocate`: call `relocate`; go to `Commit` after the last item.
     /// - `Commit`: call `commit_merge`, which switches the manifest and removes the inputs.
     ///
@@ -441,9 +441,7 @@ impl Shared {
                 seal(&merge.output, merge.end, last_seq, last_seq)?;
                 merge.output.end.store(merge.end, Ordering::Relaxed);
                 moved.run.sort();
-                if !self.is_short() {
-                    hint::write(&self.folder, &merge.output, &moved.run)?;
-                }
+                self.hint_output(&merge.output, moved)?;
                 merge.output.removals.store(moved.run.removals, Ordering::Relaxed);
                 merge.output.puts.store(moved.run.puts, Ordering::Relaxed);
                 self.segments.rcu(|segments| {
@@ -467,14 +465,23 @@ impl Shared {
         Ok(false)
     }
 
+    /// Writes the hint of a sealed output, unless the disk is short of space.
+    fn hint_output(&self, output: &Segment, moved: &Moved) -> Result<()> {
+        if !self.is_short() {
+            hint::write(&self.folder, output, &moved.run)?;
+        }
+        Ok(())
+    }
+
     /// Returns whether a tombstone with sequence number `seq` must be copied to the output.
     ///
     /// It must while an older put of its key may survive, or that put would come back at the next
-    /// start. The put may be in the output, kept for a view, if `seq` is above
-    /// `output.head.clean_seq`. It may also be in any segment that is not an input: ask
-    /// `Segment::holds_nothing_before`.
+    /// start. The put may be in any segment that is not an input: ask
+    /// `Segment::holds_nothing_before`. From stage 1b on it may also be in the output, kept for a
+    /// view, if `seq` is above `output.head.clean_seq`.
     fn keeps_removal(&self, inputs: &[Arc<Segment>], output: &Segment, seq: u64) -> bool {
         // stage 1a
+        // since 1b: a tombstone above a put that is kept for a view stays too
         if seq > output.head.clean_seq {
             return true;
         }

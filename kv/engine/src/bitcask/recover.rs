@@ -125,8 +125,8 @@ struct Log {
 /// 1. Read the manifest, and delete the files that it does not list (`remove_leftovers`).
 /// 2. Open each listed segment for writing. Get its keys from `hint::read`, or from `read` if it
 ///    has no hint. A merged segment must pass `check_merged`.
-/// 3. Pass the log segments to `cut`, with the highest `clean_seq` of any merged segment, and take
-///    the dropped ones off the list.
+/// 3. Pass the log segments to `cut`, with the highest `clean_seq` of any merged segment. It may
+///    drop some, so read the manifest again.
 /// 4. Build the index from the runs of all remaining segments with `load`.
 ///
 /// Restore each segment's `end`, `last_seq`, `live`, `puts` and `removals`: merges depend on them.
@@ -134,7 +134,7 @@ struct Log {
 /// sequence number in any segment.
 pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     // stage 1a
-    let mut listed = folder.read_manifest()?;
+    let listed = folder.read_manifest()?;
     remove_leftovers(folder, &listed)?;
     let mut runs: Vec<(NonZeroU32, Run)> = Vec::new();
     let mut segments = Vec::new();
@@ -157,8 +157,8 @@ pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     }
     // A merge leaves out what later batches overwrote only once these are durable.
     let merged = segments.iter().map(|(segment, _)| segment.head.clean_seq).max().unwrap_or(0);
-    let dropped = cut(folder, &mut logs, merged)?;
-    listed.retain(|line| !dropped.contains(&line.id));
+    cut(folder, &mut logs, merged)?;
+    let listed = folder.read_manifest()?;
     let mut last_seq = segments.iter().map(|(_, scan)| scan.last_seq).max().unwrap_or(0);
     let open = logs.len().checked_sub(1).filter(|&i| logs[i].scan.how != End::Sealed);
     let open = open.map(|i| logs[i].segment.id);
@@ -221,44 +221,44 @@ fn check_merged(segment: &Segment, scan: &Scan) -> Result<()> {
     }
 }
 
-/// Truncates a torn tail, and makes everything that is kept durable. Returns the dropped segments.
+/// Truncates a torn tail, and makes everything that is kept durable.
 ///
 /// Ask `judge`, passing on `merged`. `Corrupt` is an error (`Segment::corrupt`), and changes no
-/// file. For `Cut`, log a warning, truncate that segment to `scan.end`, mark it open, and drop all
-/// later ones from `logs`.
+/// file. For `Cut`, log a warning, and truncate that segment to `scan.end`: what lies behind it
+/// could otherwise pass for a later batch.
 ///
-/// Finish with `make_durable`, also if nothing was cut: what was just read may exist only in the
-/// page cache.
-fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<Vec<NonZeroU32>> {
+/// Finish with `make_durable` and the position of the cut, also if nothing was cut: what was just
+/// read may exist only in the page cache.
+fn cut(folder: &Folder, logs: &mut Vec<Log>, merged: u64) -> Result<()> {
     // stage 1a
     let scans: Vec<_> = logs.iter().map(|log| (log.segment.head.first_seq, &log.scan)).collect();
-    let mut dropped = Vec::new();
-    match judge(&scans, merged) {
-        Verdict::Whole => {}
+    let cut = match judge(&scans, merged) {
+        Verdict::Whole => None,
         Verdict::Corrupt(i, reason) => {
             return Err(logs[i].segment.corrupt(logs[i].scan.end, reason));
         }
         Verdict::Cut(i) => {
-            let Log { segment, scan, .. } = &mut logs[i];
+            let Log { segment, scan, .. } = &logs[i];
             log::warn!(
                 "cut bytes that a crash left unfinished";
                 "file" => segment.path.display().to_string(),
                 "offset" => scan.end, "frames_after" => scan.after,
             );
             segment.file.set_len(scan.end).map_err(|e| segment.failed("cut the segment", e))?;
-            scan.how = End::Open;
-            for log in logs.drain(i + 1..) {
-                dropped.push(log.segment.id);
-            }
+            Some(i)
         }
-    }
-    make_durable(folder, logs, &dropped)?;
-    Ok(dropped)
+    };
+    make_durable(folder, logs, cut)
 }
 
-/// Makes the outcome of a recovery durable: unlists the `dropped` segments, seals every open
-/// segment but the newest, and syncs the frames that no scan proves durable.
-fn make_durable(folder: &Folder, logs: &mut [Log], dropped: &[NonZeroU32]) -> Result<()> {
+/// Makes the outcome of a recovery durable: drops and unlists the segments after the one that was
+/// `cut`, seals every open segment but the newest, and syncs the frames that no scan proves durable.
+fn make_durable(folder: &Folder, logs: &mut Vec<Log>, cut: Option<usize>) -> Result<()> {
+    let mut dropped = Vec::new();
+    if let Some(cut) = cut {
+        logs[cut].scan.how = End::Open;
+        dropped.extend(logs.drain(cut + 1..).map(|log| log.segment.id));
+    }
     if !dropped.is_empty() {
         // The cut must be durable before the manifest says that nothing follows it.
         sync(&logs[logs.len() - 1].segment)?;

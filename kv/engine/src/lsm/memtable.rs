@@ -33,6 +33,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::arena::{Arena, Tail};
 use super::filter;
 use super::ranges::Ranges;
+use crate::Range;
 use crate::plan::Plan;
 use crate::{Cf, Direction};
 
@@ -387,9 +388,8 @@ pub(super) struct Writer<'a> {
 impl Writer<'_> {
     /// Adds a batch that is newer than all others here. The caller publishes its versions.
     ///
-    /// Add each removed range to its list's `ranges` (`Ranges::with` returns a new set to store),
-    /// and add the growth of `Ranges::removals` to the table's `removals`. `insert` each point,
-    /// tombstones included.
+    /// Call `remove_range` for each removed range, and `insert` for each point, tombstones
+    /// included.
     ///
     /// Then update the table's `bytes` from the arena's tail, and store `last_seq` last, with
     /// release ordering: flushes depend on both.
@@ -397,18 +397,23 @@ impl Writer<'_> {
         // stage 1e
         let table = self.table;
         for (cf, range) in &plan.ranges {
-            let list = &table.lists[cf.index()];
-            let ranges = list.ranges.load();
-            let with = ranges.with(range, seq);
-            let more = with.removals().saturating_sub(ranges.removals());
-            table.removals.fetch_add(more, Atomic::Relaxed);
-            list.ranges.store(Arc::new(with));
+            self.remove_range(*cf, range, seq);
         }
         for point in &plan.points {
             self.insert(point.cf, &point.key, point.value.as_deref(), seq);
         }
         table.bytes.store(self.writing.tail.bytes(), Atomic::Relaxed);
         table.last_seq.store(seq, Atomic::Release);
+    }
+
+    /// Adds a range tombstone.
+    fn remove_range(&self, cf: Cf, range: &Range, seq: u64) {
+        let list = &self.table.lists[cf.index()];
+        let ranges = list.ranges.load();
+        let with = ranges.with(range, seq);
+        let more = with.removals().saturating_sub(ranges.removals());
+        self.table.removals.fetch_add(more, Atomic::Relaxed);
+        list.ranges.store(Arc::new(with));
     }
 
     fn insert(&mut self, cf: Cf, key: &[u8], value: Option<&[u8]>, seq: u64) {

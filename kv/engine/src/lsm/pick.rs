@@ -156,7 +156,7 @@ fn removes_much(table: &Table) -> bool {
 ///
 /// It is due at `level0_tables` tables. `below_level0` gives the target level and the overlapping
 /// tables there. Returns `None` unless all inputs `are_free`. The inputs are all of level 0, in
-/// order, and then those below; the score is the number of tables divided by `level0_tables`.
+/// order, and then those below; the score is `level0_score`.
 ///
 /// The tables can move without being rewritten if they overlap neither each other nor anything
 /// below, and `may_move` agrees.
@@ -172,10 +172,14 @@ fn level0(tree: &Tree, options: &Options, base: usize, deepest: usize) -> Option
         tables[..i].iter().all(|other| !other.facts.overlaps(low, high))
     });
     let moves = disjoint && below.is_empty() && may_move(tables, to, deepest);
-    let score = tables.len() as f64 / options.level0_tables as f64;
     let mut inputs = tables.to_vec();
     inputs.extend(below);
-    Some(Pick { moves, score, ..Pick::new(inputs, to) })
+    Some(Pick { moves, score: level0_score(tables, options), ..Pick::new(inputs, to) })
+}
+
+/// Returns how urgent the compaction of level 0 is beside those of other levels.
+fn level0_score(tables: &[Arc<Table>], options: &Options) -> f64 {
+    tables.len() as f64 / options.level0_tables as f64
 }
 
 /// The level that level 0 is merged into, and the tables there that overlap with it.

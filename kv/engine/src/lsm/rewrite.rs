@@ -115,6 +115,8 @@ pub(super) struct Rewrite {
     /// Where the next table may begin; `None` if it is the first one.
     from: Option<Bytes>,
     key: Vec<u8>,
+    /// Approximate bytes of the versions of that key so far.
+    read_bytes: usize,
     tables: Vec<Arc<Table>>,
 }
 
@@ -145,6 +147,7 @@ impl Rewrite {
             writer: None,
             from: None,
             key: Vec::new(),
+            read_bytes: 0,
             tables: Vec::new(),
         }
     }
@@ -163,7 +166,12 @@ impl Rewrite {
             if let Some(cut) = self.target.cut.take_if(|cut| **cut <= *self.merger.key()) {
                 self.end_before(Some(cut), number)?;
             }
-            done += self.next_key(number)?;
+            let mut key = std::mem::take(&mut self.key);
+            key.clear();
+            key.extend_from_slice(self.merger.key());
+            self.next_key(&key, number)?;
+            done += std::mem::take(&mut self.read_bytes);
+            self.key = key;
         }
         if let Some(cut) = self.target.cut.take() {
             self.end_before(Some(cut), number)?;
@@ -200,8 +208,8 @@ impl Rewrite {
         Ok(())
     }
 
-    /// Consumes all versions of the merger's current key, and writes those that are still needed.
-    /// Returns the approximate bytes read, at least 1.
+    /// Consumes all versions of `key`, at which the merger stands, and writes those that are still
+    /// needed. Move on with `advance`.
     ///
     /// If the current table has reached `table_bytes`, call `end_before` first: a key's versions
     /// must stay in one table. `create` a table only when there is a version to `push`.
@@ -211,45 +219,50 @@ impl Rewrite {
     /// their readers. Drop a needed tombstone too if it is at or below `Horizon::oldest` and not
     /// `Below::may_hold`.
     ///
-    /// Optionally, a version at or below `oldest` gets sequence number 0, but only if
-    /// `Below::is_empty` and no range tombstone covers the key.
-    fn next_key(&mut self, number: &impl Fn() -> u64) -> Result<usize> {
+    /// Write a version with its `stored_seq`.
+    fn next_key(&mut self, key: &[u8], number: &impl Fn() -> u64) -> Result<()> {
         // stage 1e
-        let mut key = std::mem::take(&mut self.key);
-        key.clear();
-        key.extend_from_slice(self.merger.key());
         if self.writer.as_ref().is_some_and(|writer| writer.bytes() >= self.target.table_bytes) {
-            self.end_before(Some(Bytes::copy_from_slice(&key)), number)?;
+            self.end_before(Some(Bytes::copy_from_slice(key)), number)?;
         }
         let oldest = self.horizon.oldest();
-        let mut removals = self.ranges.of(&key).iter().peekable();
-        let is_hidden = removals.peek().is_some();
+        let removals = self.ranges.of(key).to_vec();
+        let mut newer = removals.iter().peekable();
         let horizon = Arc::clone(&self.horizon);
         let mut needed = horizon.needed();
-        let mut done = 0;
-        while self.merger.is_valid() && self.merger.key() == &key[..] {
+        while self.merger.is_valid() && self.merger.key() == key {
             let seq = self.merger.seq();
             // A removal serves the readers that see it and nothing later.
-            while let Some(removed) = removals.next_if(|&&removed| removed > seq) {
+            while let Some(removed) = newer.next_if(|&&removed| removed > seq) {
                 needed.is_needed(*removed);
             }
             let value = self.merger.value();
-            done += key.len() + value.as_ref().map_or(0, Bytes::len) + 1;
             if needed.is_needed(seq) {
-                let goes = value.is_none() && seq <= oldest && !self.below.may_hold(&key);
+                let goes = value.is_none() && seq <= oldest && !self.below.may_hold(key);
                 if !goes {
-                    let is_last = seq <= oldest && self.below.is_empty();
-                    let seq = if is_last && !is_hidden { 0 } else { seq };
+                    let seq = self.stored_seq(seq, oldest, &removals);
                     if self.writer.is_none() {
                         self.writer = Some(self.create(number())?);
                     }
                     let writer = self.writer.as_mut().expect("it was just made");
-                    writer.push(&key, seq, value.as_deref())?;
+                    writer.push(key, seq, value.as_deref())?;
                 }
             }
-            self.merger.advance()?;
+            self.advance(value.as_deref())?;
         }
-        self.key = key;
-        Ok(done)
+        Ok(())
+    }
+
+    /// Returns 0, which compresses better, for a version that all readers see and that nothing lies
+    /// below; otherwise `seq`. `removals` are the key's range tombstones.
+    fn stored_seq(&self, seq: u64, oldest: u64, removals: &[u64]) -> u64 {
+        let is_last = seq <= oldest && self.below.is_empty();
+        if is_last && removals.is_empty() { 0 } else { seq }
+    }
+
+    /// Moves the merger past its version, whose value this is, and counts the bytes.
+    fn advance(&mut self, value: Option<&[u8]>) -> Result<()> {
+        self.read_bytes += self.merger.key().len() + value.map_or(0, <[u8]>::len) + 1;
+        self.merger.advance()
     }
 }

@@ -30,6 +30,14 @@ pub(super) struct Tree {
 }
 
 impl Tree {
+    /// Returns the tables that span a key, newest first: any of level 0, and one at most of each deeper level.
+    fn tables_of(&self, key: &[u8]) -> impl Iterator<Item = &Arc<Table>> {
+        let newest = self.level(0).iter().filter(move |table| table.facts.reaches(key));
+        let deeper = (1..LEVELS).map(|level| self.level(level));
+        let deeper = deeper.filter_map(move |tables| tables.get(first_reaching(tables, key)));
+        newest.chain(deeper).filter(move |table| table.facts.low <= *key)
+    }
+
     pub(super) fn level(&self, level: usize) -> &[Arc<Table>] {
         &self.levels[level]
     }
@@ -128,9 +136,8 @@ impl Version {
 
     /// Returns the value of a key as of `wanted.seq`; `None` if it is absent or deleted.
     ///
-    /// Search from newest to oldest: the memtables, each table of level 0 that spans the key, then
-    /// the one candidate in each deeper level (`first_reaching`). `Memtable::may_hold` and
-    /// `Table::get` take the key's `filter::hash`.
+    /// Search from newest to oldest: the memtables, then `Tree::tables_of`. `Memtable::may_hold`
+    /// and `Table::get` take the key's `filter::hash`.
     ///
     /// The first place with a version or a covering range tombstone (`Ranges::newest`, 0 if none)
     /// decides. A tombstone ends the search with `None`. A range tombstone hides only versions with
@@ -153,25 +160,9 @@ impl Version {
                 return Ok(answer);
             }
         }
-        let tree = self.tree(cf);
-        let look = |table: &Table| {
+        for table in self.tree(cf).tables_of(key) {
             let removed = table.facts.ranges.newest(key, seq);
-            Ok(judge(removed, table.get(access, key, hash, seq)?))
-        };
-        for table in tree.level(0) {
-            if table.facts.low <= *key
-                && table.facts.reaches(key)
-                && let Some(answer) = look(table)?
-            {
-                return Ok(answer.map(lean));
-            }
-        }
-        for level in 1..LEVELS {
-            let tables = tree.level(level);
-            if let Some(table) = tables.get(first_reaching(tables, key))
-                && table.facts.low <= *key
-                && let Some(answer) = look(table)?
-            {
+            if let Some(answer) = judge(removed, table.get(access, key, hash, seq)?) {
                 return Ok(answer.map(lean));
             }
         }

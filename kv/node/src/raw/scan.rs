@@ -87,21 +87,16 @@ pub(crate) struct Page {
     pub(crate) has_more: bool,
 }
 
-/// Reads one page of a range, in the scan's direction.
-///
-/// Iterate over `Scan::range`, decode with `decode_pair`, skip expired keys, and let `collect`
-/// apply the limits. The page holds user keys; with `keys_only` its values are empty. Such a scan
-/// need not read values at all if `expired_keys` returns the set to skip.
+/// Reads one page of a range, in the scan's direction. A scan of keys reads no values if the expiry index says which
+/// keys to skip.
 ///
 /// # Errors
 /// If the view cannot be read.
 pub(crate) fn scan(view: &dyn View, scan: &Scan, now: Time) -> Result<Page> {
-    // stage 1b
-    let range = scan.range();
     if scan.keys_only
         && let Some(expired) = expired_keys(view, scan.cf, now)?
     {
-        let keys = view.keys(scan.cf, range, scan.direction);
+        let keys = view.keys(scan.cf, scan.range(), scan.direction);
         let alive = keys.filter_map(|key| match key {
             Ok(key) if expired.contains(&key) => None,
             Ok(key) => Some(Ok((decode_key(&key), Bytes::new()))),
@@ -109,6 +104,16 @@ pub(crate) fn scan(view: &dyn View, scan: &Scan, now: Time) -> Result<Page> {
         });
         return collect(alive, scan);
     }
+    scan_pairs(view, scan, now)
+}
+
+/// Reads one page of a range with its values.
+///
+/// Iterate over `Scan::range`, decode with `decode_pair`, skip expired keys, and let `collect`
+/// apply the limits. The page holds user keys; with `keys_only` its values are empty.
+fn scan_pairs(view: &dyn View, scan: &Scan, now: Time) -> Result<Page> {
+    // stage 1b
+    let range = scan.range();
     let pairs = view.iter(scan.cf, range, scan.direction);
     let alive = pairs.filter_map(|pair| match pair.map_err(Into::into).and_then(decode_pair) {
         Ok((_, value)) if !value.is_alive(now) => None,

@@ -241,12 +241,9 @@ impl Writer<'_> {
     fn put_many(&mut self, cf: Cf, pairs: &[(Bytes, Bytes)], expiry: Expiry) -> Result<()> {
         // stage 1b
         for (key, value) in pairs {
-            key_of(key)?;
+            let key = key_of(key)?;
             self.check_value(value.len())?;
-        }
-        // Only a read can fail from here on; it must do so before the first write.
-        for (key, _) in pairs {
-            self.overwritten(cf, &key_of(key)?, expiry)?;
+            self.overwritten(cf, &key, expiry)?;
         }
         for (key, value) in pairs {
             self.put(cf, key, value, expiry)?;

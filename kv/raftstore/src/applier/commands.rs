@@ -77,12 +77,18 @@ impl<L> CommandRun<L> {
 }
 
 impl<M: StateMachine> Applier<M> {
+    /// Appends the writes of commands to the group's batch, and counts them.
+    fn add_batch(&mut self, batch: engine::Batch, done: &mut Applied<M::Response>) {
+        done.written += Written::of(&batch, M::FAMILIES);
+        self.group.bytes += batch.bytes();
+        self.group.batch.append(batch);
+    }
+
     /// Executes and empties `pending`, and adds the outcomes of each entry to `done`, in order.
     ///
     /// Pass all commands to one `StateMachine::execute`; return its error, and never turn that into
-    /// a command's outcome. Append its batch to the group's, and count it in `group.bytes` and
-    /// `done.written` (`Written::of`). If it raises the `horizon`, update `loaded.state` and
-    /// `put_region`.
+    /// a command's outcome. Pass its batch to `add_batch`. If it raises the `horizon`, update
+    /// `loaded.state` and `put_region`.
     ///
     /// An entry of `Kind::Run` takes its number of responses. One of `Kind::Refused` gets
     /// `EpochNotMatch` with the current region for each command.
@@ -106,9 +112,7 @@ impl<M: StateMachine> Applier<M> {
             let executed = self.machine.execute(self.engine.as_ref(), region, horizon, commands)?;
             let answered = executed.responses.len();
             assert_eq!(answered + executed.rest.len(), count, "one response a command");
-            done.written += Written::of(&executed.batch, M::FAMILIES);
-            self.group.bytes += executed.batch.bytes();
-            self.group.batch.append(executed.batch);
+            self.add_batch(executed.batch, done);
             (responses, rest) = (executed.responses, executed.rest);
             if executed.horizon > horizon {
                 Arc::make_mut(&mut loaded.state).horizon = executed.horizon;

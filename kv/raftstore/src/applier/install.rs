@@ -58,19 +58,19 @@ impl<M: StateMachine> Applier<M> {
     /// Installs a snapshot whose mark is durable. A restart may repeat it, so it must be
     /// idempotent.
     ///
-    /// 1. `remove_data` of the region's old range, if it has one (`state_of`), and of its new
-    ///    range.
+    /// 1. `remove_data` of the region's range; from stage 3b on also of its old range, if it has
+    ///    one (`state_of`).
     /// 2. Write the staged chunks (`format::staged_keys`) in order, each decoded by `put_chunk`
     ///    with one shared `cut` buffer. These writes need no sync.
     /// 3. In one batch with `Durability::Always`, delete the mark and `format::all_staged_keys`,
     ///    and `put_region` and `put_applied` as of the snapshot.
     ///
-    /// Then update `self.regions`, take the region out of `self.damaged`, and `reset` the state
-    /// machine.
+    /// Then update `self.regions`, and `reset` the state machine.
     fn install_marked(&mut self, meta: &SnapshotMeta) -> Result<()> {
         // stage 2c
         let state = &meta.state;
         let region = state.region.id;
+        // since 3b: the region may have had more keys before a split that this store has missed
         if let Some(old) = self.state_of(region)? {
             self.remove_data(&old.region)?;
         }
@@ -92,7 +92,6 @@ impl<M: StateMachine> Applier<M> {
         self.engine.write(batch, Durability::Always)?;
         let state = Arc::new(state.clone());
         self.regions.insert(region, AppliedRegion { applied, state });
-        self.damaged.remove(&region);
         self.machine.reset(self.engine.as_ref())?;
         Ok(())
     }

@@ -11,6 +11,7 @@ use crate::format::{self, MergeState};
 use crate::machine::StateMachine;
 use crate::merge::merge_commits;
 use crate::peer::{Installing, Peer};
+use crate::reads::ReadRequest;
 use crate::repair::Committed;
 use crate::task::Task;
 
@@ -40,35 +41,42 @@ impl<M: StateMachine> Shard<'_, M> {
         self.settle(peer);
     }
 
-    /// Takes one `raft::Ready` from the peer, and distributes its work. Nothing here does I/O.
+    /// Takes the output of a peer's raft node, and marks the region again if more follows.
+    fn take_output(&mut self, peer: &mut Peer<M::Local>) {
+        let region = peer.region.id;
+        let mut ready = std::mem::take(&mut self.state.scratch);
+        peer.node.ready_into(&mut ready);
+        self.note_role(peer, &ready);
+        self.handle_ready(peer, &mut ready);
+        match ready.storage_error {
+            Some(error) => self.alarm(region, format!("committed entries cannot be read: {error}")),
+            None if peer.node.has_ready() && peer.installing.is_none() => {
+                self.dirty.insert(region);
+            }
+            None => {}
+        }
+        self.state.scratch = ready;
+    }
+
+    /// Sorts raft's `Ready` into the shard's output.
     ///
-    /// Fill `self.state.scratch` with `Node::ready_into`, and put it back at the end to reuse its
-    /// buffers.
-    ///
-    /// 1. Call `note_role`, and `send` each of the `messages`.
+    /// 1. `send` each of the `messages`.
     /// 2. Pass each read outcome to `Reads::confirmed`, or to `Reads::refused` with the
     ///    `read_refusal`; `fail` answers the refused ones.
-    /// 3. Hand `committed` entries to `apply`, with `Proposals::take_locals` up to their last
-    ///    index. Raise an `alarm` for a `storage_error`.
+    /// 3. Hand `committed` entries to `apply`, with `Proposals::take_locals` up to their last index.
     /// 4. Call `write` with the node's current hard state if there are `entries` or `repaired`
     ///    entries, or if the term or vote differs from `peer.written`. A commit index alone is not
     ///    written. Carry `must_sync` over to `self.out`; never clear it.
-    /// 5. If the `Ready` has writes, a `report` or any promise, even one to this peer itself, add a
-    ///    `Portion` to `self.log.portions`, so that raft hears when it is durable.
+    /// 5. If the `Ready` `is_awaited`, add a `Portion` to `self.log.portions`, so that raft hears
+    ///    when it is durable. Ask before you take its promises out.
     /// 6. Hold the promises to other peers back with `promise`. Raft delivers those to itself.
     ///
     /// With a `snapshot`, steps 4 to 6 must wait for its installation (stage 2c). Instead, call
     /// `begin_install` with an `Installing` that holds the region of `peer.staged`, the current
     /// hard state, the entries, and the promises to other peers.
-    ///
-    /// Mark the region `dirty` again if the node still `has_ready`, unless it is installing or had
-    /// a storage error.
-    fn take_output(&mut self, peer: &mut Peer<M::Local>) {
+    fn handle_ready(&mut self, peer: &mut Peer<M::Local>, ready: &mut raft::Ready) {
         // stage 2b
         let region = peer.region.id;
-        let mut ready = std::mem::take(&mut self.state.scratch);
-        peer.node.ready_into(&mut ready);
-        self.note_role(peer, &ready);
         for message in ready.messages.drain(..) {
             self.send(peer, message);
         }
@@ -89,12 +97,8 @@ impl<M: StateMachine> Shard<'_, M> {
             let locals = peer.proposals.take_locals(last.unwrap_or_default());
             self.apply(peer, (entries, locals));
         }
-        if let Some(error) = ready.storage_error {
-            self.alarm(region, format!("committed entries cannot be read: {error}"));
-        }
-        // A promise of this node to itself takes effect with the report that the portion is durable.
         let own = peer.me.id;
-        let is_awaited = ready.report.is_some() || !ready.promises.is_empty() || ready.has_writes();
+        let is_awaited = is_awaited(ready);
         let promises = ready.promises.drain(..).filter(|it| it.to != own).collect();
         match ready.snapshot.take() {
             Some(snapshot) => {
@@ -129,10 +133,6 @@ impl<M: StateMachine> Shard<'_, M> {
                 self.promise(peer, promises);
             }
         }
-        if peer.node.has_ready() && ready.storage_error.is_none() && peer.installing.is_none() {
-            self.dirty.insert(region);
-        }
-        self.state.scratch = ready;
     }
 
     /// Records a change of the leader.
@@ -210,17 +210,16 @@ impl<M: StateMachine> Shard<'_, M> {
                 let own = [LogEntry(entry.clone())];
                 // The last entry may have another term than the damaged one, so it is appended like an
                 // entry that a leader overwrites.
-                let put = match entry.index == end {
+                match entry.index == end {
                     true => {
                         mark!("the last entry is repaired");
-                        self.log.batch.append(group, &own)
+                        self.log.batch.append(group, &own).expect("one entry has no gap");
                     }
                     false => {
                         mark!("an entry is repaired in its place");
-                        self.log.batch.repair(group, &own)
+                        self.log.batch.repair(group, &own).expect("one entry has no gap");
                     }
-                };
-                put.expect("one entry has no gap");
+                }
             }
             self.out.must_sync = true;
         }
@@ -331,9 +330,8 @@ impl<M: StateMachine> Shard<'_, M> {
 
     /// Releases the reads whose read index is applied (`Reads::due` at `peer.applied`).
     ///
-    /// Each goes through `Peer::permit`, which checks the epoch again: add it to `self.out.reads`
-    /// and count it in `metrics.reads`, or `fail` it. From stage 2c on, release none while the peer
-    /// `is_installing`, because the engine then holds part of a snapshot.
+    /// Each goes to `release_read`. From stage 2c on, release none while the peer `is_installing`,
+    /// because the engine then holds part of a snapshot.
     fn deliver_reads(&mut self, peer: &mut Peer<M::Local>) {
         // stage 2b
         // since 2c: no read is released while a snapshot is being installed
@@ -341,17 +339,20 @@ impl<M: StateMachine> Shard<'_, M> {
         if peer.is_installing() {
             return;
         }
-        let mut failed = Vec::new();
         for read in peer.reads.due(peer.applied.index) {
-            match peer.permit(read) {
-                Ok(permitted) => {
-                    self.metrics.reads += 1;
-                    self.out.reads.push(permitted);
-                }
-                Err(error) => failed.push((read.tag.tag, error)),
-            }
+            self.release_read(peer, read);
         }
-        self.fail(failed);
+    }
+
+    /// Permits a read, or refuses it if the region's range has changed.
+    fn release_read(&mut self, peer: &mut Peer<M::Local>, read: ReadRequest) {
+        match peer.permit(read) {
+            Ok(permitted) => {
+                self.metrics.reads += 1;
+                self.out.reads.push(permitted);
+            }
+            Err(error) => self.fail(vec![(read.tag.tag, error)]),
+        }
     }
 }
 
@@ -389,4 +390,10 @@ fn parts(entries: &[LogEntry], bytes_max: u64) -> Vec<&[LogEntry]> {
         parts.push(&entries[start..]);
     }
     parts
+}
+
+/// Whether raft must hear that a `Ready` is durable. Even a promise of the node to itself, such as its
+/// own vote, takes effect only then.
+fn is_awaited(ready: &raft::Ready) -> bool {
+    ready.report.is_some() || !ready.promises.is_empty() || ready.has_writes()
 }

@@ -67,21 +67,23 @@ impl Incoming {
         })
     }
 
+    /// Handles a chunk of this snapshot.
+    pub(crate) fn take(&mut self, chunk: &SnapshotChunk) -> ChunkVerdict {
+        if let Some(message) = &chunk.message {
+            // Sent again by a leader of a later term.
+            self.message.term = self.message.term.max(message.term);
+        }
+        self.verify(chunk)
+    }
+
     /// Verifies a chunk of this snapshot, and says what to do with it.
     ///
     /// `Ignore` any chunk but number `next`. `Refuse` one whose running CRC-32C is wrong, whose
     /// data fails `is_chunk`, or that is the last but leaves a value `cut`. Otherwise advance `crc`
     /// and `next`, reset `silent_ticks`, and return `Keep`, or `Complete` with the raft message for
     /// the last chunk.
-    ///
-    /// Any chunk with a message, even a duplicate, raises the kept message's term to its own: the
-    /// leader may have been re-elected.
-    pub(crate) fn take(&mut self, chunk: &SnapshotChunk) -> ChunkVerdict {
+    fn verify(&mut self, chunk: &SnapshotChunk) -> ChunkVerdict {
         // stage 2c
-        if let Some(message) = &chunk.message {
-            // Sent again by a leader of a later term.
-            self.message.term = self.message.term.max(message.term);
-        }
         if chunk.number != self.next {
             return ChunkVerdict::Ignore;
         }

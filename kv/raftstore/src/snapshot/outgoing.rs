@@ -81,28 +81,28 @@ impl Outgoing {
         Some(ChunkTask { region: self.region, to: Some(self.to), attempt: self.attempt, cursor })
     }
 
-    /// Takes back the cursor with the chunk that it has read, and returns the chunk for sending.
-    ///
-    /// Note in `is_read` whether it is the last. Returns `None` for a chunk below `next`, which the
-    /// receiver has from an earlier transfer, unless it is the last. Chunk 0 carries the raft
-    /// `message`. Keep a copy of each sent chunk in `unacked`.
-    pub(crate) fn read(
-        &mut self,
-        cursor: Cursor,
-        mut chunk: SnapshotChunk,
-    ) -> Option<SnapshotChunk> {
-        // stage 2c
+    /// Takes back the cursor with the chunk that it has read, and returns the chunk for sending; `None`
+    /// if the receiver has it from an earlier transfer.
+    pub(crate) fn read(&mut self, cursor: Cursor, chunk: SnapshotChunk) -> Option<SnapshotChunk> {
         self.cursor = Some(cursor);
-        self.is_read = chunk.last;
         if chunk.number < self.next && !chunk.last {
             mark!("a transfer goes on where an earlier one ended");
             return None;
         }
+        Some(self.send(chunk))
+    }
+
+    /// Completes a chunk for sending, and keeps a copy in `unacked`.
+    ///
+    /// Note in `is_read` whether it is the last. Chunk 0 carries the raft `message`.
+    fn send(&mut self, mut chunk: SnapshotChunk) -> SnapshotChunk {
+        // stage 2c
+        self.is_read = chunk.last;
         if chunk.number == 0 {
             chunk.message = Some(self.message.clone());
         }
         self.unacked.push_back(chunk.clone());
-        Some(chunk)
+        chunk
     }
 
     /// Handles the receiver's report that it has all chunks below `next`. Returns whether all are

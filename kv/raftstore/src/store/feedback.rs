@@ -10,6 +10,7 @@ use raft::{Index, Snapshot};
 use super::Store;
 use crate::format::{self, LocalState, SnapshotMeta};
 use crate::machine::StateMachine;
+use crate::peer::{Installing, Peer};
 use crate::ready::{Answer, DataState};
 use crate::repair::Damage;
 use crate::shard::{Input, Portion};
@@ -131,60 +132,22 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Restarts a region's log after the applier has installed a snapshot in the engine.
-    ///
-    /// Return early if `repaired` handles it, or if the region has no peer that is `installing`.
-    /// Take the peer out of `self.peers` while you use its shard (`Store::shard`), and always put
-    /// it back.
-    ///
-    /// 1. In `self.log.batch`, `clean` the region's group, and put `format::LOCAL_KEY` (a packed
-    ///    `LocalState::alive`) and `format::TRUNCATED_KEY` (the snapshot's last id). Set
-    ///    `must_sync`, and reset the peer's `log_bytes` and `compact`.
-    /// 2. Do what `take_output` put off: `Shard::write` the `Installing`, add a `Portion` with
-    ///    `restored`, and `promise` its messages. The acknowledgement leaves only once that is
-    ///    durable.
-    /// 3. Move the peer to the snapshot: `applied`, `handed`, its clock and `merge`. `fail` the
-    ///    proposals that are `covered`, call `void_comparison`, and drop `strangers` that are
-    ///    members now. A pending `repair` is over: report `DataState::Repaired` in
-    ///    `self.out.damage`.
-    /// 4. Call `set_region`, mark the region `dirty`, and count it in
-    ///    `metrics.snapshots_installed`.
+    /// Handles a snapshot that the applier has installed in the engine.
     fn installed(&mut self, meta: &SnapshotMeta) {
-        // stage 2c
         if self.repaired(meta) {
             return;
         }
         let region = meta.state.region.id;
         let Some(mut peer) = self.peers.remove(&region) else { return };
-        let Some(installing) = peer.installing.take().map(|it| *it) else {
+        let Some(installing) = peer.installing.take() else {
             self.peers.insert(region, peer);
             return;
         };
         mark!("a snapshot is in the engine and not in the log");
         self.metrics.snapshots_installed += 1;
-        let last = installing.last;
-        let local = LocalState::alive(peer.me, meta.state.region.clone());
-        let group = format::group(region);
-        self.log.batch.clean(group);
-        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
-        self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(last));
-        self.out.must_sync = true;
-        peer.log_bytes = 0;
-        peer.compact = None;
-        self.shard(region).0.write(
-            &mut peer,
-            installing.hard_state,
-            &installing.entries,
-            &installing.repaired,
-        );
-        let (token, number) = (peer.token, installing.number);
-        self.log.portions.push(Portion { region, peer: token, number, restored: Some(last) });
-        self.shard(region).0.promise(&peer, installing.promises);
-        let mut failed = Vec::new();
-        peer.proposals.covered(last.index, &mut failed);
-        peer.applied = last;
-        peer.clock.executed(meta.time);
-        peer.handed = last.index;
+        (peer.log_bytes, peer.compact) = (0, None);
+        self.restart_log(&mut peer, meta, *installing);
+        peer.handed = peer.applied.index;
         peer.void_comparison();
         // Entries kept back for a repair are a part of the snapshot.
         if peer.repair.take().is_some() {
@@ -193,29 +156,57 @@ impl<M: StateMachine> Store<M> {
         peer.strangers.retain(|id, _| meta.state.region.peer(*id).is_none());
         peer.merge = meta.state.merge.clone();
         self.peers.insert(region, peer);
-        self.fail(failed);
         self.set_region(meta.state.region.clone());
         self.dirty.insert(region);
     }
 
-    /// Handles the applier's view for a snapshot, and clears `is_viewing`. The peer or the source
-    /// may be gone.
+    /// Restarts a region's log after the snapshot that the engine has now.
     ///
-    /// Give the peer's storage a raft `Snapshot` with the source's last entry and membership, whose
-    /// `data` is only the packed `meta`; the pairs travel in chunks. Keep the source in
-    /// `peer.source`, at age 0, and call `send_repairs`.
-    fn snapshot_viewed(&mut self, region: RegionId, source: Option<Arc<Source>>) {
+    /// 1. In `self.log.batch`, `clean` the region's group, and put `format::LOCAL_KEY` (a packed
+    ///    `LocalState::alive`) and `format::TRUNCATED_KEY` (the snapshot's last id). Set `must_sync`.
+    /// 2. Do what `handle_ready` put off, through `Store::shard`: `Shard::write` the `Installing`, add
+    ///    a `Portion` with `restored`, and `promise` its messages. The acknowledgement leaves only
+    ///    once that is durable.
+    /// 3. Move the peer to the snapshot: `applied`, and its clock (`executed`). `fail` the proposals
+    ///    that are `covered`.
+    fn restart_log(
+        &mut self,
+        peer: &mut Peer<M::Local>,
+        meta: &SnapshotMeta,
+        installing: Installing,
+    ) {
         // stage 2c
+        let (region, last) = (meta.state.region.id, installing.last);
+        let local = LocalState::alive(peer.me, meta.state.region.clone());
+        let group = format::group(region);
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
+        self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(last));
+        self.out.must_sync = true;
+        self.shard(region).0.write(
+            peer,
+            installing.hard_state,
+            &installing.entries,
+            &installing.repaired,
+        );
+        let (token, number) = (peer.token, installing.number);
+        self.log.portions.push(Portion { region, peer: token, number, restored: Some(last) });
+        self.shard(region).0.promise(peer, installing.promises);
+        let mut failed = Vec::new();
+        peer.proposals.covered(last.index, &mut failed);
+        self.fail(failed);
+        peer.applied = last;
+        peer.clock.executed(meta.time);
+    }
+
+    /// Handles the applier's view for a snapshot. The peer or the source may be gone.
+    fn snapshot_viewed(&mut self, region: RegionId, source: Option<Arc<Source>>) {
         let Some(peer) = self.peers.get_mut(&region) else { return };
         peer.is_viewing = false;
-        let Some(source) = source else { return };
-        peer.node.storage_mut().snapshot = Some(Box::new(Snapshot {
-            last: source.meta.last,
-            membership: source.meta.state.membership.clone(),
-            data: format::pack(&source.meta).into(),
-        }));
-        peer.source = Some((source, 0));
-        self.send_repairs(region);
+        if let Some(source) = source {
+            offer_snapshot(peer, source);
+            self.send_repairs(region);
+        }
     }
 
     /// Truncates logs after a flush of the engine, and clears `is_flushing`.
@@ -272,4 +263,18 @@ impl<M: StateMachine> Store<M> {
         let body = PeerBody::Chunk(chunk);
         self.out.messages.push(PeerMessage { region, from, to: receiver, epoch, time: 0, body });
     }
+}
+
+/// Gives a peer's storage a raft `Snapshot` with the source's last entry and membership.
+///
+/// Its `data` is only the packed `meta`; the pairs travel in chunks. Keep the source in
+/// `peer.source`, at age 0.
+fn offer_snapshot<L>(peer: &mut Peer<L>, source: Arc<Source>) {
+    // stage 2c
+    peer.node.storage_mut().snapshot = Some(Box::new(Snapshot {
+        last: source.meta.last,
+        membership: source.meta.state.membership.clone(),
+        data: format::pack(&source.meta).into(),
+    }));
+    peer.source = Some((source, 0));
 }

@@ -17,7 +17,7 @@
 
 use bytes::Bytes;
 use mark::mark;
-use proto::peer::{Epoch, PeerBody, PeerMessage, Region, RegionError, RegionId};
+use proto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionError, RegionId};
 use raft::HardState;
 
 use super::Store;
@@ -98,16 +98,16 @@ impl<M: StateMachine> Store<M> {
     /// region, the peer was removed before the split got here. Do not create it: add the region to
     /// `destroying`, and queue a `Task::Destroy`.
     ///
-    /// Otherwise `begin` it with the term and commit index of `FIRST`; a failure is an alarm with
-    /// `must_stop`. If a message has already created the peer and it is in a later term, keep its
-    /// term and vote, or it could vote twice.
+    /// Otherwise call `begin_part` with the term and commit index of `FIRST`. If a message has
+    /// already created the peer and it is in a later term, keep its term and vote, or it could vote
+    /// twice.
     ///
-    /// The new peer inherits the parent's `clock`. It calls `campaign` if the parent leads here.
-    /// Finally `step` the message that `self.early` holds for it, if any.
+    /// The new peer calls `campaign` if the parent leads here. Finally `step` the message that
+    /// `self.early` holds for it, if any.
     pub(super) fn begin_parts(&mut self, from: RegionId, new: Vec<Region>) {
         // stage 3b
         let Some(peer) = self.peers.get(&from) else { return };
-        let (clock, leads) = (peer.clock, peer.node.is_leader());
+        let leads = peer.node.is_leader();
         for region in new {
             mark!("a split is in the engine and not in the log");
             let id = region.id;
@@ -128,14 +128,7 @@ impl<M: StateMachine> Store<M> {
                 }
                 _ => first,
             };
-            if let Err(error) = self.begin(region, me, hard_state) {
-                let message = error.to_string();
-                self.out.alarms.push(Alarm { region: id, message, must_stop: true });
-                continue;
-            }
-            if let Some(peer) = self.peers.get_mut(&id) {
-                peer.clock = clock;
-            }
+            self.begin_part(from, region, me, hard_state);
             if leads {
                 self.campaign(id);
             }
@@ -143,6 +136,16 @@ impl<M: StateMachine> Store<M> {
                 mark!("a message came before the split that creates its region");
                 self.step(message);
             }
+        }
+    }
+
+    /// Creates the peer of a region that has split off `from`, whose clock it inherits. A failure stops the store.
+    fn begin_part(&mut self, from: RegionId, region: Region, me: Peer, hard_state: HardState) {
+        let (id, clock) = (region.id, self.peers.get(&from).map(|parent| parent.clock));
+        if let Err(error) = self.begin(region, me, hard_state) {
+            self.out.alarms.push(Alarm { region: id, message: error.to_string(), must_stop: true });
+        } else if let Some((peer, clock)) = self.peers.get_mut(&id).zip(clock) {
+            peer.clock = clock;
         }
     }
 

@@ -15,7 +15,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use engine::{Durability, Engine, Unreadable};
-use node::{MemoryLimit, Node, Notice, Outcome, ReadResult, Ready, Report, Request};
+use node::{EngineWrite, MemoryLimit, Node, Notice, Outcome, ReadResult, Ready, Report, Request};
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use proto::admin::EventKind;
 
@@ -126,14 +126,19 @@ impl SoloDrive {
         self.failure.lock().clone()
     }
 
-    /// Records the error of the last write; `None` if it succeeded.
-    fn set_failure(&self, failure: Option<String>) {
+    /// Records and logs the result of a write, and returns it.
+    fn note_result(&self, result: engine::Result<()>) -> engine::Result<()> {
+        let failure = result.as_ref().err().map(ToString::to_string);
+        if let Some(error) = &failure {
+            log::error!("a write failed"; "error" => error);
+        }
         let mut last = self.failure.lock();
         if last.is_some() != failure.is_some() {
             let message = failure.as_deref().unwrap_or("writes succeed again");
             self.metrics.events.record(EventKind::Disk, None, message);
         }
         *last = failure;
+        result
     }
 
     /// Returns the number of requests that wait for the write thread.
@@ -160,34 +165,16 @@ impl SoloDrive {
         outcomes
     }
 
-    /// Executes requests as one group, and returns their outcomes.
-    ///
-    /// Give the node the clock (`set_time`, `set_ahead`) and every request. Then call
-    /// `process_ready` until each request has an outcome or the node has nothing ready.
-    ///
-    /// Catch a panic: the state of the node and the engine is unknown after it. Set `is_stopped`,
-    /// call `self.halt.halt`, and replace the node with an empty one; dropping the old node answers
-    /// its requests. Once stopped, answer every request with `RequestError::Stopped`.
+    /// Executes requests as one group, and returns their outcomes. After a panic the state of the node and
+    /// the engine is unknown, so the store stops; dropping the node answers its requests.
     fn run_or_stop(&self, owned: &mut Owned, requests: Vec<Request<Reply>>) -> Outcomes {
-        // stage 1c
         if owned.is_stopped {
             let stopped = |it: Request<Reply>| (it.reply, Err(node::RequestError::Stopped));
             return requests.into_iter().map(stopped).collect();
         }
         let node = &mut owned.node;
-        let ran = catch_unwind(AssertUnwindSafe(|| {
-            let count = requests.len();
-            node.set_time(self.clock.now());
-            node.set_ahead(self.clock.ahead_ms());
-            requests.into_iter().for_each(|request| node.request(request));
-            let mut outcomes = Vec::with_capacity(count);
-            // Sweeps of expired keys are left to the write thread.
-            while outcomes.len() < count && node.has_ready() {
-                self.process_ready(node, &mut outcomes);
-            }
-            outcomes
-        }));
-        ran.unwrap_or_else(|_| {
+        self.set_clock(node);
+        catch_unwind(AssertUnwindSafe(|| self.run_requests(node, requests))).unwrap_or_else(|_| {
             owned.is_stopped = true;
             if let Ok(empty) = Node::solo(Arc::new(engine::Memory::new()), Durability::Never) {
                 owned.node = empty;
@@ -197,16 +184,29 @@ impl SoloDrive {
         })
     }
 
-    /// Carries out one `Node::ready`. Returns the number of writes in its batch, or 0 without one.
+    fn set_clock(&self, node: &mut Node<Reply>) {
+        node.set_time(self.clock.now());
+        node.set_ahead(self.clock.ahead_ms());
+    }
+
+    /// Gives the node all requests, so that they form one group, and returns their outcomes.
     ///
-    /// Add its `answers` to `outcomes`, and those of its `reads` after running them here. Log a
-    /// `Notice::SweepFailed`, and pass `stop` on to `self.halt`.
-    ///
-    /// Give its `write` to the engine, record the result with `set_failure`, and report it to the
-    /// node with `Report::Written`, also if it failed. The node releases that group's answers in
-    /// its next `ready`.
-    fn process_ready(&self, node: &mut Node<Reply>, outcomes: &mut Outcomes) -> usize {
+    /// Call `process_ready` until each request has an outcome or the node has nothing ready. Further
+    /// work, such as a sweep of expired keys, is left to the write thread.
+    fn run_requests(&self, node: &mut Node<Reply>, requests: Vec<Request<Reply>>) -> Outcomes {
         // stage 1c
+        let count = requests.len();
+        requests.into_iter().for_each(|request| node.request(request));
+        let mut outcomes = Vec::with_capacity(count);
+        while outcomes.len() < count && node.has_ready() {
+            self.process_ready(node, &mut outcomes);
+        }
+        outcomes
+    }
+
+    /// Carries out one `Node::ready`, and adds its answers to `outcomes`. Returns the number of writes in
+    /// its batch, or 0 without one.
+    fn process_ready(&self, node: &mut Node<Reply>, outcomes: &mut Outcomes) -> usize {
         let Ready { write, reads, answers, notices, stop, .. } = node.ready();
         outcomes.extend(answers);
         for task in reads {
@@ -224,13 +224,19 @@ impl SoloDrive {
         }
         let Some(write) = write else { return 0 };
         let writes = write.batch.len();
-        let result = self.engine.write(write.batch, write.durability);
-        self.set_failure(result.as_ref().err().map(ToString::to_string));
-        if let Err(error) = &result {
-            log::error!("a write failed"; "error" => error.to_string());
-        }
-        node.report(Report::Written(write.number, result));
+        self.write(node, write);
         writes
+    }
+
+    /// Gives a batch to the engine, and reports the result to the node with `Report::Written`, also if
+    /// it failed. Pass it through `note_result` on the way.
+    ///
+    /// The node releases that group's answers in its next `ready`, so the report must not come before
+    /// the engine has returned.
+    fn write(&self, node: &mut Node<Reply>, write: EngineWrite) {
+        // stage 1c
+        let result = self.engine.write(write.batch, write.durability);
+        node.report(Report::Written(write.number, self.note_result(result)));
     }
 
     /// Checks a piece of the data if that is due.
@@ -257,8 +263,7 @@ impl SoloDrive {
             return false;
         }
         let node = &mut owned.node;
-        node.set_time(self.clock.now());
-        node.set_ahead(self.clock.ahead_ms());
+        self.set_clock(node);
         node.tick();
         let mut outcomes = Vec::new();
         let swept = catch_unwind(AssertUnwindSafe(|| self.process_ready(node, &mut outcomes)));
@@ -285,17 +290,10 @@ fn deliver(outcomes: Outcomes) {
 }
 
 impl Driver for SoloDrive {
-    /// Executes a round on the caller's thread, or queues it for the write thread. Returns the
-    /// number of requests queued.
-    ///
-    /// At `Interval` and `Never` no write waits for a sync: lock the node, `run` the round and
-    /// `deliver` its outcomes. At `Always`, do so only if the round `may_wait`, `group_time` is at
-    /// most `QUICK`, and the node's lock is free right now.
-    ///
-    /// Otherwise add the round to `self.queue`, where it can share a sync with others, and signal
-    /// `self.changed` once the queue has `wanted` requests.
+    /// Executes a round on the caller's thread if that waits for no sync, or for a quick one that
+    /// delays nobody else. Otherwise queues it for the write thread, where it can share a sync.
+    /// Returns the number of requests queued.
     fn submit(&self, round: Round) -> usize {
-        // stage 1c
         let Round { requests, may_wait } = round;
         let here = match self.durability {
             Durability::Always if !may_wait || self.group_time() > QUICK => None,
@@ -380,17 +378,13 @@ impl Loop<'_> {
 
     /// Waits for the next group of requests, and takes it from the queue.
     ///
-    /// Wait on `changed` for the first round, with `queue.wanted` at 1. Returns an empty group if
-    /// `next_tick` comes first, and `None` once the queue is both stopping and empty.
-    ///
-    /// Then let the group fill: wait for as many requests as the last group had (`self.last`), for
-    /// at most half of `group_time` and at most `GATHER_MAX`. Take whole rounds, in order, until
-    /// the group reaches `GROUP_MAX`, and update `queue.requests` and `self.last`.
+    /// Lock the drive's `queue`, and wait on `changed` until it has a round; a wake-up proves nothing,
+    /// so check again. Then call `fill_group`. Returns an empty group if `next_tick` comes first, and
+    /// `None` once the queue is both stopping and empty.
     fn next_group(&mut self) -> Option<Vec<Request<Reply>>> {
         // stage 1c
         let drive = self.drive;
         let mut queue = drive.queue.lock();
-        queue.wanted = 1;
         while queue.rounds.is_empty() {
             if queue.is_stopping {
                 return None;
@@ -399,14 +393,19 @@ impl Loop<'_> {
                 return Some(Vec::new());
             }
         }
-        // The rest of the burst is about to arrive.
+        Some(self.fill_group(queue))
+    }
+
+    /// Waits a moment for as many requests as the last group had, and takes whole rounds from the queue.
+    fn fill_group(&mut self, mut queue: MutexGuard<'_, Queue>) -> Vec<Request<Reply>> {
         queue.wanted = self.last;
-        let deadline = Instant::now() + (drive.group_time() / 2).min(GATHER_MAX);
+        let deadline = Instant::now() + (self.drive.group_time() / 2).min(GATHER_MAX);
         while queue.requests < queue.wanted && !queue.is_stopping {
-            if drive.changed.wait_until(&mut queue, deadline).timed_out() {
+            if self.drive.changed.wait_until(&mut queue, deadline).timed_out() {
                 break;
             }
         }
+        queue.wanted = 1;
         let mut group = Vec::new();
         while group.len() < GROUP_MAX
             && let Some(mut round) = queue.rounds.pop_front()
@@ -415,7 +414,7 @@ impl Loop<'_> {
         }
         queue.requests -= group.len();
         self.last = group.len();
-        Some(group)
+        group
     }
 
     /// Executes a group with `SoloDrive::run`, and sends the outcomes to the workers.

@@ -37,14 +37,23 @@ impl NaivePool {
             threads: Mutex::new(Vec::new()),
         }
     }
+
+    /// Keeps the handle of a thread, and joins those that have finished.
+    fn keep(&self, thread: thread::JoinHandle<()>) {
+        let mut threads = self.threads.lock();
+        for done in threads.extract_if(.., |thread| thread.is_finished()) {
+            // A panic has been logged.
+            let _ = done.join();
+        }
+        threads.push(thread);
+    }
 }
 
 impl ThreadPool for NaivePool {
     /// Starts a thread for a job, if `JobLimit::enter` admits it. Never waits for a running job.
     ///
     /// The new thread waits for a slot (`Slots::take`), and holds it during `run`. A thread that
-    /// cannot be started is `PoolFull` too. Keep the handle in `self.threads` for `drop`, and join
-    /// finished threads so that the list does not grow.
+    /// cannot be started is `PoolFull` too. `keep` the handle for `drop`.
     fn spawn(&self, job: Job) -> Result<(), PoolFull> {
         // stage 1c
         let permit = self.limit.enter()?;
@@ -55,13 +64,7 @@ impl ThreadPool for NaivePool {
         };
         let thread = thread::Builder::new().name("read".into()).spawn(body);
         // The system has no thread left: the pool counts as full.
-        let thread = thread.map_err(|_| PoolFull)?;
-        let mut threads = self.threads.lock();
-        for done in threads.extract_if(.., |thread| thread.is_finished()) {
-            // A panic has been logged.
-            let _ = done.join();
-        }
-        threads.push(thread);
+        self.keep(thread.map_err(|_| PoolFull)?);
         Ok(())
     }
 

@@ -4,5 +4,6 @@
 
 pub mod cluster;
 pub mod leaderless;
+pub mod lone;
 pub mod siblings;
 pub mod stages;

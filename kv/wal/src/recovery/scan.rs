@@ -56,6 +56,8 @@ struct PageReader<'a> {
     piece_start: u64,
     /// Bytes per read.
     piece_bytes: u64,
+    /// Where the last block header was looked for.
+    last_header: u64,
     unreadable: Vec<Range<u64>>,
 }
 
@@ -64,6 +66,14 @@ const PIECE: u64 = 1 << 20;
 const SMALL_PIECE: u64 = PAGE;
 
 impl PageReader<'_> {
+    /// The bytes where a block header may be. After a jump over a long payload, little is read ahead.
+    fn header_at(&mut self, at: u64) -> io::Result<&[u8]> {
+        let has_jumped = at >= self.last_header + 2 * SMALL_PIECE;
+        self.piece_bytes = if has_jumped { SMALL_PIECE } else { PIECE };
+        self.last_header = at;
+        self.read(at..at + BLOCK_HEADER_BYTES as u64)
+    }
+
     /// The bytes of a range inside the file.
     fn read(&mut self, range: Range<u64>) -> io::Result<&[u8]> {
         let piece_end = self.piece_start + self.piece.len() as u64;
@@ -138,6 +148,7 @@ fn scan_file(
         piece: Vec::new(),
         piece_start: 0,
         piece_bytes: PIECE,
+        last_header: HEADER_BYTES,
         unreadable,
     };
     let (trailer, footer) = read_footer(&segment, file_len, &mut pages.unreadable)?;
@@ -214,19 +225,19 @@ fn read_footer(
 
 /// Finds every block with a good header in a segment, in file order, starting at `HEADER_BYTES`.
 ///
-/// A header is good if `BlockHeader::decode` accepts it, it has this segment's `uid` and its own
-/// offset, and the block ends within the file. Its index follows it: `BlockHeader::items` decodes
-/// that, or returns `None`. Leave `bad` as `None`, and go on at the block's `end`.
+/// A header (`PageReader::header_at`) is good if `BlockHeader::decode` accepts it, it has this
+/// segment's `uid` and its own offset, and the block ends within the file. Its index follows it:
+/// `BlockHeader::items` decodes that, or returns `None`. Leave `bad` as `None`, and go on at the
+/// block's `end`.
 ///
 /// Do not stop at a bad header: step forward by `align`, because a later block may prove that the
-/// damaged one was durable. Setting `pages.piece_bytes` to `SMALL_PIECE` after a long payload saves
-/// reads.
+/// damaged one was durable.
 fn walk(pages: &mut PageReader<'_>, uid: u64, align: u64) -> io::Result<Vec<Found>> {
     // stage 1d
     let mut blocks = Vec::new();
     let mut at = HEADER_BYTES;
     while at + BLOCK_HEADER_BYTES as u64 <= pages.len {
-        let bytes = pages.read(at..at + BLOCK_HEADER_BYTES as u64)?;
+        let bytes = pages.header_at(at)?;
         let header =
             BlockHeader::decode(bytes).filter(|header| header.uid == uid && header.offset == at);
         match header.filter(|header| header.end() <= pages.len) {
@@ -235,14 +246,9 @@ fn walk(pages: &mut PageReader<'_>, uid: u64, align: u64) -> io::Result<Vec<Foun
                 let index = pages.read(index_at..index_at + u64::from(header.index_len))?;
                 let items = header.items(index).map(Arc::new);
                 at = header.end();
-                let is_long = u64::from(header.payload_len) >= 2 * SMALL_PIECE;
-                pages.piece_bytes = if is_long { SMALL_PIECE } else { PIECE };
                 blocks.push(Found { header, items, bad: None });
             }
-            None => {
-                at += align;
-                pages.piece_bytes = PIECE;
-            }
+            None => at += align,
         }
     }
     Ok(blocks)
