@@ -719,8 +719,8 @@ fn a_read_that_is_never_confirmed_fails() {
 #[test]
 fn commands_after_an_entry_of_the_whole_region_wait_for_it() {
     let mut driver = Driver::follower();
-    // A split that cannot be read, and is refused.
-    let data = [envelope(0, 100, "a"), Bytes::from_static(&[2]), envelope(0, 100, "b")];
+    // A step of a merge that cannot be read, and is refused.
+    let data = [envelope(0, 100, "a"), Bytes::from_static(&[3]), envelope(0, 100, "b")];
     let done = driver.apply(entries(6, 6, data)).unwrap();
     let last = done.iter().filter_map(|done| match done {
         Done::Applied(applied) => Some(applied.last.index.0),

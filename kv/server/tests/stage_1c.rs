@@ -58,20 +58,22 @@ fn every_job_runs() {
 #[test]
 fn no_more_jobs_run_at_once_than_a_pool_has_threads() {
     for pool in pools(2, 100) {
-        let (running, most) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
-        for _ in 0..20 {
-            let (running, most) = (Arc::clone(&running), Arc::clone(&most));
+        let (begun, gate) = (Arc::new(AtomicUsize::new(0)), Arc::new(parking_lot::Mutex::new(())));
+        let closed = gate.lock();
+        for _ in 0..50 {
+            let (begun, gate) = (Arc::clone(&begun), Arc::clone(&gate));
             let job = move || {
-                most.fetch_max(running.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
-                (0..20).for_each(|_| thread::yield_now());
-                running.fetch_sub(1, Ordering::SeqCst);
+                begun.fetch_add(1, Ordering::SeqCst);
+                drop(gate.lock());
             };
             pool.spawn(Box::new(job)).unwrap();
         }
-        let name = format!("{pool:?}");
+        testkit::wait_until("two jobs run", || begun.load(Ordering::SeqCst) >= 2);
+        let (name, at_once) = (format!("{pool:?}"), begun.load(Ordering::SeqCst));
+        drop(closed);
         drop(pool);
-        let most = most.load(Ordering::SeqCst);
-        assert!(most <= 2, "{most} jobs ran at once on two threads of {name}");
+        let counts = (at_once, begun.load(Ordering::SeqCst));
+        assert_eq!(counts, (2, 50), "the jobs that ran at once, and in all, on two threads of {name}");
     }
 }
 

@@ -424,6 +424,7 @@ fn a_page_that_was_not_asked_for_ends_no_fill() {
             lone.step(from, Message::Page { partition, after, objects, next: None });
         }
     }
+    lone.tick();
     assert!(incomplete > 0 && lone.store.status().incomplete == incomplete, "pages can be late");
 }
 
@@ -506,6 +507,8 @@ fn convergent_updates_count_what_they_change() {
         assert_eq!(object.value(Some(&"a".into())), Some(expected.into()), "{case}");
     }
     assert_eq!(Vec::from_iter(object.fields().into_keys()), ["a", "c"]);
+    let counted = after(value("5"), [(Update::Increment { field: None, by: 1 }, 2)]);
+    assert_eq!(counted.siblings(), ["6"], "a number that becomes a counter is no sibling of it");
     let bytes = object.encode().len();
     let seen = object.clone();
     apply_after(&mut object, add(1), (1, 1), &seen).expect("it is a number");
