@@ -62,7 +62,7 @@ enum Task {
     },
     /// Helps with a stage, a little at a time
     Hint(stages::HintOptions),
-    /// Fills in the stubs of a stage with the solution, and keeps your other work
+    /// Fills in the stubs of a stage with the solution, and keeps your other work, which must be committed
     Skip {
         /// The stages, as in `1d` or `2a`
         #[arg(required = true)]

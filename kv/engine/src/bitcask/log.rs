@@ -424,7 +424,8 @@ impl Shared {
     ///
     /// Merges depend on the byte counts. A put adds to the segment's `puts` and `live`; a
     /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
-    /// version to `superseded` and each change to `self.usage`.
+    /// version to `superseded` and each change to `Usage::change`, with the lengths of the old and
+    /// the new value; the index calls back once for each change, in order.
     ///
     /// `Slot::record_len` is the size of a put or a tombstone, and `range_len` that of a range.
     fn apply(&self, log: &Log, drafts: &[&Draft]) {

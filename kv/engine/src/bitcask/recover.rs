@@ -10,7 +10,7 @@
 //! | what follows                                              | decision                         |
 //! |-----------------------------------------------------------|----------------------------------|
 //! | zeros, and no later log segment                           | the end                          |
-//! | the next log segment begins with `next`                   | the end of this segment          |
+//! | zeros, and the next log segment begins with `next`        | the end of this segment          |
 //! | a frame or head that says `next` or later was durable     | `Corrupt`: it was acknowledged   |
 //! | a merged segment that left out what `next` overwrote      | `Corrupt`: it was durable then   |
 //! | anything else                                             | never acknowledged as durable: cut |
@@ -129,9 +129,9 @@ struct Log {
 ///    drop some, so read the manifest again.
 /// 4. Build the index from the runs of all remaining segments with `load`.
 ///
-/// Restore each segment's `end`, `last_seq`, `live`, `puts` and `removals`: merges depend on them.
-/// `Recovered::open` is the last log segment unless it is sealed, and `last_seq` is the highest
-/// sequence number in any segment.
+/// Restore each segment's `end` and `last_seq` from its scan, and its `live`, `puts` and
+/// `removals`: merges depend on them. `Recovered::open` is the last log segment unless it is
+/// sealed, and `last_seq` is the highest sequence number in any segment.
 pub(super) fn recover(folder: &Folder, uid: u64) -> Result<Recovered> {
     // stage 1a
     let listed = folder.read_manifest()?;

@@ -20,7 +20,7 @@ pub(super) struct Segment {
     pub(super) salt: Salt,
     pub(super) path: PathBuf,
     pub(super) file: Arc<dyn File>,
-    /// Where the next frame of the newest segment goes; the length of a sealed one.
+    /// Where the next frame of the newest segment goes; where the seal of a sealed one begins.
     pub(super) end: AtomicU64,
     /// No put in it was overwritten by a batch up to this one: the number in the head, or a later
     /// one that was found out since.

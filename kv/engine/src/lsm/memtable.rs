@@ -33,9 +33,8 @@ use parking_lot::{Mutex, MutexGuard};
 use super::arena::{Arena, Tail};
 use super::filter;
 use super::ranges::Ranges;
-use crate::Range;
 use crate::plan::Plan;
-use crate::{Cf, Direction};
+use crate::{Cf, Direction, Range};
 
 /// Maximum number of levels of a list. A node is in the next level with a probability of a quarter: this is enough for
 /// 4^12 nodes.

@@ -72,8 +72,9 @@ impl<M: StateMachine> Shard<'_, M> {
     /// 6. Hold the promises to other peers back with `promise`. Raft delivers those to itself.
     ///
     /// With a `snapshot`, steps 4 to 6 must wait for its installation (stage 2c). Instead, call
-    /// `begin_install` with an `Installing` that holds the region of `peer.staged`, the current
-    /// hard state, the entries, and the promises to other peers.
+    /// `begin_install` with an `Installing` that holds the snapshot's last id, the region of
+    /// `peer.staged`, the current hard state, the `Ready`'s number, entries and repaired entries,
+    /// and the promises to other peers.
     fn handle_ready(&mut self, peer: &mut Peer<M::Local>, ready: &mut raft::Ready) {
         // stage 2b
         let region = peer.region.id;
