@@ -1104,7 +1104,9 @@ fn what_lies_behind_a_torn_write_never_comes_back() {
     let engine = tiny(fs.clone()).unwrap();
     engine.write(put("a", "anew"), Durability::Always).unwrap();
     let rule = "the tail must be truncated, or a write of the same length makes it valid again";
-    assert_eq!(get(&tiny(fs.fork()).unwrap(), "b"), None, "{rule}");
+    let engine = tiny(fs.fork()).unwrap();
+    assert_has(&engine, "a", "anew", "a recovered store must go on working");
+    assert_eq!(get(&engine, "b"), None, "{rule}");
 }
 
 #[test]

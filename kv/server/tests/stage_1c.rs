@@ -73,7 +73,11 @@ fn no_more_jobs_run_at_once_than_a_pool_has_threads() {
         drop(closed);
         drop(pool);
         let counts = (at_once, begun.load(Ordering::SeqCst));
-        assert_eq!(counts, (2, 50), "the jobs that ran at once, and in all, on two threads of {name}");
+        assert_eq!(
+            counts,
+            (2, 50),
+            "the jobs that ran at once, and in all, on two threads of {name}"
+        );
     }
 }
 
@@ -155,6 +159,9 @@ fn dialogue(client: &mut Resp) {
     ] {
         assert_eq!(client.run(command), reply, "{command}");
     }
+    client.send_raw(&[encode(&[b"SET", b"piped", b"1"]), encode(&[b"GET", b"piped"])].concat());
+    let replies = [(); 2].map(|()| show(&client.receive().unwrap()));
+    assert_eq!(replies, ["OK", "\"1\""], "a read must not overtake the write before it");
 }
 
 #[test]

@@ -366,3 +366,15 @@ fn a_suspect_is_told_until_its_time_is_up() {
         );
     }
 }
+
+/// Store 1 is the emptiest, but it is in both partitions that store 4 leaves.
+#[test]
+fn a_plan_evens_out_what_a_refill_cannot() {
+    let pairs = [[4, 1], [4, 1], [2, 3], [2, 3], [2, 3], [2, 3], [2, 3], [2, 3]];
+    let old = Ring { version: 1, replicas: pairs.map(|it| it.map(StoreId).to_vec()).into() };
+    let loads = loads(&claim(&old, &Claim { partitions: 8, copies: 2, ..cluster(3, 3) }));
+    assert!(
+        loads.values().all(|load| (5..=6).contains(load)),
+        "16 replicas on 3 stores: {loads:?}"
+    );
+}

@@ -84,6 +84,8 @@ impl Tickets {
             open.due.acquire().await.ok()?.forget();
         }
         if self.is_over() {
+            // The pacer may have ended, and other lanes still wait for a permit.
+            self.stop();
             return None;
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
@@ -238,6 +240,18 @@ mod tests {
                 assert_eq!(tickets.next().await, None, "for a second lane as well");
             });
         });
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_lanes_end_if_the_last_tickets_are_taken_too_late() {
+        let tickets = Tickets::new(None, Some(2 * MS), Some(1000.0));
+        tokio::time::advance(2 * MS).await;
+        tickets.pace();
+        tokio::time::advance(LATE_MAX).await;
+        let lanes =
+            async { tokio::join!(tickets.next(), tickets.next(), tickets.next(), tickets.next()) };
+        let ended = tokio::time::timeout(Duration::from_secs(1), lanes).await;
+        assert_eq!(ended, Ok((None, None, None, None)), "three permits are left for four lanes");
     }
 
     #[tokio::test]
