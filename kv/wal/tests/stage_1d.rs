@@ -353,6 +353,8 @@ fn a_log_is_open_once() {
 
 #[test]
 fn many_threads_write_and_all_of_it_is_there() {
+    // A stub fails here. In the leader of a group commit, it would leave the other writers waiting.
+    append(&mut open(&MemFs::new()), 1, &entries(1..2, 1));
     let fs = MemFs::new();
     let (wal, _) =
         SharedWal::<RawEntry>::open(Arc::new(fs.clone()), Path::new("log"), options()).unwrap();
