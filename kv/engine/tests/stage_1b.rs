@@ -71,7 +71,7 @@ fn what_was_written_is_read() {
 }
 
 #[test]
-fn a_missing_key_is_no_error() {
+fn a_key_that_was_never_written_is_absent() {
     for engine in engines() {
         assert_eq!(engine.get(Cf::Default, b"99").unwrap(), None);
         assert_eq!(engine.view().unwrap().get(Cf::Default, b"99").unwrap(), None);
