@@ -2,8 +2,6 @@
 //!
 //! This part of the suite steps a few stores by hand, so that each test shows one rule.
 
-#![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
-
 use std::sync::atomic::Ordering;
 
 use engine::{Cf, Direction, Range};
