@@ -59,6 +59,10 @@ fn a_log_is_cut_no_further_than_the_engine_is_durable() {
 #[test]
 fn a_log_with_too_many_bytes_is_cut_at_once() {
     let mut net = Net::new(1, |config| config.log_bytes_max = 10_000);
+    // A stub of the compaction fails here, and not below as a log that is never cut.
+    let mut short = Net::new(1, |config| config.log_entries_max = 2);
+    write(&mut short, 2);
+    short.tick(1, 1);
     let cuts = [(); 8].map(|()| {
         net.propose(1, &format!("key+{}", ".".repeat(3000)));
         truncated(&mut net, 1)

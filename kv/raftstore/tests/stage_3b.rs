@@ -70,6 +70,7 @@ fn change_behind_its_back(net: &mut Net, change: impl FnOnce(&mut Epoch)) {
 #[test]
 fn a_transfer_wakes_its_region_and_may_be_repeated() {
     let mut net = Net::new(3, |config| config.hibernate_ticks = 3);
+    change(&mut net, 1, REGION, remove(Epoch::FIRST, 30, 3));
     net.tick(1, 9);
     assert!(net.host(1).store.hibernates(REGION), "an idle region hibernates");
     let mut transfer = |region, to| name(&net.host(1).store.transfer_leader(region, NodeId(to)));
@@ -328,8 +329,8 @@ fn a_first_snapshot_leaves_other_regions_alone() {
     net.host(3).store.campaign(RegionId(7));
     net.settle();
     net.propose(3, "other+.");
-    let epoch = Epoch { conf_ver: 2, ..Epoch::FIRST };
-    net.found(&Region { end: "m".into(), epoch, ..region(3) }, 2);
+    net.found(&Region { end: "m".into(), ..region(2) }, 2);
+    change(&mut net, 1, REGION, add(Epoch::FIRST, 30, 3));
     net.propose(1, "first+.");
     net.tick(1, 10);
     let host = net.host(3);
