@@ -358,7 +358,7 @@ fn a_scan_says_whether_a_limit_has_ended_it() {
     });
 }
 
-/// With so many expired keys, the given code leaves the scan to `scan_pairs`.
+/// The node falls back to `scan_pairs` when more than 4,096 keys have expired.
 #[test]
 fn a_scan_of_keys_returns_no_values() {
     let mut store = in_memory();

@@ -265,7 +265,7 @@ impl<M: StateMachine> Store<M> {
     }
 }
 
-/// Gives a peer's storage a raft `Snapshot` with the source's last entry and membership.
+/// Stores a raft `Snapshot`, with the source's last entry and membership, in the peer's storage.
 ///
 /// Its `data` is only the packed `meta`; the pairs travel in chunks. Keep the source in
 /// `peer.source`, at age 0.

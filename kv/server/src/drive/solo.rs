@@ -189,7 +189,7 @@ impl SoloDrive {
         node.set_ahead(self.clock.ahead_ms());
     }
 
-    /// Gives the node all requests, so that they form one group, and returns their outcomes.
+    /// Submits all requests to the node as one group, and returns their outcomes.
     ///
     /// Call `process_ready` until each request has an outcome or the node has nothing ready. Further
     /// work, such as a sweep of expired keys, is left to the write thread.
@@ -228,8 +228,8 @@ impl SoloDrive {
         writes
     }
 
-    /// Gives a batch to the engine, and reports the result to the node with `Report::Written`, also if
-    /// it failed. Pass it through `note_result` on the way.
+    /// Writes a batch to the engine, and reports success or failure to the node with
+    /// `Report::Written`. Pass the result through `note_result` on the way.
     ///
     /// The node releases that group's answers in its next `ready`, so the report must not come before
     /// the engine has returned.
