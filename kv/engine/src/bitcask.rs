@@ -25,6 +25,7 @@ mod log;
 mod manifest;
 mod merge;
 mod options;
+mod read_ahead;
 mod recover;
 mod run;
 mod salvage;
@@ -56,6 +57,7 @@ use crate::index::{Cursor, Index, Pin};
 use crate::plan::Plan;
 use crate::queue::Queue;
 use crate::usage::Usage;
+use crate::walk::{Visitor, Walk};
 use crate::{
     Batch, Cf, Direction, Durability, Engine, Entries, Error, Lookup, Pairs, Range, Result, Sizes,
     Stats, View,
@@ -65,6 +67,7 @@ use cache::Cache;
 use frame::{Draft, RECORD_HEAD, Record};
 use location::Location;
 use merge::Merge;
+use read_ahead::ReadAhead;
 use recover::recover;
 use segment::{Segment, Segments};
 use segment_head::{Listed, Origin, SEGMENT_HEAD, SegmentHead};
@@ -536,6 +539,34 @@ impl View for BitcaskView {
             let size = |location: &Location| u64::from(location.value_len);
             cursor.next(|key, _, location| Ok((Bytes::copy_from_slice(key), size(location))))
         }))
+    }
+
+    fn has_keys_in_memory(&self) -> bool {
+        true
+    }
+
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
+        let Walk { cf, range, direction, may_block } = walk;
+        let (mut cursor, mut ahead) =
+            (self.cursor(cf, range, direction), ReadAhead::new(may_block));
+        let mut is_whole = true;
+        let mut visit = |key: &[u8], seq, location: &Location| -> Result<bool> {
+            if visitor.skips(key) {
+                return Ok(true);
+            }
+            if let Some(value) = ahead.value(&self.shared.segments, key, seq, *location) {
+                return Ok(visitor.visit(key, value));
+            }
+            let value = match self.shared.read_nowait(key, Some((seq, *location))) {
+                Ok(Lookup::Ready(value)) => value,
+                _ if may_block => self.get(cf, key)?,
+                _ => None,
+            };
+            is_whole = value.is_some();
+            Ok(value.is_some_and(|value| visitor.visit(key, &value)))
+        };
+        while cursor.next(&mut visit).transpose()? == Some(true) {}
+        Ok(is_whole)
     }
 }
 

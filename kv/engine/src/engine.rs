@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use crate::walk::{Visitor, Walk};
 use crate::{Batch, Cf, Range, Result};
 
 /// When a write is safe from a power loss.
@@ -159,5 +160,28 @@ pub trait View: Debug + Send + Sync + 'static {
     fn sizes(&self, cf: Cf, range: Range) -> Sizes<'_> {
         let pairs = self.iter(cf, range, Direction::Forward);
         Box::new(pairs.map(|pair| pair.map(|(key, value)| (key, value.len() as u64))))
+    }
+
+    /// Whether [`View::keys`] never needs the disk.
+    fn has_keys_in_memory(&self) -> bool {
+        false
+    }
+
+    /// Lends the pairs of a range to a visitor in order, which is cheaper than [`View::iter`] for many pairs. Returns
+    /// `false` if it ended early because the walk may not block.
+    ///
+    /// # Errors
+    /// As [`Engine::get`].
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
+        if !walk.may_block {
+            return Ok(false);
+        }
+        for pair in self.iter(walk.cf, walk.range, walk.direction) {
+            let (key, value) = pair?;
+            if !visitor.skips(&key) && !visitor.visit(&key, &value) {
+                break;
+            }
+        }
+        Ok(true)
     }
 }

@@ -21,6 +21,7 @@ pub mod lsm;
 mod memory;
 #[cfg(feature = "conformance")]
 mod mirror;
+mod no_wait;
 mod plan;
 mod queue;
 mod range;
@@ -28,6 +29,7 @@ mod range;
 pub mod rocksdb;
 mod scrub;
 mod usage;
+mod walk;
 
 pub use batch::{Batch, Write};
 pub use cf::Cf;
@@ -39,6 +41,8 @@ pub use error::{Error, Result};
 pub use memory::Memory;
 #[cfg(feature = "conformance")]
 pub use mirror::Mirror;
+pub use no_wait::NoWait;
 pub use plan::{BATCH_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 pub use range::Range;
 pub use scrub::{Scrub, ScrubPosition, Unreadable, scrub};
+pub use walk::{Next, Visitor, Walk};

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::index::{Change, Index, Pin};
 use crate::plan::Plan;
 use crate::usage::Usage;
+use crate::walk::{Visitor, Walk};
 use crate::{
     Batch, Cf, Direction, Durability, Engine, Entries, Lookup, Pairs, Range, Result, Stats, View,
 };
@@ -148,5 +149,17 @@ impl View for MemoryView {
         Box::new(std::iter::from_fn(move || {
             cursor.next(|key, _, _| Ok(Bytes::copy_from_slice(key)))
         }))
+    }
+
+    fn has_keys_in_memory(&self) -> bool {
+        true
+    }
+
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
+        let mut cursor = self.pin.index.cursor(walk.cf, self.pin.seq, walk.range, walk.direction);
+        let mut visit =
+            |key: &[u8], _, value: &Bytes| visitor.skips(key) || visitor.visit(key, value);
+        while cursor.next(&mut visit) == Some(true) {}
+        Ok(true)
     }
 }

@@ -15,3 +15,4 @@ mod lsm;
 mod register;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
+mod walk;

@@ -1,0 +1,97 @@
+//! Reads neighbouring records with one call: [`ReadAhead`].
+//!
+//! Keys that were written together, or copied by a merge, lie side by side. A walk that finds two records close to each
+//! other reads a window of the segment in their direction, and takes the following ones from it. Such records bypass the
+//! cache, so a long scan evicts nothing.
+
+use std::num::NonZeroU32;
+
+use arc_swap::ArcSwap;
+
+use super::frame::{Record, Salt, record_len};
+use super::location::Location;
+use super::segment::Segments;
+
+/// Sizes of the first and the largest window in bytes. A window doubles if the one before has served many records.
+const WINDOW_BYTES_MIN: u64 = 16 << 10;
+const WINDOW_BYTES_MAX: u64 = 128 << 10;
+
+/// Largest distance in bytes between the starts of two records that count as neighbours.
+const NEAR_BYTES: u32 = 2 << 10;
+
+/// Number of records from which a window has been worth its read.
+const SERVED_MIN: usize = 8;
+
+/// The window of one walk.
+pub(super) struct ReadAhead {
+    may_block: bool,
+    /// The segment and the offset at which `bytes` were read.
+    start: Option<(NonZeroU32, Salt, u64)>,
+    bytes: Vec<u8>,
+    /// Number of records that were taken from the window.
+    served: usize,
+    previous: Option<Location>,
+}
+
+impl ReadAhead {
+    pub(super) fn new(may_block: bool) -> ReadAhead {
+        ReadAhead { may_block, start: None, bytes: Vec::new(), served: 0, previous: None }
+    }
+
+    /// Returns the verified value of a record. `None` means that it must be read alone, which also reports any error.
+    pub(super) fn value(
+        &mut self,
+        segments: &ArcSwap<Segments>,
+        key: &[u8],
+        seq: u64,
+        location: Location,
+    ) -> Option<&[u8]> {
+        let len = record_len(key.len(), location.value_len);
+        let previous = self.previous.replace(location);
+        if self.position(location, len).is_none() {
+            let previous = previous.filter(|it| {
+                it.segment == location.segment && it.offset.abs_diff(location.offset) <= NEAR_BYTES
+            })?;
+            self.read(segments, location, len, previous.offset > location.offset)?;
+        }
+        let (at, salt) = self.position(location, len)?;
+        let record = Record::parse(&self.bytes[at..at + len as usize], salt, seq).ok()?;
+        self.served += 1;
+        (record.key == key && record.len() == len).then_some(record.value)
+    }
+
+    /// Returns where a record of `len` bytes is in the window, with the salt of its segment.
+    fn position(&self, location: Location, len: u64) -> Option<(usize, Salt)> {
+        let (_, salt, start) = self.start.filter(|it| it.0 == location.segment)?;
+        let at = u64::from(location.offset).checked_sub(start)?;
+        (at + len <= self.bytes.len() as u64).then_some((at as usize, salt))
+    }
+
+    /// Reads a window that begins with a record, or ends with it.
+    fn read(
+        &mut self,
+        segments: &ArcSwap<Segments>,
+        location: Location,
+        len: u64,
+        is_backward: bool,
+    ) -> Option<()> {
+        let grown = if self.served >= SERVED_MIN { 2 * self.bytes.len() as u64 } else { 0 };
+        let size = Some(grown.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX)).filter(|it| len <= *it)?;
+        let (segments, offset) = (segments.load(), u64::from(location.offset));
+        let segment = segments.get(location.segment)?;
+        let (start, end) = match is_backward {
+            true => ((offset + len).saturating_sub(size), offset + len),
+            false => (offset, (offset + size).min(segment.len()).max(offset + len)),
+        };
+        (self.start, self.served) = (None, 0);
+        self.bytes.resize((end - start) as usize, 0);
+        if self.may_block {
+            segment.file.read_exact_at(&mut self.bytes, start).ok()?;
+        } else {
+            let count = segment.file.read_at_nowait(&mut self.bytes, start).ok()?;
+            self.bytes.truncate(count);
+        }
+        self.start = Some((location.segment, segment.salt, start));
+        Some(())
+    }
+}

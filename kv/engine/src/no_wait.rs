@@ -1,0 +1,67 @@
+//! Reads on a thread that must not wait for the disk: [`NoWait`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use bytes::Bytes;
+
+use crate::walk::{Visitor, Walk};
+use crate::{Cf, Direction, Entries, Error, Lookup, Pairs, Range, Result, View};
+
+/// A view whose reads fail instead of waiting for the disk.
+#[derive(Debug)]
+pub struct NoWait {
+    view: Arc<dyn View>,
+    would_block: AtomicBool,
+}
+
+impl NoWait {
+    /// Runs a function on a view. Returns `None` if one of its reads may need the disk: then run it on the view itself,
+    /// where blocking is allowed.
+    pub fn run<T>(view: &Arc<dyn View>, read: impl FnOnce(&dyn View) -> T) -> Option<T> {
+        if !view.has_keys_in_memory() {
+            return None;
+        }
+        let view = NoWait { view: Arc::clone(view), would_block: AtomicBool::new(false) };
+        let result = read(&view);
+        (!view.would_block.into_inner()).then_some(result)
+    }
+
+    fn refuse<T>(&self) -> Result<T> {
+        self.would_block.store(true, Ordering::Relaxed);
+        Err(Error::Invalid("the read would wait for the disk".to_owned()))
+    }
+}
+
+impl View for NoWait {
+    fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
+        match self.view.get_nowait(cf, key)? {
+            Lookup::Ready(value) => Ok(value),
+            Lookup::MayBlock => self.refuse(),
+        }
+    }
+
+    fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
+        self.view.get_nowait(cf, key)
+    }
+
+    fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+        Box::new(self.view.keys(cf, range, direction).map(move |key| {
+            let key = key?;
+            self.get(cf, &key)?.map_or_else(|| self.refuse(), |value| Ok((key, value)))
+        }))
+    }
+
+    fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
+        self.view.keys(cf, range, direction)
+    }
+
+    fn has_keys_in_memory(&self) -> bool {
+        true
+    }
+
+    fn walk(&self, walk: Walk, visitor: &mut Visitor<'_>) -> Result<bool> {
+        let is_whole = self.view.walk(Walk { may_block: false, ..walk }, visitor)?;
+        if is_whole { Ok(true) } else { self.refuse() }
+    }
+}

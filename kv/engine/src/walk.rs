@@ -1,0 +1,69 @@
+//! A pass over a range that copies neither keys nor values: see [`View::walk`](crate::View::walk).
+
+use crate::{Cf, Direction, Range};
+
+/// The pairs of a walk.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Walk {
+    /// The column family.
+    pub cf: Cf,
+    /// The keys.
+    pub range: Range,
+    /// Their order.
+    pub direction: Direction,
+    /// Whether it may wait for the disk.
+    pub may_block: bool,
+}
+
+impl Walk {
+    /// Creates a walk that may wait for the disk.
+    #[must_use]
+    pub fn new(cf: Cf, range: Range, direction: Direction) -> Walk {
+        Walk { cf, range, direction, may_block: true }
+    }
+}
+
+/// The pair that a visitor wants after the present one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Next {
+    /// The following one.
+    Pair,
+    /// The next one whose key differs within this many first bytes. The values in between need not be read.
+    Prefix(usize),
+    /// None.
+    Stop,
+}
+
+type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Next;
+
+/// A function that takes keys and values, with the prefix that it is skipping.
+pub struct Visitor<'a> {
+    visit: Visit<'a>,
+    /// Empty if no key is skipped.
+    skipped: Vec<u8>,
+}
+
+impl<'a> Visitor<'a> {
+    /// Wraps a function.
+    pub fn new(visit: Visit<'a>) -> Visitor<'a> {
+        Visitor { visit, skipped: Vec::new() }
+    }
+
+    /// Whether the pair of a key is not wanted.
+    #[must_use]
+    pub fn skips(&self, key: &[u8]) -> bool {
+        !self.skipped.is_empty() && key.starts_with(&self.skipped)
+    }
+
+    /// Passes a pair on. Returns whether the walk continues.
+    pub fn visit(&mut self, key: &[u8], value: &[u8]) -> bool {
+        let next = (self.visit)(key, value);
+        self.skipped.clear();
+        if let Next::Prefix(len) = next {
+            self.skipped.extend_from_slice(&key[..len.min(key.len())]);
+        }
+        next != Next::Stop
+    }
+}
