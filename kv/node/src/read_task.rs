@@ -6,6 +6,8 @@
 //! overwritten in between. A task is run on any thread that may wait for the disk, or tried first on one
 //! that may not.
 
+mod reduced;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -240,9 +242,10 @@ impl Source {
     }
 
     fn run_nowait(&self, read: &Read, now: Time) -> Option<Response> {
-        match self {
-            Source::Engine(engine) => read::run_nowait(&**engine, read, now),
-            Source::View(TimedView { view, time }) => read::run_nowait(&**view, read, *time),
+        match (self, read) {
+            (Source::Engine(engine), _) => read::run_nowait(&**engine, read, now),
+            (Source::View(TimedView { view, .. }), Read::Txn(read)) => read::txn_nowait(view, read),
+            (Source::View(TimedView { view, time }), _) => read::run_nowait(&**view, read, *time),
         }
     }
 }

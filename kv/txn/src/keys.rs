@@ -17,7 +17,7 @@ use proto::txn::Timestamp;
 use proto::txn::keys::{decode_key, encode_key, end};
 
 /// Bytes of a timestamp in a key.
-const TIMESTAMP_BYTES: usize = 8;
+pub(crate) const TIMESTAMP_BYTES: usize = 8;
 
 /// Returns the engine key of a version: of a write record at its commit timestamp, or of a long
 /// value at its transaction's start timestamp.

@@ -45,6 +45,7 @@ mod lock;
 mod mvcc;
 mod read;
 mod record;
+mod reduce;
 mod scan;
 mod visibility;
 
@@ -54,3 +55,4 @@ pub use lock::{Lock, SHORT_VALUE_BYTES_MAX};
 pub use mvcc::{MvccTxn, Reader};
 pub use read::read;
 pub use record::Record;
+pub use reduce::reduce;

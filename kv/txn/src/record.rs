@@ -69,7 +69,13 @@ impl Record {
     /// Decodes a record, as slices of the bytes; `None` if they are not valid.
     #[must_use]
     pub fn decode(bytes: &Bytes) -> Option<Record> {
-        let mut rest = bytes.clone();
+        let (record, short_value) = Record::parse(bytes)?;
+        let short_value = short_value.map(|value| bytes.slice(bytes.len() - value.len()..));
+        Some(Record { short_value, ..record })
+    }
+
+    /// Decodes a record, and lends its short value apart from it.
+    pub(crate) fn parse(mut rest: &[u8]) -> Option<(Record, Option<&[u8]>)> {
         let kind = match rest.try_get_u8().ok()? {
             b'P' => RecordKind::Put,
             b'D' => RecordKind::Delete,
@@ -83,7 +89,7 @@ impl Record {
         let is_valid =
             flags & !(SHORT_VALUE | HAS_ROLLBACK) == 0 && (has_short_value || rest.is_empty());
         let has_rollback = flags & HAS_ROLLBACK != 0;
-        let short_value = has_short_value.then_some(rest);
-        is_valid.then_some(Record { kind, start_ts, short_value, has_rollback })
+        let record = Record { kind, start_ts, short_value: None, has_rollback };
+        is_valid.then_some((record, has_short_value.then_some(rest)))
     }
 }

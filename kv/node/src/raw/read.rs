@@ -1,7 +1,9 @@
 //! Reads of keys from an engine, a view, or an overlay of a group's writes.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use engine::{Cf, Direction, Engine, Lookup, Range, View};
+use engine::{Cf, Direction, Engine, Lookup, NoWait, Range, View};
 use proto::outcome::{Failure, Response, Time, Ttl};
 use proto::txn::{KeyError, Read as TxnRead, Response as TxnResponse, Timestamp};
 
@@ -15,6 +17,9 @@ use super::walk;
 
 /// Maximum bytes of values that one command or transaction returns.
 pub(crate) const ANSWER_BYTES_MAX: usize = VALUE_BYTES_MAX;
+
+/// Maximum number of keys of a transaction that a thread reads itself although it serves other clients.
+const NOWAIT_KEYS_MAX: usize = 16;
 
 /// Source of the engine's keys.
 pub(crate) trait Source {
@@ -166,6 +171,16 @@ fn read_txn(view: &dyn View, read: &TxnRead) -> Result<Response> {
         Some(refused) => Ok(refused),
         None => Ok(Response::Txn(Box::new(txn::read(view, read)?))),
     }
+}
+
+/// Reads a few keys at a timestamp without disk access. Returns `None` if that may need the disk, or fails.
+pub(crate) fn txn_nowait(view: &Arc<dyn View>, read: &TxnRead) -> Option<Response> {
+    let is_small = match read {
+        TxnRead::Get { .. } => true,
+        TxnRead::BatchGet { keys, .. } => keys.len() <= NOWAIT_KEYS_MAX,
+        _ => false,
+    };
+    is_small.then(|| NoWait::run(view, |view| read_txn(view, read)))??.ok()
 }
 
 /// Returns the response to a transaction that reads at `ts`, if versions of that time may be gone. Zero stands

@@ -5,6 +5,7 @@ mod encodings;
 mod garbage;
 mod model;
 mod pessimistic;
+mod reduce;
 mod scan;
 
 use txn_testkit::store;

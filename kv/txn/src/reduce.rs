@@ -1,0 +1,150 @@
+//! Scans that feed a [`Reducer`] instead of returning their pairs.
+//!
+//! They pass many more keys than they return, so they borrow from the engine, and look at the locks afterwards: in just
+//! the range that they have covered.
+
+use bytes::Bytes;
+use engine::{Cf, Direction, Next, Range, View, Visitor, Walk};
+use proto::txn::pushdown::Reducer;
+use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
+
+use crate::keys::{TIMESTAMP_BYTES, invalid, range_of, user_key};
+use crate::lock::Lock;
+use crate::record::Record;
+use crate::visibility::{Meeting, meet};
+
+/// Maximum number of locks that one response reports.
+const LOCKS_MAX: usize = 1024;
+
+/// The state of a pass over records.
+struct Pass<'a> {
+    view: &'a dyn View,
+    reducer: &'a mut dyn Reducer,
+    ts: Timestamp,
+    /// Number of further records after which the pass ends with the next key.
+    records_left: usize,
+    /// Of a backward pass, the encoded key that it is at, and its newest visible record so far, which may be empty.
+    pending: (Vec<u8>, Vec<u8>),
+    /// The encoded key after which the pass has ended early.
+    last: Option<Vec<u8>>,
+}
+
+/// Executes a [`Read::Scan`] through a reducer, over about `records_max` records at most instead of its limit. Returns
+/// `None` if only [`read`](fn@crate::read) can answer: for any other read, or if a value is still in its lock.
+///
+/// # Errors
+/// If the engine cannot be read.
+pub fn reduce(
+    view: &dyn View,
+    read: &Read,
+    reducer: &mut dyn Reducer,
+    records_max: usize,
+) -> engine::Result<Option<Response>> {
+    let Read::Scan { start, end, reverse, keys_only: false, point, .. } = read else {
+        return Ok(None);
+    };
+    let direction = if *reverse { Direction::Backward } else { Direction::Forward };
+    let (ts, pending) = (point.ts, (Vec::new(), Vec::new()));
+    let mut pass = Pass { view, reducer, ts, records_left: records_max, pending, last: None };
+    pass.run(range_of(start, end.as_deref()), direction)?;
+    let last = pass.last.as_deref().map(user_key).transpose()?;
+    let next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
+    let covered = match &next {
+        Some(next) if *reverse => range_of(next, end.as_deref()),
+        Some(next) => range_of(start, Some(next)),
+        None => range_of(start, end.as_deref()),
+    };
+    Ok(blocking_locks(view, covered, point)?.map(|locks| match locks.is_empty() {
+        true => Response::Pairs { pairs: reducer.finish(), next },
+        false => Response::Failed(locks),
+    }))
+}
+
+/// Returns the locks that stop a read; `None` if it has to read through one.
+fn blocking_locks(
+    view: &dyn View,
+    range: Range,
+    point: &ReadPoint,
+) -> engine::Result<Option<Vec<KeyError>>> {
+    let mut locks = Vec::new();
+    for pair in view.iter(Cf::Lock, range, Direction::Forward) {
+        let (key, bytes) = pair?;
+        let (key, lock) = (user_key(&key)?, Lock::decode(&bytes).ok_or_else(|| invalid("a lock"))?);
+        match meet(&key, &lock, point) {
+            Meeting::Past => {}
+            Meeting::Through => return Ok(None),
+            Meeting::Stop if locks.len() == LOCKS_MAX => break,
+            Meeting::Stop => locks.push(KeyError::Locked(lock.info(&key))),
+        }
+    }
+    Ok(Some(locks))
+}
+
+impl Pass<'_> {
+    fn run(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
+        let (view, mut failure) = (self.view, None);
+        let mut visit = |key: &[u8], record: &[u8]| {
+            self.visit(key, record, direction).unwrap_or_else(|error| {
+                failure = Some(error);
+                Next::Stop
+            })
+        };
+        view.walk(Walk::new(Cf::Write, range, direction), &mut Visitor::new(&mut visit))?;
+        match failure {
+            Some(error) => Err(error),
+            None if self.last.is_none() => self.settle_pending().map(|_| self.last = None),
+            None => Ok(()),
+        }
+    }
+
+    fn visit(&mut self, key: &[u8], record: &[u8], direction: Direction) -> engine::Result<Next> {
+        let split = key.split_last_chunk::<TIMESTAMP_BYTES>();
+        let (key, inverted) = split.ok_or_else(|| invalid("a key has no timestamp"))?;
+        let (parsed, _) = Record::parse(record).ok_or_else(|| invalid("a record"))?;
+        let is_visible = parsed.is_visible() && !u64::from_be_bytes(*inverted) <= self.ts.0;
+        self.records_left = self.records_left.saturating_sub(1);
+        if direction == Direction::Forward {
+            return Ok(match is_visible {
+                false => Next::Pair,
+                true if self.settle(key, record)? => Next::Prefix(key.len()),
+                true => Next::Stop,
+            });
+        }
+        // The oldest version comes first, so a key is settled when the next one begins.
+        if key != self.pending.0 {
+            if !self.settle_pending()? {
+                return Ok(Next::Stop);
+            }
+            key.clone_into(&mut self.pending.0);
+        }
+        if is_visible {
+            record.clone_into(&mut self.pending.1);
+        }
+        Ok(Next::Pair)
+    }
+
+    fn settle_pending(&mut self) -> engine::Result<bool> {
+        let (key, mut record) = std::mem::take(&mut self.pending);
+        let goes_on = record.is_empty() || self.settle(&key, &record)?;
+        record.clear();
+        self.pending = (key, record);
+        Ok(goes_on)
+    }
+
+    /// Handles the record that decides the value of a key. Returns whether the pass goes on.
+    fn settle(&mut self, key: &[u8], record: &[u8]) -> engine::Result<bool> {
+        let takes_more = match Record::parse(record) {
+            Some((_, Some(value))) => self.reducer.add(key, value),
+            Some((Record { kind: RecordKind::Put, start_ts, .. }, None)) => {
+                let version = [key, &(!start_ts.0).to_be_bytes()].concat();
+                let value: Option<Bytes> = self.view.get(Cf::Default, &version)?;
+                self.reducer.add(key, &value.ok_or_else(|| invalid("a record without its value"))?)
+            }
+            _ => true,
+        };
+        if !takes_more || self.records_left == 0 {
+            self.last = Some(key.to_vec());
+        }
+        Ok(self.last.is_none())
+    }
+}

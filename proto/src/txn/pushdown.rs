@@ -1,0 +1,102 @@
+//! Scans that come with a program, with which the store drops, shortens or combines pairs before it answers.
+//!
+//! The program is a further field of [`Read::Scan`], and its bytes mean nothing to this crate. A store may ignore it:
+//! one of an earlier release does, and so does one that forwards the scan. So the sender must accept plain pairs too.
+
+use bytes::{Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
+
+use super::{Read, ReadPoint};
+use crate::frame::{self, Frame, FrameError, Kind, SizeLimits};
+use crate::message::{encode_payload, read_whole};
+
+/// A running program.
+pub trait Reducer {
+    /// Takes the next pair of the scan, whose key is still [encoded](super::keys). Returns whether it takes more.
+    fn add(&mut self, key: &[u8], value: &[u8]) -> bool;
+
+    /// Returns the pairs of the response.
+    fn finish(&mut self) -> Vec<(Bytes, Bytes)>;
+}
+
+#[derive(Serialize, Deserialize)]
+enum Family<T> {
+    #[serde(rename = "tr")]
+    TxnRead(Variant<T>),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Variant<T> {
+    #[serde(rename = "s")]
+    Scan(T),
+}
+
+/// The fields of [`Read::Scan`], and the program.
+#[derive(Serialize)]
+struct Sent<'a> {
+    s: &'a Bytes,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    e: &'a Option<Bytes>,
+    n: u32,
+    rev: bool,
+    ko: bool,
+    p: &'a ReadPoint,
+    x: &'a Bytes,
+}
+
+#[derive(Deserialize)]
+struct Received {
+    x: Bytes,
+}
+
+/// Appends a read to `out` as request `id`. Only a scan gets the program.
+///
+/// # Errors
+/// [`FrameError::TooLarge`] if it is beyond the limits. `out` is then unchanged.
+pub fn encode(
+    (read, program): (&Read, &Bytes),
+    id: u64,
+    limits: SizeLimits,
+    out: &mut BytesMut,
+) -> Result<(), FrameError> {
+    frame::encode_cut(Kind::Request, id, limits, out, |out| match read {
+        Read::Scan { start, end, limit, reverse, keys_only, point } => {
+            let (s, e, n, rev, ko) = (start, end, *limit, *reverse, *keys_only);
+            let sent = Sent { s, e, n, rev, ko, p: point, x: program };
+            encode_payload(&Family::TxnRead(Variant::Scan(sent)), out)
+        }
+        other => encode_payload(&crate::Request::TxnRead(other.clone()), out),
+    })
+}
+
+/// Returns the program of the scan in a frame, if it has one.
+#[must_use]
+pub fn program_of(frame: &Frame) -> Option<Bytes> {
+    let Family::TxnRead(Variant::Scan(Received { x })) = read_whole(&frame.payload).ok()?;
+    Some(x)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::frame::{FRAME_BYTES_MAX, FrameDecoder};
+    use crate::txn::Timestamp;
+    use crate::{Message, Request};
+
+    #[test]
+    fn a_store_that_knows_no_programs_sees_a_plain_scan() {
+        let (start, end, point) = ("a".into(), Some("b".into()), ReadPoint::at(Timestamp(5)));
+        let read = Read::Scan { start, end, limit: 7, reverse: true, keys_only: false, point };
+        let (mut bytes, limits) = (BytesMut::new(), SizeLimits::of_frame(FRAME_BYTES_MAX));
+        encode((&read, &"program".into()), 1, limits, &mut bytes).unwrap();
+        let plain = Message::Request(Request::TxnRead(read));
+        plain.encode_cut(2, limits, &mut bytes).unwrap();
+        for program in [Some("program".into()), None] {
+            let frame = FrameDecoder::default().decode(&mut bytes).unwrap().unwrap();
+            assert_eq!(
+                (Message::decode(&frame).unwrap(), program_of(&frame)),
+                (plain.clone(), program)
+            );
+        }
+    }
+}
