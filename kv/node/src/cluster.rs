@@ -9,7 +9,7 @@
 //! | part | owns | never |
 //! |---|---|---|
 //! | [`router`] | a request from the door to its answer: its regions, parts, retries and deadline | proposes or reads |
-//! | [`shards`] | the regions: raft groups, proposals, read indexes, queues of locks, watches | routes |
+//! | [`shards`] | the regions: raft groups, proposals, read indexes, deferred locks, queues of locks, watches | routes |
 //! | [`maintenance`] | policies that run on timers | holds a request |
 //! | [`admin`] | the admin API and backups | |
 //!
@@ -35,6 +35,7 @@ mod router;
 mod shards;
 mod split;
 mod stores;
+pub(crate) mod trial;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -282,7 +283,8 @@ impl<R> Raft<R> {
             return;
         }
         self.admin.backups().tick(self.now);
-        self.shards.tick();
+        let is_paused = self.is_paused();
+        self.shards.tick(is_paused);
         self.router.tick(self.shards.regions_mut());
         self.maintain(Maintenance::tick);
     }
@@ -318,7 +320,7 @@ impl<R> Raft<R> {
             Report::Scheduler(response) => {
                 self.maintain(|it, parts| it.scheduler_answered(parts, response))
             }
-            Report::Read(result) => self.router.reported(self.shards.regions_mut(), result),
+            Report::Read(result) => self.router.reported(&mut self.shards, result),
             Report::Connected { store, native, peer } => {
                 if let Some(native) = &native {
                     self.store_mut().set_address(store, native.clone());

@@ -15,6 +15,7 @@ use engine::{Cf, Engine, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::store::response_bytes;
 
+use crate::cluster::trial::{TrialTask, Tried};
 use crate::pins::BackupTask;
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::error::{Error, engine_failure};
@@ -51,6 +52,8 @@ pub(crate) enum ReadOp {
     RaftLog(crate::cluster::raft_log::RaftLogTask),
     /// A request of a backup.
     Backup(BackupTask),
+    /// A step of a transaction, executed without being applied.
+    Trial(TrialTask),
 }
 
 /// Read-only commands and their source.
@@ -145,6 +148,8 @@ pub struct ReadResult<R>(pub(crate) Reported<R>);
 #[derive(Debug)]
 pub(crate) enum Reported<R> {
     Outcome(u64, Outcome),
+    /// Result of the trial with this tag.
+    Tried(u64, Option<Tried>),
     /// The parts were read, and the scan continues in other regions.
     Scanned {
         to: ReadTo<R>,
@@ -195,7 +200,7 @@ impl<R> ReadTask<R> {
         let outcome = match &self.op {
             ReadOp::Commands(task) => commands_nowait(&task.chunk, &task.source, now),
             ReadOp::Count(..) | ReadOp::Backup(BackupTask::Answer(_)) => return Ok(self.run(now)),
-            ReadOp::Scan(_) | ReadOp::RaftLog(_) | ReadOp::Backup(_) => None,
+            ReadOp::Scan(_) | ReadOp::RaftLog(_) | ReadOp::Backup(_) | ReadOp::Trial(_) => None,
         };
         match outcome {
             Some(responses) => Ok(self.to.done(Ok(responses))),
@@ -215,7 +220,16 @@ impl<R> ReadTask<R> {
             ReadOp::Scan(task) => task.run(self.to),
             ReadOp::RaftLog(task) => self.to.done(task.run()),
             ReadOp::Backup(task) => self.to.done(task.run()),
+            ReadOp::Trial(task) => {
+                ReadDone::Report(ReadResult(Reported::Tried(task.tag(), task.run())))
+            }
         }
+    }
+}
+
+impl<R> From<TrialTask> for ReadTask<R> {
+    fn from(task: TrialTask) -> ReadTask<R> {
+        ReadTask { to: ReadTo::Node(task.tag()), op: ReadOp::Trial(task) }
     }
 }
 

@@ -20,7 +20,12 @@
 //! - The leader wraps a [`Write`](proto::txn::Write) in a command, and answers with the response once the
 //!   entry is applied. [`Write::target`](proto::txn::Write::target) has the keys, which must be in the region.
 //! - If [`execute`] returns an empty batch on a view that is valid for a linearizable read, the response holds
-//!   like that of a read. A leader may use this to answer conflicts without an entry; `kv/node` proposes them all.
+//!   like that of a read. `kv/node` answers conflicts, status checks and repeated steps this way, without an entry.
+//!   The view must include the commands in flight on the same keys, and the command counts as a read under the rules
+//!   below.
+//! - A leader may answer a request for pessimistic locks from such a view too, and propose it later, but ahead of any
+//!   other command on its keys. If the request is lost, only its transaction fails. That excludes a request that
+//!   [takes the newest version](proto::txn::PessimisticLock::takes_newest), whose result depends on when it is executed.
 //! - Garbage is collected up to a safe point of the scheduler. Reads and transactions that began before it must
 //!   be refused by the caller, which knows the safe point of the region.
 //! - A region may be split only at keys that [`proto::txn::keys::split_key`] returns.
@@ -32,8 +37,8 @@
 //! requests as `max_read_ts`, by these rules:
 //!
 //! 1. A read raises `max_read_ts` before its read index is chosen, also if a follower serves it.
-//! 2. A command carries the `max_read_ts` of the moment at which it is proposed. A read with a greater timestamp
-//!    must see the command: it waits until the prewrite is applied.
+//! 2. A command carries the `max_read_ts` of the moment at which it is proposed. A read of its keys with a greater
+//!    timestamp must see the command: it waits until the prewrite is applied.
 //! 3. A leader does not know the reads of former ones, nor those of a region that was merged into its own. So it
 //!    requests a timestamp from the scheduler in its own term, and after each change of the region's range. That
 //!    raises `max_read_ts`; until then it proposes prewrites with `None`, and their commits have two phases.

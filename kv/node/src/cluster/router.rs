@@ -153,6 +153,7 @@ impl<R> Router<R> {
             Event::ReadRefused(region, reader, error) => self.read_refused(region, reader, error),
             Event::Moved(reader) => self.read_again(reader),
             Event::ReadFailed(reader, error) => self.fail_reader(reader, error),
+            Event::Try(task) => self.out.reads.push(ReadTask::from(task)),
         }
     }
 

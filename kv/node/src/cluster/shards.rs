@@ -1,22 +1,30 @@
 //! The regions of a store, and the execution of requests in them: [`Shards`].
 //!
 //! ```text
-//!  write ──> behind older waiters? ──> watches ──> proposed ──> applied ──┬──> Event::Done
-//!               ^                                                         │
-//!               └────────── queue of a lock, or of a held key <───────────┘
+//!                                                ┌──> trial: no entry ─────┐
+//!  write ──> behind older waiters? ──> watches ──┴──> proposed ──> applied ┴─┬──> Event::Done
+//!               ^                                                            │
+//!               └────────── queue of a lock, or of a held key <──────────────┘
 //!
 //!  confirm ──> read index ──> prewrites that it must see ──┐
 //!  await_index ──> applied ────────────────────────────────┴──> view ──> Event::Permitted
 //! ```
 //!
+//! A step of a transaction needs no entry if it changes nothing ([`trials`]), and none at first if it takes pessimistic
+//! locks ([`deferred_locks`]).
+//!
 //! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once.
 
 mod commit_ts;
 mod confirmed;
+mod deferred_locks;
 mod hold_queue;
+mod key_index;
 mod lock_queue;
 mod pending_holds;
+mod pending_steps;
 mod reads;
+mod trials;
 mod view;
 mod watching;
 mod writes;
@@ -37,6 +45,7 @@ use self::reads::Reads;
 use self::view::RoundView;
 use self::writes::Writes;
 use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
+use super::trial::{TrialTask, Tried};
 use crate::clock::conversion_ms;
 use crate::raw::command::Chunk;
 use crate::raw::machine::RawMachine;
@@ -47,7 +56,7 @@ pub(super) use self::commit_ts::{Leadership, read_ts};
 /// The raft groups of a store.
 pub(super) type Regions = Store<RawMachine>;
 
-/// The end of a job's stay in the shards.
+/// The end of a job's stay in the shards, or work that they need done.
 #[derive(Debug)]
 pub(super) enum Event<R> {
     /// The job has this outcome.
@@ -66,6 +75,8 @@ pub(super) enum Event<R> {
     Moved(Reader<R>),
     /// The reader has failed.
     ReadFailed(Reader<R>, RequestError),
+    /// A write stays in the shards, and waits for the result of this task in [`Shards::tried`].
+    Try(TrialTask),
 }
 
 /// Regions, with the requests that are being executed in them.
@@ -208,10 +219,18 @@ impl<R> Shards<R> {
         self.core.regions.applied(done);
     }
 
-    /// Ends the waits that are over, after a tick of the raft groups.
-    pub(super) fn tick(&mut self) {
+    /// Handles the result of an [`Event::Try`].
+    pub(super) fn tried(&mut self, tag: u64, tried: Option<Tried>) {
+        self.writes.tried(&mut self.core, tag, tried);
+    }
+
+    /// Ends the waits that are over, after a tick of the raft groups. Deferred locks stay while writes are paused.
+    pub(super) fn tick(&mut self, is_paused: bool) {
         let core = &mut self.core;
         self.writes.tick(core);
+        if !is_paused {
+            self.writes.propose_old_locks(core);
+        }
         for waiter in core.holds.expire(core.now) {
             let busy = RequestError::Busy("a key is being changed with others".to_owned());
             core.fail(waiter, busy);
@@ -255,6 +274,7 @@ impl<R> Shards<R> {
         }
         for PermittedRead { tag, time } in std::mem::take(&mut ready.reads) {
             self.reads.confirmed(core, tag, time);
+            self.writes.confirmed(core, tag);
         }
         for Answer { tag, result } in std::mem::take(&mut ready.answers) {
             if let Err(error) = &result
@@ -272,6 +292,9 @@ impl<R> Shards<R> {
             self.reads.release(core, *region, false);
             self.writes.leader_changed(&core.regions, *region);
         }
+        if !ready.region_changes.is_empty() || !ready.leader_changes.is_empty() {
+            self.writes.propose_moved_locks(core);
+        }
         self.writes.unblock(core);
         core.view.release();
         ready
@@ -282,7 +305,7 @@ impl<R> Shards<R> {
         std::mem::take(&mut self.core.events)
     }
 
-    /// Answers the proposed writes with an error whose effect is unknown.
+    /// Answers the proposed writes with an error whose effect is unknown, and hands back those that would be proposed later.
     pub(super) fn give_up_writes(&mut self, error: &RequestError) {
         self.writes.give_up(&mut self.core, error);
     }
@@ -297,7 +320,7 @@ impl<R> Shards<R> {
         }
     }
 
-    /// Returns the number of writes and readers in it.
+    /// Returns the number of writes, deferred locks and readers in it.
     pub(super) fn len(&self) -> usize {
         self.writes.len() + self.reads.len() + self.core.holds.len() + self.core.events.len()
     }
@@ -325,6 +348,7 @@ impl<R> Core<R> {
             | Event::ReadRefused(_, reader, _)
             | Event::Moved(reader)
             | Event::ReadFailed(reader, _) => self.holds.leave_reader(reader),
+            Event::Try(_) => {}
         }
         self.events.push(event);
     }

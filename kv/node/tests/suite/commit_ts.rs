@@ -2,20 +2,30 @@
 
 use bytes::Bytes;
 use proto::outcome::Response;
-use proto::peer::RegionId;
+use proto::peer::{RegionId, StoreId};
 use proto::txn::keys::encode_key;
 use proto::txn::{self, CommitMode, Mutation, Op, Prewrite, ReadPoint, Timestamp};
 use raft::{NodeId, ReadMode};
 use raftstore::{NewRegion, Split};
-use tinykv_node::Chunk;
+use tinykv_node::{Chunk, Request};
 
 use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, UNLIMITED};
 
 const PRIMARY: Bytes = Bytes::from_static(b"k");
 
 fn read(ts: u64) -> Chunk {
+    read_key(PRIMARY, ts)
+}
+
+fn read_key(key: impl Into<Bytes>, ts: u64) -> Chunk {
     let point = ReadPoint::at(Timestamp(ts));
-    Chunk::from(vec![txn::Read::Get { key: PRIMARY, point }.into()])
+    Chunk::from(vec![txn::Read::Get { key: key.into(), point }.into()])
+}
+
+fn scan(start: &'static str, end: &'static str, ts: u64) -> Chunk {
+    let (start, end, point) = (start.into(), Some(end.into()), ReadPoint::at(Timestamp(ts)));
+    let scan = txn::Read::Scan { start, end, limit: 10, reverse: false, keys_only: false, point };
+    Chunk::from(vec![scan.into()])
 }
 
 /// Sets the key to the start timestamp, in one phase.
@@ -103,6 +113,58 @@ fn a_read_waits_for_a_commit_that_does_not_know_of_it() {
         assert_eq!(committed(&cluster, write), Some(151));
         assert_eq!(value(&cluster, late), Some(150));
     }
+}
+
+#[test]
+fn a_read_at_the_leader_waits_only_for_its_own_keys() {
+    let (mut cluster, leader) = known();
+    cluster.starved.extend(STORES.into_iter().filter(|store| *store != leader));
+    cluster.ask(leader, commit(150));
+    let passing = [read_key("other", 200), scan("a", "k", 201), scan("l", "z", 202)];
+    for chunk in passing {
+        let call = cluster.ask(leader, chunk.clone());
+        assert!(cluster.answers.contains_key(&call), "{chunk:?}");
+    }
+    // These timestamps have had a read index.
+    let held = [read(200), scan("a", "l", 201)].map(|chunk| cluster.ask(leader, chunk));
+    let at_follower = cluster.ask(leader % 3 + 1, read_key("other", 200));
+    cluster.ticks(2);
+    assert!(held.iter().chain([&at_follower]).all(|call| !cluster.answers.contains_key(call)));
+    cluster.starved.clear();
+    cluster.until("all are answered", |cluster| {
+        held.iter().chain([&at_follower]).all(|call| cluster.answers.contains_key(call))
+    });
+    assert_eq!(value(&cluster, held[0]), Some(150));
+}
+
+#[test]
+fn a_read_that_went_past_a_commit_confirms_its_timestamp_for_this_term_only() {
+    let (mut cluster, old) = known();
+    // The others get the entry, and the leader does not learn that it is committed.
+    let op = commit(150).into();
+    cluster.node(old).request(Request::new(op, 2, 1000));
+    cluster.drain(old);
+    let appends = std::mem::take(&mut cluster.messages);
+    cluster.starved.extend(STORES);
+    let first = cluster.ask(old, read_key("a", 200));
+    assert_eq!(value(&cluster, first), None);
+    cluster.silent.insert(old);
+    for (from, to, message) in appends {
+        cluster.node(to).step(StoreId(from), message);
+    }
+    let second = cluster.ask(old, read_key("b", 200));
+    assert_eq!(value(&cluster, second), None, "it needs no quorum");
+
+    cluster.starved.clear();
+    cluster.until("another store leads", |cluster| {
+        !cluster.raft(old).is_leader(RegionId(1))
+            && STORES.iter().any(|store| cluster.raft(*store).is_leader(RegionId(1)))
+    });
+    let late = cluster.ask(old, read(200));
+    assert!(!cluster.answers.contains_key(&late), "it has forgotten the prewrite");
+    cluster.silent.clear();
+    cluster.until("the read is answered", |cluster| cluster.answers.contains_key(&late));
+    assert_eq!(value(&cluster, late), Some(150));
 }
 
 #[test]

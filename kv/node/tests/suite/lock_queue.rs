@@ -151,11 +151,11 @@ fn a_follower_serves_a_scan_for_locks_that_names_its_region() {
     let mut cluster = led();
     let leader = cluster.leader(1);
     let follower = STORES.into_iter().find(|store| *store != leader).unwrap();
-    let locked = cluster.ask(leader, lock(10, 0));
+    let named = (RegionId(1), cluster.raft(leader).region(RegionId(1)).unwrap().epoch);
+    let locked = cluster.ask_in(leader, lock(10, 0), Some(named));
     cluster.until("it is locked", |cluster| response(cluster, locked).is_some());
     let (start, max_ts) = (Bytes::new(), Timestamp(20));
     let scan = txn::Read::ScanLocks { start, end: None, limit: 10, max_ts };
-    let named = (RegionId(1), cluster.raft(leader).region(RegionId(1)).unwrap().epoch);
     let call = cluster.ask_in(follower, Chunk::from(vec![scan.into()]), Some(named));
     cluster.until("it is answered", |cluster| response(cluster, call).is_some());
     let found = response(&cluster, call);

@@ -19,5 +19,6 @@ mod machine;
 mod reports;
 mod room;
 mod shards;
+mod trials;
 
 use node_testkit::{cluster, raft_store, solo};

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Engine, Memory};
 use node::format::encode_key;
-use node::{ClusterOptions, Node, Op, RawMachine, ReadDone, RegionLimits, Report, Request, Work};
+use node::{
+    ClusterOptions, Node, Op, RawMachine, ReadDone, ReadTask, RegionLimits, Report, Request, Work,
+};
 use proto::link::LinkMessage;
 use proto::outcome::{Outcome, Time};
 use proto::peer::{Epoch, Peer, PeerBody, Region, RegionId, StoreId};
@@ -74,6 +76,8 @@ pub struct Cluster {
     pub operations: Vec<scheduler::Operation>,
     /// Reads of the log that stores have left to the test.
     pub log_reads: Vec<LogRead>,
+    /// While it is `Some`, read tasks are left to the test instead of being run.
+    pub held_reads: Option<Vec<ReadTask<u64>>>,
 }
 
 /// The first key of a region.
@@ -104,6 +108,16 @@ impl Cluster {
 
     /// Opens a cluster with `regions` regions. Given size limits, it also has a scheduler.
     pub fn open(regions: u64, reads: ReadMode, scheduled: Option<RegionLimits>) -> Cluster {
+        Cluster::open_on(|| Arc::new(Memory::new()), regions, reads, scheduled)
+    }
+
+    /// The same with another engine than the one in memory.
+    pub fn open_on(
+        new_engine: fn() -> Arc<dyn Engine>,
+        regions: u64,
+        reads: ReadMode,
+        scheduled: Option<RegionLimits>,
+    ) -> Cluster {
         let open = |store: u64| {
             let (segment_bytes, pool_segments) = (4 << 20, 1);
             let options = wal::Options {
@@ -115,7 +129,7 @@ impl Cluster {
             let fs = MemFs::new();
             let (mut wal, report) =
                 Wal::open(Arc::new(fs.clone()), Path::new("wal"), options).unwrap();
-            let engine: Arc<dyn Engine> = Arc::new(Memory::new());
+            let engine = new_engine();
             let applier = Applier::open(Arc::clone(&engine), RawMachine::default()).unwrap();
             let config = Config {
                 reads,
@@ -150,6 +164,7 @@ impl Cluster {
             steps: Vec::new(),
             operations: Vec::new(),
             log_reads: Vec::new(),
+            held_reads: None,
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
             if store != other {
@@ -260,7 +275,7 @@ impl Cluster {
     pub fn drain(&mut self, store: u64) {
         while self.node(store).has_ready() {
             let it = self.stores.get_mut(&store).unwrap();
-            let ready = it.node.ready();
+            let mut ready = it.node.ready();
             for (to, message) in ready.messages {
                 self.peer_messages += u64::from(matches!(message, StoreMessage::Peer(_)));
                 self.messages.push((store, to.0, message));
@@ -283,6 +298,9 @@ impl Cluster {
             it.node.report(Report::Applied(done));
             for chunk in ready.chunks {
                 it.node.report(Report::ChunkRead(chunk.run()));
+            }
+            if let Some(held) = &mut self.held_reads {
+                held.append(&mut ready.reads);
             }
             for read in ready.reads {
                 match read.run(Time(0)) {

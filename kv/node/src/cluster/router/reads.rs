@@ -219,8 +219,9 @@ impl<R> Router<R> {
     }
 
     /// Handles the result of a read that comes back to the node.
-    pub(in crate::cluster) fn reported(&mut self, regions: &mut Regions, result: ReadResult<R>) {
+    pub(in crate::cluster) fn reported(&mut self, shards: &mut Shards<R>, result: ReadResult<R>) {
         match result.0 {
+            Reported::Tried(tag, tried) => shards.tried(tag, tried),
             Reported::Outcome(arrival, outcome) => {
                 if let Some(job) = self.reading.remove(&arrival) {
                     self.finish(job.origin, outcome);
@@ -234,6 +235,7 @@ impl<R> Router<R> {
             }
             Reported::Unreadable { to, read, deadline, error } => {
                 mark!("a read meets damaged data");
+                let regions = shards.regions_mut();
                 let (region, work) = self.damaged_region(regions, read);
                 region.inspect(|region| regions.found_damaged(*region, error.to_string()));
                 let Some(job) = self.take_back(to, work, deadline) else { return };

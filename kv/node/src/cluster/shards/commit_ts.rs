@@ -7,12 +7,12 @@
 //!   read at 90      max_read_ts = 90, read index, view
 //!   prewrite        proposed with 90, so committed at 91 or later ─────────> applied
 //!   read at 95           max_read_ts = 95, read index, held until it is ────────┘ view
-//!   read at 80           goes past it
+//!   read at 80           goes past it, and so does a read of other keys at 95
 //!   prewrite                 proposed with 95
 //! ```
 //!
-//! A read is held only by prewrites that were proposed before it: all later ones know its timestamp. It costs little,
-//! since the question whether this store still leads takes about as long as a commit.
+//! A read is held only by prewrites of its own keys that were proposed before it: all later ones know its timestamp. A
+//! follower does not tell the keys for which it requests a read index, so it waits for the prewrites of all keys.
 //!
 //! One timestamp serves all regions of the store, so both parts of a split region have it. But a leader does not know
 //! the reads of other stores before its term, nor those of a region that was merged into its own. So it requests a
@@ -28,6 +28,7 @@ use proto::txn::{CommitMode, Timestamp, Write as Step};
 use raft::{Index, Term};
 
 use super::Regions;
+use super::key_index::{KeyIndex, steps};
 use crate::raw::command::{Chunk, Command, Read, Write};
 
 /// A time during which this store leads a region with the same range: region, term, and version of the epoch.
@@ -46,6 +47,8 @@ pub(super) struct CommitTimestamps {
     proposed: BTreeMap<u64, RegionId>,
     /// The `max_read_ts` with which each was proposed.
     in_flight: BTreeMap<(RegionId, u64), Timestamp>,
+    /// The keys of those in `in_flight`.
+    keys: KeyIndex,
     /// Prewrites whose outcome is unknown, and the index that decides it.
     unknown: Vec<(Leadership, u64, Index)>,
 }
@@ -93,8 +96,7 @@ impl CommitTimestamps {
             && leadership(regions, region).is_some_and(|it| !self.ensure_known(it))
     }
 
-    /// Returns a chunk that is about to be proposed with the timestamp that its prewrites need; `None` if it needs
-    /// none, or the timestamp is not known.
+    /// Returns a chunk that is about to be proposed as [`CommitTimestamps::stamped`] does, and holds reads behind it.
     pub(super) fn stamp(
         &mut self,
         regions: &Regions,
@@ -103,6 +105,20 @@ impl CommitTimestamps {
         region: RegionId,
     ) -> Option<Arc<Chunk>> {
         self.read_at(read_ts(chunk));
+        let stamped = self.stamped(regions, chunk, region)?;
+        self.proposed.insert(tag, region);
+        self.in_flight.insert((region, tag), self.max_read_ts);
+        steps(chunk).for_each(|step| self.keys.insert(tag, &step.target()));
+        Some(stamped)
+    }
+
+    /// Returns a chunk with the timestamp that its prewrites need; `None` if it needs none, or the timestamp is not known.
+    pub(super) fn stamped(
+        &mut self,
+        regions: &Regions,
+        chunk: &Chunk,
+        region: RegionId,
+    ) -> Option<Arc<Chunk>> {
         if !chunk.commands.iter().any(chooses_commit_ts) {
             return None;
         }
@@ -117,8 +133,6 @@ impl CommitTimestamps {
                 step.max_read_ts = Some(self.max_read_ts);
             }
         }
-        self.proposed.insert(tag, region);
-        self.in_flight.insert((region, tag), self.max_read_ts);
         Some(Arc::new(chunk))
     }
 
@@ -138,6 +152,7 @@ impl CommitTimestamps {
             return None;
         }
         self.in_flight.remove(&(region, tag));
+        self.keys.remove(tag);
         Some(region)
     }
 
@@ -150,6 +165,7 @@ impl CommitTimestamps {
             let waits = is_same && regions.readable_index(*region) < *index;
             if !waits {
                 self.in_flight.remove(&(*region, *tag));
+                self.keys.remove(*tag);
                 ended.push((*region, is_same));
             }
             waits
@@ -161,6 +177,13 @@ impl CommitTimestamps {
     pub(super) fn may_commit_before(&self, region: RegionId, read_ts: Timestamp) -> bool {
         let mut of_region = self.in_flight.range((region, 0)..=(region, u64::MAX));
         of_region.any(|(_, max_read_ts)| *max_read_ts < read_ts)
+    }
+
+    /// Whether such a prewrite has a key that a chunk reads.
+    pub(super) fn may_change(&self, region: RegionId, read_ts: Timestamp, chunk: &Chunk) -> bool {
+        let reads = chunk.commands.iter().filter_map(Command::txn_read);
+        let mut tags = reads.flat_map(|read| self.keys.touching(&read.target()));
+        tags.any(|tag| self.in_flight.get(&(region, tag)).is_some_and(|known| *known < read_ts))
     }
 }
 

@@ -19,7 +19,8 @@ use proto::txn::{
 
 use super::view::RoundView;
 use crate::cluster::job::{Now, RoutedWrite};
-use crate::raw::command::{Chunk, Command, Write};
+use crate::cluster::trial::only_step;
+use crate::raw::command::Chunk;
 
 type Boxed<R> = Box<RoutedWrite<R>>;
 
@@ -190,6 +191,11 @@ impl<R> LockQueue<R> {
         self.is_due = !self.waiting.is_empty();
     }
 
+    /// Whether a job has waited for a lock, and is being executed again.
+    pub(super) fn has_turn(&self, arrival: u64) -> bool {
+        self.waiting.contains_key(&arrival)
+    }
+
     pub(super) fn is_due(&self) -> bool {
         self.is_due
     }
@@ -201,8 +207,7 @@ impl<R> LockQueue<R> {
 
 /// Returns the request for pessimistic locks of which a chunk consists, if its client agrees to wait.
 fn patient_request(chunk: &Chunk) -> Option<&PessimisticLock> {
-    let [Command::Write(Write::Txn(command))] = &chunk.commands[..] else { return None };
-    match &command.write {
+    match &only_step(chunk)?.write {
         Step::PessimisticLock(request) if request.wait_ms > 0 => Some(request),
         _ => None,
     }

@@ -12,7 +12,7 @@ use proto::store::ReadIndex;
 use proto::txn::Timestamp;
 use raftstore::KeySpan;
 
-use super::commit_ts::leadership;
+use super::commit_ts::{CommitTimestamps, leadership};
 use super::confirmed::ConfirmedReads;
 use super::hold_queue::Waiter;
 use super::{Core, Event, Regions};
@@ -89,7 +89,7 @@ impl<R> Reads<R> {
         true
     }
 
-    /// Permits a confirmed reader, unless a prewrite in flight may be committed before its timestamp.
+    /// Permits a confirmed reader, unless a prewrite in flight may change its keys before its timestamp.
     fn pass_prewrites(
         &mut self,
         core: &mut Core<R>,
@@ -97,7 +97,7 @@ impl<R> Reads<R> {
         time: Time,
         reader: Reader<R>,
     ) {
-        if core.commit_ts.may_commit_before(region, reader.read_ts) {
+        if must_wait(&core.commit_ts, region, &reader) {
             mark!("a read waits for a prewrite that does not know of it");
             return self.behind_prewrites.entry(region).or_default().push((time, reader));
         }
@@ -127,11 +127,12 @@ impl<R> Reads<R> {
         reader: Reader<R>,
     ) -> Option<Reader<R>> {
         let (regions, version) = (&core.regions, reader.version);
+        let (applied, led) = (regions.readable_index(region), regions.leading_term(region));
         let is_confirmed = reader.read_ts != Timestamp::default()
             && matches!(&reader.of, ReaderOf::Commands(_, chunk)
-                if self.confirmed.permits(chunk, region, version, regions.readable_index(region)))
+                if self.confirmed.permits(chunk, region, version, applied, led))
             && regions.region(region).is_some_and(|it| it.epoch.version == version);
-        if !is_confirmed {
+        if !is_confirmed || must_wait(&core.commit_ts, region, &reader) {
             return Some(reader);
         }
         let time = Time(regions.executed_time(region));
@@ -144,7 +145,13 @@ impl<R> Reads<R> {
         let index = core.regions.readable_index(region);
         let is_local = !matches!(reader.of, ReaderOf::Index(_));
         if is_local && reader.read_ts != Timestamp::default() {
-            self.confirmed.insert((reader.read_ts, region, reader.version), index);
+            let key = (reader.read_ts, region, reader.version);
+            if !core.commit_ts.may_commit_before(region, reader.read_ts) {
+                self.confirmed.insert(key, index, None);
+            } else if let Some(term) = core.regions.leading_term(region) {
+                mark!("a read goes past prewrites of other keys");
+                self.confirmed.insert(key, index, Some(term));
+            }
         }
         if let ReaderOf::Commands(_, chunk) = &reader.of
             && let Some(key) = core.view.held_key(chunk)
@@ -258,6 +265,15 @@ impl<R> Reads<R> {
     pub(super) fn waiting_groups(&self) -> usize {
         self.waiting.len()
     }
+}
+
+/// Whether a reader must see a prewrite in flight. One whose keys are not known must see all.
+fn must_wait<R>(commit_ts: &CommitTimestamps, region: RegionId, reader: &Reader<R>) -> bool {
+    commit_ts.may_commit_before(region, reader.read_ts)
+        && match &reader.of {
+            ReaderOf::Commands(_, chunk) => commit_ts.may_change(region, reader.read_ts, chunk),
+            ReaderOf::Part(_) | ReaderOf::Index(_) => true,
+        }
 }
 
 impl<R> Waiting<R> {

@@ -2,7 +2,7 @@
 //!
 //! It is taken before the tasks of the same round reach the applier, so it contains everything that these tasks remove.
 //!
-//! The raft thread looks into it only for locks and holds, and reads no value that may be on the disk alone.
+//! The raft thread looks into it only for locks, holds and trials of steps, and reads no value that may be on the disk alone.
 
 use std::collections::HashSet;
 use std::sync::Arc;

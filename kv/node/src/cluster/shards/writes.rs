@@ -1,4 +1,8 @@
-//! Writes from their proposal to their outcome: [`Writes`].
+//! Writes from their arrival in the shards to their outcome: [`Writes`].
+//!
+//! A step of a transaction may be answered by a [trial](super::trials), and leave a [deferred lock](super::deferred_locks).
+//! Whatever is proposed later for one of its keys has that trial or lock proposed first. So the log orders the steps on
+//! a key as if each had been proposed on arrival.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,13 +15,18 @@ use proto::txn::WaitFor;
 use raftstore::Proposal;
 
 use super::commit_ts::leadership;
+use super::deferred_locks::DeferredLocks;
 use super::hold_queue::Waiter;
+use super::key_index::steps;
 use super::lock_queue::LockQueue;
 use super::pending_holds::PendingHolds;
+use super::pending_steps::PendingSteps;
+use super::trials::{Ended, Purpose, Trials, deferrable, tried_keys};
 use super::watching::{Verdict, Watching};
 use super::{Core, Event, Regions, region_ahead_ms};
 use crate::cluster::job::{Now, RoutedWrite, Work};
 use crate::cluster::split::Target;
+use crate::cluster::trial::Tried;
 use crate::raw::codec::encode_writes;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::hold::Stamp;
@@ -38,6 +47,9 @@ pub(super) struct Writes<R> {
     locks: LockQueue<R>,
     watching: Watching,
     pending_holds: PendingHolds,
+    pending_steps: PendingSteps,
+    trials: Trials<R>,
+    deferred: DeferredLocks,
 }
 
 impl<R> Default for Writes<R> {
@@ -50,12 +62,15 @@ impl<R> Default for Writes<R> {
             locks: LockQueue::default(),
             watching: Watching::default(),
             pending_holds: PendingHolds::default(),
+            pending_steps: PendingSteps::default(),
+            trials: Trials::default(),
+            deferred: DeferredLocks::default(),
         }
     }
 }
 
 impl<R> Writes<R> {
-    /// Proposes a write, unless it has to wait.
+    /// Executes a write, unless it has to wait.
     pub(super) fn submit(&mut self, core: &mut Core<R>, write: Boxed<R>) {
         let Some(write) = core.holds.queue_behind_others(write) else { return };
         let Some(write) = self.locks.queue_behind_others(write, core.now) else { return };
@@ -63,7 +78,7 @@ impl<R> Writes<R> {
         let led = involves_watches(&write.chunk).then(|| leadership(&core.regions, region));
         let proposed = self.proposed.values().map(|it| &*it.chunk);
         match self.watching.check(write.job.arrival, &write.chunk, led, proposed) {
-            Verdict::Propose => self.propose(core, write),
+            Verdict::Propose => self.try_or_propose(core, write),
             Verdict::Wait => self.blocked.push(write),
             Verdict::Abort => {
                 self.end(core, Event::Done(write.job, Ok(vec![Response::Changed(false)])));
@@ -75,6 +90,95 @@ impl<R> Writes<R> {
         }
     }
 
+    fn try_or_propose(&mut self, core: &mut Core<R>, write: Boxed<R>) {
+        if !self.deferred.drop_replaced(&write.chunk)
+            && let Some(purpose) = self.trial_purpose(core, &write)
+            && let Some(leadership) = leadership(&core.regions, write.target.region)
+        {
+            return self.trials.begin(core, write, purpose, leadership);
+        }
+        self.propose_in_order(core, write);
+    }
+
+    /// Returns the purpose of a write's trial; `None` if it gets none.
+    fn trial_purpose(&self, core: &mut Core<R>, write: &RoutedWrite<R>) -> Option<Purpose> {
+        let keys = tried_keys(write)?;
+        if self.pending_steps.touches(&keys)
+            || self.deferred.touches(&keys)
+            || core.regions.is_data_damaged(write.target.region)
+        {
+            return None;
+        }
+        // The queue of a key finds the next holder in the engine.
+        let may_defer = !self.locks.has_turn(write.job.arrival)
+            && deferrable(write).is_some_and(|request| self.deferred.has_room(request));
+        self.trials.purpose(&mut core.view, write, &keys, may_defer)
+    }
+
+    /// Handles a read index that is confirmed and applied, which may be that of a trial.
+    pub(super) fn confirmed(&mut self, core: &mut Core<R>, tag: u64) {
+        let Some(chunk) = self.trials.chunk(tag) else { return };
+        // A trial that shared a key with this one may have been proposed.
+        if steps(chunk).any(|step| self.pending_steps.touches(&step.target())) {
+            self.tried(core, tag, None);
+        } else if let Some(ended) = self.trials.run(core, tag) {
+            self.conclude(core, ended);
+        }
+    }
+
+    /// Ends the trial with this tag, if there is one.
+    pub(super) fn tried(&mut self, core: &mut Core<R>, tag: u64, tried: Option<Tried>) {
+        if let Some(ended) = self.trials.end(core, tag, tried) {
+            self.conclude(core, ended);
+        }
+    }
+
+    /// Answers a write with the result of its trial, or proposes it.
+    fn conclude(&mut self, core: &mut Core<R>, Ended { write, tried, defers_in }: Ended<R>) {
+        let request = deferrable(&write).filter(|request| self.deferred.has_room(request));
+        match (tried, request.zip(defers_in)) {
+            (Some(Tried { response, changes_nothing: true }), _) => {
+                mark!("a step that changes nothing is answered without an entry");
+                self.answer(core, write, vec![response]);
+            }
+            (Some(Tried { response, .. }), Some((request, leadership))) => {
+                self.deferred.defer(&write, request, leadership, core.now);
+                self.answer(core, write, vec![response]);
+            }
+            _ => self.propose_after_trial(core, write),
+        }
+    }
+
+    fn propose_after_trial(&mut self, core: &mut Core<R>, write: Boxed<R>) {
+        match write.job.deadline <= core.now.ticks {
+            true => self.end(core, Event::Done(write.job, Err(RequestError::NoLeader))),
+            false => self.propose_in_order(core, write),
+        }
+    }
+
+    /// Proposes a write after the deferred locks and the trials on its keys.
+    fn propose_in_order(&mut self, core: &mut Core<R>, write: Boxed<R>) {
+        let locks = self.deferred.take_touched(&write.chunk, core.now);
+        for earlier in locks.into_iter().chain(self.trials.take_touched(&write.chunk)) {
+            self.propose(core, earlier);
+        }
+        self.propose(core, write);
+    }
+
+    /// Proposes the locks that have been deferred long enough. That wakes a region that hibernates.
+    pub(super) fn propose_old_locks(&mut self, core: &mut Core<R>) {
+        for lock in self.deferred.take_old(core.now) {
+            self.propose(core, lock);
+        }
+    }
+
+    /// Proposes the deferred locks whose region has another leader or range. It refuses them, and they are routed again.
+    pub(super) fn propose_moved_locks(&mut self, core: &mut Core<R>) {
+        for lock in self.deferred.take_moved(&core.regions, core.now) {
+            self.propose(core, lock);
+        }
+    }
+
     fn propose(&mut self, core: &mut Core<R>, mut write: Boxed<R>) {
         let (tag, Target { region, epoch, keys }) = (core.tags.next(), write.target.clone());
         let chunk = &write.chunk;
@@ -82,6 +186,7 @@ impl<R> Writes<R> {
         let chunk = plain.as_ref().unwrap_or(chunk);
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
+        self.pending_steps.proposes(tag, chunk, region);
         // Only reads that are in the log wait for a hold. Others could see a part of another chunk's changes.
         let must_log_reads = has_reads
             && !chunk.is_atomic
@@ -107,7 +212,7 @@ impl<R> Writes<R> {
         self.proposed.insert(tag, write);
     }
 
-    /// Handles the raft store's answer to a proposal.
+    /// Handles the raft store's answer to a proposal, or its refusal of a trial's read index.
     pub(super) fn answered(
         &mut self,
         core: &mut Core<R>,
@@ -116,10 +221,11 @@ impl<R> Writes<R> {
     ) {
         let is_known = !matches!(result, Err(RegionError::Undetermined { .. }));
         self.pending_holds.ended(&core.regions, tag, is_known);
+        self.pending_steps.ended(&core.regions, tag, is_known);
         self.may_unblock = true;
         let Some(write) = self.proposed.remove(&tag) else {
             self.own.remove(&tag);
-            return;
+            return self.tried(core, tag, None);
         };
         match result {
             // The entry wrote so much before it that nothing of it was executed, or a key is held.
@@ -134,16 +240,19 @@ impl<R> Writes<R> {
                 let store = core.regions.id();
                 let new_stamp = || Stamp { store, job: core.tags.next() };
                 self.watching.executed(write.job.arrival, &write.chunk, &mut responses, new_stamp);
-                if let Some((write, responses)) =
-                    self.locks.wait_if_locked(write, responses, core.now)
-                {
-                    self.end(core, Event::Done(write.job, Ok(responses)));
-                }
+                self.answer(core, write, responses);
             }
             Err(error) => {
                 self.watching.ended(write.job.arrival, (!is_known).then_some(&write.chunk));
                 self.end(core, Event::Refused(write.job, error));
             }
+        }
+    }
+
+    /// Answers a write, unless it has met a lock for which it waits.
+    fn answer(&mut self, core: &mut Core<R>, write: Boxed<R>, responses: Vec<Response>) {
+        if let Some((write, responses)) = self.locks.wait_if_locked(write, responses, core.now) {
+            self.end(core, Event::Done(write.job, Ok(responses)));
         }
     }
 
@@ -176,10 +285,14 @@ impl<R> Writes<R> {
         }
     }
 
-    /// Answers the writes that have waited long enough.
+    /// Answers or proposes the writes that have waited long enough.
     pub(super) fn tick(&mut self, core: &mut Core<R>) {
         for (write, refusal) in self.locks.expire(core.now) {
             core.emit(Event::Done(write.job, Ok(refusal)));
+        }
+        self.pending_steps.tick(&core.regions);
+        for write in self.trials.take_overdue(core.now) {
+            self.propose_after_trial(core, write);
         }
         self.may_unblock = true;
         self.unblock(core);
@@ -201,7 +314,8 @@ impl<R> Writes<R> {
         self.locks.take_unreported(now.ticks)
     }
 
-    /// Answers the proposed writes with an error, although they may still be applied.
+    /// Answers the proposed writes with an error, although they may still be applied. Deferred locks and trials are
+    /// routed again, so that they are not proposed without a new admission.
     pub(super) fn give_up(&mut self, core: &mut Core<R>, error: &RequestError) {
         for write in std::mem::take(&mut self.proposed).into_values() {
             mark!("a proposed write is given up");
@@ -209,11 +323,17 @@ impl<R> Writes<R> {
             self.end(core, Event::Done(write.job, Err(error.clone())));
         }
         self.own.clear();
+        for write in self.deferred.drain(core.now).into_iter().chain(self.trials.drain()) {
+            self.end(core, Event::Reroute(write.job));
+        }
     }
 
     pub(super) fn stop(&mut self, core: &mut Core<R>) {
+        self.deferred = DeferredLocks::default();
+        let trials = self.trials.drain();
         self.give_up(core, &RequestError::lost());
-        for write in std::mem::take(&mut self.blocked).into_iter().chain(self.locks.drain()) {
+        let blocked = std::mem::take(&mut self.blocked);
+        for write in trials.into_iter().chain(blocked).chain(self.locks.drain()) {
             core.emit(Event::Done(write.job, Err(RequestError::Stopped)));
         }
     }
@@ -240,7 +360,8 @@ impl<R> Writes<R> {
     }
 
     pub(super) fn len(&self) -> usize {
-        self.proposed.len() + self.own.len() + self.blocked.len() + self.locks.len()
+        let unproposed = self.blocked.len() + self.trials.len() + self.deferred.len();
+        self.proposed.len() + self.own.len() + self.locks.len() + unproposed
     }
 
     pub(super) fn proposed_bytes(&self) -> u64 {
