@@ -41,7 +41,7 @@ use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 
 use self::commit_ts::CommitTimestamps;
 use self::hold_queue::{HoldQueue, Waiter};
-use self::reads::Reads;
+use self::reads::{Reads, listed_keys};
 use self::view::RoundView;
 use self::writes::Writes;
 use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
@@ -157,7 +157,11 @@ impl<R> Shards<R> {
     }
 
     /// Confirms that this store leads a region, and then permits its readers.
-    pub(super) fn confirm(&mut self, region: RegionId, readers: Vec<Reader<R>>) {
+    pub(super) fn confirm(&mut self, region: RegionId, mut readers: Vec<Reader<R>>) {
+        for reader in readers.extract_if(.., |it| listed_keys(it).next().is_some()) {
+            let tags = self.writes.propose_listed_locks(&mut self.core, listed_keys(&reader));
+            self.reads.confirm_after(&mut self.core, region, reader, tags);
+        }
         self.reads.confirm(&mut self.core, region, readers);
     }
 
@@ -287,6 +291,7 @@ impl<R> Shards<R> {
                 self.reads.release(core, region, is_known);
             }
             self.writes.answered(core, tag, result);
+            self.reads.proposal_ended(core, tag);
         }
         for region in &ready.leader_changes {
             self.reads.release(core, *region, false);

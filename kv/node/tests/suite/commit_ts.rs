@@ -155,14 +155,18 @@ fn a_read_that_went_past_a_commit_confirms_its_timestamp_for_this_term_only() {
     let second = cluster.ask(old, read_key("b", 200));
     assert_eq!(value(&cluster, second), None, "it needs no quorum");
 
-    cluster.starved.clear();
-    cluster.until("another store leads", |cluster| {
-        !cluster.raft(old).is_leader(RegionId(1))
-            && STORES.iter().any(|store| cluster.raft(*store).is_leader(RegionId(1)))
-    });
+    // The old leader's clock stands still, so that it keeps its confirmed timestamps.
+    cluster.starved = [old].into();
+    for _ in 0..50 {
+        STORES.into_iter().filter(|it| *it != old).for_each(|it| cluster.node(it).tick());
+        cluster.settle();
+    }
+    cluster.silent.clear();
+    cluster.ticks(4);
+    assert!(!cluster.raft(old).is_leader(RegionId(1)) && cluster.answers[&1000].is_err());
     let late = cluster.ask(old, read(200));
     assert!(!cluster.answers.contains_key(&late), "it has forgotten the prewrite");
-    cluster.silent.clear();
+    cluster.starved.clear();
     cluster.until("the read is answered", |cluster| cluster.answers.contains_key(&late));
     assert_eq!(value(&cluster, late), Some(150));
 }

@@ -128,11 +128,15 @@ impl World {
         self.cluster.raft(self.leader).metrics().commands
     }
 
-    /// Returns the keys with durable locks.
+    /// Returns the keys with durable locks, as a follower lists them.
     fn durable_locks(&mut self) -> Vec<Bytes> {
+        self.listed_locks(self.leader % 3 + 1)
+    }
+
+    fn listed_locks(&mut self, store: u64) -> Vec<Bytes> {
         let (start, max_ts) = (Bytes::new(), txn::ReadPoint::LATEST);
         let scan = txn::Read::ScanLocks { start, end: None, limit: 100, max_ts };
-        let call = self.cluster.ask(self.leader, Chunk::from(vec![scan.into()]));
+        let call = self.cluster.ask(store, Chunk::from(vec![scan.into()]));
         let txn::Response::Locks { locks, .. } = self.wait(call) else { panic!() };
         locks.into_iter().map(|lock| lock.key).collect()
     }
@@ -217,6 +221,22 @@ fn some_locks_are_durable_before_they_are_answered() {
     let keys = (0..65).map(|it| format!("c{it}").into()).collect();
     world.run(PessimisticLock { keys, ..lock(&["a"], 200) });
     assert_eq!(world.durable_locks().len(), 67);
+}
+
+#[test]
+fn the_leader_lists_the_locks_that_it_has_granted() {
+    let mut world = World::new(in_memory);
+    world.run(lock(&["a"], 200));
+    assert_eq!(world.listed_locks(world.leader), bytes(&["a"]));
+
+    // This one is proposed, and not applied.
+    world.run(lock(&["b"], 200));
+    world.cluster.starved.extend(STORES);
+    world.cluster.ticks(3);
+    let versions = Chunk::from(vec![txn::Read::Versions { key: "b".into() }.into()]);
+    let call = world.cluster.ask(world.leader, versions);
+    world.cluster.starved.clear();
+    assert!(matches!(world.wait(call), txn::Response::Versions(found) if found.lock.is_some()));
 }
 
 #[test]

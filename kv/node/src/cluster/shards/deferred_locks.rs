@@ -16,7 +16,8 @@
 //! request is never deferred. For the same reason, a client that locks a key again at a later timestamp must not rely on
 //! the value that it read with the first lock.
 //!
-//! Reads go past pessimistic locks anyway. Only listings of locks miss one while it is deferred.
+//! Reads go past pessimistic locks anyway. A listing of locks at the leader has them proposed and waits for that; one at
+//! a follower misses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -113,6 +114,11 @@ impl DeferredLocks {
         }
         let touched = steps(chunk).flat_map(|step| self.keys.touching(&step.target())).collect();
         self.take(touched, now)
+    }
+
+    /// Takes the locks on these keys.
+    pub(super) fn take_on<R>(&mut self, keys: &Keys<'_>, now: Now) -> Vec<Box<RoutedWrite<R>>> {
+        self.take(self.keys.touching(keys), now)
     }
 
     /// Takes the locks that have been deferred long enough.

@@ -50,6 +50,11 @@ impl PendingSteps {
     }
 
     pub(super) fn touches(&self, target: &Target<'_>) -> bool {
-        !self.keys.touching(target).is_empty()
+        !self.touching(target).is_empty()
+    }
+
+    /// Returns the tags of the steps on these keys.
+    pub(super) fn touching(&self, target: &Target<'_>) -> Vec<u64> {
+        self.keys.touching(target)
     }
 }

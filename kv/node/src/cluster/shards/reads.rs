@@ -3,13 +3,13 @@
 //! Read index: Raft thesis, section 6.4. The leader tells the time as well, by which the reader decides what has
 //! expired: no other clock has a say in how long a key lives.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use mark::mark;
 use proto::outcome::{RequestError, Time};
 use proto::peer::{RegionError, RegionId};
 use proto::store::ReadIndex;
-use proto::txn::Timestamp;
+use proto::txn::{Read as TxnRead, Target, Timestamp};
 use raftstore::KeySpan;
 
 use super::commit_ts::{CommitTimestamps, leadership};
@@ -28,6 +28,8 @@ pub(super) struct Reads<R> {
     waiting: Vec<Waiting<R>>,
     /// Confirmed readers that wait for prewrites in flight, with their times.
     behind_prewrites: BTreeMap<RegionId, Vec<(Time, Reader<R>)>>,
+    /// Readers that list locks, with the tags of the deferred locks that are not applied yet.
+    behind_locks: Vec<(RegionId, BTreeSet<u64>, Reader<R>)>,
     confirmed: ConfirmedReads,
 }
 
@@ -46,6 +48,7 @@ impl<R> Default for Reads<R> {
             confirming: BTreeMap::new(),
             waiting: Vec::new(),
             behind_prewrites: BTreeMap::new(),
+            behind_locks: Vec::new(),
             confirmed: ConfirmedReads::default(),
         }
     }
@@ -70,6 +73,29 @@ impl<R> Reads<R> {
         let tag = core.tags.next();
         self.confirming.insert(tag, (region, readers));
         core.regions.read(tag, region, epoch, &keys, core.now.ticks_until(deadline));
+    }
+
+    /// Requests a read index once the proposals with these tags have ended.
+    pub(super) fn confirm_after(
+        &mut self,
+        core: &mut Core<R>,
+        region: RegionId,
+        reader: Reader<R>,
+        tags: BTreeSet<u64>,
+    ) {
+        match tags.is_empty() {
+            true => self.confirm(core, region, vec![reader]),
+            false => self.behind_locks.push((region, tags, reader)),
+        }
+    }
+
+    /// Lets the readers go on that waited for this proposal last.
+    pub(super) fn proposal_ended(&mut self, core: &mut Core<R>, tag: u64) {
+        let due =
+            self.behind_locks.extract_if(.., |(_, tags, _)| tags.remove(&tag) && tags.is_empty());
+        for (region, _, reader) in due.collect::<Vec<_>>() {
+            self.confirm(core, region, vec![reader]);
+        }
     }
 
     /// Handles readers whose read index is confirmed and applied here, at this time of the region.
@@ -251,6 +277,7 @@ impl<R> Reads<R> {
         for held in self.behind_prewrites.values_mut() {
             over.extend(held.extract_if(.., |(_, reader)| is_over(reader)).map(|it| it.1));
         }
+        over.extend(self.behind_locks.extract_if(.., |it| is_over(&it.2)).map(|it| it.2));
         self.confirming.retain(|_, (_, readers)| !readers.is_empty());
         self.waiting.retain(|it| !it.readers.is_empty());
         self.behind_prewrites.retain(|_, held| !held.is_empty());
@@ -259,12 +286,27 @@ impl<R> Reads<R> {
 
     /// Returns the number of groups of readers.
     pub(super) fn len(&self) -> usize {
-        self.confirming.len() + self.waiting.len() + self.behind_prewrites.len()
+        self.confirming.len()
+            + self.waiting.len()
+            + self.behind_prewrites.len()
+            + self.behind_locks.len()
     }
 
     pub(super) fn waiting_groups(&self) -> usize {
         self.waiting.len()
     }
+}
+
+/// Returns the keys whose locks a reader reports, pessimistic ones included.
+pub(super) fn listed_keys<R>(reader: &Reader<R>) -> impl Iterator<Item = Target<'_>> {
+    let commands = match &reader.of {
+        ReaderOf::Commands(_, chunk) => &chunk.commands[..],
+        ReaderOf::Part(_) | ReaderOf::Index(_) => &[],
+    };
+    commands.iter().filter_map(|command| match command.txn_read()? {
+        read @ (TxnRead::ScanLocks { .. } | TxnRead::Versions { .. }) => Some(read.target()),
+        _ => None,
+    })
 }
 
 /// Whether a reader must see a prewrite in flight. One whose keys are not known must see all.

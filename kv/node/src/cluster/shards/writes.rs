@@ -11,7 +11,7 @@ use bytes::Bytes;
 use mark::mark;
 use proto::outcome::{RequestError, Response};
 use proto::peer::{RegionError, RegionId};
-use proto::txn::WaitFor;
+use proto::txn::{Target as Keys, WaitFor};
 use raftstore::Proposal;
 
 use super::commit_ts::leadership;
@@ -24,7 +24,7 @@ use super::pending_steps::PendingSteps;
 use super::trials::{Ended, Purpose, Trials, deferrable, tried_keys};
 use super::watching::{Verdict, Watching};
 use super::{Core, Event, Regions, region_ahead_ms};
-use crate::cluster::job::{Now, RoutedWrite, Work};
+use crate::cluster::job::{Now, Origin, RoutedWrite, Work};
 use crate::cluster::split::Target;
 use crate::cluster::trial::Tried;
 use crate::raw::codec::encode_writes;
@@ -177,6 +177,26 @@ impl<R> Writes<R> {
         for lock in self.deferred.take_moved(&core.regions, core.now) {
             self.propose(core, lock);
         }
+    }
+
+    /// Proposes the deferred locks on keys whose locks are to be listed. Returns the tags of all proposals of such locks
+    /// that are in flight.
+    pub(super) fn propose_listed_locks<'a>(
+        &mut self,
+        core: &mut Core<R>,
+        listed: impl Iterator<Item = Keys<'a>>,
+    ) -> BTreeSet<u64> {
+        let mut tags = BTreeSet::new();
+        for keys in listed {
+            for lock in self.deferred.take_on(&keys, core.now) {
+                self.propose(core, lock);
+            }
+            tags.extend(self.pending_steps.touching(&keys));
+        }
+        tags.retain(|tag| {
+            self.proposed.get(tag).is_some_and(|it| matches!(it.job.origin, Origin::Own))
+        });
+        tags
     }
 
     fn propose(&mut self, core: &mut Core<R>, mut write: Boxed<R>) {
