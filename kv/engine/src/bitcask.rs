@@ -52,12 +52,12 @@ pub use options::Options;
 pub use salvage::{Salvaged, salvage};
 
 use self::log::Log;
+use crate::engine::walk::{Visitor, Walk};
 use crate::folder::{Folder, corrupt};
 use crate::index::{Cursor, Index, Pin};
 use crate::plan::Plan;
 use crate::queue::Queue;
 use crate::usage::Usage;
-use crate::walk::{Visitor, Walk};
 use crate::{
     Batch, Cf, Direction, Durability, Engine, Entries, Error, Lookup, Pairs, Range, Result, Sizes,
     Stats, View,

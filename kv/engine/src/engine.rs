@@ -1,11 +1,13 @@
 //! The traits [`Engine`] and [`View`], and their supporting types.
 
+pub(crate) mod walk;
+
 use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::walk::{Visitor, Walk};
+use crate::engine::walk::{Visitor, Walk};
 use crate::{Batch, Cf, Range, Result};
 
 /// When a write is safe from a power loss.

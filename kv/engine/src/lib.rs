@@ -29,11 +29,11 @@ mod range;
 pub mod rocksdb;
 mod scrub;
 mod usage;
-mod walk;
 
 pub use batch::{Batch, Write};
 pub use cf::Cf;
 pub use damage::{Damage, Severity};
+pub use engine::walk::{Next, Visitor, Walk};
 pub use engine::{
     CfStats, Direction, Durability, Engine, Entries, Lookup, Pairs, Sizes, Stats, View,
 };
@@ -45,4 +45,3 @@ pub use no_wait::NoWait;
 pub use plan::{BATCH_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 pub use range::Range;
 pub use scrub::{Scrub, ScrubPosition, Unreadable, scrub};
-pub use walk::{Next, Visitor, Walk};

@@ -7,10 +7,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
+use crate::engine::walk::{Visitor, Walk};
 use crate::index::{Change, Index, Pin};
 use crate::plan::Plan;
 use crate::usage::Usage;
-use crate::walk::{Visitor, Walk};
 use crate::{
     Batch, Cf, Direction, Durability, Engine, Entries, Lookup, Pairs, Range, Result, Stats, View,
 };

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
-use crate::walk::{Visitor, Walk};
+use crate::engine::walk::{Visitor, Walk};
 use crate::{Cf, Direction, Entries, Error, Lookup, Pairs, Range, Result, View};
 
 /// A view whose reads fail instead of waiting for the disk.

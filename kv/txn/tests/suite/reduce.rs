@@ -12,7 +12,7 @@ struct Keep(Vec<(Bytes, Bytes)>, usize);
 
 impl Reducer for Keep {
     fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
-        self.0.push((decode_key(key).unwrap().0, Bytes::copy_from_slice(value)));
+        self.0.push((decode_key(key).expect("an encoded key").0, Bytes::copy_from_slice(value)));
         self.0.len() < self.1
     }
 
