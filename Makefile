@@ -104,7 +104,8 @@ PYTHON_SOURCE = $(shell git ls-files '*.py' | grep -v /test_ | grep -vxF "$$(sed
 
 python-check: ## lint new Python with ruff, and check its types with mypy
 	ruff check --no-cache --config .ci/ruff.toml
-	mypy --strict --cache-dir target/mypy $(PYTHON_SOURCE)
+	MYPYPATH=kv/sql/tests/interop mypy --strict --follow-imports silent --untyped-calls-exclude cluster \
+	  --cache-dir target/mypy $(PYTHON_SOURCE)
 
 released-api: ## compile the examples and public-API tests of the newest release against today's libraries
 	CARGO='$(CARGO)' .ci/released-api $(RELEASE)
@@ -192,7 +193,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The SQL server.
-.PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-index
+.PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-cost bench-sql-index
 PYTHON ?= python3
 SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop $(PYTHON) -B
 
@@ -219,6 +220,9 @@ faults-sql: sql-release ## a bank and lists in SQL, while servers, stores and th
 
 bench-sql: sql-release ## compare with MariaDB and Galera under sysbench (THREADS='1 16 64' RUNS=3 TIME=10 ROWS=100000)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/galera.py
+
+bench-sql-cost: sql-release ## CPU per transaction and per scan beside one MariaDB (THREADS=16 RUNS=3 TIME=10 SCAN_ROWS='50000 500000')
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/cost.py
 
 bench-sql-index: sql-release ## build an index while its table is written (ROWS=1000000)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/index.py

@@ -15,7 +15,7 @@ use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
 use crate::connect::{Connect, Tcp};
-use crate::connection::{Answer, Connection, Failure};
+use crate::connection::{Answer, Connection, Failure, Outgoing};
 use crate::error::{Cause, Error, Result};
 use crate::leaders::Leaders;
 use crate::open_transactions::OpenTransactions;
@@ -100,8 +100,12 @@ impl Client {
         Client::open(Arc::new(connector), &address.into(), options, Arc::default()).await
     }
 
-    /// Connects to other servers, in the same way as this client.
-    pub(crate) async fn beside(&self, address: &str) -> Result<Client> {
+    /// Connects to servers of the same cluster, in the same way as this client. The new client has connections of its own,
+    /// which run on the calling runtime.
+    ///
+    /// # Errors
+    /// See [`Client::connect`].
+    pub async fn beside(&self, address: &str) -> Result<Client> {
         let Inner { connector, options, cluster, .. } = &*self.inner;
         Box::pin(Client::open(Arc::clone(connector), address, options.clone(), Arc::clone(cluster)))
             .await
@@ -218,9 +222,23 @@ impl Client {
         Ok(self.exchange(request, call).await?.response)
     }
 
+    /// The same as [`Client::call`] for a request that may be a scan with a program.
+    pub(crate) async fn call_with(
+        &self,
+        request: Request,
+        program: Option<&Bytes>,
+        call: Call<'_>,
+    ) -> Result<Response> {
+        let message = Outgoing { message: Message::Request(request), program };
+        Ok(self.deliver(message, call).await?.response)
+    }
+
     /// The same as [`Client::call`], with the frame of the response.
     async fn exchange(&self, request: Request, call: Call<'_>) -> Result<Answer> {
-        let message = Message::Request(request);
+        self.deliver(request.into(), call).await
+    }
+
+    async fn deliver(&self, message: Outgoing<'_>, call: Call<'_>) -> Result<Answer> {
         let mut stage = Stage::Connecting(None);
         let only = call.server.map(|address| self.inner.servers.at(address));
         let deadline = Instant::now() + call.timeout;
@@ -249,11 +267,11 @@ impl Client {
     async fn attempts(
         &self,
         only: Option<&Arc<Server>>,
-        message: &Message,
+        message: &Outgoing<'_>,
         call: Call<'_>,
         stage: &mut Stage,
     ) -> Result<Answer> {
-        if let (None, Message::Request(request)) = (only, message)
+        if let (None, Message::Request(request)) = (only, &message.message)
             && let Some(result) = self.attempt_at_leader(request, message, call, stage).await
         {
             return result;
@@ -296,7 +314,7 @@ impl Client {
     async fn attempt_at_leader(
         &self,
         request: &Request,
-        message: &Message,
+        message: &Outgoing<'_>,
         call: Call<'_>,
         stage: &mut Stage,
     ) -> Option<Result<Answer>> {
@@ -330,8 +348,7 @@ impl Client {
         for _ in 0..REDIRECTS_MAX {
             let (region, leader) = self.raw_leader(key, stage).await?;
             let request = Request::InRegion(InRegion { region, request: request.clone() });
-            let message = Message::Request(request);
-            match self.attempt(&servers.at(&leader), &message, call, stage).await {
+            match self.attempt(&servers.at(&leader), &request.into(), call, stage).await {
                 Err(Error::Region { refusal, .. }) => regions.refused(key, &leader, *refusal),
                 Err(error) if error.may_repeat() => {
                     regions.failed(&leader);
@@ -364,7 +381,7 @@ impl Client {
         let call = Call { writes: false, timeout: self.timeout(), server: None };
         // The caller's request has not been sent, whatever becomes of this one.
         let stage = &mut Stage::Waiting(None);
-        match self.attempt(&server, &Message::Request(locate), call, stage).await.ok()?.response {
+        match self.attempt(&server, &locate.into(), call, stage).await.ok()?.response {
             Response::Admin(admin::Response::Located(located)) => regions.located(located),
             _ => return None,
         }
@@ -376,20 +393,21 @@ impl Client {
     async fn attempt(
         &self,
         server: &Arc<Server>,
-        message: &Message,
+        message: &Outgoing<'_>,
         Call { writes, server: only, .. }: Call<'_>,
         stage: &mut Stage,
     ) -> Result<Answer> {
         let connection = self.inner.connection(server).await?;
         *stage = Stage::Waiting(None);
-        if let Message::Request(Request::Scheduler(scheduler::Request::Timestamps { .. })) = message
+        if let Message::Request(Request::Scheduler(scheduler::Request::Timestamps { .. })) =
+            &message.message
         {
             self.inner.check_cluster(&connection, &server.address).await?;
         }
         let slot = connection.slot().await;
         *stage = Stage::Sent(Arc::clone(server));
         let call = slot.call(message);
-        let timeout = self.inner.options.attempt_timeout + expected_delay(message);
+        let timeout = self.inner.options.attempt_timeout + expected_delay(&message.message);
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {
             call.await
         } else {
@@ -419,7 +437,7 @@ impl Inner {
     /// Refuses the scheduler of another cluster: with its timestamps, reads would miss commits.
     async fn check_cluster(&self, connection: &Connection, address: &str) -> Result<()> {
         if connection.cluster.get().is_none() {
-            let status = Message::Request(Request::Scheduler(scheduler::Request::Status));
+            let status = Request::Scheduler(scheduler::Request::Status).into();
             let timeout = self.options.attempt_timeout;
             let silent = |_| Error::Unfinished { cause: Cause::Deadline { timeout } };
             let answer = tokio::time::timeout(timeout, connection.slot().await.call(&status))

@@ -15,11 +15,12 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::monitor::{Query, Report};
-use proto::{Hello, Message, Response, greeting};
+use proto::txn::pushdown;
+use proto::{Hello, Message, Request, Response, greeting};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
@@ -48,6 +49,18 @@ pub(crate) enum Failure {
         /// The underlying cause.
         cause: Cause,
     },
+}
+
+/// A request, with the program that a scan may have.
+pub(crate) struct Outgoing<'a> {
+    pub(crate) message: Message,
+    pub(crate) program: Option<&'a Bytes>,
+}
+
+impl From<Request> for Outgoing<'_> {
+    fn from(request: Request) -> Self {
+        Outgoing { message: Message::Request(request), program: None }
+    }
 }
 
 /// A response, with its frame for the few callers that read more fields than [`Response`] has.
@@ -159,8 +172,14 @@ impl Connection {
 
 impl Slot<'_> {
     /// Sends `message` and waits for its response. Dropping the future discards the response.
-    pub(crate) async fn call(self, message: &Message) -> Result<Answer, Failure> {
-        match self.exchange(|id, limits, out| message.encode_cut(id, limits, out)).await? {
+    pub(crate) async fn call(self, message: &Outgoing<'_>) -> Result<Answer, Failure> {
+        let encode = |id, limits, out: &mut BytesMut| match (&message.message, message.program) {
+            (Message::Request(Request::TxnRead(read)), Some(program)) => {
+                pushdown::encode((read, program), id, limits, out)
+            }
+            (plain, _) => plain.encode_cut(id, limits, out),
+        };
+        match self.exchange(encode).await? {
             Received::Answer(answer) => Ok(answer),
             Received::Report(_) => Err(mismatch()),
         }

@@ -56,6 +56,22 @@ impl Leaders {
         (leader, must_look_up)
     }
 
+    /// Returns up to `limit` first keys of regions within a range, from its start or from its end.
+    pub(crate) fn bounds(
+        &self,
+        (start, end): (&[u8], &[u8]),
+        reverse: bool,
+        limit: usize,
+    ) -> Vec<Bytes> {
+        if start >= end {
+            return Vec::new();
+        }
+        let state = self.0.lock();
+        let within = state.known.range::<[u8], _>((Bound::Excluded(start), Bound::Excluded(end)));
+        let keys = within.map(|(key, _)| key.clone());
+        if reverse { keys.rev().take(limit).collect() } else { keys.take(limit).collect() }
+    }
+
     /// Takes the scheduler's answer to the lookup of a key.
     pub(crate) fn learn(&self, key: &[u8], Regions { regions, stores }: Regions) {
         let address = |store: proto::scheduler::StoreAddress| {

@@ -101,6 +101,6 @@ pub use proto::{Credentials, Password};
 pub use raw::{Pages, Pair, Raw, Scan, Swapped};
 pub use ring::Ring;
 pub use txn::{
-    Cluster, CommitProtocol, Isolation, Lease, Page, Pending, Snapshot, Transaction, Transactions,
-    TxnOptions,
+    Cluster, CommitProtocol, Isolation, LargeCommit, Lease, Page, Pending, Snapshot, Transaction,
+    Transactions, TxnOptions,
 };

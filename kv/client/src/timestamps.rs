@@ -66,7 +66,8 @@ impl Timestamps {
             let expired = |_| Err(Error::Unfinished { cause: Cause::Deadline { timeout } });
             tokio::time::timeout(timeout, in_turn).await.unwrap_or_else(expired)
         };
-        let first = batch.first.get_or_init(ask).await.clone()?;
+        // Boxed, since it is large and only one caller runs it.
+        let first = batch.first.get_or_init(|| Box::pin(ask())).await.clone()?;
         Ok(Timestamp(first.0 + u64::from(place)))
     }
 

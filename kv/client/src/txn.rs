@@ -25,23 +25,23 @@ mod reads;
 
 mod commit;
 mod garbage;
+mod large;
+mod pessimistic;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use proto::txn::{
-    Assertion, KeyError, LockInfo, Mutation, Op, PessimisticLock, Response, Timestamp, Versions,
-};
+use proto::txn::{Assertion, KeyError, LockInfo, Mutation, Op, Timestamp, Versions};
 
 use crate::client::Client;
 use crate::error::{Error, Result};
-use locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS, WAIT_MAX};
+use locks::{KeepAlive, WAIT_MAX};
 use reads::Reads;
-use requests::unexpected;
 
 pub use cluster::{Cluster, Pending};
+pub use large::LargeCommit;
 pub use lease::Lease;
 pub use options::{CommitProtocol, Isolation, TxnOptions};
 pub use requests::Transactions;
@@ -75,6 +75,12 @@ pub struct Transaction {
     keep_alive: Option<KeepAlive>,
     /// Longest wait of a write for the locks of others.
     lock_wait: Duration,
+    /// See [`Transaction::allow_memory_locks`].
+    allows_memory_locks: bool,
+    /// See [`Transaction::order_by_start`].
+    is_ordered_by_start: bool,
+    /// The [clock](Cluster::clock) just before its start.
+    begun: Option<Duration>,
     _versions: Option<crate::open_transactions::VersionHold>,
 }
 
@@ -84,6 +90,10 @@ struct Change {
     op: Op,
     /// Whether the key has a pessimistic lock.
     is_locked: bool,
+    /// Whether that lock survives a change of the leader.
+    is_durable: bool,
+    /// Whether the prewrite relies on that lock. If not, it checks that the key is unchanged since the start.
+    needs_lock: bool,
     /// Whether its first write was an insert, so that it must be absent from the store.
     must_be_new: bool,
 }
@@ -110,7 +120,7 @@ impl Client {
     /// # Errors
     /// See [`Error`]; [`Error::Invalid`] if the cluster has no scheduler.
     pub async fn timestamp(&self) -> Result<Timestamp> {
-        self.transactions().timestamp().await
+        self.timestamps().next(self.timeout(), |count| self.request_timestamps(count)).await
     }
 
     /// Reads the keys of transactions as they were at a timestamp, which must not be in the future.
@@ -162,6 +172,7 @@ impl Transactions {
     /// # Errors
     /// See [`Error`].
     pub async fn begin_with(&self, options: TxnOptions) -> Result<Transaction> {
+        let begun = self.cluster.clock();
         let snapshot = self.snapshot(self.timestamp().await?);
         let (writes, for_update_ts) = (BTreeMap::new(), Timestamp::default());
         let reads = (options.isolation == Isolation::Serializable).then(Reads::default);
@@ -177,6 +188,9 @@ impl Transactions {
             primary,
             keep_alive,
             lock_wait,
+            allows_memory_locks: false,
+            is_ordered_by_start: false,
+            begun,
         })
     }
 }
@@ -279,89 +293,14 @@ impl Transaction {
     }
 
     fn change(&mut self, key: Bytes) -> &mut Change {
-        let unchanged = Change { op: Op::Lock, is_locked: false, must_be_new: false };
-        self.writes.entry(key).or_insert(unchanged)
-    }
-
-    /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
-    /// waits for it up to the lock wait limit.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn get_for_update(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>> {
-        let key = key.into();
-        let (_, mut stored) = self.lock(std::slice::from_ref(&key), None).await?;
-        let own = self.writes.get(&key).and_then(Change::value);
-        Ok(own.unwrap_or(stored.pop().flatten()))
-    }
-
-    /// Locks keys that were read at `read_ts`, which is not before the start. Returns whether those that were not
-    /// locked yet are known to be unchanged since. If not, read them again at a new timestamp.
-    ///
-    /// # Errors
-    /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
-    pub async fn lock_keys(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
-        let is_locked = |key: &Bytes| self.writes.get(key).is_some_and(|it| it.is_locked);
-        let keys: Vec<Bytes> = keys.iter().filter(|key| !is_locked(key)).cloned().collect();
-        // The primary goes first: the other locks live as long as its lock is renewed.
-        let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
-        let mut is_unchanged = true;
-        for keys in primary.chunks(1).chain(others.chunks(STEP_KEYS)) {
-            is_unchanged &= self.lock(keys, Some(read_ts)).await?.0 <= read_ts;
-        }
-        Ok(is_unchanged)
-    }
-
-    /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
-    pub fn limit_lock_wait(&mut self, limit: Duration) {
-        self.lock_wait = limit;
-    }
-
-    /// Locks at least one key. Returns a timestamp since which the keys are unchanged, and their values.
-    async fn lock(
-        &mut self,
-        keys: &[Bytes],
-        read_ts: Option<Timestamp>,
-    ) -> Result<(Timestamp, Vec<Option<Bytes>>)> {
-        self.check_failure()?;
-        let txns = self.snapshot.txns().clone();
-        let primary = self.primary.as_ref().unwrap_or(&keys[0]).clone();
-        let mut patience = Patience::in_queue(self.start_ts()).at_most(self.lock_wait);
-        let (for_update_ts, values) = loop {
-            let now = txns.timestamp().await?;
-            let request = PessimisticLock {
-                keys: keys.to_vec(),
-                primary: primary.clone(),
-                start_ts: self.start_ts(),
-                ttl_ms: LOCK_TTL_MS + self.start_ts().ms_until(now),
-                for_update_ts: read_ts.unwrap_or(now),
-                returns_values: true,
-                only_if_exists: false,
-                wait_ms: patience.wait_ms(),
-                takes_newest: true,
-            };
-            match txns.step(request.into()).await? {
-                Response::Locked { for_update_ts, values } => break (for_update_ts, values),
-                Response::Failed(errors) => match txns.resolve(errors, &mut patience).await {
-                    Err(Error::Conflict { source: deadlock @ KeyError::Deadlock { .. } }) => {
-                        // The others of the cycle must not have to wait until the caller drops it.
-                        txns.roll_back_later(self.take_locked(), self.start_ts());
-                        return Err(self.failure.insert(deadlock).clone().into());
-                    }
-                    resolved => resolved?,
-                },
-                _ => return Err(unexpected()),
-            }
+        let unchanged = Change {
+            op: Op::Lock,
+            is_locked: false,
+            is_durable: false,
+            needs_lock: false,
+            must_be_new: false,
         };
-        self.for_update_ts = self.for_update_ts.max(for_update_ts);
-        if self.primary.is_none() {
-            self.keep_alive = Some(KeepAlive::start(&txns, primary.clone(), self.start_ts()));
-            self.primary = Some(primary);
-        }
-        for key in keys {
-            self.change(key.clone()).is_locked = true;
-        }
-        Ok((for_update_ts, values))
+        self.writes.entry(key).or_insert(unchanged)
     }
 
     /// Rolls the transaction back, and releases its locks at once instead of at their expiry.
@@ -372,6 +311,12 @@ impl Transaction {
         let keys = self.take_locked();
         let txns = self.snapshot.txns().clone();
         txns.roll_back(keys, self.start_ts()).await
+    }
+
+    /// Returns at least the time since its start; `None` without a [clock](Cluster::clock).
+    #[must_use]
+    pub fn age(&self) -> Option<Duration> {
+        Some(self.snapshot.txns().cluster.clock()?.saturating_sub(self.begun?))
     }
 
     fn check_failure(&self) -> Result<()> {
@@ -401,7 +346,7 @@ impl Change {
             Op::Put(value) if self.must_be_new => (Op::Insert(value), None),
             op => (op, self.must_be_new.then_some(Assertion::NotExists)),
         };
-        Mutation { key, op, is_locked: self.is_locked, assertion }
+        Mutation { key, op, is_locked: self.needs_lock, assertion }
     }
 
     /// Returns the buffered value: `Some(None)` for a delete, `None` if the key is unchanged.

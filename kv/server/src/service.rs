@@ -15,6 +15,7 @@ mod backlog;
 mod intake;
 mod mailbox;
 mod reply;
+mod scan_program;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -28,6 +29,7 @@ pub(crate) use mailbox::Mailbox;
 pub(crate) use reply::{
     Answers, Destination, OutcomeSender, Reply, Tag, TaggedOutcome, TaggedReply,
 };
+pub(crate) use scan_program::ScanProgram;
 
 use crate::clock::Clock;
 use crate::metrics::Metrics;

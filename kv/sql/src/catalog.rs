@@ -6,10 +6,13 @@
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
 //!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
+//!  "m_stats/" table id      -> its [`Statistics`] as MessagePack; they are ignored if they cannot be decoded
+//!  "m_stats"                -> timestamp of their last change
 //! ```
 //!
 //! `tinykv restore` knows these keys too, and the fields of a table that name it and its keys.
 
+mod statistics;
 mod table;
 mod user;
 
@@ -23,6 +26,7 @@ use serde::{Deserialize, Serialize};
 use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
+pub(crate) use statistics::{AllStatistics, Distribution, Statistics};
 pub(crate) use table::{Check, Column, Index, IndexState, Limits, Table};
 pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 

@@ -21,7 +21,7 @@ use crate::catalog::{
 };
 use crate::datum::{Collation, Value};
 use crate::error::{Error, Result, bail, error};
-use crate::executor::{Executor, Resources};
+use crate::executor::{Evaluator, Executor, Resources};
 use crate::planner::{Environment, Planner};
 use crate::syntax::ast::{Change, Definition, TableName};
 use draft::{Draft, check_name};

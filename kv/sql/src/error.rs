@@ -1,6 +1,7 @@
 //! Errors as MySQL's clients know them: [`Error`].
 
 use client::KeyError;
+pub use expr::Kind;
 
 /// Result of a statement or of a part of it.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
@@ -31,128 +32,26 @@ macro_rules! bail {
 
 pub(crate) use {bail, error};
 
-macro_rules! kinds {
-    ($($name:ident = $number:literal $state:literal,)+) => {
-        /// Kinds of errors, with the numbers of [MySQL's list][list].
-        ///
-        /// [list]: https://dev.mysql.com/doc/mysql-errors/8.0/en/server-error-reference.html
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-        pub enum Kind {
-            $(#[doc = concat!("Error ", $number, ", SQLSTATE ", $state, ".")] $name,)+
-        }
-
-        impl Kind {
-            /// Returns the number and the SQLSTATE.
-            #[must_use]
-            pub fn code(self) -> (u16, &'static str) {
-                match self {
-                    $(Kind::$name => ($number, $state),)+
-                }
-            }
-        }
-    };
-}
-
-kinds! {
-    DatabaseExists = 1007 "HY000",
-    DropUnknownDatabase = 1008 "HY000",
-    Unavailable = 1030 "HY000",
-    TableFrozen = 1036 "HY000",
-    TooManyConnections = 1040 "08004",
-    DatabaseAccessDenied = 1044 "42000",
-    AccessDenied = 1045 "28000",
-    NoDatabase = 1046 "3D000",
-    UnknownCommand = 1047 "08S01",
-    NotNull = 1048 "23000",
-    UnknownDatabase = 1049 "42000",
-    TableExists = 1050 "42S01",
-    BadTable = 1051 "42S02",
-    Ambiguous = 1052 "23000",
-    UnknownColumn = 1054 "42S22",
-    NameTooLong = 1059 "42000",
-    DuplicateColumn = 1060 "42S21",
-    DuplicateIndex = 1061 "42000",
-    DuplicateEntry = 1062 "23000",
-    Parse = 1064 "42000",
-    EmptyQuery = 1065 "42000",
-    DuplicateAlias = 1066 "42000",
-    InvalidDefault = 1067 "42000",
-    MultiplePrimaryKeys = 1068 "42000",
-    KeyTooLong = 1071 "42000",
-    UnknownKeyColumn = 1072 "42000",
-    InvalidLength = 1074 "42000",
-    InvalidAutoIncrement = 1075 "42000",
-    NoColumns = 1090 "42000",
-    CannotDrop = 1091 "42000",
-    UnknownThread = 1094 "HY000",
-    NoTables = 1096 "HY000",
-    Internal = 1105 "HY000",
-    ColumnTwice = 1110 "42000",
-    MisplacedAggregate = 1111 "HY000",
-    RowTooLarge = 1118 "42000",
-    ValueCount = 1136 "21S01",
-    TableAccessDenied = 1142 "42000",
-    UnknownTable = 1146 "42S02",
-    PacketTooLarge = 1153 "08S01",
-    Disconnected = 1158 "08S01",
-    Undetermined = 1180 "HY000",
-    UnknownVariable = 1193 "HY000",
-    TransactionTooLarge = 1197 "HY000",
-    LockTimeout = 1205 "HY000",
-    WrongArguments = 1210 "HY000",
-    Conflict = 1213 "40001",
-    SchemaChanged = 1213 "40001",
-    ColumnCount = 1222 "21000",
-    PrivilegeNeeded = 1227 "42000",
-    InvalidSetting = 1231 "42000",
-    Unsupported = 1235 "42000",
-    ReadOnlyVariable = 1238 "HY000",
-    OperandColumns = 1241 "21000",
-    SubqueryRows = 1242 "21000",
-    UnknownStatement = 1243 "HY000",
-    OutOfRange = 1264 "22003",
-    Truncated = 1265 "01000",
-    NotUpdatable = 1288 "HY000",
-    InvalidTime = 1292 "22007",
-    DoesNotExist = 1305 "42000",
-    Interrupted = 1317 "70100",
-    WrongObject = 1347 "HY000",
-    NoDefault = 1364 "HY000",
-    DivisionByZero = 1365 "22012",
-    InvalidValue = 1366 "HY000",
-    UserOperation = 1396 "HY000",
-    TooLong = 1406 "22001",
-    TableRebuilt = 1412 "HY000",
-    TooComplex = 1436 "HY000",
-    TooManyStatements = 1461 "42000",
-    TransactionInProgress = 1568 "25001",
-    ArgumentCount = 1582 "42000",
-    Overflow = 1690 "22003",
-    ReadOnlyTransaction = 1792 "25006",
-    MalformedPacket = 1835 "HY000",
-    Timeout = 3024 "HY000",
-    InvalidJson = 3140 "22032",
-    InsecureTransport = 3159 "HY000",
-    OutOfMemory = 3170 "HY000",
-    LockNowait = 3572 "HY000",
-    RecursionLimit = 3636 "HY000",
-    CheckViolated = 3819 "HY000",
-}
-
 impl Error {
     /// Creates the error for a feature of MySQL that is left out.
     pub(crate) fn unsupported(feature: &str) -> Error {
-        error!(Unsupported, "tinysql does not support {feature}")
+        expr::Error::unsupported(feature).into()
     }
 
     /// Creates the error for stored bytes that cannot be decoded.
     pub(crate) fn corrupt(what: &str) -> Error {
-        error!(Internal, "Cannot decode {what}: another program or a newer version has written it")
+        expr::Error::corrupt(what).into()
     }
 
     /// Whether the whole transaction is rolled back, and may succeed if it is repeated.
     pub(crate) fn is_conflict(&self) -> bool {
         matches!(self.kind, Kind::Conflict | Kind::SchemaChanged)
+    }
+}
+
+impl From<expr::Error> for Error {
+    fn from(expr::Error { kind, message, .. }: expr::Error) -> Error {
+        Error { kind, message }
     }
 }
 

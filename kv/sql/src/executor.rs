@@ -1,25 +1,34 @@
 //! Runs plans: [`Executor`].
 //!
 //! Operators push: each fills its slots and calls its consumer, which may tell it to stop. Rows stream from the store
-//! to the client, except through sorts, groups, windows and hash tables, whose memory is limited.
+//! to the client, except through sorts, groups, windows and hash tables. Sorts and groups continue in temporary files when
+//! their share of the memory is used up; the others fail at the limit.
 
 mod memory;
+mod profile;
+mod sorter;
 
 mod eval;
 mod explain;
 mod group;
 mod hash;
+mod insert;
 mod operator;
+mod program;
 mod scan;
+mod sort;
 mod window;
 mod write;
 
 use std::collections::HashMap;
 use std::rc::Rc;
 
+pub(crate) use expr::Evaluator;
+
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Error, Result, error};
+use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Slot, SortKey};
 use crate::store::{Interrupt, Store, Txn};
@@ -45,6 +54,8 @@ pub(crate) struct Resources<'a> {
     /// Limit of the result of `GROUP_CONCAT` in bytes.
     pub(crate) concat_bytes_max: usize,
     pub(crate) mode: SqlMode,
+    /// Whether scans are sent with programs.
+    pub(crate) pushes_down: bool,
 }
 
 /// State of one run of a statement.
@@ -53,13 +64,20 @@ pub(crate) struct Executor<'a> {
     /// `None` if the statement names no table.
     txn: Option<&'a mut Txn>,
     slots: Vec<Value>,
+    /// Whether the statement reads each slot; empty means all.
+    read_slots: &'a [bool],
+    parameters: &'a [Value],
+    /// The partial aggregates of the rows for which the present one stands, if a store has combined some.
+    partials: Option<Vec<Partial>>,
+    /// `Some` under `EXPLAIN ANALYZE`.
+    profile: Option<profile::Profile>,
     /// Memory that is held until the statement ends.
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
     /// The number of index lookups of each hash operator that has no table yet.
     lookups: HashMap<*const Plan, usize>,
-    /// The number of rows so far; now and then the interrupt is checked.
+    /// The work since the interrupt was checked, in rows.
     steps: usize,
     /// Whether a warning is an error: in a write without `IGNORE`, if the mode is strict.
     is_strict: bool,
@@ -78,6 +96,10 @@ impl<'a> Executor<'a> {
             resources,
             txn,
             slots: vec![Value::Null; slots],
+            read_slots: &[],
+            parameters: &[],
+            partials: None,
+            profile: None,
             memory: Reservation::new(resources.memory_max),
             tables: HashMap::new(),
             lookups: HashMap::new(),
@@ -86,6 +108,11 @@ impl<'a> Executor<'a> {
             ignores: false,
             warnings: Vec::new(),
         }
+    }
+
+    /// Sets the values of the plan's parameters, and which slots it [reads](crate::plan::Query::read_slots).
+    pub(crate) fn with(self, parameters: &'a [Value], read_slots: &'a [bool]) -> Executor<'a> {
+        Executor { parameters, read_slots, ..self }
     }
 
     /// Passes each row of a plan on.
@@ -136,8 +163,21 @@ impl<'a> Executor<'a> {
     }
 
     fn step(&mut self) -> Result<()> {
-        self.steps += 1;
-        if self.steps.is_multiple_of(64) { self.resources.interrupt.check() } else { Ok(()) }
+        self.work(1)
+    }
+
+    /// Accounts for the work of some rows, and now and then checks the interrupt.
+    fn work(&mut self, rows: usize) -> Result<()> {
+        self.steps += rows;
+        if self.steps < 64 {
+            return Ok(());
+        }
+        self.steps = 0;
+        self.resources.interrupt.check()
+    }
+
+    fn reads(&self, slot: Slot) -> bool {
+        self.read_slots.get(slot).is_none_or(|it| *it)
     }
 
     fn txn(&mut self) -> Result<&mut Txn> {
@@ -169,7 +209,7 @@ impl<'a> Executor<'a> {
 
     /// Returns bytes that are equal for rows that `DISTINCT` considers equal.
     fn key_of(&self, slots: &[Slot]) -> Vec<u8> {
-        key::of(slots.iter().map(|slot| &self.slots[*slot]))
+        key::transient(slots.iter().map(|slot| &self.slots[*slot]))
     }
 
     /// Returns bytes that have the wanted order of rows.
@@ -177,7 +217,7 @@ impl<'a> Executor<'a> {
         let mut bytes = Vec::new();
         for SortKey { expr, is_descending } in keys {
             let start = bytes.len();
-            key::append(&mut bytes, &key::comparable(&self.eval(expr)?));
+            key::append_transient(&mut bytes, &self.eval(expr)?);
             self.memory.check(bytes.len())?;
             if *is_descending {
                 key::invert(&mut bytes[start..]);

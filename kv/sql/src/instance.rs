@@ -17,7 +17,7 @@ use crate::error::Result;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
 pub(crate) use metrics::Metrics;
-pub(crate) use process::{Activity, Process, Processes};
+pub(crate) use process::{Process, Processes};
 use statements::Statements;
 
 /// Limits of a server.
@@ -115,18 +115,33 @@ impl Instance {
         cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))
     }
 
+    /// Reads the statistics that other servers have gathered, and analyzes the tables whose statistics the planner needs,
+    /// if they are missing or old.
+    ///
+    /// # Errors
+    /// The cluster cannot be reached. It can be repeated at any time.
+    pub fn refresh_statistics(&self) -> Result<()> {
+        self.store.refresh_statistics(&self.editor(Duration::from_secs(1), &self.stopping).options)
+    }
+
+    /// Sets the folder and the total size of temporary files. The default is 16 GiB in the system's temporary folder.
+    pub fn set_temp_space(&self, folder: std::path::PathBuf, bytes_max: u64) {
+        self.store.temp.configure(folder, bytes_max);
+    }
+
     /// Returns up to `count` statements with the most total time since the start, without their literals.
     pub fn top_statements(&self, count: usize) -> Vec<proto::monitor::Statement> {
         self.statements.top(count)
     }
 
     /// Returns the figures of `SHOW STATUS`.
-    pub(crate) fn status(&self) -> [(&'static str, u64); 4] {
+    pub(crate) fn status(&self) -> [(&'static str, u64); 5] {
         [
             ("Uptime", self.started.elapsed().as_secs()),
             ("Threads_connected", self.metrics.connections.get().unsigned_abs()),
             ("Questions", self.metrics.statements.get()),
             ("Slow_queries", self.metrics.slow_statements.get()),
+            ("Tinysql_plans", self.metrics.plans.get()),
         ]
     }
 

@@ -4,7 +4,7 @@
 //! Each module uses only those below it:
 //!
 //! ```text
-//!  server     sockets, a thread for each connection, status pages, stopping
+//!  server     sockets, event loops, status pages, stopping
 //!  mysql      the protocol: packets, logins, prepared statements, rows as text or binary
 //!  session    variables, the open transaction, SHOW, information_schema
 //!  instance   what sessions share: process list, metrics
@@ -13,29 +13,29 @@
 //!  store      transactions made of statements, on kv/client; the schema lease
 //!  planner    names, types, privileges, indexes, the order of joins
 //!  plan       the operators
-//!  function   scalar and aggregate functions
 //!  syntax     from text to a tree
 //!  catalog    databases, tables, users
 //!  codec      from rows to keys and values
 //!  mode       the variable sql_mode
-//!  value      values and types as the library's users see them
-//!  datum      MySQL's types, comparisons and conversions
+//!  spill      temporary files
+//!  fiber      blocking code on an event loop
 //! ```
 //!
-//! Nothing below `store` does IO.
+//! Values, functions and the evaluation of expressions are in `tinykv-expr`, which the stores use too.
 
 mod error;
 
-mod datum;
+use expr::{datum, function, value};
+
+mod fiber;
 mod mode;
-mod value;
+mod spill;
 
 pub mod codec;
 
 mod catalog;
 mod syntax;
 
-mod function;
 mod plan;
 mod planner;
 
@@ -52,6 +52,7 @@ mod mysql;
 mod server;
 
 pub use error::{Error, Kind, Result};
+pub use fiber::Fiber;
 pub use instance::{Instance, Options};
 pub use mysql::{Transport, serve};
 pub use result::{Done, ResultColumn, Rows, Sink};

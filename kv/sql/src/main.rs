@@ -68,10 +68,19 @@ struct Flags {
     /// Maximum number of connections
     #[arg(long, value_name = "N", default_value_t = Options::default().connections_max)]
     max_connections: usize,
+    /// Threads that serve connections [default: half of the cores]
+    #[arg(long, value_name = "N")]
+    threads: Option<std::num::NonZeroUsize>,
+    /// Folder for sorts, groups and transactions that do not fit in memory [default: the system's temporary folder]
+    #[arg(long, value_name = "DIR")]
+    temp_dir: Option<PathBuf>,
+    /// Total size of those temporary files
+    #[arg(long, value_name = "SIZE", default_value = "16GiB", value_parser = size)]
+    temp_space: usize,
     /// Memory of one statement for sorts, groups, joins and the rows that it changes
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size)]
     query_memory: usize,
-    /// Memory of one transaction for its writes and locks
+    /// Memory of one transaction for its writes, locks and serializable reads
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = size)]
     txn_memory: usize,
     /// Statements that take at least this long are logged
@@ -147,6 +156,10 @@ async fn run(flags: &Flags) -> Result<()> {
             .await
             .with_context(|| format!("cannot listen on {}:{port}", flags.host))
     };
+    if let Some(folder) = &flags.temp_dir {
+        tempfile::tempfile_in(folder)
+            .with_context(|| format!("cannot write to --temp-dir {}", folder.display()))?;
+    }
     let tls = flags.tls()?;
     let listener = bind(flags.port).await?;
     let status = match flags.status {
@@ -161,6 +174,10 @@ async fn run(flags: &Flags) -> Result<()> {
         () = &mut stop => return Ok(()),
     };
     instance.set_protected_mode(flags.protected_mode);
+    instance.set_temp_space(
+        flags.temp_dir.clone().unwrap_or_else(std::env::temp_dir),
+        flags.temp_space as u64,
+    );
     let status_address = status.as_ref().map(TcpListener::local_addr).transpose()?;
     let ready = format!(
         "ready mysql={} status={}",
@@ -176,7 +193,8 @@ async fn run(flags: &Flags) -> Result<()> {
     let _ = writeln!(std::io::stdout(), "{ready}");
     let accept = Accept { requires_certificate: flags.tls_auth_clients, ..Accept::default() };
     let tls = tls.filter(|_| flags.tls_cert.is_some()).map(|tls| (tls, accept));
-    Server { instance, listener, tls, status, grace: flags.grace }.run(stop).await?;
+    let threads = flags.threads.map_or_else(Server::default_threads, usize::from);
+    Server { instance, listener, tls, status, grace: flags.grace }.run_on(threads, stop).await?;
     log::info!("stopped");
     Ok(())
 }

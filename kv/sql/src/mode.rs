@@ -39,7 +39,7 @@ const UNSUPPORTED: [&str; 10] = [
 ];
 
 /// The modes that change what a statement does.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SqlMode {
     /// Whether a write that loses data fails.
     pub(crate) is_strict: bool,

@@ -4,29 +4,31 @@
 //! it. An operator produces a row by filling its slots. So joins copy nothing and can be reordered freely, and a
 //! correlated subquery simply reads the slots of the outer row.
 
+mod bounds;
 mod expr;
+mod pushed;
+mod usage;
 mod write;
 
 use std::ops::Range;
-use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::catalog::Table;
 use crate::datum::Type;
 use crate::function::aggregate::Aggregate;
-use crate::syntax::ast::{Comparison, Frame, SetOperator};
+use crate::syntax::ast::{Frame, SetOperator};
 
-pub(crate) use expr::{Expr, Field, Subquery, Test};
-pub(crate) use write::{Insert, Statement, Target};
-
-/// Position in the values of a statement.
-pub(crate) type Slot = usize;
+pub(crate) use self::bounds::Bounds;
+pub(crate) use self::expr::{Expr, Field, Subquery, Test};
+pub(crate) use self::pushed::{Pushed, Reduction};
+pub(crate) use ::expr::Slot;
+pub(crate) use write::{Insert, Selection, Statement, Target};
 
 /// A plan with the columns of its rows.
 #[derive(Debug)]
 pub(crate) struct Query {
     pub(crate) plan: Plan,
-    pub(crate) fields: Vec<Rc<Field>>,
+    pub(crate) fields: Vec<Arc<Field>>,
 }
 
 /// A tree of operators.
@@ -37,6 +39,8 @@ pub(crate) enum Plan {
         slots: Vec<Slot>,
     },
     Scan(Scan),
+    /// The rows of several scans of one table, each once.
+    Merge(Vec<Scan>),
     /// Runs `right` for each row of `left`.
     Join {
         left: Box<Plan>,
@@ -77,7 +81,10 @@ pub(crate) enum Operator {
         call: Box<WindowCall>,
         kept: Vec<Slot>,
     },
-    Distinct(Vec<Slot>),
+    Distinct {
+        slots: Vec<Slot>,
+        kept: Vec<Slot>,
+    },
     Sort {
         keys: Vec<SortKey>,
         limit: Option<usize>,
@@ -125,16 +132,8 @@ pub(crate) struct Scan {
     pub(crate) is_reverse: bool,
     /// The number of rows after which the consumer probably stops.
     pub(crate) expected: Option<usize>,
-}
-
-/// A condition on one column of a key.
-#[derive(Debug)]
-pub(crate) enum Bounds {
-    Null,
-    Compare(Comparison, Expr),
-    Prefix(String),
-    All(Vec<Bounds>),
-    Any(Vec<Bounds>),
+    /// The work of later operators that the stores can begin.
+    pub(crate) pushed: Pushed,
 }
 
 #[derive(Clone, Debug)]
@@ -149,7 +148,7 @@ pub(crate) struct AggregateCall {
     pub(crate) arguments: Vec<Expr>,
     pub(crate) is_distinct: bool,
     pub(crate) order: Vec<SortKey>,
-    pub(crate) result: Rc<Field>,
+    pub(crate) result: Arc<Field>,
 }
 
 #[derive(Debug)]
@@ -159,7 +158,7 @@ pub(crate) struct WindowCall {
     pub(crate) partition: Vec<Expr>,
     pub(crate) order: Vec<SortKey>,
     pub(crate) frame: Frame,
-    pub(crate) result: Rc<Field>,
+    pub(crate) result: Arc<Field>,
 }
 
 #[derive(Debug)]
@@ -183,7 +182,8 @@ impl Plan {
         Plan::Values { rows: vec![Vec::new()], slots: Vec::new() }
     }
 
-    pub(crate) fn then(self, operator: Operator) -> Plan {
+    pub(crate) fn then(mut self, operator: Operator) -> Plan {
+        pushed::push(&mut self, &operator);
         Plan::Unary(Box::new(self), operator)
     }
 
@@ -211,6 +211,7 @@ impl Scan {
             bounds: Vec::new(),
             is_reverse: false,
             expected: None,
+            pushed: Pushed::default(),
         }
     }
 
@@ -233,28 +234,7 @@ impl Scan {
     }
 }
 
-impl Bounds {
-    /// Returns how many values at most satisfy the condition; `None` if a range or null does.
-    pub(crate) fn points(&self) -> Option<usize> {
-        match self {
-            Bounds::Compare(Comparison::Eq, _) => Some(1),
-            Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
-            Bounds::Any(parts) => parts.iter().map(Bounds::points).sum(),
-            _ => None,
-        }
-    }
-
-    /// Whether it reads no slot.
-    pub(crate) fn is_constant(&self) -> bool {
-        match self {
-            Bounds::Null | Bounds::Prefix(_) => true,
-            Bounds::Compare(_, value) => value.slots().is_empty(),
-            Bounds::All(parts) | Bounds::Any(parts) => parts.iter().all(Bounds::is_constant),
-        }
-    }
-}
-
 /// Returns the slots of fields.
-pub(crate) fn slots_of(fields: &[Rc<Field>]) -> Vec<Slot> {
+pub(crate) fn slots_of(fields: &[Arc<Field>]) -> Vec<Slot> {
     fields.iter().map(|it| it.slot).collect()
 }

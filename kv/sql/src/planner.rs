@@ -1,13 +1,15 @@
 //! From the tree of a statement to its plan: [`Planner`] resolves names, derives types and checks privileges;
-//! [`join`] and [`access`] choose the order of tables and their indexes, by rules.
-//!
-//! A prepared statement is planned at each execution, with its parameters as constants.
+//! [`join`] and [`access`] choose the order of tables and their indexes: by [`cost`] if the tables have statistics,
+//! and otherwise by rules. [`reuse`] tells for which later executions a plan is right.
 
 mod access;
 mod collation;
+mod cost;
 mod grouping;
 mod join;
 mod operand;
+mod order;
+mod reuse;
 mod scope;
 
 mod call;
@@ -18,12 +20,12 @@ mod source;
 mod view;
 mod write;
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use chrono::NaiveDateTime;
 use client::Timestamp;
 
-use crate::catalog::{Catalog, User, View};
+use crate::catalog::{AllStatistics, Catalog, User, View};
 use crate::datum::{Collation, Type, Value};
 use crate::error::{Result, bail};
 use crate::mode::SqlMode;
@@ -31,6 +33,7 @@ use crate::plan::{Expr, Field, Slot, TableRef};
 use crate::syntax::ast::Strength;
 use scope::{CteEntry, Scope};
 
+pub(crate) use reuse::{Dependencies, Guard};
 pub(crate) use scope::renamed;
 
 /// Limits of a plan, in which views and common table expressions are expanded.
@@ -61,6 +64,8 @@ pub(crate) struct Environment<'a> {
     pub(crate) read_ts: Timestamp,
     /// Whether the transaction can scan in descending order.
     pub(crate) can_reverse: bool,
+    pub(crate) statistics: &'a AllStatistics,
+    pub(crate) dependencies: &'a Dependencies,
 }
 
 /// Plans one statement.
@@ -82,6 +87,8 @@ pub(crate) struct Planner<'a> {
     depth: usize,
     nodes: usize,
     queries: usize,
+    /// The number of references to tables.
+    pub(crate) tables: usize,
 }
 
 impl<'a> Planner<'a> {
@@ -99,13 +106,19 @@ impl<'a> Planner<'a> {
             depth: 0,
             nodes: 0,
             queries: 0,
+            tables: 0,
         }
     }
 
+    /// Returns a measure of the plan's memory.
+    pub(crate) fn size(&self) -> usize {
+        self.nodes + self.slots
+    }
+
     /// Allocates a slot.
-    fn field(&mut self, name: &str, (ty, strength): (Type, Strength)) -> Rc<Field> {
+    fn field(&mut self, name: &str, (ty, strength): (Type, Strength)) -> Arc<Field> {
         self.slots += 1;
-        Rc::new(Field {
+        Arc::new(Field {
             slot: self.slots - 1,
             ty,
             strength,
@@ -122,6 +135,9 @@ impl<'a> Planner<'a> {
             || self.queries > QUERIES_MAX
         {
             bail!(TooComplex, "The statement is too complex, or a view refers to itself");
+        }
+        if self.nodes.is_multiple_of(1024) {
+            crate::fiber::share();
         }
         self.depth += 1;
         let planned = plan(self);

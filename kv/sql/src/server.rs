@@ -1,8 +1,9 @@
-//! An [`Instance`] on the network: [`Server`]. Each connection has a thread.
+//! An [`Instance`] on the network: [`Server`].
 
 mod discovery;
 mod socket;
 mod status;
+mod workers;
 
 use std::io;
 use std::sync::Arc;
@@ -14,13 +15,11 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::error::Result;
 use crate::instance::Instance;
-use crate::mysql;
-use crate::session::Session;
-use socket::Socket;
+use workers::Workers;
 
 pub use discovery::Discovery;
 
-/// Interval between runs of [`Instance::clean_up`].
+/// Interval between runs of [`Instance::clean_up`] and [`Instance::refresh_statistics`].
 const CLEANUP_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Pause after a failed accept, such as for lack of file descriptors.
@@ -45,7 +44,26 @@ impl Server {
     ///
     /// # Errors
     /// A thread cannot be started.
-    pub async fn run(mut self, stop: impl Future<Output = ()>) -> io::Result<()> {
+    pub async fn run(self, stop: impl Future<Output = ()>) -> io::Result<()> {
+        self.run_on(Server::default_threads(), stop).await
+    }
+
+    /// Returns the number of threads for sessions: half of the cores, since fewer threads send larger batches.
+    #[must_use]
+    pub fn default_threads() -> usize {
+        thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2))
+    }
+
+    /// The same as [`Server::run`] with a number of threads for sessions.
+    ///
+    /// # Errors
+    /// A thread cannot be started.
+    pub async fn run_on(
+        mut self,
+        threads: usize,
+        stop: impl Future<Output = ()>,
+    ) -> io::Result<()> {
+        let workers = Workers::start(&self.instance, threads)?;
         let instance = self.instance.clone();
         let cleanup =
             thread::Builder::new().name("cleanup".to_owned()).spawn(move || clean_up(&instance))?;
@@ -53,7 +71,7 @@ impl Server {
             self.status.take().map(|it| tokio::spawn(status::serve(it, self.instance.clone())));
         tokio::select! {
             () = stop => {}
-            () = self.accept() => {}
+            () = self.accept(&workers) => {}
         }
         let Server { instance, listener, grace, .. } = self;
         instance.stopping.raise(true);
@@ -67,11 +85,11 @@ impl Server {
         Ok(())
     }
 
-    async fn accept(&self) {
+    async fn accept(&self, workers: &Workers) {
         loop {
             match self.listener.accept().await {
                 Ok((stream, peer)) => {
-                    if let Err(error) = self.admit(stream) {
+                    if let Err(error) = self.admit(stream, workers) {
                         self.instance.metrics.count_error(&error);
                         log::debug!("a client is not served"; "peer" => peer.to_string(), "reason" => error.message);
                     }
@@ -84,23 +102,16 @@ impl Server {
         }
     }
 
-    fn admit(&self, stream: TcpStream) -> Result<()> {
-        let stream = Arc::new(stream.into_std()?);
+    fn admit(&self, stream: TcpStream, workers: &Workers) -> Result<()> {
         let config = self.tls.as_ref().map(|(tls, accept)| tls.server_config(*accept));
-        let mut socket = Socket::new(stream.clone(), config.transpose()?)?;
-        // A refusal fits into the empty buffer of a new socket, so it does not block.
-        let session = Session::open(&self.instance, Some(stream))
-            .inspect_err(|it| drop(mysql::refuse(&mut socket, it)))?;
-        let thread =
-            thread::Builder::new().name("session".to_owned()).stack_size(Session::STACK_BYTES);
-        thread.spawn(move || mysql::serve(&mut socket, session))?;
+        workers.serve((stream.into_std()?, config.transpose()?));
         Ok(())
     }
 }
 
 fn clean_up(instance: &Instance) {
     while instance.store.sleep(CLEANUP_INTERVAL, &instance.stopping).is_ok() {
-        if let Err(error) = instance.clean_up() {
+        if let Err(error) = instance.clean_up().and(instance.refresh_statistics()) {
             log::info!("the cleanup will be repeated"; "reason" => error.message);
         }
     }

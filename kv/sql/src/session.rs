@@ -2,13 +2,16 @@
 
 mod describe;
 mod names;
+mod plans;
 mod variables;
 
 mod data;
 mod encoding;
 mod information_schema;
+mod maintenance;
 mod named;
 mod show;
+mod templates;
 mod transaction;
 
 use std::collections::BTreeMap;
@@ -20,17 +23,19 @@ use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
 use crate::datum::{Collation, Value};
 use crate::ddl::Ddl;
 use crate::error::{Error, Result, bail, error};
-use crate::instance::{Activity, Instance, Process};
+use crate::instance::{Instance, Process};
+use crate::planner::Dependencies;
 use crate::result::{Done, Sink};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Definition, Show, Statement};
 use data::Request;
+use plans::Snapshot;
 use variables::Variables;
 
 pub(crate) use variables::VERSION;
 
-/// Session of a client. It executes one statement at a time, and blocks its thread meanwhile; that thread needs
+/// Session of a client. It executes one statement at a time, and blocks its thread or its [`Fiber`](crate::Fiber) meanwhile, which needs
 /// [`STACK_BYTES`](Session::STACK_BYTES). What it has not committed is rolled back when it is dropped.
 pub struct Session {
     pub(crate) instance: Arc<Instance>,
@@ -51,6 +56,8 @@ pub struct Session {
     next_transaction: Option<Variables>,
     /// The texts of `PREPARE`, by name.
     named: BTreeMap<String, Vec<u8>>,
+    plans: plans::Plans,
+    templates: templates::Templates,
     last_insert_id: u64,
     /// Of the last statement.
     affected_rows: u64,
@@ -84,6 +91,8 @@ impl Session {
             savepoints: Vec::new(),
             next_transaction: None,
             named: BTreeMap::new(),
+            plans: Default::default(),
+            templates: Default::default(),
             last_insert_id: 0,
             affected_rows: 0,
             warnings: Vec::new(),
@@ -152,6 +161,17 @@ impl Session {
         parameters: &[crate::value::Value],
         sink: &mut dyn Sink,
     ) -> Result<Done> {
+        self.execute_as(parsed, &parsed.summary, parameters, sink)
+    }
+
+    /// The same for a statement that the process list and the log show as `summary`.
+    fn execute_as(
+        &mut self,
+        parsed: &Parsed,
+        summary: &str,
+        parameters: &[crate::value::Value],
+        sink: &mut dyn Sink,
+    ) -> Result<Done> {
         if parameters.len() != parsed.parameters {
             bail!(
                 Parse,
@@ -166,18 +186,23 @@ impl Session {
         }
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
         self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
-        self.publish(Some(&parsed.summary));
+        self.publish(Some(summary));
         let (is_readable, sink) =
             (self.check_encoding(parsed, parameters), &mut self.encoder(sink));
         let parameters = &parameters.iter().map(Value::from).collect::<Vec<_>>();
-        let request =
-            Request { parameters, has_tables: parsed.has_tables, locking: parsed.locking };
+        let request = Request {
+            parameters,
+            has_tables: parsed.has_tables,
+            locking: parsed.locking,
+            id: None,
+        };
         let result = self
             .process
             .interrupt
             .check()
             .and(is_readable)
-            .and_then(|()| self.dispatch(&parsed.statement, request, sink));
+            .and_then(|()| self.dispatch(parsed, request, sink));
+        self.plans.end_statement();
         if let Err(error) = &result {
             self.failure = Some(error.clone());
         }
@@ -190,7 +215,7 @@ impl Session {
         if time >= self.instance.options.slow_time {
             metrics.slow_statements.inc();
             log::warn!("slow statement"; "ms" => time.as_millis() as u64, "connection" => self.process.id,
-                "user" => &self.user, "database" => &self.database, "sql" => &parsed.summary);
+                "user" => &self.user, "database" => &self.database, "sql" => summary);
         }
         result
     }
@@ -234,13 +259,17 @@ impl Session {
 
     fn dispatch(
         &mut self,
-        statement: &Statement,
+        parsed: &Parsed,
         request: Request<'_>,
         sink: &mut dyn Sink,
     ) -> Result<Done> {
-        match statement {
-            Statement::Data(data) => return self.data(data, request, sink),
-            Statement::Explain(data) => self.explain(data, request)?.send(sink)?,
+        match &parsed.statement {
+            Statement::Data(data) => {
+                return self.data(data, Request { id: Some(parsed.id), ..request }, sink);
+            }
+            Statement::Explain(data) => self.explain(data, request, false)?.send(sink)?,
+            Statement::ExplainAnalyze(data) => self.explain(data, request, true)?.send(sink)?,
+            Statement::AnalyzeTables(names) => self.analyze_tables(names)?.send(sink)?,
             Statement::Define(definition) => {
                 self.ddl(|ddl| ddl.define(definition))?;
                 if let Definition::DropDatabase { name, .. } = &**definition {
@@ -280,18 +309,25 @@ impl Session {
         self.check_writable()?;
         self.commit()?;
         let catalog = self.instance.store.current_catalog()?;
-        self.warnings = self.with_environment(&catalog, &[], None, |environment| {
-            let mut ddl = Ddl {
-                editor: self
-                    .instance
-                    .editor(self.variables.seconds("lock_wait_timeout"), &self.process.interrupt),
-                environment,
-                resources: self.resources(),
+        self.warnings = self.with_environment(
+            &catalog,
+            &[],
+            Snapshot::ANY,
+            &Dependencies::new(false),
+            |environment| {
+                let mut ddl = Ddl {
+                    editor: self.instance.editor(
+                        self.variables.seconds("lock_wait_timeout"),
+                        &self.process.interrupt,
+                    ),
+                    environment,
+                    resources: self.resources(),
 
-                warnings: Vec::new(),
-            };
-            change(&mut ddl).map(|()| ddl.warnings)
-        })?;
+                    warnings: Vec::new(),
+                };
+                change(&mut ddl).map(|()| ddl.warnings)
+            },
+        )?;
         Ok(())
     }
 
@@ -366,13 +402,12 @@ impl Session {
 
     /// Updates the entry in the process list.
     fn publish(&self, statement: Option<&str>) {
-        *self.process.activity.lock() = Activity {
-            user: self.user.clone(),
-            database: self.database.clone(),
-            statement: statement.map(str::to_owned),
-            since: Some(Instant::now()),
-            is_in_transaction: self.is_in_transaction(),
-        };
+        let mut activity = self.process.activity.lock();
+        activity.user.clone_from(&self.user);
+        activity.database.clone_from(&self.database);
+        activity.statement = statement.map(str::to_owned);
+        (activity.since, activity.is_in_transaction) =
+            (Some(Instant::now()), self.is_in_transaction());
     }
 }
 
@@ -401,6 +436,7 @@ fn kind_of(statement: &Statement) -> &'static str {
             Data::Update { .. } => "update",
             Data::Delete { .. } => "delete",
         },
+        Statement::ExplainAnalyze(_) => "select",
         Statement::Control(ast::Control::Commit) => "commit",
         Statement::Define(_) | Statement::Account(_) => "ddl",
         _ => "other",

@@ -1,6 +1,6 @@
 //! The cluster as sessions use it: [`Store`], and transactions made of statements: [`Txn`].
 //!
-//! Each session has a thread, which blocks here while the client's runtime does the IO.
+//! A session waits here, as a [fiber](crate::fiber) or on a thread of its own, while a runtime does the IO.
 //!
 //! # The schema lease
 //!
@@ -8,12 +8,17 @@
 //! timestamps up to [`LEASE_MS`] later; a commit after that reads the definitions of its tables again
 //! ([`client::Lease`]). So once a change is older than the lease, no server acts on the state before it, however
 //! slow that server is or whatever its clock says. Servers need not know of each other.
+//!
+//! Statements that take no timestamp measure the lease on the server's monotonic clock, and use three quarters of it:
+//! see [`Store::recent_catalog`]. Commits never rely on that.
 
 mod buffer;
+mod commit;
 mod counter;
 mod cursor;
 mod interrupt;
 pub(crate) mod rows;
+mod statistics;
 mod txn;
 
 use std::sync::Arc;
@@ -25,7 +30,9 @@ use tokio::runtime::Handle;
 
 use crate::catalog::{self, Catalog};
 use crate::codec::range::KeyRange;
-use crate::error::{Kind, Result};
+use crate::error::{Kind, Result, error};
+use crate::fiber;
+use crate::spill::TempSpace;
 
 pub(crate) use cursor::Cursor;
 pub(crate) use interrupt::Interrupt;
@@ -46,7 +53,11 @@ pub(crate) struct Store {
     schema: Mutex<(Arc<Catalog>, Timestamp)>,
     /// Held by the session that renews the lease early.
     renewal: Mutex<()>,
+    /// A time on the cluster's clock before which `schema` has missed no change.
+    confirmed: Mutex<Option<Duration>>,
     counters: counter::Batches,
+    pub(crate) statistics: statistics::Known,
+    pub(crate) temp: Arc<TempSpace>,
 }
 
 impl Store {
@@ -58,12 +69,30 @@ impl Store {
             runtime,
             schema: Mutex::default(),
             renewal: Mutex::default(),
+            confirmed: Mutex::default(),
             counters: Mutex::default(),
+            statistics: statistics::Known::default(),
+            temp: Arc::default(),
         }
     }
 
+    /// Waits for a future, whatever interrupts the session.
+    pub(crate) fn block_on<F: Future>(&self, future: F) -> F::Output {
+        fiber::wait(&self.runtime, future)
+    }
+
+    /// Runs a long computation on another thread, so that the session can be interrupted, and others go on.
+    pub(crate) fn compute<T: Send + 'static>(
+        &self,
+        interrupt: &Interrupt,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        let output = interrupt.block_on(&self.runtime, self.runtime.spawn_blocking(work))?;
+        output.map_err(|failure| error!(Internal, "A computation has failed: {failure}"))
+    }
+
     pub(crate) fn timestamp(&self) -> Result<Timestamp> {
-        Ok(self.runtime.block_on(self.txns.timestamp())?)
+        Ok(self.block_on(self.txns.timestamp())?)
     }
 
     /// Checks that the scheduler and a store answer.
@@ -91,21 +120,47 @@ impl Store {
 
     /// Returns the catalog with all changes so far.
     pub(crate) fn current_catalog(&self) -> Result<Arc<Catalog>> {
-        self.catalog_at(self.timestamp()?)
+        let asked = self.cluster.clock();
+        let catalog = self.catalog_at(self.timestamp()?)?;
+        let mut confirmed = self.confirmed.lock();
+        *confirmed = asked.max(*confirmed);
+        Ok(catalog)
+    }
+
+    /// Returns a catalog that has all changes whose statements have ended by now, with a timestamp at which it was
+    /// current. Under load that needs no request. `None` if there is no clock, or the cluster is too slow for it.
+    pub(crate) fn recent_catalog(&self) -> Result<Option<(Arc<Catalog>, Timestamp)>> {
+        let is_within = |quarters: u64| {
+            let age = self
+                .cluster
+                .clock()
+                .zip(*self.confirmed.lock())
+                .map(|(now, it)| now.saturating_sub(it));
+            age.is_some_and(|age| age < Duration::from_millis(LEASE_MS * quarters / 4))
+        };
+        if !is_within(1) && self.cluster.clock().is_some() {
+            let renewal = self.renewal.try_lock();
+            if renewal.is_some() || !is_within(3) {
+                self.current_catalog()?;
+            }
+        }
+        Ok(is_within(3).then(|| self.schema.lock().clone()))
+    }
+
+    /// Whether a catalog is still [recent](Store::recent_catalog).
+    pub(crate) fn is_recent(&self, catalog: &Catalog) -> Result<bool> {
+        Ok(self.recent_catalog()?.is_some_and(|(recent, _)| recent.version == catalog.version))
     }
 
     /// Returns the catalog as it is at a timestamp.
     pub(crate) fn catalog_at(&self, ts: Timestamp) -> Result<Arc<Catalog>> {
         let snapshot = self.txns.snapshot(ts);
-        let version =
-            catalog::decode_counter(self.runtime.block_on(snapshot.get(catalog::VERSION_KEY))?)?;
+        let version = catalog::decode_counter(self.block_on(snapshot.get(catalog::VERSION_KEY))?)?;
         let mut catalog = self.cached_catalog();
         if catalog.version != version {
             let KeyRange { start, end } = KeyRange::with_prefix(catalog::OBJECT_PREFIX.into());
             let mut loaded = Catalog { version, ..Catalog::default() };
-            for (_, object) in
-                self.runtime.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?
-            {
+            for (_, object) in self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))? {
                 loaded.add(object)?;
             }
             catalog = Arc::new(loaded);
@@ -122,7 +177,7 @@ impl Store {
         let mut now = self.timestamp()?;
         let end = now.after_ms(LEASE_MS);
         while now <= end {
-            self.runtime.block_on(async {
+            self.block_on(async {
                 self.cluster.sleep(Duration::from_millis(now.ms_until(end) + 5)).await
             });
             now = self.timestamp()?;
@@ -151,7 +206,7 @@ impl Store {
             let mut txn =
                 Txn::begin(self, TxnOptions { is_optimistic, lock_wait, ..options.clone() })?;
             attempts += 1;
-            match txn.write(&mut body).and_then(|value| txn.commit().map(|()| value)) {
+            match txn.write(&mut body).and_then(|value| txn.commit_statement().map(|()| value)) {
                 Err(error) if error.is_conflict() && attempts < ATTEMPTS_MAX => {}
                 Err(error) if error.kind == Kind::LockTimeout && is_optimistic => {}
                 result => return result,

@@ -15,13 +15,17 @@ mod definition;
 mod expression;
 mod query;
 mod statement;
+mod template;
 
 use crate::error::Result;
 use parser::Parser;
+pub(crate) use template::Template;
 
 /// A parsed statement.
 #[derive(Debug)]
 pub struct Parsed {
+    /// No other statement of the process has it.
+    pub(crate) id: u64,
     pub(crate) statement: ast::Statement,
     /// The number of its `?`.
     pub(crate) parameters: usize,

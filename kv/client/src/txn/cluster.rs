@@ -4,11 +4,13 @@
 //! cluster in virtual time, in which the same logic runs.
 
 use std::pin::Pin;
-use std::time::Duration;
+use std::sync::LazyLock;
+use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use proto::monitor::Query;
-use proto::txn::Timestamp;
-use proto::{Request, Response};
+use proto::txn::{Read, Timestamp, keys};
+use proto::{Request, Response, scheduler};
 use rand::RngExt;
 
 use crate::client::Client;
@@ -37,18 +39,42 @@ pub trait Cluster: Send + Sync {
     fn hold_versions(&self, _start_ts: Timestamp) -> Option<VersionHold> {
         None
     }
+
+    /// Sends a scan with a [program](proto::txn::pushdown), which may be ignored.
+    fn send_with(&self, scan: Read, _program: Bytes) -> Pending<'_, Result<Response>> {
+        self.send(Request::TxnRead(scan))
+    }
+
+    /// Returns the time on a monotonic clock that runs as fast as the scheduler's. Without one, requests that need the
+    /// age of a transaction take a timestamp.
+    fn clock(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns up to `limit` keys between `start` and `end` at which regions begin, ascending, or from `end` down with
+    /// `reverse`. They may be stale. `None` means that they are not known.
+    fn region_bounds(
+        &self,
+        _range: (&[u8], &[u8]),
+        _reverse: bool,
+        _limit: usize,
+    ) -> Option<Vec<Bytes>> {
+        None
+    }
 }
 
 impl Cluster for Client {
     fn send(&self, request: Request) -> Pending<'_, Result<Response>> {
-        Box::pin(async move {
-            match request {
-                Request::Scheduler(request) => {
-                    self.ask_scheduler(request).await.map(Response::Scheduler)
-                }
-                request => self.send_to_leaders(request).await,
+        match request {
+            Request::Scheduler(scheduler::Request::Timestamps { count: 1 }) => Box::pin(async {
+                let first = self.timestamp().await?;
+                Ok(Response::Scheduler(scheduler::Response::Timestamps { first, count: 1 }))
+            }),
+            Request::Scheduler(request) => {
+                Box::pin(async move { self.ask_scheduler(request).await.map(Response::Scheduler) })
             }
-        })
+            request => Box::pin(self.send_to_leaders(request)),
+        }
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
@@ -69,6 +95,27 @@ impl Cluster for Client {
             self.spawn(Box::pin(report_open(self.clone())));
         }
         Some(hold)
+    }
+
+    fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
+        Box::pin(async move { self.send_whole(Request::TxnRead(scan), Some(&program)).await })
+    }
+
+    fn clock(&self) -> Option<Duration> {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        Some(START.elapsed())
+    }
+
+    fn region_bounds(
+        &self,
+        (start, end): (&[u8], &[u8]),
+        reverse: bool,
+        limit: usize,
+    ) -> Option<Vec<Bytes>> {
+        self.leader_of(start)?;
+        let range = (&keys::encode_key(start)[..], &keys::encode_key(end)[..]);
+        let bounds = self.leaders().bounds(range, reverse, limit);
+        Some(bounds.iter().filter_map(|it| Some(keys::decode_key(it)?.0)).collect())
     }
 }
 

@@ -24,6 +24,9 @@ const ASYNC_KEY_BYTES: usize = 4 << 10;
 /// would otherwise push commits into the future, hiding them from later transactions.
 const MAX_COMMIT_MS: u64 = 2000;
 
+/// Age up to which the start timestamp can stand for the present, in the time to live of locks.
+const YOUNG: Duration = Duration::from_millis(100);
+
 impl Transaction {
     /// Commits all writes atomically. Returns the timestamp from which they are visible.
     ///
@@ -32,6 +35,12 @@ impl Transaction {
     /// [`Error::Undetermined`] if the outcome is unknown. With any other [`Error`], nothing was changed.
     pub async fn commit(self) -> Result<Timestamp> {
         self.commit_under(None).await
+    }
+
+    /// Lets the commit precede those of transactions that ended while this one ran, which saves a timestamp. That is
+    /// right if nobody can tell when the commit began, as for a transaction of a single statement.
+    pub fn order_by_start(&mut self) {
+        self.is_ordered_by_start = true;
     }
 
     /// Commits at a timestamp at which a lease is valid. It is renewed if necessary.
@@ -60,7 +69,7 @@ impl Transaction {
             .take()
             .unwrap_or_else(|| KeepAlive::start(&txns, primary.clone(), start_ts));
         let prewrite = Prewrite {
-            mode: mode_of(protocol, &mutations, &primary),
+            mode: txns.mode_of(protocol, &mutations, &primary),
             primary,
             start_ts,
             for_update_ts: self.for_update_ts,
@@ -68,7 +77,9 @@ impl Transaction {
             max_commit_ts: lease.as_ref().map(Lease::expiry),
             ..Prewrite::default()
         };
-        let committed = match txns.prewrite(&prewrite, mutations, self.lock_wait).await {
+        let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
+        let now = (is_young && !self.has_left_snapshot()).then_some(start_ts);
+        let committed = match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await {
             Ok(Prewritten::Committed(commit_ts)) => return Ok(commit_ts),
             Ok(Prewritten::At(commit_ts)) => Ok(commit_ts),
             Ok(Prewritten::Locked) => {
@@ -101,7 +112,7 @@ impl Transaction {
 }
 
 /// Result of the first phase.
-enum Prewritten {
+pub(super) enum Prewritten {
     /// The keys are locked, and the second phase decides.
     Locked,
     /// The transaction is committed at this timestamp, and its keys are still locked.
@@ -110,19 +121,17 @@ enum Prewritten {
     Committed(Timestamp),
 }
 
-/// Returns the mode of a commit: two phases if it is too large for another one.
-fn mode_of(protocol: CommitProtocol, mutations: &[Mutation], primary: &Bytes) -> CommitMode {
-    let key_bytes: usize = mutations.iter().map(|it| it.key.len()).sum();
-    let bytes: usize = mutations.iter().map(Mutation::bytes).sum();
-    let is_small = mutations.len() <= ASYNC_KEYS && key_bytes <= ASYNC_KEY_BYTES;
-    let others = || mutations.iter().map(|it| it.key.clone()).filter(|key| key != primary);
-    match protocol {
-        CommitProtocol::OnePhase if is_small && bytes < PREWRITE_BYTES => CommitMode::OnePhase,
-        CommitProtocol::Async if is_small && bytes < PREWRITE_BYTES => {
-            CommitMode::Async { secondaries: others().collect() }
-        }
-        _ => CommitMode::TwoPhase,
-    }
+/// Divides mutations into the prewrites of a commit in two phases.
+pub(super) fn parts(mut rest: &[Mutation]) -> impl Iterator<Item = &[Mutation]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let is_full = |it: &Mutation| {
+            bytes += it.bytes();
+            bytes >= PREWRITE_BYTES
+        };
+        let len = rest.iter().position(is_full).map_or(rest.len(), |last| last + 1);
+        rest.split_off(..len).filter(|part| !part.is_empty())
+    })
 }
 
 /// Whether a prewrite that failed with this error fails whenever it is repeated, so that the transaction cannot be
@@ -135,40 +144,66 @@ fn is_final(error: &Error) -> bool {
 }
 
 impl Transactions {
-    /// Locks the keys, starting with the primary, which holds the status of the transaction.
+    /// Returns the mode of a commit, whose mutations are sorted: two phases if it is too large for another one.
+    fn mode_of(
+        &self,
+        protocol: CommitProtocol,
+        mutations: &[Mutation],
+        primary: &Bytes,
+    ) -> CommitMode {
+        let key_bytes: usize = mutations.iter().map(|it| it.key.len()).sum();
+        let bytes: usize = mutations.iter().map(Mutation::bytes).sum();
+        let is_small = mutations.len() <= ASYNC_KEYS && key_bytes <= ASYNC_KEY_BYTES;
+        // If that is outdated, the commit is asynchronous with a large lock.
+        let is_in_one_region = || {
+            let after = [&mutations.last()?.key, &[0][..]].concat();
+            Some(self.cluster.region_bounds((&mutations[0].key, &after), false, 1)?.is_empty())
+        };
+        let others = || mutations.iter().map(|it| it.key.clone()).filter(|key| key != primary);
+        match protocol {
+            _ if bytes >= PREWRITE_BYTES => CommitMode::TwoPhase,
+            CommitProtocol::OnePhase if is_small || is_in_one_region() == Some(true) => {
+                CommitMode::OnePhase
+            }
+            CommitProtocol::Async if is_small => {
+                CommitMode::Async { secondaries: others().collect() }
+            }
+            _ => CommitMode::TwoPhase,
+        }
+    }
+
+    /// Locks the keys, starting with the primary, which holds the status of the transaction. `now` may stand for a new
+    /// timestamp.
     async fn prewrite(
         &self,
         common: &Prewrite,
         mut mutations: Vec<Mutation>,
+        now: Option<Timestamp>,
         lock_wait: Duration,
     ) -> Result<Prewritten> {
         mutations.sort_by_key(|it| it.key != common.primary);
         if common.mode != CommitMode::TwoPhase {
-            return self.prewrite_part(common, &mutations, lock_wait).await;
+            return self.prewrite_part(common, &mutations, now, lock_wait).await;
         }
-        let mut rest = &mutations[..];
-        while !rest.is_empty() {
-            let mut bytes = 0;
-            let is_full = |it: &Mutation| {
-                bytes += it.bytes();
-                bytes >= PREWRITE_BYTES
-            };
-            let len = rest.iter().position(is_full).map_or(rest.len(), |last| last + 1);
-            let part = rest.split_off(..len).unwrap_or_default();
-            self.prewrite_part(common, part, lock_wait).await?;
+        for part in parts(&mutations) {
+            self.prewrite_part(common, part, None, lock_wait).await?;
         }
         Ok(Prewritten::Locked)
     }
 
-    async fn prewrite_part(
+    pub(super) async fn prewrite_part(
         &self,
         common: &Prewrite,
         mutations: &[Mutation],
+        mut now: Option<Timestamp>,
         lock_wait: Duration,
     ) -> Result<Prewritten> {
         let mut patience = Patience::new(Some(common.start_ts)).at_most(lock_wait);
         loop {
-            let now = self.timestamp().await?;
+            let now = match now.take() {
+                Some(now) => now,
+                None => self.timestamp().await?,
+            };
             let prewrite = Prewrite {
                 mutations: mutations.to_vec(),
                 ttl_ms: LOCK_TTL_MS + common.start_ts.ms_until(now),
@@ -188,14 +223,14 @@ impl Transactions {
                 Response::Prewritten { min_commit_ts, .. } => {
                     return Ok(min_commit_ts.map_or(Prewritten::Locked, Prewritten::At));
                 }
-                Response::Failed(errors) => self.resolve(errors, &mut patience).await?,
+                Response::Failed(errors) => Box::pin(self.resolve(errors, &mut patience)).await?,
                 _ => return Err(unexpected()),
             }
         }
     }
 
     /// Commits the primary key, and with it the transaction.
-    async fn commit_primary(
+    pub(super) async fn commit_primary(
         &self,
         primary: &Bytes,
         start_ts: Timestamp,

@@ -90,6 +90,14 @@ impl Transactions {
         self.send(Request::TxnRead(read)).await
     }
 
+    pub(super) async fn read_with(&self, read: Read, program: Option<&Bytes>) -> Result<Response> {
+        let Some(program) = program else { return self.read(read).await };
+        match self.cluster.send_with(read, program.clone()).await? {
+            AnyResponse::Txn(response) => Ok(response),
+            _ => Err(unexpected()),
+        }
+    }
+
     /// Takes a step of a transaction.
     pub(super) async fn step(&self, write: Write) -> Result<Response> {
         self.send(Request::TxnWrite(write)).await
@@ -116,19 +124,15 @@ impl Client {
         request: scheduler::Request,
     ) -> Result<scheduler::Response> {
         let scheduler = self.scheduler_client();
-        let scheduler = scheduler.get_or_try_init(|| self.connect_to_scheduler()).await?;
-        let scheduler::Request::Timestamps { count: 1 } = request else {
-            return scheduler.scheduler(request).await;
-        };
-        let request = async |count| match scheduler
-            .scheduler(scheduler::Request::Timestamps { count })
-            .await?
-        {
+        scheduler.get_or_try_init(|| self.connect_to_scheduler()).await?.scheduler(request).await
+    }
+
+    /// Requests timestamps, and returns the first one.
+    pub(super) async fn request_timestamps(&self, count: u32) -> Result<Timestamp> {
+        match self.ask_scheduler(scheduler::Request::Timestamps { count }).await? {
             scheduler::Response::Timestamps { first, .. } => Ok(first),
             _ => Err(unexpected()),
-        };
-        let first = self.timestamps().next(self.timeout(), request).await?;
-        Ok(scheduler::Response::Timestamps { first, count: 1 })
+        }
     }
 
     async fn connect_to_scheduler(&self) -> Result<Client> {

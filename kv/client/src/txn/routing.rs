@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use proto::txn::{self, Read, Target, keys};
 use proto::{Request, Response, scheduler};
@@ -31,11 +32,13 @@ impl Client {
             }
         }
         if groups.len() <= 1 {
-            return self.send_whole(request).await;
+            return self.send_whole(request, None).await;
         }
         let parts = groups.values().map(|places| match &request {
-            Request::TxnRead(read) => self.send_whole(Request::TxnRead(read.part(places))),
-            Request::TxnWrite(write) => self.send_whole(Request::TxnWrite(write.part(places))),
+            Request::TxnRead(read) => self.send_whole(Request::TxnRead(read.part(places)), None),
+            Request::TxnWrite(write) => {
+                self.send_whole(Request::TxnWrite(write.part(places)), None)
+            }
             _ => unreachable!("only these have keys"),
         });
         let responses = joined(join_all(parts).await, matches!(request, Request::TxnWrite(_)))?;
@@ -48,15 +51,15 @@ impl Client {
     pub(crate) fn leader_for(&self, request: &Request) -> Option<Arc<str>> {
         match (target_of(request)?, request) {
             (Target::Keys(keys), _) => self.leader_of(keys.first()?),
-            // The key before the end is nearly always in the region of the end.
-            (Target::Range(_, end), Request::TxnRead(Read::Scan { reverse: true, .. })) => {
-                self.leader_of(end?)
+            (Target::Range(start, end), Request::TxnRead(Read::Scan { reverse: true, .. })) => {
+                let last = self.region_bounds((start, end?), true, 1).and_then(|mut it| it.pop());
+                self.leader_of(last.as_ref().unwrap_or(start))
             }
             (Target::Range(start, _), _) => self.leader_of(start),
         }
     }
 
-    fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
+    pub(super) fn leader_of(&self, key: &[u8]) -> Option<Arc<str>> {
         let key = keys::encode_key(key);
         let (leader, must_look_up) = self.leaders().of_key(&key);
         if must_look_up {
@@ -75,11 +78,15 @@ impl Client {
     }
 
     /// Sends a request to one store. It is idempotent, so it is also repeated if its outcome is unknown.
-    async fn send_whole(&self, request: Request) -> Result<Response> {
+    pub(super) async fn send_whole(
+        &self,
+        request: Request,
+        program: Option<&Bytes>,
+    ) -> Result<Response> {
         let deadline = Instant::now() + self.timeout();
         loop {
             let call = Call { writes: false, timeout: self.timeout(), server: None };
-            match self.call(request.clone(), call).await {
+            match self.call_with(request.clone(), program, call).await {
                 Err(Error::Undetermined { .. }) if Instant::now() < deadline => {}
                 result => return result,
             }

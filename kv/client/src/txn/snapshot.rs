@@ -113,12 +113,26 @@ impl Snapshot {
         limit: u32,
         reverse: bool,
     ) -> Result<Page> {
+        self.page_with((start, end), limit, reverse, None).await
+    }
+
+    /// The same through a [program](proto::txn::pushdown), which a store may ignore.
+    ///
+    /// # Errors
+    /// See [`Error`](crate::Error).
+    pub async fn page_with(
+        &self,
+        (start, end): (Bytes, Option<Bytes>),
+        limit: u32,
+        reverse: bool,
+        program: Option<&Bytes>,
+    ) -> Result<Page> {
         let read = |point| {
             let (start, end) = (start.clone(), end.clone());
             Read::Scan { start, end, limit, reverse, keys_only: false, point }
         };
         let from = if reverse { end.as_ref() } else { Some(&start) };
-        match self.read(read).await? {
+        match self.read_with(read, program).await? {
             Response::Pairs { pairs, next } if next.is_none() || next.as_ref() != from => {
                 Ok(Page { pairs, next })
             }
@@ -126,15 +140,23 @@ impl Snapshot {
         }
     }
 
-    /// Sends a read, retrying until no lock blocks it.
     async fn read(&self, read: impl Fn(ReadPoint) -> Read) -> Result<Response> {
+        self.read_with(read, None).await
+    }
+
+    /// Sends a read, retrying until no lock blocks it.
+    async fn read_with(
+        &self,
+        read: impl Fn(ReadPoint) -> Read,
+        program: Option<&Bytes>,
+    ) -> Result<Response> {
         let mut point = ReadPoint { ts: self.ts, ..ReadPoint::default() };
         point.ignored.extend(self.ignored);
         let mut patience = Patience::new(None);
         loop {
-            match self.txns.read(read(point.clone())).await? {
+            match self.txns.read_with(read(point.clone()), program).await? {
                 Response::Failed(errors) => {
-                    self.txns.resolve_for(&mut point, errors, &mut patience).await?;
+                    Box::pin(self.txns.resolve_for(&mut point, errors, &mut patience)).await?;
                 }
                 response => return Ok(response),
             }

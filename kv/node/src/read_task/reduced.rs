@@ -7,7 +7,7 @@ use proto::outcome::{Outcome, Response};
 use proto::txn::pushdown::Reducer;
 use proto::txn::{Read, Response as TxnResponse, Timestamp};
 
-use super::{CommandsTask, ReadOp, ReadTask, Source};
+use super::{CommandsTask, ReadDone, ReadOp, ReadTask, Source};
 use crate::raw::read::too_old;
 
 /// Number of records after which a piece of a scan ends, so that it holds a thread for some milliseconds only.
@@ -29,6 +29,11 @@ impl<R> ReadTask<R> {
         let (view, read) = self.txn_read()?;
         let response = NoWait::run(view, |view| reduce(view, read, reducer, NOWAIT_RECORDS_MAX))??;
         (!matches!(response, TxnResponse::Pairs { next: Some(_), .. })).then(|| outcome(response))
+    }
+
+    /// Ends the task with the outcome of a reducer.
+    pub fn finish(self, outcome: Outcome) -> ReadDone<R> {
+        self.to.done(outcome)
     }
 
     fn txn_read(&self) -> Option<(&Arc<dyn View>, &Read)> {

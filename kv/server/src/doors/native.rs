@@ -22,7 +22,7 @@ use crate::doors::context::Context;
 use crate::doors::gate::Gate;
 use crate::doors::stream::Stream;
 use crate::doors::tls::refuse_impostor;
-use crate::service::{Mailbox, OutcomeSender, TaggedOutcome};
+use crate::service::{Mailbox, OutcomeSender, ScanProgram, TaggedOutcome};
 use request::Flight;
 
 /// Bytes of answers after which they are written before further requests are executed.
@@ -203,6 +203,7 @@ fn receive(
     if let Some(refusal) = refuse_impostor(&message, stream.certificate(), context) {
         return Some(refusal);
     }
+    let program = ScanProgram::of(&message, frame);
     match message {
         Message::Hello(hello) => Some(match flight.gate.authenticate(hello.credentials.as_ref()) {
             Ok(()) => {
@@ -211,7 +212,7 @@ fn receive(
             }
             Err(denial) => answer::of_denial(&denial),
         }),
-        Message::Request(request) => flight.start(request, frame.id),
+        Message::Request(request) => flight.start(request, program, frame.id),
         Message::Ping => Some(Message::Pong),
         Message::Pong => None,
         Message::Response(_) | Message::Error(_) => {

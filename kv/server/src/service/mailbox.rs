@@ -150,12 +150,14 @@ impl Mailbox {
     }
 
     /// Executes a read on this thread, or on the pool if it may need the disk.
+    #[expect(clippy::result_large_err, reason = "the task is handed back, not reported")]
     fn read(&self, task: ReadTask<Reply>) {
         self.reads.fetch_add(1, Ordering::Relaxed);
-        let mut task = match task.run_nowait(self.service.clock.now()) {
-            Ok(done) => return self.service.read_done(done),
-            Err(task) => task,
-        };
+        let mut task =
+            match reduce(task, false).or_else(|task| task.run_nowait(self.service.clock.now())) {
+                Ok(done) => return self.service.read_done(done),
+                Err(task) => task,
+            };
         let busy = || RequestError::Busy("too many reads wait for the disk, try again".to_owned());
         if let Some(reply) = task.client_mut() {
             reply.if_dropped(busy());
@@ -165,7 +167,7 @@ impl Mailbox {
             if let Some(reply) = task.client_mut() {
                 reply.if_dropped(RequestError::lost());
             }
-            let done = task.run(service.clock.now());
+            let done = reduce(task, true).unwrap_or_else(|task| task.run(service.clock.now()));
             service.read_done(done);
         });
         // A full pool drops the job, and so its reply, which answers.
@@ -206,6 +208,15 @@ impl Mailbox {
         let may_wait = serves_writers && self.handed_over.load(Ordering::Relaxed) == 0;
         let handed_over = self.service.driver.submit(Round { requests, may_wait });
         self.handed_over.fetch_add(handed_over, Ordering::Relaxed);
+    }
+}
+
+/// Runs a scan through its program, or returns the task.
+#[expect(clippy::result_large_err, reason = "the task comes back, to be run otherwise")]
+fn reduce(task: ReadTask<Reply>, may_block: bool) -> Result<ReadDone<Reply>, ReadTask<Reply>> {
+    match task.client().and_then(|reply| reply.program()?.run(&task, may_block)) {
+        Some(outcome) => Ok(task.finish(outcome)),
+        None => Err(task),
     }
 }
 

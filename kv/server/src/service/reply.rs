@@ -8,6 +8,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::admission::Permit;
 use super::backlog::{Backlog, NO_ROOM, Reservation};
+use super::scan_program::ScanProgram;
 
 /// Destination of the outcome of one request, with the permit of the request. When it is dropped
 /// without an outcome, it answers with an error.
@@ -66,6 +67,8 @@ pub(crate) struct OutcomeSender {
 pub(crate) struct TaggedReply {
     tag: Tag,
     to: OutcomeSender,
+    /// The program of a scan, through which its pairs may pass.
+    pub(crate) program: Option<Box<ScanProgram>>,
 }
 
 impl OutcomeSender {
@@ -79,11 +82,11 @@ impl OutcomeSender {
 
 impl TaggedReply {
     pub(crate) fn new(tag: Tag, to: OutcomeSender) -> TaggedReply {
-        TaggedReply { tag, to }
+        TaggedReply { tag, to, program: None }
     }
 
     fn send(self, outcome: Outcome, is_read: bool) {
-        let TaggedReply { tag, to: OutcomeSender { to, backlog } } = self;
+        let TaggedReply { tag, to: OutcomeSender { to, backlog }, .. } = self;
         let arrived = match (outcome_bytes(&outcome), is_read) {
             (0, _) => TaggedOutcome { tag, outcome, _reservation: None },
             (bytes, false) => {
@@ -118,6 +121,12 @@ impl Reply {
     /// Sets the error with which it answers if it is dropped.
     pub(super) fn if_dropped(&mut self, error: RequestError) {
         self.if_dropped = error;
+    }
+
+    /// Returns the program of the request, if it is a scan with one.
+    pub(super) fn program(&self) -> Option<&ScanProgram> {
+        let Some(Destination::Tagged(to)) = &self.to else { return None };
+        to.program.as_deref()
     }
 
     /// Answers with an outcome.

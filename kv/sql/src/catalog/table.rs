@@ -146,17 +146,46 @@ impl Table {
     }
 
     pub(crate) fn decode_row(&self, stored: &[u8]) -> Result<Vec<Value>> {
-        let corrupt = || Error::corrupt(&format!("a row of '{}'", self.name));
-        let cells = row::split(stored).ok_or_else(corrupt)?;
-        let decode = |(at, column): (usize, &Column)| {
-            // Unless the table was altered, the cell is at the position of its column.
-            match cells.get(at).into_iter().chain(&cells).find(|(id, _)| *id == column.id) {
-                Some((_, Some(cell))) => row::decode_datum(cell, &column.ty).ok_or_else(corrupt),
-                Some((_, None)) => Ok(Value::Null),
-                None => Ok(column.initial_value()),
+        let mut values = vec![Value::Null; self.columns.len()];
+        self.decode_into(stored, &mut values, |_| true).map(|()| values)
+    }
+
+    /// Decodes the wanted columns of a row, by their positions, and leaves the other values alone.
+    pub(crate) fn decode_into(
+        &self,
+        stored: &[u8],
+        values: &mut [Value],
+        is_wanted: impl Fn(usize) -> bool,
+    ) -> Result<()> {
+        for (at, column) in self.columns.iter().enumerate().filter(|(at, _)| is_wanted(*at)) {
+            values[at] = column.initial.as_ref().map_or(Value::Null, |_| column.initial_value());
+        }
+        let (mut next, mut is_valid) = (0, true);
+        let visited = row::visit(stored, |(id, cell), _| {
+            // Unless the table was altered, the cells are in the order of the columns.
+            let mut positions = (next..self.columns.len()).chain(0..next);
+            let Some(at) = positions.find(|at| self.columns[*at].id == id) else { return };
+            next = at + 1;
+            if is_wanted(at) {
+                match cell
+                    .map_or(Some(Value::Null), |it| row::decode_datum(it, &self.columns[at].ty))
+                {
+                    Some(value) => values[at] = value,
+                    None => is_valid = false,
+                }
             }
+        });
+        visited
+            .filter(|()| is_valid)
+            .ok_or_else(|| Error::corrupt(&format!("a row of '{}'", self.name)))
+    }
+
+    /// Returns the timestamp from which snapshots can use all its public indexes and rows.
+    pub(crate) fn complete_since(&self) -> Timestamp {
+        let since = |index: &Index| {
+            if let IndexState::Public(since) = index.state { Some(since) } else { None }
         };
-        self.columns.iter().enumerate().map(decode).collect()
+        self.indexes.iter().filter_map(since).fold(self.readable_since, Timestamp::max)
     }
 }
 

@@ -117,6 +117,34 @@ pub(crate) fn of<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8
     key
 }
 
+/// Appends bytes that have the order and the equality of a datum, for a key that is not stored. Text is cheaper than in
+/// [`of`]: its sort key with `ff` after each zero, and two zeros.
+pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
+    let bytes = match datum {
+        datum::Value::Text(text, collation) => collation.sort_key(text),
+        datum::Value::Bytes(bytes) => bytes[..].into(),
+        other => return append(key, &comparable(other)),
+    };
+    key.reserve(bytes.len() + 16);
+    key.push(BYTES);
+    if bytes.contains(&0) {
+        for byte in bytes.iter() {
+            key.push(*byte);
+            key.extend((*byte == 0).then_some(0xff));
+        }
+    } else {
+        key.extend_from_slice(&bytes);
+    }
+    key.extend([0, 0]);
+}
+
+/// Returns the [transient](append_transient) key of some data.
+pub(crate) fn transient<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8> {
+    let mut key = Vec::new();
+    data.into_iter().for_each(|datum| append_transient(&mut key, datum));
+    key
+}
+
 /// Appends a cell to the stored key of a row or an index entry.
 pub(crate) fn append_cell(key: &mut Vec<u8>, cell: &datum::Value) {
     match cell {

@@ -148,7 +148,7 @@ impl Ddl<'_> {
             for pair in pairs {
                 rows.push(executor.eval_on(&old_source, Row::decode(old, pair)?, &cells)?);
             }
-            executor.insert_rows(&insert, rows).map(drop)
+            executor.insert_rows(&insert, rows, &mut Default::default())
         })
     }
 }

@@ -13,7 +13,7 @@ use crate::store::rows::{Row, checked};
 use crate::store::{Cursor, Txn};
 
 /// The number of keys that one transaction works on.
-const BATCH_KEYS: usize = 512;
+const BATCH_KEYS: usize = 1024;
 
 /// Passes the pairs with a prefix to `work`, in a transaction for each batch.
 pub(super) fn in_batches(
@@ -44,6 +44,13 @@ pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
         for index in table.indexes.iter().filter(|it| !it.is_public()) {
             let keys: Vec<Bytes> =
                 rows.iter().map(|it| checked(it.index_key(table, index))).collect::<Result<_>>()?;
+            if !index.is_unique {
+                // The key contains the handle, so an entry that is there already is the same.
+                rows.iter()
+                    .zip(keys)
+                    .try_for_each(|(row, key)| txn.set(key, Some(row.handle())))?;
+                continue;
+            }
             txn.prefetch(keys.clone())?;
             for (row, key) in rows.iter().zip(keys) {
                 match txn.get(&key)? {

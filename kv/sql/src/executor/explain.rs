@@ -3,10 +3,11 @@
 use std::fmt::Display;
 
 use super::Executor;
+use super::profile::Profile;
 use crate::codec::key;
 use crate::datum::quote;
 use crate::error::Result;
-use crate::plan::{Bounds, Expr, Operator, Plan, Scan, Statement};
+use crate::plan::{Bounds, Expr, Operator, Plan, Query, Reduction, Scan, Statement};
 use crate::syntax::ast::SetOperator;
 
 /// Maximum number of ranges that are shown for a scan.
@@ -15,19 +16,44 @@ const RANGES_SHOWN: usize = 8;
 impl Executor<'_> {
     pub(crate) fn explain(&mut self, statement: &Statement) -> Result<Vec<String>> {
         let (title, plan) = match statement {
-            Statement::Query(query) => return self.lines(&query.plan),
+            Statement::Query(query) => return self.lines(&query.plan, None),
             Statement::Insert(insert) => ("Insert", &insert.rows),
-            Statement::Update { rows, .. } => ("Update", rows),
-            Statement::Delete { rows, .. } => ("Delete", rows),
+            Statement::Update { rows, .. } => ("Update", &rows.plan),
+            Statement::Delete { rows, .. } => ("Delete", &rows.plan),
         };
-        Ok(tree(title, self.lines(plan)?))
+        Ok(tree(title, self.lines(plan, None)?))
     }
 
-    fn lines(&mut self, plan: &Plan) -> Result<Vec<String>> {
+    /// Runs a query, drops its rows, and explains it with the work of each operator.
+    pub(crate) fn analyze(&mut self, query: &Query) -> Result<Vec<String>> {
+        self.profile = Some(Profile::new());
+        self.for_each(&query.plan, |_| Ok(()))?;
+        let profile = self.profile.take();
+        // The bounds of scans may have subqueries, which must not count.
+        self.lines(&query.plan, profile.as_ref())
+    }
+
+    fn lines(&mut self, plan: &Plan, profile: Option<&Profile>) -> Result<Vec<String>> {
+        let mut lines = self.plain_lines(plan, profile)?;
+        if let Some(profile) = profile {
+            lines[0] += &format!(
+                "  {}",
+                profile.get(&std::ptr::from_ref(plan)).copied().unwrap_or_default()
+            );
+        }
+        Ok(lines)
+    }
+
+    fn plain_lines(&mut self, plan: &Plan, profile: Option<&Profile>) -> Result<Vec<String>> {
         let (title, left, right) = match plan {
             Plan::Values { rows, .. } => return Ok(vec![format!("Values: {} rows", rows.len())]),
             Plan::Scan(scan) => return self.scan_lines(scan),
-            Plan::Unary(input, operator) => return self.operator_lines(input, operator),
+            Plan::Merge(scans) => {
+                let lines =
+                    scans.iter().map(|it| self.scan_lines(it)).collect::<Result<Vec<_>>>()?;
+                return Ok(tree("Merge of scans", lines.concat()));
+            }
+            Plan::Unary(input, operator) => return self.operator_lines(input, operator, profile),
             Plan::Join { left, right } => ("Join", left, right),
             Plan::Set { operator: SetOperator::Union, left, right, .. } => ("Union", left, right),
             Plan::Set { operator: SetOperator::Intersect, left, right, .. } => {
@@ -36,10 +62,15 @@ impl Executor<'_> {
             Plan::Set { operator: SetOperator::Except, left, right, .. } => ("Except", left, right),
             Plan::Recursive { anchor, step, .. } => ("Recursive union", anchor, step),
         };
-        Ok(tree(title, [self.lines(left)?, self.lines(right)?].concat()))
+        Ok(tree(title, [self.lines(left, profile)?, self.lines(right, profile)?].concat()))
     }
 
-    fn operator_lines(&mut self, input: &Plan, operator: &Operator) -> Result<Vec<String>> {
+    fn operator_lines(
+        &mut self,
+        input: &Plan,
+        operator: &Operator,
+        profile: Option<&Profile>,
+    ) -> Result<Vec<String>> {
         let (title, exprs): (&str, Vec<&Expr>) = match operator {
             Operator::Filter(conditions) => ("Filter", conditions.iter().collect()),
             Operator::Project(columns) => ("Compute", columns.iter().map(|(_, it)| it).collect()),
@@ -60,7 +91,7 @@ impl Executor<'_> {
             Operator::Window { call, .. } => {
                 (&format!("Window {}", call.result.name), call.partition.iter().collect())
             }
-            Operator::Distinct(_) => ("Distinct", Vec::new()),
+            Operator::Distinct { .. } => ("Distinct", Vec::new()),
             Operator::Sort { keys, .. } => ("Sort", keys.iter().map(|it| &it.expr).collect()),
             Operator::Limit { offset: 0, count } => (&format!("Limit {count}"), Vec::new()),
             Operator::Limit { offset, count } => {
@@ -68,11 +99,11 @@ impl Executor<'_> {
             }
             Operator::Lock(_) => ("Lock", Vec::new()),
         };
-        let (mut below, mut parts) = (self.lines(input)?, Vec::new());
+        let (mut below, mut parts) = (self.lines(input, profile)?, Vec::new());
         exprs.iter().for_each(|it| it.walk(&mut |part| parts.push(part)));
         for part in parts {
             if let Expr::Subquery(subquery, _) = part {
-                below.extend(tree("Subquery", self.lines(&subquery.query.plan)?));
+                below.extend(tree("Subquery", self.lines(&subquery.query.plan, profile)?));
             }
         }
         below.iter().try_for_each(|line| self.memory.add(line.len()))?;
@@ -96,7 +127,9 @@ impl Executor<'_> {
             None => (String::new(), format!("t{}_r", table.id), key::ROW_PREFIX_BYTES),
         };
         let mut keys = Vec::new();
-        if scan.bounds.is_empty() || !scan.bounds.iter().all(Bounds::is_constant) {
+        if scan.bounds.is_empty()
+            || !scan.bounds.iter().all(|it| it.is_constant() && !it.has_subquery())
+        {
             keys.push(format!("keys {prefix} *"));
         } else {
             let (ranges, show) =
@@ -110,6 +143,7 @@ impl Executor<'_> {
                     .then(|| format!("and {} more", ranges.len() - RANGES_SHOWN)),
             );
         }
+        keys.extend(self.resources.pushes_down.then(|| pushed_line(scan)).flatten());
         let title = format!(
             "{method} of {}{name}{}",
             table.name.table,
@@ -124,6 +158,20 @@ impl Executor<'_> {
     }
 }
 
+/// Describes the work that the stores do for a scan.
+fn pushed_line(Scan { pushed, .. }: &Scan) -> Option<String> {
+    let reduction = pushed.reduction.as_ref().map(|it| match it {
+        Reduction::Top(_, count) => format!("top {count}"),
+        Reduction::Groups(..) => "aggregate".to_owned(),
+    });
+    let parts: Vec<String> = (!pushed.conditions.is_empty())
+        .then(|| "filter".to_owned())
+        .into_iter()
+        .chain(reduction)
+        .collect();
+    (!parts.is_empty()).then(|| titled("in the stores", parts))
+}
+
 fn describe(bounds: &Bounds, column: &str) -> String {
     let joined = |parts: &[Bounds], word| {
         parts.iter().map(|it| describe(it, column)).collect::<Vec<_>>().join(word)
@@ -132,6 +180,7 @@ fn describe(bounds: &Bounds, column: &str) -> String {
         Bounds::Null => format!("{column} is null"),
         Bounds::Compare(comparison, value) => format!("{column} {} {value}", comparison.symbol()),
         Bounds::Prefix(prefix) => format!("{column} begins with {}", quote(prefix)),
+        Bounds::Among(_) => format!("{column} in a subquery"),
         Bounds::All(parts) => joined(parts, " and "),
         Bounds::Any(parts) => format!("({})", joined(parts, " or ")),
     }

@@ -1,6 +1,5 @@
 //! `GROUP BY` and aggregates. Groups are produced in the order of their keys.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::memory::Reservation;
@@ -8,8 +7,11 @@ use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, error};
-use crate::function::aggregate::{Accumulator, Aggregate};
+use crate::function::aggregate::{Accumulator, Aggregate, Partial};
 use crate::plan::{AggregateCall, Expr, Plan, Slot};
+
+/// Groups take this part of a statement's memory. The rows of further ones are sorted instead.
+const MEMORY_SHARE: usize = 4;
 
 /// State of one aggregate in one group.
 #[derive(Default)]
@@ -18,6 +20,9 @@ struct State {
     /// The arguments so far, under `DISTINCT`.
     seen: BTreeSet<Vec<u8>>,
 }
+
+/// The first row of a group, and its aggregates so far.
+type Group = (Vec<Value>, Vec<State>);
 
 impl<'a> Executor<'a> {
     /// Produces the first row of each group, with the results of the aggregates.
@@ -29,37 +34,108 @@ impl<'a> Executor<'a> {
         kept: &[Slot],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        let (mut groups, mut memory) = (BTreeMap::new(), self.memory.sibling());
+        let (mut groups, mut memory) = (BTreeMap::<Vec<u8>, Group>::new(), self.memory.sibling());
+        let (mut later, mut is_full) = (self.sorter(None), false);
         let states = || calls.iter().map(|_| State::default()).collect::<Vec<_>>();
         self.for_each(input, |executor| {
-            let (_, states) = match groups.entry(key::of(&executor.eval_all(keys)?)) {
-                Entry::Occupied(group) => group.into_mut(),
-                Entry::Vacant(group) => {
-                    let row = executor.save(kept);
-                    memory.add(group.key().len() + calls.len() * size_of::<State>())?;
-                    memory.add_row(&row)?;
-                    group.insert((row, states()))
-                }
-            };
-            calls
-                .iter()
-                .zip(states)
-                .try_for_each(|(call, state)| executor.accumulate(call, state, &mut memory))
+            let partials = executor.partials.take();
+            let key = key::transient(&executor.eval_all(keys)?);
+            if let Some((_, states)) = groups.get_mut(&key) {
+                return executor.add_row(calls, states, partials, &mut memory);
+            }
+            let mut row = executor.save(kept);
+            is_full |= memory.is_beyond(MEMORY_SHARE);
+            if is_full {
+                row.extend(
+                    partials.into_iter().flatten().flat_map(|(count, value)| [count.into(), value]),
+                );
+                return later.add(key, row);
+            }
+            memory.add(key.len() + calls.len() * size_of::<State>())?;
+            memory.add_row(&row)?;
+            executor.add_row(
+                calls,
+                &mut groups.entry(key).or_insert((row, states())).1,
+                partials,
+                &mut memory,
+            )
         })?;
         if keys.is_empty() && groups.is_empty() {
             groups.insert(Vec::new(), (vec![Value::Null; kept.len()], states()));
         }
-        self.each(groups.into_values(), |executor, (row, states)| {
-            executor.restore(kept, &row);
-            for (AggregateCall { function, result, .. }, mut state) in calls.iter().zip(states) {
-                let mut value = state.accumulator.result(function, &result.ty)?;
-                if let Aggregate::Concat(_) = function {
-                    value = executor.cut_concatenation(value)?;
+        let (mut groups, mut later) = (groups.into_iter().peekable(), later.finish()?);
+        let mut next = later.next().transpose()?;
+        loop {
+            self.step()?;
+            let is_first = |(key, _): &(Vec<u8>, Group)| next.as_ref().is_none_or(|it| *key < it.0);
+            let group = match (groups.next_if(is_first), &next) {
+                (Some((_, group)), _) => group,
+                (None, None) => return Ok(true),
+                (None, Some((key, row))) => {
+                    let (key, mut group, mut memory) =
+                        (key.clone(), (row.clone(), states()), self.memory.sibling());
+                    while let Some((_, row)) = next.take_if(|it| it.0 == key) {
+                        self.add_saved_row(calls, &mut group.1, (kept, &row), &mut memory)?;
+                        next = later.next().transpose()?;
+                    }
+                    group
                 }
-                executor.slots[result.slot] = value;
+            };
+            self.finish_group(calls, kept, group)?;
+            if !consume(self)? {
+                return Ok(false);
             }
-            consume(executor)
-        })
+        }
+    }
+
+    /// Adds the row in the slots to a group, or else the rows for which it stands.
+    fn add_row(
+        &mut self,
+        calls: &[AggregateCall],
+        states: &mut [State],
+        partials: Option<Vec<Partial>>,
+        memory: &mut Reservation,
+    ) -> Result<()> {
+        let mut each = calls.iter().zip(states);
+        match partials {
+            None => each.try_for_each(|(call, state)| self.accumulate(call, state, memory)),
+            Some(partials) => each.zip(partials).try_for_each(|((call, state), partial)| {
+                Ok(state.accumulator.merge(&call.function, &call.result.ty, partial)?)
+            }),
+        }
+    }
+
+    /// The same for a sorted row, which has any partial results after its kept slots.
+    fn add_saved_row(
+        &mut self,
+        calls: &[AggregateCall],
+        states: &mut [State],
+        (kept, row): (&[Slot], &[Value]),
+        memory: &mut Reservation,
+    ) -> Result<()> {
+        self.step()?;
+        self.restore(kept, row);
+        let partials =
+            row[kept.len()..].chunks_exact(2).map(|it| (it[0].to_int() as u64, it[1].clone()));
+        self.add_row(calls, states, (row.len() > kept.len()).then(|| partials.collect()), memory)
+    }
+
+    /// Puts the first row and the results of a group into the slots.
+    fn finish_group(
+        &mut self,
+        calls: &[AggregateCall],
+        kept: &[Slot],
+        (row, states): Group,
+    ) -> Result<()> {
+        self.restore(kept, &row);
+        for (AggregateCall { function, result, .. }, mut state) in calls.iter().zip(states) {
+            let mut value = state.accumulator.result(function, &result.ty)?;
+            if let Aggregate::Concat(_) = function {
+                value = self.cut_concatenation(value)?;
+            }
+            self.slots[result.slot] = value;
+        }
+        Ok(())
     }
 
     /// Applies `group_concat_max_len`.
@@ -92,6 +168,11 @@ impl<'a> Executor<'a> {
             memory
                 .add(sort_key.len() + arguments.iter().map(Value::memory_bytes).sum::<usize>())?;
         }
-        state.accumulator.add(&call.function, &call.result.ty, arguments.swap_remove(0), sort_key)
+        Ok(state.accumulator.add(
+            &call.function,
+            &call.result.ty,
+            arguments.swap_remove(0),
+            sort_key,
+        )?)
     }
 }

@@ -4,11 +4,12 @@ use std::collections::HashMap;
 use std::ptr;
 use std::rc::Rc;
 
-use super::eval::connect;
+use expr::connect;
+
 use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
-use crate::datum::Value;
+use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail};
 use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
 use crate::syntax::ast::Comparison;
@@ -76,26 +77,41 @@ impl<'a> Executor<'a> {
         }
     }
 
-    pub(super) fn subquery(
+    /// Returns the values of a subquery with one column that is compared with a key.
+    pub(super) fn values_of(&mut self, subquery: &Subquery, ty: &Type) -> Result<Vec<Value>> {
+        let table = self.rows_of(subquery, ty.has_keys_of(&subquery.query.fields[0].ty))?;
+        let values = table.rows.values().flatten().map(|row| row[0].clone());
+        Ok(values.collect())
+    }
+
+    /// Returns the rows of a subquery, under their values if it `is_keyed`.
+    fn rows_of(
         &mut self,
         Subquery { query, test, outer }: &Subquery,
+        is_keyed: bool,
+    ) -> Result<Rc<HashTable>> {
+        if let Some(table) = self.cached(&query.plan, outer) {
+            return Ok(table);
+        }
+        let keys: Vec<Expr> =
+            query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
+        let limit = match test {
+            Test::Exists => 1,
+            Test::Scalar => 2,
+            Test::Any(_) => usize::MAX,
+        };
+        self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)
+    }
+
+    /// Returns the value of a subquery, whose rows may be compared with `row`.
+    pub(super) fn test(
+        &mut self,
+        subquery @ Subquery { query, test, .. }: &Subquery,
         row: &[Expr],
     ) -> Result<Value> {
         let is_keyed = *test == Test::Any(Comparison::Eq)
             && row.iter().zip(&query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty));
-        let table = match self.cached(&query.plan, outer) {
-            Some(table) => table,
-            None => {
-                let keys: Vec<Expr> =
-                    query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
-                let limit = match test {
-                    Test::Exists => 1,
-                    Test::Scalar => 2,
-                    Test::Any(_) => usize::MAX,
-                };
-                self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)?
-            }
-        };
+        let table = self.rows_of(subquery, is_keyed)?;
         let mut all = table.rows.values().flatten();
         let comparison = match test {
             Test::Exists => return Ok((table.len > 0).into()),
@@ -113,7 +129,7 @@ impl<'a> Executor<'a> {
             )
         };
         match hash_key(&row).filter(|_| is_keyed) {
-            None => connect(all.map(holds), true),
+            None => self.work(table.len).and_then(|()| connect(all.map(holds), true)),
             key => connect(table.get(key).iter().chain(table.get(None)).map(holds), true),
         }
         .map(Value::from)
@@ -152,5 +168,5 @@ impl<'a> Executor<'a> {
 }
 
 fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
-    (!values.iter().any(Value::is_null)).then(|| key::of(values))
+    (!values.iter().any(Value::is_null)).then(|| key::transient(values))
 }

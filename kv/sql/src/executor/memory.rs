@@ -27,6 +27,12 @@ impl Reservation {
         Reservation { total: self.total.clone(), limit: self.limit, own: 0 }
     }
 
+    /// Whether it has used up a share of the limit, or is a notable part of a statement that is near the limit.
+    pub(super) fn is_beyond(&self, share: usize) -> bool {
+        self.own > self.limit / share
+            || self.total.get() > self.limit / 4 * 3 && self.own > self.limit / 64
+    }
+
     /// Fails unless `bytes` more bytes fit within the limit.
     pub(super) fn check(&self, bytes: usize) -> Result<()> {
         if self.total.get() + bytes > self.limit {

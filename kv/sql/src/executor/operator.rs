@@ -1,16 +1,24 @@
 //! The simple operators. Each returns whether its consumer wants more rows.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 
-use super::{Consumer, Executor};
+use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::plan::{Expr, Operator, Plan, Slot, SortKey};
+use crate::plan::{Expr, Operator, Plan, Slot};
 use crate::syntax::ast::SetOperator;
 
 impl<'a> Executor<'a> {
     pub(super) fn run(&mut self, plan: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
+        if self.profile.is_some() {
+            self.run_profiled(plan, consume)
+        } else {
+            self.run_plain(plan, consume)
+        }
+    }
+
+    pub(super) fn run_plain(&mut self, plan: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
         match plan {
             Plan::Values { rows, slots } => self.each(rows, |executor, row| {
                 let row = executor.eval_all(row)?;
@@ -18,6 +26,7 @@ impl<'a> Executor<'a> {
                 consume(executor)
             }),
             Plan::Scan(scan) => self.scan(scan, consume),
+            Plan::Merge(scans) => self.merge(scans, consume),
             Plan::Join { left, right } => {
                 self.run(left, &mut |executor| executor.run(right, consume))
             }
@@ -66,14 +75,7 @@ impl<'a> Executor<'a> {
                 slots.iter().for_each(|slot| self.slots[*slot] = Value::Null);
                 consume(self)
             }
-            Operator::Distinct(slots) => {
-                let (mut seen, mut memory) = (HashSet::new(), self.memory.sibling());
-                self.run(input, &mut |executor| {
-                    let key = executor.key_of(slots);
-                    let bytes = key.len();
-                    Ok(!seen.insert(key) || memory.add(bytes).and_then(|()| consume(executor))?)
-                })
-            }
+            Operator::Distinct { slots, kept } => self.distinct(input, slots, kept, consume),
             Operator::Limit { count: 0, .. } => Ok(true),
             Operator::Limit { offset, count } => {
                 let (mut seen, mut wants_more) = (0, true);
@@ -99,33 +101,6 @@ impl<'a> Executor<'a> {
             }
             Operator::Window { call, kept } => self.window(input, call, kept, consume),
         }
-    }
-
-    /// Sorts stably, and holds at most `limit` rows.
-    fn sort(
-        &mut self,
-        input: &Plan,
-        keys: &[SortKey],
-        limit: Option<usize>,
-        kept: &[Slot],
-        consume: Consumer<'_, 'a>,
-    ) -> Result<bool> {
-        let (mut rows, mut arrivals) = (BTreeMap::new(), 0_usize..);
-        self.for_each(input, |executor| {
-            let (key, row, mut memory) =
-                (executor.sort_key(keys)?, executor.save(kept), executor.memory.sibling());
-            memory.add(key.len())?;
-            memory.add_row(&row)?;
-            rows.insert((key, arrivals.next()), (row, memory));
-            if limit.is_some_and(|limit| rows.len() > limit) {
-                rows.pop_last();
-            }
-            Ok(())
-        })?;
-        self.each(rows.into_values(), |executor, (row, _)| {
-            executor.restore(kept, &row);
-            consume(executor)
-        })
     }
 
     /// Pairs rows of `left` with equal ones of `right`, and produces either those with a partner or those without.

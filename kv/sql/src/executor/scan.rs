@@ -1,27 +1,38 @@
 //! Reads the rows of a table: bounds become key ranges, and those become gets or scans.
 
-use std::cmp::Ordering;
-use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::collections::HashSet;
 
 use bytes::Bytes;
+use expr::program::decode_group;
 
-use super::{Consumer, Executor};
+use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
-use crate::codec::range::{self, KeyRange};
-use crate::datum::{Type, Value};
+use crate::codec::range::KeyRange;
+use crate::datum::Value;
 use crate::error::Result;
-use crate::plan::{Bounds, Scan};
+use crate::plan::{Bounds, Reduction, Scan};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
-use crate::syntax::ast::Comparison;
 
 /// Maximum number of rows that are fetched by their keys at once.
 const FETCH_ROWS: usize = 256;
 
+/// Approximate memory of a range and of its place in a cursor, in bytes.
+const RANGE_BYTES: usize = 128;
+
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, consume: Consumer<'_, 'a>) -> Result<bool> {
         self.txn()?.will_read(&scan.source.table)?;
-        let mut ranges = self.key_ranges(scan)?;
+        let (mut ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
+        memory.add(ranges.len() * RANGE_BYTES)?;
+        let Some((first, last)) = ranges.first().zip(ranges.last()) else { return Ok(true) };
+        let mut program = None;
+        if scan.takes_program() && self.resources.pushes_down && !self.txn()?.is_serializable() {
+            let is_merged = self
+                .txn()?
+                .has_written(&KeyRange { start: first.start.clone(), end: last.end.clone() })?;
+            program = self.program(scan, is_merged);
+        }
         if scan.is_reverse {
             ranges.reverse();
         }
@@ -29,29 +40,46 @@ impl<'a> Executor<'a> {
             // A key that is too long was never stored.
             let keys: Vec<Bytes> =
                 ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
-            return self.each(keys.chunks(FETCH_ROWS), |executor, keys| {
-                let (txn, mut pairs) = (executor.txn()?, Vec::new());
-                for (key, value) in keys.iter().cloned().zip(txn.get_many(keys)?) {
-                    // Like InnoDB, a locking statement also locks a key that is absent, or fails other conditions.
-                    if scan.source.is_locking && (scan.index.is_none() || value.is_none()) {
-                        txn.lock(key.clone())?;
-                    }
-                    pairs.extend(value.map(|value| (key, value)));
-                }
-                executor.produce(scan, &pairs, consume)
-            });
+            return self
+                .each(keys.chunks(FETCH_ROWS), |executor, keys| executor.get(scan, keys, consume));
         }
-        self.each(ranges, |executor, range| {
-            let mut cursor = Cursor::new(range, scan.is_reverse, scan.expected);
-            while let Some(pairs) = cursor.next_page(executor.txn()?)? {
-                if !executor.each(pairs.chunks(FETCH_ROWS), |executor, pairs| {
-                    executor.produce(scan, pairs, consume)
-                })? {
-                    return Ok(false);
-                }
+        let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
+        program.into_iter().for_each(|it| cursor.push_down(it));
+        while let Some(pairs) = cursor.next_page(self.txn()?)? {
+            if !self.each(pairs.chunks(FETCH_ROWS), |executor, pairs| {
+                executor.produce(scan, pairs, consume)
+            })? {
+                return Ok(false);
             }
-            Ok(true)
+        }
+        Ok(true)
+    }
+
+    /// Produces the rows of several scans of a table, each once.
+    pub(super) fn merge(&mut self, scans: &[Scan], consume: Consumer<'_, 'a>) -> Result<bool> {
+        let (mut seen, mut memory) = (HashSet::new(), self.memory.sibling());
+        self.each(scans, |executor, scan| {
+            executor.scan(scan, &mut |executor| {
+                let key = executor.slots[scan.source.key_slot()].to_bytes().into_owned();
+                let bytes = key.len();
+                Ok(!seen.insert(key) || memory.add(bytes).and_then(|()| consume(executor))?)
+            })
         })
+    }
+
+    /// Produces the rows for whole keys of a scan.
+    fn get(&mut self, scan: &Scan, keys: &[Bytes], consume: Consumer<'_, 'a>) -> Result<bool> {
+        let (txn, mut pairs) = (self.txn()?, Vec::new());
+        let values =
+            if scan.source.is_locking { txn.get_to_lock(keys)? } else { txn.get_many(keys)? };
+        for (key, value) in keys.iter().cloned().zip(values) {
+            // Like InnoDB, a locking statement also locks a key that is absent, or fails other conditions.
+            if scan.source.is_locking && (scan.index.is_none() || value.is_none()) {
+                txn.lock(key.clone())?;
+            }
+            pairs.extend(value.map(|value| (key, value)));
+        }
+        self.produce(scan, &pairs, consume)
     }
 
     /// Produces the rows for pairs of the scanned key.
@@ -61,15 +89,20 @@ impl<'a> Executor<'a> {
         pairs: &[(Bytes, Bytes)],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        let table = &scan.source.table;
-        let mut produce = |executor: &mut Self, mut row: Row| {
-            executor.slots[scan.source.columns()].swap_with_slice(&mut row.values);
-            executor.slots[scan.source.key_slot()] = Value::Bytes(row.key);
-            consume(executor)
-        };
+        let (source, table) = (&scan.source, &scan.source.table);
         let Some(index) = scan.index else {
-            return self.each(pairs, |executor, pair| {
-                produce(executor, Row::decode(table, pair.clone())?)
+            let is_grouped = matches!(scan.pushed.reduction, Some(Reduction::Groups(..)));
+            return self.each(pairs, |executor, (key, stored)| {
+                let (first, partials) = is_grouped.then(|| decode_group(stored)).flatten().unzip();
+                let is_read = |at| executor.read_slots.get(source.first + at).is_none_or(|it| *it);
+                table.decode_into(
+                    first.as_ref().unwrap_or(stored),
+                    &mut executor.slots[source.columns()],
+                    is_read,
+                )?;
+                executor.slots[source.key_slot()] = Value::Bytes(key.clone());
+                executor.partials = partials;
+                consume(executor)
             });
         };
         let keys: Vec<Bytes> =
@@ -78,8 +111,10 @@ impl<'a> Executor<'a> {
         self.each(pairs.iter().zip(keys).zip(rows), |executor, (((entry, _), key), stored)| {
             // An entry of the snapshot is outdated if this transaction has written a newer version of its row.
             match stored.map(|it| Row::decode(table, (key, it))).transpose()? {
-                Some(row) if row.index_key(table, &table.indexes[index]) == entry => {
-                    produce(executor, row)
+                Some(mut row) if row.index_key(table, &table.indexes[index]) == entry => {
+                    executor.slots[source.columns()].swap_with_slice(&mut row.values);
+                    executor.slots[source.key_slot()] = Value::Bytes(row.key);
+                    consume(executor)
                 }
                 _ => Ok(true),
             }
@@ -95,7 +130,12 @@ impl<'a> Executor<'a> {
         );
         let mut ranges = vec![KeyRange::with_prefix(prefix)];
         for (at, bounds) in scan.bounds.iter().enumerate() {
-            let column = self.column_ranges(bounds, scan.key_type(at))?;
+            let ty = scan.key_type(at);
+            let column = bounds.ranges(ty, &mut |simple| match simple {
+                Bounds::Compare(_, value) => Ok(vec![self.eval(value)?]),
+                Bounds::Among(subquery) => self.values_of(subquery, ty),
+                _ => Ok(Vec::new()),
+            })?;
             ranges = ranges
                 .iter()
                 .flat_map(|point| column.iter().map(|it| it.under(&point.start)))
@@ -103,47 +143,4 @@ impl<'a> Executor<'a> {
         }
         Ok(ranges)
     }
-
-    fn column_ranges(&mut self, bounds: &Bounds, ty: &Type) -> Result<Vec<KeyRange>> {
-        let mut of_each = |parts: &[Bounds]| {
-            parts.iter().map(|it| self.column_ranges(it, ty)).collect::<Result<Vec<_>>>()
-        };
-        Ok(match bounds {
-            Bounds::Any(parts) => range::union(of_each(parts)?.concat()),
-            Bounds::All(parts) => of_each(parts)?
-                .into_iter()
-                .reduce(|a, b| range::intersection(&a, &b))
-                .unwrap_or_default(),
-            Bounds::Null => vec![KeyRange::with_prefix(key::of([&Value::Null]))],
-            Bounds::Prefix(prefix) => {
-                let low = ty.collation().prefix_key(prefix).into_owned();
-                // The collation may ignore all characters of the prefix.
-                let high =
-                    Some(range::successor(low.clone())).filter(|it| !it.is_empty()).map(Into::into);
-                vec![KeyRange::between(
-                    Included(&low.into()),
-                    high.as_ref().map_or(Unbounded, Excluded),
-                )]
-            }
-            Bounds::Compare(comparison, value) => {
-                compared(*comparison, &self.eval(value)?, ty).into_iter().collect()
-            }
-        })
-    }
-}
-
-/// Returns the values of a column that satisfy a comparison with a value, which may be of another type.
-fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange> {
-    let nearest = match (ty.widened(), value) {
-        (Type::Text(..), Value::Bytes(_)) => value.clone(),
-        (Type::DateTime(_), _) => Type::DateTime(6).cast(value.clone()),
-        (ty, _) => ty.cast(value.clone()),
-    };
-    // No value of the column lies between the two, so only the nearest one is in doubt: `id < 2.5` is `id < 3`.
-    let key = key::comparable(&nearest);
-    let bound =
-        if comparison.holds(nearest.compare(value)?) { Included(&key) } else { Excluded(&key) };
-    let side = |ordering| if comparison.holds(ordering) { Unbounded } else { bound };
-    Some(KeyRange::between(side(Ordering::Less), side(Ordering::Greater)))
-        .filter(|it| it.start < it.end)
 }

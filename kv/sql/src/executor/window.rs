@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Consumer, Executor};
+use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::Result;
@@ -63,6 +63,9 @@ impl<'a> Executor<'a> {
                 let start = call.frame.start.map(&mut around).transpose()?.map_or(0, |it| it.start);
                 let end =
                     call.frame.end.map(&mut around).transpose()?.map_or(rows.len(), |it| it.end);
+                if start != partition.accumulated.start {
+                    executor.work(end.saturating_sub(start))?;
+                }
                 executor.slots[call.result.slot] =
                     call.result.ty.cast(partition.value(at, start..end.max(start))?);
                 consume(executor)

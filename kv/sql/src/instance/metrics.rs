@@ -14,6 +14,7 @@ pub(crate) struct Metrics {
     pub(crate) connections: Gauge,
     pub(crate) statements: Counter,
     pub(crate) slow_statements: Counter,
+    pub(crate) plans: Counter,
     pub(crate) seconds: Family<Label<&'static str>, Histogram>,
     errors: Family<Label<u16>, Counter>,
 }
@@ -24,6 +25,7 @@ impl Metrics {
             connections: Gauge::default(),
             statements: Counter::default(),
             slow_statements: Counter::default(),
+            plans: Counter::default(),
             seconds: Family::new_with_constructor(|| {
                 Histogram::new(exponential_buckets(0.000_125, 2.0, 20))
             }),
@@ -39,6 +41,7 @@ impl Metrics {
     pub(crate) fn encode(&self) -> String {
         let (mut registry, mut text) = (Registry::with_prefix("tinysql"), String::new());
         registry.register("connections", "Open connections", self.connections.clone());
+        registry.register("plans", "Statements that had no cached plan", self.plans.clone());
         registry.register("statements", "Executed statements", self.statements.clone());
         registry.register(
             "slow_statements",

@@ -159,6 +159,12 @@ impl Connection<'_> {
     }
 
     fn query(&mut self, text: &[u8]) -> Result<()> {
+        let by_template = |session: &mut Session, sink: &mut dyn Sink| {
+            session.execute_by_template(text, sink).transpose()
+        };
+        if self.respond(response::text_row, false, by_template)? {
+            return Ok(());
+        }
         let mut script = Script::new(text)?;
         if self.capabilities & capability::MULTI_STATEMENTS == 0 {
             return self.execute(&script.only_statement()?, &[], response::text_row, false);
@@ -183,10 +189,23 @@ impl Connection<'_> {
         encode: RowEncoder,
         has_more_results: bool,
     ) -> Result<()> {
+        self.respond(encode, has_more_results, |session, sink| {
+            session.execute(parsed, parameters, sink).map(Some)
+        })
+        .map(drop)
+    }
+
+    /// Sends the result of a statement. Returns `false` if `execute` has declined it.
+    fn respond(
+        &mut self,
+        encode: RowEncoder,
+        has_more_results: bool,
+        execute: impl FnOnce(&mut Session, &mut dyn Sink) -> Result<Option<Done>>,
+    ) -> Result<bool> {
         let status = Status { has_more_results, warnings: 0, ..self.status() };
         let mut writer =
             ResultWriter { packets: &mut self.packets, status, encode, columns: Vec::new() };
-        let mut done = self.session.execute(parsed, parameters, &mut writer)?;
+        let Some(mut done) = execute(&mut self.session, &mut writer)? else { return Ok(false) };
         if self.capabilities & capability::FOUND_ROWS != 0 {
             done.affected_rows += take(&mut done.unchanged_rows);
         }
@@ -196,7 +215,8 @@ impl Connection<'_> {
             response::eof(status)
         } else {
             response::ok(&done, status)
-        })
+        })?;
+        Ok(true)
     }
 
     fn prepare(&mut self, text: &[u8]) -> Result<()> {

@@ -78,7 +78,10 @@ impl Packets<'_> {
     }
 
     pub(super) fn flush(&mut self) -> Result<()> {
-        self.transport.write_all(&std::mem::take(&mut self.output))?;
+        let written = self.transport.write_all(&self.output);
+        self.output.clear();
+        self.output.shrink_to(2 * FLUSH_BYTES);
+        written?;
         Ok(self.transport.flush()?)
     }
 }

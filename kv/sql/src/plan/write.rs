@@ -1,14 +1,37 @@
 //! Plans of whole statements.
 
-use super::{Expr, Plan, Query, TableRef};
+use super::{Expr, Operator, Plan, Query, TableRef};
 
 /// A statement that reads or writes rows.
 #[derive(Debug)]
 pub(crate) enum Statement {
     Query(Query),
     Insert(Box<Insert>),
-    Update { rows: Plan, targets: Vec<Target> },
-    Delete { rows: Plan, targets: Vec<TableRef>, ignore: bool },
+    Update { rows: Selection, targets: Vec<Target> },
+    Delete { rows: Selection, targets: Vec<TableRef>, ignore: bool },
+}
+
+/// The rows that a statement changes.
+#[derive(Debug)]
+pub(crate) struct Selection {
+    pub(crate) plan: Plan,
+    /// Whether a stored row can come more than once.
+    pub(crate) is_join: bool,
+}
+
+impl Statement {
+    /// Whether it is a query that reads nothing but one row by its primary key.
+    pub(crate) fn is_single_get(&self) -> bool {
+        let Statement::Query(query) = self else { return false };
+        let mut plan = &query.plan;
+        while let Plan::Unary(input, operator) = plan
+            && !matches!(operator, Operator::Hash(_))
+        {
+            plan = input;
+        }
+        matches!(plan, Plan::Scan(scan)
+            if scan.index.is_none() && scan.is_point_get() && scan.bounds.iter().all(|it| it.points() == Some(1)))
+    }
 }
 
 #[derive(Debug)]

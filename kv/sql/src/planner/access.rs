@@ -1,15 +1,20 @@
 //! Choice of the key by which a table is read.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::Environment;
+use super::cost::{Estimator, UNKNOWN_SHARE};
 use crate::catalog::IndexState;
 use crate::datum::Type;
-use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TableRef};
+use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TableRef, Test};
 use crate::syntax::ast::Comparison;
 
 /// Maximum number of ranges that lists for several columns may multiply to.
 const RANGES_MAX: usize = 4096;
+
+/// Maximum number of branches of an `OR` that get a scan each.
+const BRANCHES_MAX: usize = 64;
 
 /// The rows that a consumer would like to get.
 #[derive(Clone, Copy, Default)]
@@ -40,15 +45,75 @@ pub(super) fn choose(
         let points = scan.bounds.iter().filter_map(Bounds::points).count();
         // An index costs a lookup for each row, so its order alone pays only with a limit.
         (
-            scan.is_point_get(),
+            scan.is_point_get() && !scan.bounds.iter().any(Bounds::has_subquery),
             points,
             scan.bounds.len(),
+            !scan.bounds.iter().any(Bounds::has_subquery),
             scan.expected.is_some(),
             Reverse(scan.index),
         )
     };
     let others = (0..indexes.len()).filter(is_readable).map(|at| candidate(Some(at)));
-    others.fold(candidate(None), |best, next| if merit(&next) > merit(&best) { next } else { best })
+    let mut all: Vec<_> =
+        others.filter(|(it, _)| !it.bounds.is_empty() || it.expected.is_some()).collect();
+    all.push(candidate(None));
+    all.sort_by_cached_key(|it| Reverse(merit(it)));
+    // A serializable transaction should read little, since all that it reads can conflict.
+    if all.len() > 1
+        && !merit(&all[0]).0
+        && environment.can_reverse
+        && let Some(estimator) = Estimator::of(environment, source)
+    {
+        let matching = || share_of(&estimator, source, conditions);
+        let costs: Vec<f64> = all.iter().map(|(scan, _)| estimator.cost(scan, matching)).collect();
+        let cheapest = (0..all.len()).min_by(|a, b| costs[*a].total_cmp(&costs[*b]));
+        return all.swap_remove(cheapest.unwrap_or(0));
+    }
+    all.swap_remove(0)
+}
+
+/// Returns a scan for each branch of an `OR` among the conditions, if those together are better than `single`.
+pub(super) fn merged(
+    environment: &Environment<'_>,
+    single: &Scan,
+    conditions: &[&Expr],
+) -> Option<Vec<Scan>> {
+    let source = &single.source;
+    let of_branches = |condition: &&Expr| {
+        let Expr::Or(branches) = condition else { return None };
+        let scan = |branch| Some(choose(environment, source, &[branch], Wanted::default()).0);
+        let is_narrow =
+            |scan: &Scan| !scan.bounds.is_empty() && scan.bounds.iter().all(Bounds::is_constant);
+        let scans = branches.iter().map(|it| scan(it).filter(is_narrow));
+        (branches.len() <= BRANCHES_MAX).then(|| scans.collect::<Option<Vec<Scan>>>())?
+    };
+    let scans = conditions.iter().filter(|_| !single.is_point_get()).find_map(of_branches)?;
+    let is_better = match Estimator::of(environment, source).filter(|_| environment.can_reverse) {
+        None => single.bounds.is_empty(),
+        Some(estimator) => {
+            let cost = |scan| estimator.cost(scan, || share_of(&estimator, source, conditions));
+            scans.iter().map(cost).sum::<f64>() < cost(single)
+        }
+    };
+    is_better.then_some(scans)
+}
+
+/// Estimates the share of a table's rows that satisfy conditions, as if its columns were independent.
+pub(super) fn share_of(estimator: &Estimator<'_>, source: &TableRef, conditions: &[&Expr]) -> f64 {
+    let (mut share, mut is_counted) = (1.0, vec![false; conditions.len()]);
+    let read: BTreeSet<Slot> = conditions.iter().flat_map(|it| it.slots()).collect();
+    for slot in read.range(source.columns()).copied() {
+        let column = KeyColumn { source, slot, ty: &source.table.columns[slot - source.first].ty };
+        let bounds =
+            conditions.iter().zip(&mut is_counted).filter_map(|(condition, is_counted)| {
+                column.implied_by(condition).inspect(|_| *is_counted = true)
+            });
+        let bounds: Vec<Bounds> = bounds.collect();
+        if !bounds.is_empty() {
+            share *= estimator.share(slot - source.first, &Bounds::All(bounds));
+        }
+    }
+    is_counted.iter().filter(|it| !**it).fold(share, |share, _| share * UNKNOWN_SHARE)
 }
 
 /// Adds bounds for as many columns of the key as possible.
@@ -80,6 +145,7 @@ fn range_count(bounds: &Bounds) -> usize {
     match bounds {
         Bounds::All(parts) => 1 + parts.iter().map(|it| range_count(it) - 1).sum::<usize>(),
         Bounds::Any(parts) => parts.iter().map(range_count).sum(),
+        Bounds::Among(_) => RANGES_MAX,
         _ => 1,
     }
 }
@@ -135,6 +201,14 @@ impl KeyColumn<'_> {
                     .iter()
                     .map(|it| Bounds::Compare(Comparison::Eq, Expr::Constant(it.clone())));
                 Some(Bounds::Any(points.collect()))
+            }
+            Expr::Subquery(subquery, row)
+                if subquery.test == Test::Any(Comparison::Eq)
+                    && subquery.outer.is_empty()
+                    && matches!(&row[..], [operand] if is_this(operand))
+                    && self.keeps_order(&subquery.query.fields[0].ty) =>
+            {
+                Some(Bounds::Among(subquery.clone()))
             }
             Expr::Call(function, arguments, _) => match (function.name(), &arguments[..]) {
                 ("isnull", [operand]) if is_this(operand) => Some(Bounds::Null),

@@ -46,6 +46,7 @@ impl Planner<'_> {
             _ => self.arguments(call)?,
         };
         if let Some(value) = self.session_function(name, &arguments) {
+            self.environment.dependencies.note_transient();
             return Ok(constant(value, Strength::System));
         }
         if let Some(function) = Function::named(name) {

@@ -1,7 +1,7 @@
 //! Names and types of expressions. `BETWEEN`, `IN` and comparisons of rows become `AND` and `OR`.
 
 use std::cmp::Ordering;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Planner;
 use super::collation::{self, collate, constant, strength};
@@ -61,10 +61,14 @@ impl Planner<'_> {
             ast::Expr::Literal(value) => self.literal(value.clone()),
             ast::Expr::Boolean(truth) => Ok(Expr::Boolean(*truth)),
             ast::Expr::Parameter(at) => {
+                self.environment.dependencies.note_value(*at);
                 self.literal(self.environment.parameters.get(*at).cloned().into())
             }
             ast::Expr::Variable(name) => match (self.environment.variable)(name) {
-                Some(value) => Ok(constant(value, Strength::System)),
+                Some(value) => {
+                    self.environment.dependencies.note_transient();
+                    Ok(constant(value, Strength::System))
+                }
                 None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
             },
             ast::Expr::Introduced(value) => Ok(constant(value.clone(), Strength::Literal)),
@@ -85,10 +89,16 @@ impl Planner<'_> {
             ast::Expr::Compare(comparison, pair) => {
                 let (left, right) = (self.row(&pair[0])?, self.row(&pair[1])?);
                 left.iter().zip(&right).try_for_each(|(left, right)| check_dates(left, right))?;
-                self.compare_rows(*comparison, &left, &right)
+                let mut planned = self.compare_rows(*comparison, &left, &right)?;
+                self.refer_compared([&pair[0], &pair[1]], &mut planned);
+                Ok(planned)
             }
-            ast::Expr::Arithmetic(operator, pair) => {
-                let pair = [self.number(&pair[0])?, self.number(&pair[1])?];
+            ast::Expr::Arithmetic(operator, sources) => {
+                let mut pair = [self.number(&sources[0])?, self.number(&sources[1])?];
+                sources
+                    .iter()
+                    .zip(&mut pair)
+                    .for_each(|(source, it)| self.refer_integer(source, it));
                 let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
                 Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
             }
@@ -145,6 +155,7 @@ impl Planner<'_> {
         if !expr.ty().is_time() || !used_as.is_moment() {
             return Ok(expr);
         }
+        self.environment.dependencies.note_transient();
         call(
             "addtime",
             vec![Expr::Constant(Value::DateTime(self.environment.now.date().into(), 0)), expr],
@@ -209,8 +220,16 @@ impl Planner<'_> {
         if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
             [*operand, *low, *high] = bounded([operand.clone(), low.clone(), high.clone()])?;
         }
-        let low = self.compare_rows(Comparison::Ge, &parts[0], &parts[1])?;
-        Ok(Expr::And(vec![low, self.compare_rows(Comparison::Le, &parts[0], &parts[2])?]))
+        let mut tests = Vec::new();
+        for (comparison, source, bound) in
+            [(Comparison::Ge, low, &parts[1]), (Comparison::Le, high, &parts[2])]
+        {
+            let mut test = self.compare_rows(comparison, &parts[0], bound)?;
+            // A parameter as the operand is in both tests, and stays a constant.
+            self.refer_compared([&ast::Expr::Default, source], &mut test);
+            tests.push(test);
+        }
+        Ok(Expr::And(tests))
     }
 
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
@@ -241,11 +260,23 @@ impl Planner<'_> {
             }
             _ => None,
         };
-        let Some(mut values) = tests.iter().map(constant).collect::<Option<Vec<Value>>>() else {
-            return Ok(Expr::Or(tests));
-        };
+        let (mut values, mut others) = (Vec::new(), Vec::new());
+        for test in tests {
+            match constant(&test) {
+                Some(value) => values.push(value),
+                None => others.push(test),
+            }
+        }
+        if values.is_empty() {
+            return Ok(Expr::Or(others));
+        }
         values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
-        Ok(Expr::In(Box::new(operand.remove(0)), values.into()))
+        let search = Expr::In(Box::new(operand.remove(0)), values.into());
+        Ok(if others.is_empty() {
+            search
+        } else {
+            Expr::Or([search].into_iter().chain(others).collect())
+        })
     }
 
     fn case(
@@ -293,7 +324,7 @@ impl Planner<'_> {
             return Err(operand_columns(columns));
         }
         let (query, row) = if row.is_empty() { (query, row) } else { self.compared(query, row)? };
-        Ok(Expr::Subquery(Rc::new(Subquery { query, test, outer }), row))
+        Ok(Expr::Subquery(Arc::new(Subquery { query, test, outer }), row))
     }
 
     /// Converts a row, and the columns of the subquery with which it is compared.

@@ -1,15 +1,13 @@
-//! The order of joins. There are no statistics: the next table is the one that the conditions narrow most, given the
-//! tables before it. Each condition is checked as soon as its tables are there.
+//! The order of joins. Unless statistics [decide](super::order), the next table is the one that the conditions narrow most,
+//! given the tables before it. Each condition is checked as soon as its tables are there.
 
 use std::cmp::Reverse;
 
 use super::Environment;
 use super::access::{self, Wanted};
+use super::order::{self, Member, Set};
 use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
 use crate::syntax::ast::Comparison;
-
-/// A set of relations of a join, by their positions.
-type Set = u128;
 
 pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
 
@@ -53,6 +51,18 @@ impl Join {
         tables.collect()
     }
 
+    /// Returns a copy, if it joins only tables and can be read twice with the same result.
+    pub(super) fn copy(&self) -> Option<Join> {
+        let copy = |relation: &Relation| match relation {
+            Relation::Table(table) => Some(Relation::Table(table.clone())),
+            Relation::Optional(join) => join.copy().map(Relation::Optional),
+            Relation::Derived { .. } => None,
+        };
+        let relations = self.relations.iter().map(copy).collect::<Option<_>>()?;
+        let is_stable = !self.conditions.iter().any(Expr::is_volatile);
+        is_stable.then(|| Join { relations, conditions: self.conditions.clone() })
+    }
+
     /// Marks its tables as read by a locking statement, and returns them.
     pub(super) fn lock(&mut self) -> Vec<TableRef> {
         self.tables().into_iter().for_each(|it| it.is_locking = true);
@@ -90,6 +100,10 @@ impl Join {
             };
             pending.push((1 << at, needs, relation));
         }
+        let members: Vec<Member<'_>> =
+            pending.iter().filter_map(|(own, _, it)| it.member(*own)).collect();
+        let mut cheapest =
+            order::cheapest(environment, &members, &conditions).unwrap_or_default().into_iter();
         let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
         while !pending.is_empty() {
             let merit = |at: &usize| {
@@ -100,8 +114,9 @@ impl Join {
                 let is_ready = pending.len() > 1 && needs & !(joined | own) == 0;
                 (is_ready.then(|| relation.merit(environment, usable, joined)), Reverse(*at))
             };
-            let (own, _, relation) =
-                pending.remove((0..pending.len()).max_by_key(merit).unwrap_or(0));
+            let next = cheapest.next().and_then(|own| pending.iter().position(|it| it.0 == own));
+            let next = next.or_else(|| (0..pending.len()).max_by_key(merit));
+            let (own, _, relation) = pending.remove(next.unwrap_or(0));
             joined |= own;
             let usable = conditions
                 .extract_if(.., |(set, _)| *set & !joined == 0)
@@ -132,6 +147,15 @@ impl Relation {
             Relation::Table(table) => (table.first..=table.key_slot()).collect(),
             Relation::Derived { slots, .. } => slots.clone(),
             Relation::Optional(join) => join.slots(),
+        }
+    }
+
+    /// Returns it as a member of the inner join, unless it is the inner side of an outer one.
+    fn member(&self, own: Set) -> Option<Member<'_>> {
+        match self {
+            Relation::Table(table) => Some((own, Some(table))),
+            Relation::Derived { .. } => Some((own, None)),
+            Relation::Optional(_) => None,
         }
     }
 
@@ -186,13 +210,11 @@ impl Relation {
             }
             Relation::Derived { plan, outer, .. } => (plan, outer, false),
             Relation::Table(table) => {
-                let (scan, is_ordered) = access::choose(
-                    environment,
-                    &table,
-                    &conditions.iter().collect::<Vec<_>>(),
-                    wanted,
-                );
-                if scan.bounds.iter().all(Bounds::is_constant) {
+                let usable: Vec<&Expr> = conditions.iter().collect();
+                let (scan, is_ordered) = access::choose(environment, &table, &usable, wanted);
+                if let Some(scans) = access::merged(environment, &scan, &usable) {
+                    (Plan::Merge(scans), Vec::new(), false)
+                } else if scan.bounds.iter().all(Bounds::is_constant) {
                     (Plan::Scan(scan), Vec::new(), is_ordered)
                 } else if build.is_empty() || !wanted.order.is_empty() {
                     return (Plan::Scan(scan).filter(conditions), is_ordered);

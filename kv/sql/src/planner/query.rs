@@ -1,6 +1,6 @@
 //! Whole queries: common table expressions, set operations, `ORDER BY` and `LIMIT`.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Planner;
 use super::call::sort_key;
@@ -78,7 +78,7 @@ impl Planner<'_> {
     pub(super) fn output_order(
         &mut self,
         order: &[ast::Order],
-        outputs: &[Rc<Field>],
+        outputs: &[Arc<Field>],
     ) -> Result<Vec<SortKey>> {
         let key = |order: &ast::Order| {
             let output = match (&order.expr, self.scopes.last()) {
@@ -162,14 +162,18 @@ impl Planner<'_> {
     ) -> Result<Query> {
         same_width(left.fields.len(), right.fields.len())?;
         let pairs = left.fields.iter().zip(&right.fields);
-        let column = |(a, b): (&Rc<Field>, &Rc<Field>)| {
+        let column = |(a, b): (&Arc<Field>, &Arc<Field>)| {
             let both = [a, b].map(|it| Expr::Field(it.clone()));
             Ok(self.field(&a.name, derived(a.ty.unify(&b.ty), &both, true)?))
         };
         let fields: Vec<_> = pairs.map(column).collect::<Result<_>>()?;
         let (left, right) = (project(left, &fields), Box::new(project(right, &fields)));
         let distinct = |plan: Plan| {
-            if is_all { plan } else { plan.then(Operator::Distinct(slots_of(&fields))) }
+            if is_all {
+                plan
+            } else {
+                plan.then(Operator::Distinct { slots: slots_of(&fields), kept: slots_of(&fields) })
+            }
         };
         let set =
             |left| Plan::Set { operator, left: Box::new(left), right, slots: slots_of(&fields) };
@@ -246,12 +250,12 @@ pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>>
     }
 }
 
-fn converted(from: &[Rc<Field>], to: &[Rc<Field>]) -> Vec<Expr> {
+fn converted(from: &[Arc<Field>], to: &[Arc<Field>]) -> Vec<Expr> {
     from.iter().zip(to).map(|(from, to)| Expr::Field(from.clone()).cast(&to.ty)).collect()
 }
 
 /// Returns a plan that puts the rows of a query into other fields.
-fn project(query: Query, fields: &[Rc<Field>]) -> Plan {
+fn project(query: Query, fields: &[Arc<Field>]) -> Plan {
     query.plan.then(Operator::Project(
         slots_of(fields).into_iter().zip(converted(&query.fields, fields)).collect(),
     ))

@@ -1,6 +1,5 @@
 //! The names that an expression can see: [`Scope`].
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::error::{Result, bail};
@@ -10,7 +9,7 @@ use crate::syntax::ast;
 /// The names of one query, and the aggregates and windows that its expressions have asked for.
 #[derive(Default)]
 pub(super) struct Scope {
-    pub(super) fields: Vec<Rc<Field>>,
+    pub(super) fields: Vec<Arc<Field>>,
     /// The select list, once it is planned.
     pub(super) items: Vec<(String, Expr)>,
     /// The slots of the columns of `GROUP BY`.
@@ -39,11 +38,11 @@ pub(super) struct CteEntry {
     /// The number of scopes at its definition.
     pub(super) scopes: usize,
     /// Within its own recursive step: the row from which others are derived.
-    pub(super) current_row: Option<Vec<Rc<Field>>>,
+    pub(super) current_row: Option<Vec<Arc<Field>>>,
 }
 
 impl Scope {
-    pub(super) fn of(fields: Vec<Rc<Field>>) -> Scope {
+    pub(super) fn of(fields: Vec<Arc<Field>>) -> Scope {
         Scope { fields, ..Scope::default() }
     }
 
@@ -51,7 +50,7 @@ impl Scope {
     pub(super) fn resolve(&self, path: &[String]) -> Result<Option<Expr>> {
         let is_having = self.clause == Clause::Having;
         let item = || self.item(path).map(|at| self.items[at].1.clone());
-        let is_grouped = |it: &&Rc<Field>| self.grouped.contains(&it.slot) && is_named(it, path);
+        let is_grouped = |it: &&Arc<Field>| self.grouped.contains(&it.slot) && is_named(it, path);
         if is_having
             && let Some(found) =
                 self.fields.iter().find(is_grouped).cloned().map(Expr::Field).or_else(item)
@@ -72,7 +71,10 @@ impl Scope {
 }
 
 /// Finds the only field with a name.
-pub(super) fn find<'a>(fields: &'a [Rc<Field>], path: &[String]) -> Result<Option<&'a Rc<Field>>> {
+pub(super) fn find<'a>(
+    fields: &'a [Arc<Field>],
+    path: &[String],
+) -> Result<Option<&'a Arc<Field>>> {
     let mut found = fields.iter().filter(|it| is_named(it, path));
     match (found.next(), found.next()) {
         (field, None) => Ok(field),
@@ -92,20 +94,20 @@ fn is_named(field: &Field, path: &[String]) -> bool {
 
 /// Returns fields as the columns of a table `alias`, with other names if there are any.
 pub(crate) fn renamed(
-    fields: &[Rc<Field>],
+    fields: &[Arc<Field>],
     alias: &str,
     names: &[String],
-) -> Result<Vec<Rc<Field>>> {
+) -> Result<Vec<Arc<Field>>> {
     if !names.is_empty() && names.len() != fields.len() {
         bail!(ColumnCount, "The column list of '{alias}' and its query have different lengths");
     }
-    let mut renamed: Vec<Rc<Field>> = Vec::new();
+    let mut renamed: Vec<Arc<Field>> = Vec::new();
     for (at, field) in fields.iter().enumerate() {
         let name = names.get(at).unwrap_or(&field.name).clone();
         if renamed.iter().any(|it| it.name.eq_ignore_ascii_case(&name)) {
             bail!(DuplicateColumn, "Duplicate column name '{name}'");
         }
-        renamed.push(Rc::new(Field {
+        renamed.push(Arc::new(Field {
             name,
             qualifier: alias.to_owned(),
             is_hidden: false,

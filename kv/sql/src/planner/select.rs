@@ -5,7 +5,7 @@
 //! ```
 
 use std::cmp::Ordering;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Planner;
 use super::access::Wanted;
@@ -26,10 +26,13 @@ use crate::syntax::ast;
 /// Maximum number of columns of a result.
 const COLUMNS_MAX: usize = 4096;
 
+/// Maximum number of `MIN` and `MAX` of a query that are each read from a key.
+const EXTREMES_MAX: usize = 16;
+
 /// The clauses after `WHERE`, with resolved names.
 #[derive(Default)]
 struct Clauses {
-    outputs: Vec<Rc<Field>>,
+    outputs: Vec<Arc<Field>>,
     computed: Vec<(Slot, Expr)>,
     group: Vec<Expr>,
     having: Vec<Expr>,
@@ -117,7 +120,10 @@ impl Planner<'_> {
             plan = plan.then(Operator::Project(computed));
         }
         if select.is_distinct {
-            plan = plan.then(Operator::Distinct(slots_of(&outputs)));
+            // The order may read columns that are not shown.
+            kept.retain(|slot| order.iter().any(|it| it.expr.slots().contains(slot)));
+            kept.extend(slots_of(&outputs));
+            plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
         }
         plan = slice.of(plan, order, [slots_of(&outputs), locked.clone()].concat());
         Ok(Query {
@@ -136,23 +142,38 @@ impl Planner<'_> {
         plan
     }
 
-    /// Plans the input of aggregates. A lone `MIN` or `MAX` of a key needs only one row.
-    fn group_input(&self, mut join: Join, aggregates: &[AggregateCall]) -> Result<Plan> {
-        if let [AggregateCall { function: Aggregate::Extreme(wanted), arguments, .. }] = aggregates
-            && let [column @ Expr::Field(_)] = &arguments[..]
-        {
-            join.conditions.push(call("not", vec![call("isnull", arguments.clone())?])?);
-            let order =
-                [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
-            let (plan, is_ordered) =
-                join.plan(&self.environment, Wanted { order: &order, limit: Some(1) }, false);
-            return Ok(if is_ordered {
-                plan.then(Operator::Limit { offset: 0, count: 1 })
-            } else {
-                plan
-            });
+    /// Plans the input of aggregates. `MIN` and `MAX` of keys need only one row each.
+    fn group_input(&self, join: Join, aggregates: &[AggregateCall]) -> Result<Plan> {
+        let mut ends = Vec::new();
+        for call in aggregates {
+            ends.push(self.extreme_row(&join, call)?);
         }
-        Ok(join.plan(&self.environment, Wanted::default(), false).0)
+        let both = |left, right| Plan::Set {
+            operator: ast::SetOperator::Union,
+            left: Box::new(left),
+            right: Box::new(right),
+            slots: Vec::new(),
+        };
+        let ends =
+            ends.into_iter().collect::<Option<Vec<_>>>().filter(|it| it.len() <= EXTREMES_MAX);
+        Ok(match ends.and_then(|it| it.into_iter().reduce(both)) {
+            Some(ends) => ends,
+            None => join.plan(&self.environment, Wanted::default(), false).0,
+        })
+    }
+
+    /// Plans the row that has the result of `MIN` or `MAX`, if a key leads to it.
+    fn extreme_row(&self, join: &Join, aggregate: &AggregateCall) -> Result<Option<Plan>> {
+        let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
+            (&aggregate.function, &aggregate.arguments[..], join.copy())
+        else {
+            return Ok(None);
+        };
+        join.conditions.push(call("not", vec![call("isnull", vec![column.clone()])?])?);
+        let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
+        let (plan, is_ordered) =
+            join.plan(&self.environment, Wanted { order: &order, limit: Some(1) }, false);
+        Ok(is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 })))
     }
 
     fn enter(&mut self, clause: Clause) -> &mut Scope {
@@ -167,7 +188,7 @@ impl Planner<'_> {
             let is_own = |slot, scope: &Scope| scope.fields.iter().any(|it| it.slot == slot);
             clauses.outputs.push(match expr {
                 Expr::Field(field) if is_own(field.slot, self.enter(Clause::Output)) => {
-                    Rc::new(Field { name: name.clone(), ..Field::clone(field) })
+                    Arc::new(Field { name: name.clone(), ..Field::clone(field) })
                 }
                 _ => {
                     let field = self.field(name, (expr.ty(), strength(expr)));
@@ -213,7 +234,7 @@ impl Planner<'_> {
                     let fields = scope.fields.iter().filter(|it| {
                         table.as_ref().map_or(!it.is_hidden, |table| *table == it.qualifier)
                     });
-                    let fields: Vec<Rc<Field>> = fields.cloned().collect();
+                    let fields: Vec<Arc<Field>> = fields.cloned().collect();
                     if let Some(expansion) = &mut self.expansion {
                         expansion.star(span, &fields);
                     }

@@ -1,6 +1,5 @@
 //! `FROM` and `WHERE`: tables, views, derived tables and joins.
 
-use std::rc::Rc;
 use std::slice;
 use std::sync::Arc;
 
@@ -14,7 +13,7 @@ use crate::plan::{Expr, Field, Query, TableRef, slots_of};
 use crate::syntax::ast;
 
 /// A join, and the columns that it makes visible.
-pub(super) type Rows = (Join, Vec<Rc<Field>>);
+pub(super) type Rows = (Join, Vec<Arc<Field>>);
 
 impl Planner<'_> {
     pub(super) fn filtered(
@@ -30,7 +29,7 @@ impl Planner<'_> {
         Ok((join, fields))
     }
 
-    fn conjuncts(&mut self, condition: &ast::Expr, fields: &[Rc<Field>]) -> Result<Vec<Expr>> {
+    fn conjuncts(&mut self, condition: &ast::Expr, fields: &[Arc<Field>]) -> Result<Vec<Expr>> {
         Ok(self
             .within(Scope::of(fields.to_vec()), |planner| planner.condition(condition))?
             .0
@@ -64,11 +63,12 @@ impl Planner<'_> {
         if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
             && let Some((columns, rows)) = system_table(&name.table)?
         {
+            self.environment.dependencies.note_transient();
             let rows =
                 rows.into_iter().map(|row| row.into_iter().map(Expr::Constant).collect()).collect();
             let (join, mut fields) =
                 self.opaque(alias, &[], |planner| planner.values(&columns, rows))?;
-            fields.iter_mut().for_each(|it| Rc::make_mut(it).strength = ast::Strength::System);
+            fields.iter_mut().for_each(|it| Arc::make_mut(it).strength = ast::Strength::System);
             return Ok((join, fields));
         }
         user.require_on(Privilege::Select, &name)?;
@@ -95,7 +95,8 @@ impl Planner<'_> {
             first: self.slots,
             is_locking: false,
         };
-        self.slots = source.key_slot() + 1;
+        (self.slots, self.tables) = (source.key_slot() + 1, self.tables + 1);
+        self.environment.dependencies.note_complete_since(table.complete_since());
         source
     }
 
@@ -129,7 +130,7 @@ impl Planner<'_> {
             let (mut join, fields) = self.filtered(from.as_ref(), filter.as_ref())?;
             let (items, _) = self.within(Scope::of(fields), |planner| planner.items(items))?;
             let field = |(name, expr)| match expr {
-                Expr::Field(field) => Some(Rc::new(Field { name, ..Field::clone(&field) })),
+                Expr::Field(field) => Some(Arc::new(Field { name, ..Field::clone(&field) })),
                 _ => None,
             };
             join.tables().into_iter().for_each(|it| it.alias.clear());
@@ -164,7 +165,7 @@ impl Planner<'_> {
     ) -> Result<Rows> {
         let database =
             |field: &Field| field.origin.as_ref().map(|(table, _)| table.name.database.clone());
-        let is_taken = |new: &&Rc<Field>| {
+        let is_taken = |new: &&Arc<Field>| {
             left.1.iter().any(|it| it.qualifier == new.qualifier && database(it) == database(new))
         };
         if let Some(field) = right.1.last().filter(is_taken) {
@@ -173,7 +174,7 @@ impl Planner<'_> {
         let ((mut join, outer), (mut other, mut inner)) =
             if kind == ast::Join::Right { (right, left) } else { (left, right) };
         if kind != ast::Join::Inner {
-            inner.iter_mut().for_each(|it| Rc::make_mut(it).is_not_null = false);
+            inner.iter_mut().for_each(|it| Arc::make_mut(it).is_not_null = false);
         }
         let (conditions, fields) = match condition {
             ast::JoinCondition::On(condition) => {
@@ -209,9 +210,9 @@ impl Planner<'_> {
 /// Returns the conditions and the fields of a join on columns with the same names. These come first, and once.
 fn using(
     names: &[String],
-    mut outer: Vec<Rc<Field>>,
-    mut inner: Vec<Rc<Field>>,
-) -> Result<(Vec<Expr>, Vec<Rc<Field>>)> {
+    mut outer: Vec<Arc<Field>>,
+    mut inner: Vec<Arc<Field>>,
+) -> Result<(Vec<Expr>, Vec<Arc<Field>>)> {
     let mut conditions = Vec::new();
     for name in names {
         let column = |fields| {
@@ -227,16 +228,16 @@ fn using(
     };
     let shared = outer.iter().filter(|it| is_shared(it));
     let shared =
-        shared.map(|it| Rc::new(Field { qualifier: String::new(), ..Field::clone(it) })).collect();
+        shared.map(|it| Arc::new(Field { qualifier: String::new(), ..Field::clone(it) })).collect();
     outer
         .iter_mut()
         .chain(&mut inner)
         .filter(|it| is_shared(it))
-        .for_each(|it| Rc::make_mut(it).is_hidden = true);
+        .for_each(|it| Arc::make_mut(it).is_hidden = true);
     Ok((conditions, [shared, outer, inner].concat()))
 }
 
-pub(super) fn table_fields(source: &TableRef) -> Vec<Rc<Field>> {
+pub(super) fn table_fields(source: &TableRef) -> Vec<Arc<Field>> {
     let fields = source.table.columns.iter().enumerate().map(|(at, column)| Field {
         slot: source.first + at,
         ty: column.ty.clone(),
@@ -247,5 +248,5 @@ pub(super) fn table_fields(source: &TableRef) -> Vec<Rc<Field>> {
         strength: ast::Strength::Column,
         origin: Some((source.table.clone(), at)),
     });
-    fields.map(Rc::new).collect()
+    fields.map(Arc::new).collect()
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::ops::Range;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::source::Rows;
 use super::{Environment, Planner};
@@ -25,7 +25,7 @@ pub(super) struct Expansion {
 }
 
 impl Expansion {
-    pub(super) fn star(&mut self, span: &Range<usize>, fields: &[Rc<Field>]) {
+    pub(super) fn star(&mut self, span: &Range<usize>, fields: &[Arc<Field>]) {
         let names = fields.iter().map(|field| match field.qualifier.as_str() {
             "" => quote_name(&field.name),
             qualifier => format!("{}.{}", quote_name(qualifier), quote_name(&field.name)),
@@ -48,7 +48,10 @@ impl Expansion {
 
 impl<'a> Planner<'a> {
     /// Returns the columns of a query.
-    pub(crate) fn view_fields(environment: Environment<'a>, query: &str) -> Result<Vec<Rc<Field>>> {
+    pub(crate) fn view_fields(
+        environment: Environment<'a>,
+        query: &str,
+    ) -> Result<Vec<Arc<Field>>> {
         Ok(Planner::new(environment).query(&syntax::query(query)?)?.fields)
     }
 
@@ -91,7 +94,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Records the columns of a table or a view, and hides those that are younger than the view that reads them.
-    pub(super) fn note_source(&mut self, name: &Name, fields: &mut [Rc<Field>]) {
+    pub(super) fn note_source(&mut self, name: &Name, fields: &mut [Arc<Field>]) {
         if let Some(expansion) = &mut self.expansion {
             expansion
                 .sources
@@ -101,7 +104,7 @@ impl<'a> Planner<'a> {
         let Some((_, known)) = sources.find(|it| it.0 == *name) else { return };
         for field in fields {
             if !known.iter().any(|it| it.eq_ignore_ascii_case(&field.name)) {
-                Rc::make_mut(field).is_hidden = true;
+                Arc::make_mut(field).is_hidden = true;
             }
         }
     }

@@ -1,7 +1,7 @@
 //! `INSERT`, `UPDATE` and `DELETE`.
 
 use std::mem::take;
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::Planner;
 use super::operand::{as_number, read};
@@ -10,7 +10,9 @@ use super::source::table_fields;
 use crate::catalog::{Check, Column, Name, Privilege};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
-use crate::plan::{Expr, Field, Insert, Operator, Plan, Slot, Statement, TableRef, Target};
+use crate::plan::{
+    Expr, Field, Insert, Operator, Plan, Selection, Slot, Statement, TableRef, Target,
+};
 use crate::syntax::{self, ast};
 
 impl Planner<'_> {
@@ -51,18 +53,16 @@ impl Planner<'_> {
     fn selection(
         &mut self,
         selection: &ast::Selection,
-    ) -> Result<(Plan, Vec<TableRef>, Vec<Rc<Field>>)> {
+    ) -> Result<(Selection, Vec<TableRef>, Vec<Arc<Field>>)> {
         let (mut join, fields) = self.filtered(Some(&selection.from), selection.filter.as_ref())?;
         let (mut order, scope) =
             self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
         let (slice, mut tables, kept) =
             (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
         tables.retain(|it| !it.alias.is_empty());
-        Ok((
-            slice.of(self.sorted_input(join, &mut order, slice), order, kept),
-            tables,
-            scope.fields,
-        ))
+        let is_join = join.relations.len() > 1;
+        let plan = slice.of(self.sorted_input(join, &mut order, slice), order, kept);
+        Ok((Selection { plan, is_join }, tables, scope.fields))
     }
 
     /// Plans assignments, and returns the tables that they change.
@@ -70,7 +70,7 @@ impl Planner<'_> {
         &mut self,
         assignments: &[ast::Assignment],
         tables: &[TableRef],
-        fields: Vec<Rc<Field>>,
+        fields: Vec<Arc<Field>>,
         ignore: bool,
     ) -> Result<Vec<Target>> {
         let mut targets: Vec<Target> =
@@ -120,7 +120,7 @@ impl Planner<'_> {
     }
 
     /// Plans an expression of the catalog, which sees nothing but `fields`.
-    pub(crate) fn stored(&mut self, text: &str, fields: Vec<Rc<Field>>) -> Result<Expr> {
+    pub(crate) fn stored(&mut self, text: &str, fields: Vec<Arc<Field>>) -> Result<Expr> {
         let (scopes, queries) = (take(&mut self.scopes), self.queries);
         // It means the same in every session.
         let collation = take(&mut self.environment.collation);
@@ -165,8 +165,14 @@ impl Planner<'_> {
             (ast::Expr::Default, None) => {
                 bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
             }
-            _ if column.ty.is_number() => self.operand(value).map(as_number),
-            _ => self.expr(value).and_then(|it| self.dated(it, &column.ty)),
+            _ => {
+                let mut planned = match column.ty.is_number() {
+                    true => as_number(self.operand(value)?),
+                    false => self.expr(value).and_then(|it| self.dated(it, &column.ty))?,
+                };
+                self.refer(value, &mut planned);
+                Ok(planned)
+            }
         }
     }
 
@@ -187,7 +193,7 @@ impl Planner<'_> {
         } else {
             let hidden = table_fields(&new)
                 .into_iter()
-                .map(|it| Rc::new(Field { is_hidden: true, ..Field::clone(&it) }));
+                .map(|it| Arc::new(Field { is_hidden: true, ..Field::clone(&it) }));
             let fields = table_fields(&source).into_iter().chain(hidden).collect();
             self.inserted = Some(new.clone());
             self.assignments(&insert.on_duplicate, &[source], fields, insert.ignore)?.remove(0)
@@ -247,7 +253,7 @@ impl Planner<'_> {
 }
 
 /// Returns a field as the value for a column.
-fn assignable(field: Rc<Field>, column: &Column) -> Expr {
+fn assignable(field: Arc<Field>, column: &Column) -> Expr {
     if column.ty.is_number() { as_number(Expr::Field(field)) } else { Expr::Field(field) }
 }
 

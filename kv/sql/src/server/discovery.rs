@@ -1,12 +1,16 @@
 //! A client that follows the scheduler's list of stores: [`Discovery`].
 
+use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{Client, Cluster, Error, Pending, Result};
 use parking_lot::RwLock;
 use proto::scheduler::{self, StoreState};
+use proto::txn::Read;
 use proto::{Request, Response};
+use tokio::runtime;
 
 /// Interval at which the scheduler is asked for its stores.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -19,7 +23,12 @@ pub struct Discovery {
     options: client::Options,
     /// The addresses of the stores, and a client of them.
     stores: RwLock<(String, Client)>,
+    /// A further client for each runtime that sends requests, so that none of them changes threads.
+    local: Arc<RwLock<HashMap<runtime::Id, LocalClient>>>,
 }
+
+/// The addresses of a client, and the client once it is connected.
+type LocalClient = (String, Option<Client>);
 
 impl Discovery {
     /// Connects to schedulers, whose addresses are separated by commas. Returns `None` if they have no store yet.
@@ -42,9 +51,35 @@ impl Discovery {
             cluster,
             options,
             stores: RwLock::new((addresses, client)),
+            local: Arc::default(),
         });
         tokio::spawn(follow(Arc::downgrade(&discovery)));
         Ok(Some(discovery))
+    }
+
+    /// Returns the client of the calling runtime, or the shared one until that is connected.
+    fn client(&self) -> Client {
+        let stores = self.stores.read();
+        let (addresses, shared) = &*stores;
+        let Ok(runtime) = runtime::Handle::try_current() else { return shared.clone() };
+        if let Some((_, own)) = self.local.read().get(&runtime.id()).filter(|it| it.0 == *addresses)
+        {
+            return own.as_ref().unwrap_or(shared).clone();
+        }
+        let (id, local, addresses, base) =
+            (runtime.id(), self.local.clone(), addresses.clone(), shared.clone());
+        local.write().insert(id, (addresses.clone(), None));
+        runtime.spawn(async move {
+            let client = base.beside(&addresses).await;
+            if client.is_err() {
+                tokio::time::sleep(INTERVAL).await;
+            }
+            match client {
+                Ok(client) => local.write().insert(id, (addresses, Some(client))),
+                Err(_) => local.write().remove(&id),
+            };
+        });
+        shared.clone()
     }
 
     async fn refresh(&self) -> Result<()> {
@@ -60,8 +95,24 @@ impl Discovery {
 
 impl Cluster for Discovery {
     fn send(&self, request: Request) -> Pending<'_, Result<Response>> {
-        let client = self.stores.read().1.clone();
-        Box::pin(async move { client.send(request).await })
+        Box::pin(async move { self.client().send(request).await })
+    }
+
+    fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
+        Box::pin(async move { self.client().send_with(scan, program).await })
+    }
+
+    fn clock(&self) -> Option<Duration> {
+        self.scheduler.clock()
+    }
+
+    fn region_bounds(
+        &self,
+        range: (&[u8], &[u8]),
+        reverse: bool,
+        limit: usize,
+    ) -> Option<Vec<Bytes>> {
+        self.client().region_bounds(range, reverse, limit)
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {

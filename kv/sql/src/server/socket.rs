@@ -1,4 +1,4 @@
-//! A blocking TCP stream with deadlines, which may switch to TLS: [`Socket`].
+//! A TCP stream for a [fiber](crate::fiber), with deadlines, which may switch to TLS: [`Socket`].
 
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
@@ -7,11 +7,15 @@ use std::time::{Duration, Instant};
 
 use rustls::{ServerConfig, ServerConnection};
 use socket2::{SockRef, TcpKeepalive};
+use tokio::io::Interest;
+use tokio::io::unix::AsyncFd;
+use tokio::runtime::Handle;
 
+use crate::fiber;
 use crate::mysql::Transport;
 
-/// Interval at which a blocked call checks its deadline. It saves setting a timeout for each call.
-const TICK: Duration = Duration::from_secs(1);
+/// Time for reads and writes until the connection sets its own.
+const FIRST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Silence after which a client is probed. One that has vanished must not hold its locks for hours.
 const KEEPALIVE: Duration = Duration::from_secs(10);
@@ -27,7 +31,8 @@ pub(super) struct Socket {
 struct Buffered(BufReader<Timed>);
 
 struct Timed {
-    stream: Arc<TcpStream>,
+    stream: AsyncFd<Arc<TcpStream>>,
+    runtime: Handle,
     read_deadline: Instant,
     write_timeout: Duration,
 }
@@ -37,14 +42,19 @@ impl Socket {
         stream: Arc<TcpStream>,
         config: Option<Arc<ServerConfig>>,
     ) -> io::Result<Socket> {
-        stream.set_nonblocking(false)?;
+        stream.set_nonblocking(true)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(TICK))?;
-        stream.set_write_timeout(Some(TICK))?;
         SockRef::from(&*stream).set_tcp_keepalive(
             &TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE),
         )?;
-        let timed = Timed { stream, read_deadline: Instant::now(), write_timeout: TICK };
+        // SAFETY: the stream owns its descriptor, and closes it only with its last reference.
+        let stream = unsafe { AsyncFd::register(stream) }?;
+        let timed = Timed {
+            stream,
+            runtime: Handle::current(),
+            read_deadline: Instant::now(),
+            write_timeout: FIRST_TIMEOUT,
+        };
         Ok(Socket { plain: Buffered(BufReader::new(timed)), config, tls: None })
     }
 }
@@ -97,7 +107,9 @@ impl Read for Buffered {
 impl Write for Buffered {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let timed = self.0.get_ref();
-        until(Instant::now() + timed.write_timeout, || (&*timed.stream).write(bytes))
+        let deadline = Instant::now() + timed.write_timeout;
+        timed
+            .when_ready(Interest::WRITABLE, deadline, bytes.len(), |mut stream| stream.write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -107,17 +119,38 @@ impl Write for Buffered {
 
 impl Read for Timed {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        until(self.read_deadline, || (&*self.stream).read(buffer))
+        self.when_ready(Interest::READABLE, self.read_deadline, buffer.len(), |mut stream| {
+            stream.read(buffer)
+        })
     }
 }
 
-fn until(deadline: Instant, mut call: impl FnMut() -> io::Result<usize>) -> io::Result<usize> {
-    while Instant::now() < deadline {
-        match call() {
-            Err(error)
-                if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-            result => return result,
-        }
+impl Timed {
+    /// Reads or writes up to `len` bytes as soon as the socket is ready.
+    fn when_ready(
+        &self,
+        interest: Interest,
+        deadline: Instant,
+        len: usize,
+        mut call: impl FnMut(&TcpStream) -> io::Result<usize>,
+    ) -> io::Result<usize> {
+        let transfer = async {
+            loop {
+                let mut ready = self.stream.ready(interest).await?;
+                match ready.try_io(|stream| call(stream.get_ref())) {
+                    // A short transfer has exhausted the socket, so the next one can wait without trying.
+                    Ok(Ok(count)) if (1..len).contains(&count) => {
+                        ready.clear_ready();
+                        return Ok(count);
+                    }
+                    Ok(Err(error)) if error.kind() == ErrorKind::Interrupted => {}
+                    Ok(result) => return result,
+                    Err(_would_block) => {}
+                }
+            }
+        };
+        fiber::share();
+        let result = fiber::wait(&self.runtime, tokio::time::timeout_at(deadline.into(), transfer));
+        result.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()))
     }
-    Err(ErrorKind::TimedOut.into())
 }

@@ -1,16 +1,14 @@
 //! Statements that read and write rows: they are planned and executed within their transaction.
 
-use client::Timestamp;
+use std::sync::Arc;
 
-use super::Session;
+use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
-use crate::catalog::{Catalog, Privilege};
+use super::{Session, maintenance};
 use crate::datum::{Collation, Value};
-use crate::ddl::check_table;
 use crate::error::{Error, Kind, Result};
 use crate::executor::{Changes, Executor, Resources};
-use crate::plan::{Query, Statement, slots_of};
-use crate::planner::{Environment, Planner};
+use crate::plan::Statement;
 use crate::result::{Done, ResultColumn, Rows, Sink, public_row};
 use crate::store::Txn;
 use crate::syntax::Parsed;
@@ -18,22 +16,21 @@ use crate::syntax::ast::{self, Data, Locking};
 
 const EXPLAIN_COLUMNS: &[&str] = &["EXPLAIN"];
 
-const OLD_COLLATION_NOTE: &str = "It sorts text as version 0.1.0 did; \
-    ALTER TABLE ... CONVERT TO CHARACTER SET utf8mb4 rebuilds it";
-
 /// Properties of a statement besides its syntax tree: see [`Parsed`].
 #[derive(Clone, Copy, Default)]
 pub(super) struct Request<'a> {
     pub(super) parameters: &'a [Value],
     pub(super) has_tables: bool,
     pub(super) locking: Option<Locking>,
+    /// The id under which its plan is kept; `None` for a part of a statement.
+    pub(super) id: Option<u64>,
 }
 
 /// Result of one run of a statement.
 #[derive(Default)]
 struct Outcome {
     changes: Changes,
-    /// The rows of a locking query. They are sent once they are locked.
+    /// The rows of a query that may have to run again. They are sent once they stand.
     rows: Option<Rows>,
     warnings: Vec<Error>,
 }
@@ -48,14 +45,15 @@ impl Session {
         Ok(match &parsed.statement {
             ast::Statement::Data(data) => {
                 let ts = parsed.has_tables.then(|| self.instance.store.timestamp()).transpose()?;
-                match self.plan(data, &[], ts, None)? {
-                    (Statement::Query(query), _) => columns(&query),
-                    _ => Vec::new(),
-                }
+                self.plan(data, Request::default(), ts.map(Snapshot::at))?.columns.clone()
             }
-            ast::Statement::Explain(_) => Rows::new(EXPLAIN_COLUMNS, Vec::new()).columns,
+            ast::Statement::Explain(_) | ast::Statement::ExplainAnalyze(_) => {
+                Rows::new(EXPLAIN_COLUMNS, Vec::new()).columns
+            }
             ast::Statement::Show(show) => self.show(show)?.columns,
-            ast::Statement::CheckTables(_) => self.check_tables(&[])?.columns,
+            ast::Statement::CheckTables(_) | ast::Statement::AnalyzeTables(_) => {
+                Rows::new(maintenance::COLUMNS, Vec::new()).columns
+            }
             _ => Vec::new(),
         })
     }
@@ -71,11 +69,21 @@ impl Session {
         } else {
             Access::Write
         };
-        let Outcome { changes, rows, warnings } = match request.has_tables {
-            true => self.in_transaction(access, |session, txn| {
-                session.run(data, request, Some(txn), sink)
-            })?,
-            false => self.run(data, request, None, sink)?,
+        let mut run = |session: &Session, txn: Option<&mut Txn>| {
+            let planned = session.plan(data, request, txn.as_deref().map(Snapshot::of))?;
+            session.run(&planned, request, txn, request.locking.is_none().then_some(&mut *sink))
+        };
+        let single = if access == Access::Read && request.has_tables {
+            self.get_latest(data, request)?
+        } else {
+            None
+        };
+        let Outcome { changes, rows, warnings } = match single {
+            Some(outcome) => outcome,
+            None if request.has_tables => {
+                self.in_transaction(access, |session, txn| run(session, Some(txn)))?
+            }
+            None => run(self, None)?,
         };
         rows.map_or(Ok(()), |rows| rows.send(sink))?;
         let Changes { rows, affected, unchanged, duplicates, generated_id, last_id } = changes;
@@ -112,34 +120,22 @@ impl Session {
         Ok(value.with_collation(Collation::named(&name.to_text()).unwrap_or_default()))
     }
 
-    pub(super) fn explain(&mut self, data: &Data, request: Request<'_>) -> Result<Rows> {
+    /// Explains a statement; with `is_run`, after it has run.
+    pub(super) fn explain(
+        &mut self,
+        data: &Data,
+        request: Request<'_>,
+        is_run: bool,
+    ) -> Result<Rows> {
         let lines = self.in_transaction(Access::Read, |session, txn| {
-            let (statement, slots) =
-                session.plan(data, request.parameters, Some(txn.read_ts), Some(txn))?;
-            Executor::new(session.resources(), Some(txn), slots).explain(&statement)
+            let planned = session.plan(data, request, Some(Snapshot::of(txn)))?;
+            let mut executor = session.executor(&planned, request, Some(txn));
+            match &planned.statement {
+                Statement::Query(query) if is_run => executor.analyze(query),
+                statement => executor.explain(statement),
+            }
         })?;
         Ok(Rows::new(EXPLAIN_COLUMNS, lines.into_iter().map(|line| vec![line.into()]).collect()))
-    }
-
-    pub(super) fn check_tables(&self, names: &[ast::TableName]) -> Result<Rows> {
-        let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
-        let mut txn = Txn::begin(editor.store, editor.options)?;
-        let (catalog, mut rows) = (editor.store.catalog_at(txn.read_ts)?, Vec::new());
-        for name in names {
-            let name = name.resolve(self.database.as_deref())?;
-            self.account(&catalog)?.require_on(Privilege::Select, &name)?;
-            let table = catalog.table(&name)?;
-            let problems = check_table(&mut txn, table)?;
-            let is_old = table.columns.iter().any(|it| it.ty.collation() == Collation::Legacy);
-            let note = is_old.then_some(("note", OLD_COLLATION_NOTE));
-            let status = ("status", if problems.is_empty() { "OK" } else { "Corrupt" });
-            let messages =
-                problems.iter().map(|it| ("error", it.as_str())).chain(note).chain([status]);
-            rows.extend(messages.map(|(kind, text)| {
-                [&name.to_string(), "check", kind, text].map(Value::from).to_vec()
-            }));
-        }
-        Ok(Rows::new(&["Table", "Op", "Msg_type", "Msg_text"], rows))
     }
 
     pub(super) fn resources(&self) -> Resources<'_> {
@@ -150,94 +146,103 @@ impl Session {
             recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
             concat_bytes_max: self.variables.number("group_concat_max_len").max(4) as usize,
             mode: self.variables.mode(),
+            pushes_down: self.variables.is_on("tinysql_pushdown"),
         }
     }
 
-    pub(super) fn with_environment<T>(
-        &self,
-        catalog: &Catalog,
-        parameters: &[Value],
-        txn: Option<&Txn>,
-        body: impl FnOnce(Environment<'_>) -> Result<T>,
-    ) -> Result<T> {
-        body(Environment {
-            catalog,
-            user: self.account(catalog)?,
-            database: self.database.as_deref(),
-            parameters,
-            variable: &|name| self.variable(name),
-            system_table: &|name| self.system_table(name),
-            now: chrono::Utc::now().naive_utc(),
-            collation: self.variables.collation(),
-            mode: self.variables.mode(),
-            read_ts: txn.map_or(Timestamp(u64::MAX), |it| it.read_ts),
-            can_reverse: !txn.is_some_and(Txn::is_serializable),
-        })
+    /// Runs a query outside of a transaction without a timestamp, if it reads only one key. Its newest version is as good
+    /// as a snapshot.
+    fn get_latest(&mut self, data: &Data, request: Request<'_>) -> Result<Option<Outcome>> {
+        if self.txn.is_some() || !self.variables.is_on("autocommit") || request.id.is_none() {
+            return Ok(None);
+        }
+        let Some((catalog, checked)) = self.instance.store.recent_catalog()? else {
+            return Ok(None);
+        };
+        // The ordinary way reports errors, since the catalog may lack a new table.
+        let planned =
+            self.plan_with(&catalog, (data, request.id), request.parameters, Snapshot::at(checked));
+        let Some(planned) = planned.ok().filter(|it| it.is_single_get) else { return Ok(None) };
+        let options = self.take_options(false);
+        let outcome = self.run(
+            &planned,
+            request,
+            Some(&mut Txn::latest(&self.instance.store, options)),
+            None,
+        )?;
+        // After a long wait, the row may have moved to a rebuilt table.
+        Ok(self.instance.store.is_recent(&catalog)?.then_some(outcome))
     }
 
-    /// Returns the plan of a statement by a catalog that is valid at `ts`, and the number of its slots.
+    /// Returns the plan of a statement, by a catalog that is valid for its snapshot if it has one.
     fn plan(
         &self,
         data: &Data,
-        parameters: &[Value],
-        ts: Option<Timestamp>,
-        txn: Option<&Txn>,
-    ) -> Result<(Statement, usize)> {
+        request: Request<'_>,
+        snapshot: Option<Snapshot>,
+    ) -> Result<Arc<Planned>> {
         let store = &self.instance.store;
-        let plan = |catalog: &Catalog| {
-            self.with_environment(catalog, parameters, txn, |environment| {
-                let mut planner = Planner::new(environment);
-                Ok((planner.statement(data)?, planner.slots))
-            })
+        let plan = |catalog| {
+            self.plan_with(
+                &catalog,
+                (data, request.id),
+                request.parameters,
+                snapshot.unwrap_or(Snapshot::ANY),
+            )
         };
-        match plan(&*ts.map_or_else(|| Ok(store.cached_catalog()), |ts| store.leased_catalog(ts))?)
-        {
+        match plan(
+            snapshot.map_or_else(
+                || Ok(store.cached_catalog()),
+                |it| store.leased_catalog(it.read_ts),
+            )?,
+        ) {
             // It may have been created within the lease.
-            Err(error) if error.kind == Kind::UnknownTable => plan(&*store.current_catalog()?),
+            Err(error) if error.kind == Kind::UnknownTable => plan(store.current_catalog()?),
             result => result,
         }
     }
 
+    fn executor<'a>(
+        &'a self,
+        planned: &'a Planned,
+        request: Request<'a>,
+        txn: Option<&'a mut Txn>,
+    ) -> Executor<'a> {
+        Executor::new(self.resources(), txn, planned.slots)
+            .with(request.parameters, &planned.read_slots)
+    }
+
+    /// Runs a plan. The rows of a query go to `sink` as they are found, or else into the outcome.
     fn run(
         &self,
-        data: &Data,
+        planned: &Planned,
         request: Request<'_>,
         txn: Option<&mut Txn>,
-        sink: &mut dyn Sink,
+        sink: Option<&mut (dyn Sink + '_)>,
     ) -> Result<Outcome> {
-        let (statement, slots) =
-            self.plan(data, request.parameters, txn.as_ref().map(|it| it.read_ts), txn.as_deref())?;
         let (mut executor, mut outcome) =
-            (Executor::new(self.resources(), txn, slots), Outcome::default());
-        match &statement {
-            Statement::Query(query) if request.locking.is_some() => {
-                outcome.rows = Some(Rows {
-                    columns: columns(query),
-                    rows: executor
-                        .collect(&query.plan, &slots_of(&query.fields))?
-                        .iter()
-                        .map(|it| public_row(it))
-                        .collect(),
-                });
+            (self.executor(planned, request, txn), Outcome::default());
+        match (&planned.statement, sink) {
+            (Statement::Query(query), None) => {
+                let rows = executor
+                    .collect(&query.plan, &planned.outputs)?
+                    .iter()
+                    .map(|it| public_row(it))
+                    .collect();
+                outcome.rows = Some(Rows { columns: planned.columns.clone(), rows });
             }
-            Statement::Query(query) => {
-                sink.columns(columns(query))?;
-                executor.stream(&query.plan, &slots_of(&query.fields), |row| {
-                    sink.row(&public_row(row))
-                })?;
+            (Statement::Query(query), Some(sink)) => {
+                sink.columns(planned.columns.clone())?;
+                executor.stream(&query.plan, &planned.outputs, |row| sink.row(&public_row(row)))?;
             }
-            Statement::Insert(insert) => outcome.changes = executor.insert(insert)?,
-            Statement::Update { rows, targets } => {
+            (Statement::Insert(insert), _) => outcome.changes = executor.insert(insert)?,
+            (Statement::Update { rows, targets }, _) => {
                 outcome.changes = executor.update(rows, targets)?
             }
-            Statement::Delete { rows, targets, ignore } => {
+            (Statement::Delete { rows, targets, ignore }, _) => {
                 outcome.changes = executor.delete(rows, targets, *ignore)?
             }
         }
         Ok(Outcome { warnings: executor.warnings, ..outcome })
     }
-}
-
-fn columns(query: &Query) -> Vec<ResultColumn> {
-    query.fields.iter().map(|it| ResultColumn::of(it)).collect()
 }

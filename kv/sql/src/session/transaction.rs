@@ -154,7 +154,7 @@ impl Session {
     }
 
     /// Returns the options of a new transaction, and forgets those that were set for it alone.
-    fn take_options(&mut self, is_optimistic: bool) -> TxnOptions {
+    pub(super) fn take_options(&mut self, is_optimistic: bool) -> TxnOptions {
         TxnOptions {
             isolation: self.next_transaction.take().as_ref().unwrap_or(&self.variables).isolation(),
             is_optimistic,

@@ -39,6 +39,7 @@ const SYSTEM: &[(&str, Domain)] = &[
     ),
     ("transaction_read_only", Switch(false)),
     ("tidb_txn_mode", OneOf(&["pessimistic", "optimistic"])),
+    ("tinysql_pushdown", Switch(true)),
     ("innodb_lock_wait_timeout", Number(50)),
     ("lock_wait_timeout", Number(86_400)),
     ("max_execution_time", Number(0)),

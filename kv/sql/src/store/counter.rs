@@ -23,7 +23,10 @@ const BATCH_MAX: i128 = 4000;
 const HANDLE_COUNTER: u64 = 0;
 
 /// The batches of this server, by counter; those of handles by the inverted id of their table.
-pub(super) type Batches = Mutex<HashMap<u64, Arc<Mutex<Batch>>>>;
+pub(super) type Batches = Mutex<HashMap<u64, Arc<SharedBatch>>>;
+
+/// Its lock is held during a reservation, so it must not block the thread.
+type SharedBatch = tokio::sync::Mutex<Batch>;
 
 /// Values that no other server generates: from `start` to before `end`.
 #[derive(Clone, Copy, Default)]
@@ -50,12 +53,12 @@ impl Txn {
 
     fn allocate_from(
         &self,
-        batch: &Mutex<Batch>,
+        batch: &SharedBatch,
         counter: u64,
         ty: &Type,
         count: i128,
     ) -> Result<i128> {
-        let mut batch = batch.lock();
+        let mut batch = self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
         batch.next = batch.next.max(1);
         if batch.next + count > batch.end {
             *batch = self.reserve(counter, ty, *batch, count)?;
@@ -67,7 +70,7 @@ impl Txn {
     /// Keeps all servers from generating values that a statement has given explicitly.
     pub(crate) fn exclude(&self, counter: u64, ty: &Type, values: &[i128]) -> Result<()> {
         let (batch, greatest) = (self.batch(counter), values.iter().copied().max().unwrap_or(0));
-        let mut batch = batch.lock();
+        let mut batch = self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
         batch.next = batch.next.max(greatest + 1);
         if values.iter().any(|it| *it > batch.floor && !(batch.start..batch.end).contains(it)) {
             *batch = self.reserve(counter, ty, Batch { floor: greatest, ..*batch }, 0)?;
@@ -79,12 +82,12 @@ impl Txn {
     pub(crate) fn follow_floor(&mut self, counter: u64) -> Result<i128> {
         let (floor, batch) =
             (i128::from(decode_counter(self.get(&floor_key(counter))?)?), self.batch(counter));
-        let mut batch = batch.lock();
+        let mut batch = self.options.interrupt.block_on(&self.store.runtime, batch.lock())?;
         (batch.next, batch.floor) = (batch.next.max(floor + 1), batch.floor.max(floor));
         Ok(floor)
     }
 
-    fn batch(&self, counter: u64) -> Arc<Mutex<Batch>> {
+    fn batch(&self, counter: u64) -> Arc<SharedBatch> {
         self.store.counters.lock().entry(counter).or_default().clone()
     }
 

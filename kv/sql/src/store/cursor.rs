@@ -1,12 +1,18 @@
-//! Reads a range page by page, merged with the transaction's own writes: [`Cursor`].
+//! Reads ranges page by page, merged with the transaction's own writes: [`Cursor`].
+//!
+//! Ranges are cut at the bounds of regions into lanes. Once a scan has shown that it goes on, the first lanes are read in
+//! parallel, each a little ahead of the consumer. Their requests belong to the cursor, so dropping it cancels them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::mem::replace;
+use std::ops::Range;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use client::Page;
-use tokio::task::JoinHandle;
+use client::{Page, Pending, Timestamp};
 
+use super::Store;
 use super::buffer::ENTRY_BYTES;
 use super::txn::{BATCH_KEYS, Txn};
 use crate::codec::range::KeyRange;
@@ -15,96 +21,201 @@ use crate::error::Result;
 /// Maximum number of pairs of a page.
 const PAGE_MAX: usize = 1024;
 
-/// Position in a range. Pages grow; from the largest size on, the next one is read ahead.
+/// Maximum number of lanes that are read at the same time.
+const LANES_MAX: usize = 16;
+
+/// Bytes of unread pages from which a lane waits for the consumer.
+const AHEAD_BYTES: usize = 64 << 10;
+
+type Pairs = Vec<(Bytes, Bytes)>;
+
+/// Position in some ranges.
 pub(crate) struct Cursor {
-    /// The rest of the range.
-    start: Bytes,
-    end: Bytes,
+    lanes: VecDeque<Lane>,
     is_reverse: bool,
     page_size: usize,
-    ahead: Option<JoinHandle<client::Result<Page>>>,
+    /// Number of pages until it reads ahead.
+    patience: u8,
+    program: Option<Bytes>,
+    /// Number of requests so far.
+    requests: u64,
+}
+
+/// A range that is read by one request after the other.
+#[derive(Default)]
+struct Lane {
+    /// The part that has not arrived.
+    rest: Range<Bytes>,
+    request: Option<Pending<'static, client::Result<Page>>>,
+    /// Unread pages, each with the keys that it covers.
+    pages: VecDeque<(Range<Bytes>, Pairs)>,
+    bytes: usize,
 }
 
 impl Cursor {
     /// `expected` is the number of pairs that the caller probably needs.
     pub(crate) fn new(range: KeyRange, is_reverse: bool, expected: Option<usize>) -> Cursor {
-        let page_size = expected.unwrap_or(BATCH_KEYS).clamp(1, PAGE_MAX / 2);
+        Cursor::over(vec![range], is_reverse, expected)
+    }
+
+    /// The same for ranges in the order in which they are read.
+    pub(crate) fn over(ranges: Vec<KeyRange>, is_reverse: bool, expected: Option<usize>) -> Cursor {
         Cursor {
-            start: range.start.into(),
-            end: range.end.into(),
+            patience: if expected.is_some() { 2 } else { (ranges.len() == 1).into() },
+            lanes: ranges.into_iter().map(|it| Lane::new(it.start.into()..it.end.into())).collect(),
             is_reverse,
-            page_size,
-            ahead: None,
+            page_size: expected.unwrap_or(BATCH_KEYS).clamp(1, PAGE_MAX),
+            program: None,
+            requests: 0,
         }
     }
 
-    /// Returns the part of the range that was not read yet.
+    /// Sends a program with all further requests. If the transaction [has written](Txn::has_written) in the ranges, it
+    /// must return keys, and treat each row by itself.
+    pub(crate) fn push_down(&mut self, program: Bytes) {
+        self.program = Some(program);
+    }
+
+    /// Returns the part of an ascending range that was not read yet.
     pub(crate) fn rest(&self) -> KeyRange {
-        KeyRange { start: self.start.to_vec(), end: self.end.to_vec() }
+        let start =
+            self.lanes.front().map(|it| &it.pages.front().map_or(&it.rest, |page| &page.0).start);
+        let bound = |key: Option<&Bytes>| key.map_or_else(Vec::new, |it| it.to_vec());
+        KeyRange { start: bound(start), end: bound(self.lanes.back().map(|it| &it.rest.end)) }
     }
 
     /// Returns the next pairs, which may be none; `None` at the end.
-    pub(crate) fn next_page(&mut self, txn: &mut Txn) -> Result<Option<Vec<(Bytes, Bytes)>>> {
-        if self.start >= self.end {
+    pub(crate) fn next_page(&mut self, txn: &mut Txn) -> Result<Option<Pairs>> {
+        if !self.has_more() {
             return Ok(None);
         }
-        let Page { pairs, next } = self.fetch(txn)?;
-        let next = next.map(|it| it.clamp(self.start.clone(), self.end.clone()));
-        let covered = if self.is_reverse {
-            let border = next.unwrap_or_else(|| self.start.clone());
-            border.clone()..replace(&mut self.end, border)
+        if txn.is_serializable() {
+            self.fetch_recorded(txn)?;
         } else {
-            let border = next.unwrap_or_else(|| self.end.clone());
-            replace(&mut self.start, border.clone())..border
-        };
-        if self.page_size == PAGE_MAX && self.start < self.end && !txn.is_serializable() {
-            self.ahead = Some(txn.store.runtime.spawn(self.request(txn)));
+            let ts = txn.snapshot()?;
+            let fetched = txn.wait(poll_fn(|context| self.poll(&txn.store, ts, context)));
+            txn.requests += std::mem::take(&mut self.requests);
+            fetched?;
         }
-        self.page_size = PAGE_MAX.min(self.page_size * 4);
-        let mut own = txn.buffer.entries.range(covered).peekable();
-        if own.peek().is_none() {
-            return Ok(Some(pairs));
+        (self.page_size, self.patience) =
+            (PAGE_MAX.min(self.page_size * 4), self.patience.saturating_sub(1));
+        // Small pages that are there already are joined, so that an index's rows are fetched together.
+        let mut pairs = self.take_page(txn)?;
+        while pairs.len() < BATCH_KEYS && self.has_more() && !self.lanes[0].pages.is_empty() {
+            txn.options.interrupt.check()?;
+            pairs.extend(self.take_page(txn)?);
+        }
+        Ok(Some(pairs))
+    }
+
+    /// Drops the first lanes if they are finished. Returns whether one is left.
+    fn has_more(&mut self) -> bool {
+        while self.lanes.pop_front_if(|it| it.rest.is_empty() && it.pages.is_empty()).is_some() {}
+        !self.lanes.is_empty()
+    }
+
+    /// Advances the lanes. It is ready when the first one has a page.
+    fn poll(
+        &mut self,
+        store: &Store,
+        ts: Timestamp,
+        context: &mut Context<'_>,
+    ) -> Poll<client::Result<()>> {
+        let (width, mut at) = (if self.patience == 0 { LANES_MAX } else { 1 }, 0);
+        while let Some(lane) = self.lanes.get_mut(at).filter(|_| at < width) {
+            let has_room =
+                lane.pages.is_empty() || (self.patience == 0 && lane.bytes < AHEAD_BYTES);
+            match lane.request.as_mut().map(|it| it.as_mut().poll(context)) {
+                None if has_room && !lane.rest.is_empty() => self.request(at, store, ts),
+                Some(Poll::Ready(page)) => {
+                    lane.request = None;
+                    lane.add(page?, self.is_reverse);
+                }
+                _ => at += 1,
+            }
+        }
+        if self.lanes[0].pages.is_empty() { Poll::Pending } else { Poll::Ready(Ok(())) }
+    }
+
+    /// Begins the next request of a lane. The part beyond the region becomes another lane.
+    fn request(&mut self, at: usize, store: &Store, ts: Timestamp) {
+        let (rest, is_reverse) = (&mut self.lanes[at].rest, self.is_reverse);
+        let bound = store.cluster.region_bounds((&rest.start, &rest.end), is_reverse, 1);
+        let beyond = bound.and_then(|mut it| it.pop()).map(|bound| match is_reverse {
+            true => replace(&mut rest.start, bound.clone())..bound,
+            false => bound.clone()..replace(&mut rest.end, bound),
+        });
+        let (snapshot, range) =
+            (store.txns.snapshot(ts), (rest.start.clone(), Some(rest.end.clone())));
+        let (limit, program) = (self.page_size as u32, self.program.clone());
+        let request =
+            async move { snapshot.page_with(range, limit, is_reverse, program.as_ref()).await };
+        self.lanes[at].request = Some(Box::pin(request));
+        self.requests += 1;
+        if let Some(beyond) = beyond {
+            self.lanes.insert(at + 1, Lane::new(beyond));
+        }
+    }
+
+    /// Reads a page through the client's transaction, which checks its range at the commit. The planner does not reverse
+    /// such scans.
+    fn fetch_recorded(&mut self, txn: &mut Txn) -> Result<()> {
+        let Some(lane) = self.lanes.front_mut().filter(|it| it.pages.is_empty()) else {
+            return Ok(());
+        };
+        let Range { start, end } = lane.rest.clone();
+        let pairs = txn.wait(txn.inner().scan(start, Some(end), self.page_size))?;
+        txn.requests += 1;
+        txn.record(bytes_of(&pairs))?;
+        let next = pairs.get(self.page_size - 1).map(|(last, _)| [last, &[0][..]].concat().into());
+        lane.add(Page { pairs, next }, false);
+        Ok(())
+    }
+
+    /// Takes the first page with the transaction's own writes in it, or a part of it if those are many.
+    fn take_page(&mut self, txn: &mut Txn) -> Result<Pairs> {
+        let lane = &mut self.lanes[0];
+        let (mut rest, mut pairs) = lane.pages.pop_front().unwrap_or_default();
+        lane.bytes -= bytes_of(&pairs);
+        let own = txn.buffer.page(&mut rest, self.is_reverse, PAGE_MAX)?;
+        if !rest.is_empty() {
+            let later = pairs.split_off(pairs.partition_point(|(key, _)| !rest.contains(key)));
+            lane.bytes += bytes_of(&later);
+            lane.pages.push_front((rest, later));
+        }
+        if own.is_empty() {
+            return Ok(pairs);
         }
         let mut merged: BTreeMap<_, _> =
             pairs.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        merged.extend(own.map(|(key, entry)| (key.clone(), entry.value.clone())));
+        merged.extend(own.into_iter().map(|(key, entry)| (key, entry.value)));
         let pairs = merged.into_iter().filter_map(|(key, value)| Some((key, value?)));
-        Ok(Some(if self.is_reverse { pairs.rev().collect() } else { pairs.collect() }))
+        Ok(if self.is_reverse { pairs.rev().collect() } else { pairs.collect() })
+    }
+}
+
+impl Lane {
+    fn new(rest: Range<Bytes>) -> Lane {
+        Lane { rest, ..Lane::default() }
     }
 
-    fn fetch(&mut self, txn: &mut Txn) -> Result<Page> {
-        if txn.is_serializable() {
-            // The client records the range for the commit. The planner does not reverse such scans.
-            let pairs = txn.wait(txn.inner().scan(
-                self.start.clone(),
-                Some(self.end.clone()),
-                self.page_size,
-            ))?;
-            txn.record(
-                ENTRY_BYTES
-                    + pairs
-                        .iter()
-                        .map(|(key, value)| ENTRY_BYTES + key.len() + value.len())
-                        .sum::<usize>(),
-            )?;
-            let next =
-                pairs.get(self.page_size - 1).map(|(last, _)| [last, &[0][..]].concat().into());
-            return Ok(Page { pairs, next });
-        }
-        txn.wait(async {
-            if let Some(ahead) = self.ahead.take()
-                && let Ok(page) = ahead.await
-            {
-                return page;
-            }
-            self.request(txn).await
-        })
+    fn add(&mut self, Page { pairs, next }: Page, is_reverse: bool) {
+        let Range { start, end } = &mut self.rest;
+        let next = next.map(|it| it.clamp(start.clone(), end.clone()));
+        let covered = if is_reverse {
+            let border = next.unwrap_or_else(|| start.clone());
+            border.clone()..replace(end, border)
+        } else {
+            let border = next.unwrap_or_else(|| end.clone());
+            replace(start, border.clone())..border
+        };
+        self.bytes += bytes_of(&pairs);
+        self.pages.push_back((covered, pairs));
     }
+}
 
-    fn request(&self, txn: &Txn) -> impl Future<Output = client::Result<Page>> + use<> {
-        let (snapshot, start, end) =
-            (txn.store.txns.snapshot(txn.read_ts), self.start.clone(), self.end.clone());
-        let (limit, is_reverse) = (self.page_size as u32, self.is_reverse);
-        async move { snapshot.page(start, Some(end), limit, is_reverse).await }
-    }
+/// Returns the approximate memory of a page.
+fn bytes_of(pairs: &[(Bytes, Bytes)]) -> usize {
+    ENTRY_BYTES
+        + pairs.iter().map(|(key, value)| ENTRY_BYTES + key.len() + value.len()).sum::<usize>()
 }

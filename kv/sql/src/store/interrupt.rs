@@ -6,6 +6,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::error::{Error, Result, error};
+use crate::fiber;
 
 /// A flag that statements check between rows, and that ends their waits. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -31,7 +32,9 @@ impl Interrupt {
         self.0.send_modify(|it| (it.is_raised, it.deadline) = (it.is_final, deadline));
     }
 
+    /// Fails if the statement has to stop. Other sessions of the thread may run first.
     pub(crate) fn check(&self) -> Result<()> {
+        fiber::share();
         match *self.0.borrow() {
             State { is_raised: true, .. } => Err(interrupted()),
             State { deadline: Some(deadline), .. } if deadline <= Instant::now() => {
@@ -41,7 +44,7 @@ impl Interrupt {
         }
     }
 
-    /// Blocks this thread until a future is ready, or drops the future if interrupted.
+    /// Waits until a future is ready, or drops the future if interrupted.
     pub(super) fn block_on<T>(
         &self,
         runtime: &Handle,
@@ -52,7 +55,7 @@ impl Interrupt {
             tokio::time::sleep_until(deadline?.into()).await;
             Some(())
         };
-        runtime.block_on(async {
+        fiber::wait(runtime, async {
             tokio::select! {
                 biased;
                 _ = state.wait_for(|it| it.is_raised) => Err(interrupted()),

@@ -107,14 +107,15 @@ impl Txn {
         old: Option<&Row>,
         new: Option<&Row>,
     ) -> Result<()> {
+        *self.changes.entry(table.id).or_default() += 1;
         for index in &table.indexes {
             let entry = |row: &Row| (row.index_key(table, index), row.handle());
             let (old, new) =
                 (old.map(entry), new.filter(|_| index.state != IndexState::DeleteOnly).map(entry));
             if let Some((key, handle)) = old.clone().filter(|_| old == new) {
                 // The row may be newer than the snapshot, and later reads of the index must find it.
-                if self.follows_commits() && index.is_public() && !self.buffer.is_dirty(&key) {
-                    self.buffer.insert(key, Entry { value: Some(handle), is_dirty: false });
+                if self.follows_commits() && index.is_public() && !self.buffer.is_dirty(&key)? {
+                    self.buffer.insert(key, Entry { value: Some(handle), is_dirty: false })?;
                 }
                 continue;
             }
@@ -142,9 +143,13 @@ impl Txn {
     }
 
     fn write_entry(&mut self, index: &Index, key: Bytes, value: Option<Bytes>) -> Result<()> {
-        self.buffer.insert(checked(key.clone())?, Entry { value, is_dirty: true });
+        let key = checked(key)?;
         // Other entries contain their handle, so the lock of the row protects them.
-        if index.is_unique { self.lock(key) } else { Ok(()) }
+        if index.is_unique {
+            self.set(key, value)
+        } else {
+            self.buffer.insert(key, Entry { value, is_dirty: true })
+        }
     }
 }
 

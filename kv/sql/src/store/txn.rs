@@ -8,22 +8,38 @@
 //!          +------- undo, keep the locks <--- one has changed since --------+
 //! ```
 //!
-//! So it acts on the newest committed rows, as in MySQL. Optimistic and serializable transactions never leave their
+//! So it acts on the newest committed rows, as in MySQL. A statement that names its rows by their primary keys needs no
+//! timestamp: the request for a lock returns the row. It takes one as soon as it reads anything else.
+//!
+//! Optimistic and serializable transactions never leave their
 //! snapshot, and fail instead.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::{Lease, Timestamp};
+use client::Timestamp;
+use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
-use super::{Interrupt, LEASE_MS, Store};
-use crate::catalog::{Name, Object, Table};
+use super::commit::{Commit, all_keys, schema_changed};
+use super::{Interrupt, Store};
+use crate::catalog::{Catalog, IndexState, Name, Table};
 use crate::codec::key;
+use crate::codec::range::KeyRange;
 use crate::error::{Error, Result, bail, error};
+
+/// Maximum number of locks that the client's transaction remembers, and that one call takes beyond them.
+const LOCKS_MAX: usize = 4096;
+
+/// Maximum bytes of the locked rows that are remembered for later statements.
+const LOCKED_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum bytes of writes, and of each set of keys, before they move to a temporary file.
+const BUFFER_BYTES_MAX: usize = 16 << 20;
 
 /// Maximum number of keys that one request reads.
 pub(super) const BATCH_KEYS: usize = 256;
@@ -45,7 +61,7 @@ pub(crate) struct TxnOptions {
     /// Whether written keys stay unlocked until the commit.
     pub(crate) is_optimistic: bool,
     pub(crate) lock_wait: Duration,
-    /// Limit of the memory of its writes, locks and recorded reads, in bytes.
+    /// Limit of its memory in bytes. Writes and locks move to temporary files before they reach it.
     pub(crate) bytes_max: usize,
     pub(crate) interrupt: Interrupt,
 }
@@ -54,21 +70,32 @@ pub(crate) struct TxnOptions {
 pub(crate) struct Txn {
     pub(crate) store: Arc<Store>,
     pub(crate) options: TxnOptions,
-    /// Holds the locks, and gets the writes at the commit; `None` afterwards.
+    /// Holds the locks, and gets the writes at the commit. `None` afterwards, and for [`Txn::latest`].
     inner: Option<client::Transaction>,
-    /// The snapshot of the running statement.
+    /// The snapshot of the running statement. While it has none, a time at which its catalog was current.
     pub(crate) read_ts: Timestamp,
+    /// Whether the running statement has read nothing but rows that it has locked, and so has no snapshot.
+    is_timeless: bool,
     /// Whether the start timestamp is new enough for the next statement.
     pub(crate) is_fresh: bool,
     pub(super) buffer: Buffer,
-    /// Memory of the locks and reads that `inner` remembers, in bytes.
+    /// Memory of the reads that `inner` remembers, in bytes.
     recorded_bytes: usize,
     /// The keys that the running statement will lock; `None` if it only reads.
-    wanted: Option<BTreeSet<Bytes>>,
+    wanted: Option<Buffer>,
+    /// The number of locks that `inner` was asked to remember, and the keys of all others.
+    remembered_locks: usize,
+    further_locks: Buffer,
+    /// The committed values of some locked rows, and their bytes.
+    locked: (HashMap<Bytes, Option<Bytes>>, usize),
     /// Values that the running statement has fetched in advance.
     prefetched: HashMap<Bytes, Option<Bytes>>,
     /// The definitions under which it has written.
     tables: BTreeMap<Name, Arc<Table>>,
+    /// The number of written rows, by the id of their table.
+    pub(super) changes: BTreeMap<u64, u64>,
+    /// The number of reads that it has sent.
+    pub(crate) requests: u64,
 }
 
 impl Txn {
@@ -80,19 +107,46 @@ impl Txn {
         let begin = store
             .txns
             .begin_with(client::TxnOptions { isolation, ..client::TxnOptions::default() });
-        let inner = options.interrupt.block_on(&store.runtime, begin)??;
-        Ok(Txn {
+        let mut inner = options.interrupt.block_on(&store.runtime, begin)??;
+        inner.allow_memory_locks();
+        Ok(Txn::new(store, options, inner.start_ts(), Some(inner)))
+    }
+
+    /// Returns a transaction without a timestamp, which can get a single key and nothing else.
+    pub(crate) fn latest(store: &Arc<Store>, options: TxnOptions) -> Txn {
+        Txn::new(
+            store,
+            TxnOptions { isolation: Isolation::default(), ..options },
+            ReadPoint::LATEST,
+            None,
+        )
+    }
+
+    fn new(
+        store: &Arc<Store>,
+        options: TxnOptions,
+        read_ts: Timestamp,
+        inner: Option<client::Transaction>,
+    ) -> Txn {
+        let buffer = || Buffer::new(&store.temp, BUFFER_BYTES_MAX.min(options.bytes_max / 8));
+        Txn {
             store: store.clone(),
-            options,
-            read_ts: inner.start_ts(),
-            inner: Some(inner),
+            inner,
+            read_ts,
+            is_timeless: false,
             is_fresh: true,
-            buffer: Buffer::default(),
+            buffer: buffer(),
             recorded_bytes: 0,
             wanted: None,
+            remembered_locks: 0,
+            further_locks: buffer(),
+            locked: Default::default(),
             prefetched: HashMap::new(),
             tables: BTreeMap::new(),
-        })
+            changes: BTreeMap::new(),
+            requests: 0,
+            options,
+        }
     }
 
     /// Runs a statement that neither writes nor locks.
@@ -106,13 +160,24 @@ impl Txn {
     /// Runs a statement that writes or locks, as often as necessary. If it fails, it has written nothing.
     pub(crate) fn write<T>(&mut self, mut body: impl FnMut(&mut Txn) -> Result<T>) -> Result<T> {
         let mark = self.mark();
-        for _ in 0..RUNS_MAX {
-            self.choose_snapshot(self.follows_commits())?;
-            self.wanted = Some(BTreeSet::new());
+        for run in 0..RUNS_MAX {
+            let catalog = if run == 0 { self.begin_timeless()? } else { None };
+            if catalog.is_none() {
+                self.choose_snapshot(self.follows_commits())?;
+            }
+            self.wanted = Some(Buffer::new(
+                &self.store.temp,
+                BUFFER_BYTES_MAX.min(self.options.bytes_max / 8),
+            ));
             let result = body(self);
-            let wanted = self.wanted.take().unwrap_or_default();
+            let wanted = self.wanted.take();
             self.prefetched = HashMap::new();
-            match result.and_then(|value| Ok(self.acquire(wanted)?.then_some(value))) {
+            let result = result.and_then(|value| {
+                let stands = wanted.map_or(Ok(true), |it| self.acquire(it))?
+                    && catalog.map_or(Ok(true), |it| self.store.is_recent(&it))?;
+                Ok(stands.then_some(value))
+            });
+            match result {
                 Ok(Some(value)) => return Ok(value),
                 failed => {
                     self.undo_to(mark);
@@ -124,44 +189,36 @@ impl Txn {
     }
 
     pub(crate) fn commit(mut self) -> Result<()> {
-        let (catalog, read_ts) = self.store.schema.lock().clone();
-        let writes: Vec<_> =
-            take(&mut self.buffer).entries.into_iter().filter(|(_, it)| it.is_dirty).collect();
-        if let Some(table) =
-            self.tables.values().find(|it| !writes.is_empty() && !catalog.is_current(it))
-        {
-            return Err(schema_changed(table));
-        }
-        if !self.options.is_optimistic {
-            // Index entries were protected by the locks of their rows. Unlocked, they would conflict with commits that
-            // this transaction has already seen.
-            self.lock_now(&writes.iter().map(|(key, _)| key.clone()).collect::<Vec<_>>())?;
-        }
-        let pairs: Vec<_> = self
-            .tables
-            .values()
-            .map(|it| (Object::Table(it.clone()).key(), it.stored.clone()))
-            .collect();
-        let lease = (!pairs.is_empty() && !writes.is_empty()).then_some(Lease {
-            pairs,
-            read_ts,
-            duration_ms: LEASE_MS,
-        });
-        let mut inner = self.inner.take().expect("a transaction ends once");
-        for (key, entry) in writes {
-            match entry.value {
-                Some(value) => inner.put(key, value),
-                None => inner.delete(key),
-            }
-        }
-        inner.limit_lock_wait(self.options.lock_wait);
-        // Not interruptible: the outcome would be unknown.
-        match self.store.runtime.block_on(inner.commit_under(lease)) {
-            Err(client::Error::Undetermined { cause }) => {
-                bail!(Undetermined, "The transaction may or may not have been committed: {cause}")
-            }
-            result => Ok(result.map(drop)?),
-        }
+        self.end().map_or(Ok(()), |commit| commit.run(&self.store))?;
+        self.store.statistics.note_changes(&self.changes);
+        Ok(())
+    }
+
+    /// Commits a transaction that consists of one statement.
+    pub(super) fn commit_statement(mut self) -> Result<()> {
+        self.inner.iter_mut().for_each(client::Transaction::order_by_start);
+        self.commit()
+    }
+
+    /// Takes all that a commit or a rollback needs, once.
+    fn end(&mut self) -> Option<Commit> {
+        let inner = self.inner.take()?;
+        // Index entries are protected by the locks of their rows, but must not conflict with commits that this transaction
+        // has seen: those of a newer row, or of a backfill.
+        let is_settled =
+            |state| matches!(state, IndexState::Public(since) if since <= inner.start_ts());
+        let is_backfilled =
+            self.tables.values().flat_map(|it| &it.indexes).any(|it| !is_settled(it.state));
+        Some(Commit {
+            locks_entries: !self.options.is_optimistic
+                && (inner.has_left_snapshot() || is_backfilled),
+            inner,
+            writes: self.buffer.take(),
+            locks: self.further_locks.take(),
+            tables: take(&mut self.tables).into_values().collect(),
+            lock_wait: self.options.lock_wait,
+            interrupt: self.options.interrupt.clone(),
+        })
     }
 
     /// Returns a mark for [`Txn::undo_to`].
@@ -195,44 +252,48 @@ impl Txn {
 
     /// Returns the values of keys, in their order.
     pub(crate) fn get_many(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
-        let known = |key| {
-            self.buffer
-                .entries
-                .get(key)
-                .map(|it| &it.value)
-                .or_else(|| self.prefetched.get(key))
-                .cloned()
-        };
-        let values: Vec<_> = keys.iter().map(known).collect();
-        let missing: Vec<Bytes> = keys
-            .iter()
-            .zip(&values)
-            .filter(|(_, it)| it.is_none())
-            .map(|(key, _)| key.clone())
-            .collect();
-        let mut fetched = self.fetch(&missing, self.read_ts)?.into_iter();
-        Ok(values.into_iter().map(|it| it.or_else(|| fetched.next()).flatten()).collect())
+        self.get_with(keys, Txn::fetch)
     }
 
-    /// Reads at once the keys that a writing statement is about to get one by one.
+    /// The same for keys that the statement is going to lock, whatever their values are.
+    pub(crate) fn get_to_lock(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        self.get_with(keys, |txn, keys| {
+            let fits = txn.remembered_locks + keys.len() <= LOCKS_MAX;
+            match txn.is_timeless && fits && keys.iter().all(|it| key::is_row_key(it)) {
+                true => txn.fetch_by_locks(keys),
+                false => txn.fetch(keys),
+            }
+        })
+    }
+
+    /// Reads at once the keys that a writing statement is about to claim one by one.
     pub(crate) fn prefetch(&mut self, keys: Vec<Bytes>) -> Result<()> {
-        let values = self.fetch(&keys, self.read_ts)?;
+        self.prefetched.clear();
+        let values = self.get_to_lock(&keys)?;
         self.prefetched = keys.into_iter().zip(values).collect();
         Ok(())
     }
 
     /// Locks a key at the end of the statement, unless that only reads.
     pub(crate) fn lock(&mut self, key: Bytes) -> Result<()> {
-        if let Some(wanted) = &mut self.wanted {
-            wanted.insert(key);
+        match &mut self.wanted {
+            Some(wanted) if !self.locked.0.contains_key(&key) => {
+                wanted.insert(key, Entry::default())
+            }
+            _ => Ok(()),
         }
-        self.record(0)
     }
 
     /// Locks and writes a key; `None` deletes it.
     pub(crate) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
-        self.buffer.insert(key.clone(), Entry { value, is_dirty: true });
-        self.lock(key)
+        self.buffer.insert(key.clone(), Entry { value, is_dirty: true })?;
+        if self.options.is_optimistic { Ok(()) } else { self.lock(key) }
+    }
+
+    /// Whether a scan of a range has to be merged with the transaction's own writes.
+    pub(crate) fn has_written(&mut self, range: &KeyRange) -> Result<bool> {
+        let range = || -> Range<Bytes> { range.start.clone().into()..range.end.clone().into() };
+        Ok(!self.buffer.is_empty() && !self.buffer.page(&mut range(), false, 1)?.is_empty())
     }
 
     pub(crate) fn is_serializable(&self) -> bool {
@@ -252,18 +313,36 @@ impl Txn {
         Ok(self.options.interrupt.block_on(&self.store.runtime, request)??)
     }
 
-    /// Accounts for memory that is held until the end, and checks the limit.
+    /// Accounts for a read that is remembered until the end, and checks the limit.
     pub(super) fn record(&mut self, bytes: usize) -> Result<()> {
         self.recorded_bytes += bytes;
-        let (wanted, limit) =
-            (self.wanted.as_ref().map_or(0, BTreeSet::len), self.options.bytes_max);
-        if self.recorded_bytes + self.buffer.bytes + wanted * ENTRY_BYTES > limit {
+        let limit = self.options.bytes_max;
+        if self.recorded_bytes > limit {
             bail!(
                 TransactionTooLarge,
                 "The transaction needs more than {limit} bytes; split it, or raise --txn-memory"
             );
         }
         Ok(())
+    }
+
+    /// Returns the timestamp at which the running statement reads, which it may have to take now.
+    pub(super) fn snapshot(&mut self) -> Result<Timestamp> {
+        if self.is_timeless {
+            self.choose_snapshot(true)?;
+        }
+        Ok(self.read_ts)
+    }
+
+    /// Begins a writing statement without a timestamp, if it would need a new one. Returns the catalog that has to stay
+    /// recent until it ends.
+    fn begin_timeless(&mut self) -> Result<Option<Arc<Catalog>>> {
+        if self.is_fresh || !self.follows_commits() {
+            return Ok(None);
+        }
+        let Some((catalog, checked)) = self.store.recent_catalog()? else { return Ok(None) };
+        (self.read_ts, self.is_timeless) = (self.read_ts.max(checked), true);
+        Ok(Some(catalog))
     }
 
     fn choose_snapshot(&mut self, is_newest: bool) -> Result<()> {
@@ -273,12 +352,38 @@ impl Txn {
         } else {
             self.inner().start_ts()
         };
+        self.is_timeless = false;
         Ok(())
     }
 
-    fn fetch(&mut self, keys: &[Bytes], ts: Timestamp) -> Result<Vec<Option<Bytes>>> {
+    /// Looks keys up in the transaction, and passes the others to `fetch`.
+    fn get_with(
+        &mut self,
+        keys: &[Bytes],
+        fetch: impl FnOnce(&mut Txn, &[Bytes]) -> Result<Vec<Option<Bytes>>>,
+    ) -> Result<Vec<Option<Bytes>>> {
+        let (mut values, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
+        for key in keys {
+            let locked = || self.wanted.as_ref().and(self.locked.0.get(key));
+            let read = || self.prefetched.get(key).or_else(locked).cloned();
+            let known = self.buffer.get(key)?.map(|it| it.value).or_else(read);
+            missing.extend(known.is_none().then(|| key.clone()));
+            values.push(known);
+        }
+        let mut fetched =
+            if missing.is_empty() { Vec::new() } else { fetch(self, &missing)? }.into_iter();
+        Ok(values.into_iter().map(|it| it.or_else(|| fetched.next()).flatten()).collect())
+    }
+
+    fn fetch(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let ts = self.snapshot()?;
+        self.fetch_at(keys, ts)
+    }
+
+    fn fetch_at(&mut self, keys: &[Bytes], ts: Timestamp) -> Result<Vec<Option<Bytes>>> {
         let (snapshot, mut values) = (self.store.txns.snapshot(ts), Vec::with_capacity(keys.len()));
         for keys in keys.chunks(BATCH_KEYS) {
+            self.requests += 1;
             if self.is_serializable() && ts == self.read_ts {
                 let found = self.wait(self.inner().batch_get(keys))?;
                 self.record(
@@ -295,57 +400,85 @@ impl Txn {
         Ok(values)
     }
 
-    /// Locks the keys of a statement. Returns whether its result stands.
-    fn acquire(&mut self, mut keys: BTreeSet<Bytes>) -> Result<bool> {
-        if self.options.is_optimistic {
-            keys.retain(|key| !self.buffer.is_dirty(key));
-        }
-        let count = keys.len();
-        // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
-        let (rows, others): (Vec<_>, Vec<_>) = keys.into_iter().partition(|it| key::is_row_key(it));
-        for keys in [rows, others] {
-            if self.lock_now(&keys)? {
-                continue;
+    /// Locks rows, in the order of their keys, and returns their newest values.
+    fn fetch_by_locks(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let mut sorted = keys.to_vec();
+        sorted.sort();
+        let inner = self.inner.as_mut().expect("the transaction has not ended");
+        inner.limit_lock_wait(self.options.lock_wait);
+        (self.remembered_locks, self.requests) =
+            (self.remembered_locks + keys.len(), self.requests + 1);
+        let values = self
+            .options
+            .interrupt
+            .block_on(&self.store.runtime, inner.batch_get_for_update(&sorted))??;
+        for (key, value) in sorted.iter().zip(&values) {
+            let bytes =
+                self.locked.1 + ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+            if bytes <= LOCKED_BYTES_MAX {
+                self.locked.0.insert(key.clone(), value.clone());
+                self.locked.1 = bytes;
             }
-            if self.follows_commits() {
+        }
+        Ok(keys.iter().map(|key| values[sorted.partition_point(|it| it < key)].clone()).collect())
+    }
+
+    /// Locks the keys of a statement. Returns whether its result stands.
+    fn acquire(&mut self, mut wanted: Buffer) -> Result<bool> {
+        // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
+        for wants_rows in [true, false] {
+            let (mut rest, mut is_unchanged) = (all_keys(), true);
+            while !rest.is_empty() {
+                let mut keys = Vec::new();
+                for key in wanted.page(&mut rest, false, LOCKS_MAX)?.into_keys() {
+                    if key::is_row_key(&key) == wants_rows
+                        && !(self.options.is_optimistic && self.buffer.is_dirty(&key)?)
+                    {
+                        keys.push(key);
+                    }
+                }
+                is_unchanged &= self.lock_now(&keys)? || self.is_merely_touched(&keys)?;
+            }
+            if !is_unchanged {
                 return Ok(false);
             }
-            // The other transaction may have only locked them, or have been rolled back.
-            if self.fetch(&keys, self.read_ts)? != self.fetch(&keys, self.store.timestamp()?)? {
-                return Err(changed());
-            }
         }
-        self.recorded_bytes += count * ENTRY_BYTES;
         Ok(true)
+    }
+
+    /// Checks keys that have newer versions, in a transaction that cannot leave its snapshot. Another one may have only
+    /// locked them, or have been rolled back.
+    fn is_merely_touched(&mut self, keys: &[Bytes]) -> Result<bool> {
+        if self.follows_commits() {
+            return Ok(false);
+        }
+        let is_same = self.fetch(keys)? == self.fetch_at(keys, self.store.timestamp()?)?;
+        if is_same { Ok(true) } else { Err(changed()) }
     }
 
     /// Returns whether the keys are known to be unchanged since the statement's snapshot.
     fn lock_now(&mut self, keys: &[Bytes]) -> Result<bool> {
         let Some(inner) = self.inner.as_mut().filter(|_| !keys.is_empty()) else { return Ok(true) };
         inner.limit_lock_wait(self.options.lock_wait);
-        Ok(self
-            .options
-            .interrupt
-            .block_on(&self.store.runtime, inner.lock_keys(keys, self.read_ts))??)
+        let since = if self.is_timeless { inner.start_ts() } else { self.read_ts };
+        let (interrupt, runtime) = (&self.options.interrupt, &self.store.runtime);
+        self.remembered_locks += keys.len();
+        if self.remembered_locks <= LOCKS_MAX {
+            return Ok(interrupt.block_on(runtime, inner.lock_keys(keys, since))??);
+        }
+        keys.iter().try_for_each(|key| self.further_locks.insert(key.clone(), Entry::default()))?;
+        Ok(interrupt.block_on(runtime, inner.lock_many(keys, since))??)
     }
 }
 
 impl Drop for Txn {
     fn drop(&mut self) {
-        if let Some(inner) = self.inner.take() {
-            // Locks that cannot be released expire.
-            let _ = self.store.runtime.block_on(inner.rollback());
+        if let Some(commit) = self.end() {
+            commit.abandon(&self.store);
         }
     }
 }
 
 fn changed() -> Error {
     error!(Conflict, "A row was changed by a concurrent transaction; try restarting transaction")
-}
-
-fn schema_changed(table: &Table) -> Error {
-    error!(
-        SchemaChanged,
-        "The definition of '{}' has changed; try restarting transaction", table.name
-    )
 }

@@ -15,6 +15,7 @@ pub(crate) use query::{
 pub(crate) enum Statement {
     Data(Box<Data>),
     Explain(Box<Data>),
+    ExplainAnalyze(Box<Data>),
     Define(Box<Definition>),
     Account(Account),
     Control(Control),
@@ -26,6 +27,7 @@ pub(crate) enum Statement {
         is_query_only: bool,
     },
     CheckTables(Vec<TableName>),
+    AnalyzeTables(Vec<TableName>),
     LockTables,
     /// Names are in lower case. Without a text, the statement of this name is forgotten.
     Prepare(String, Option<Expr>),

@@ -1,16 +1,20 @@
 //! Grammar of statements: the first word, writes, and transactions.
 
 use std::mem::take;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Parsed;
 use super::ast::{
     Assignment, Body, Control, Data, Insert, Selection, Show, Source, Statement, Subject,
 };
 use super::parser::Parser;
-use crate::error::Result;
+use crate::error::{Error, Result};
 
 /// Maximum length of [`Parsed::summary`] in bytes.
 const SUMMARY_BYTES_MAX: usize = 1024;
+
+/// The number of statements that this process has parsed.
+static PARSED: AtomicU64 = AtomicU64::new(0);
 
 impl Parser<'_> {
     pub(super) fn parsed(&mut self) -> Result<Parsed> {
@@ -27,6 +31,7 @@ impl Parser<'_> {
         }
         while self.eat(";") {}
         Ok(Parsed {
+            id: PARSED.fetch_add(1, Ordering::Relaxed),
             statement,
             parameters: take(&mut self.parameters),
             has_tables: take(&mut self.has_tables),
@@ -68,7 +73,13 @@ impl Parser<'_> {
             Statement::Prepare(self.name()?.to_lowercase(), None)
         } else if self.eat("EXECUTE") {
             Statement::Execute(self.name()?.to_lowercase(), self.list_clause("USING", Self::expr)?)
-        } else if self.eat_any(&["ANALYZE TABLE", "OPTIMIZE TABLE"]) {
+        } else if self.eat_any(&[
+            "ANALYZE TABLE",
+            "ANALYZE LOCAL TABLE",
+            "ANALYZE NO_WRITE_TO_BINLOG TABLE",
+        ]) {
+            Statement::AnalyzeTables(self.list(Self::table_name)?)
+        } else if self.eat("OPTIMIZE TABLE") {
             self.list(Self::table_name)?;
             Statement::Nothing
         } else if self.is_finished()
@@ -83,10 +94,21 @@ impl Parser<'_> {
     }
 
     fn explain(&mut self) -> Result<Statement> {
+        let is_run = self.eat("ANALYZE");
         self.eat("FORMAT = TREE");
-        self.refuse(&["ANALYZE", "FORMAT = JSON"])?;
-        if let Some(data) = self.data()? {
-            return Ok(Statement::Explain(Box::new(data)));
+        self.refuse(&["FORMAT = JSON"])?;
+        match self.data()? {
+            Some(data) if !is_run => return Ok(Statement::Explain(Box::new(data))),
+            Some(query @ Data::Query(_)) if self.locking.is_none() => {
+                return Ok(Statement::ExplainAnalyze(Box::new(query)));
+            }
+            Some(_) => {
+                return Err(Error::unsupported(
+                    "EXPLAIN ANALYZE of a statement that writes or locks",
+                ));
+            }
+            None if is_run => return Err(self.error()),
+            None => {}
         }
         let subject = Subject::Columns(self.table_name()?);
         Ok(Statement::Show(Show::List { subject, is_full: false, like: None, filter: None }))

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""weights.py PORT FOLDER: writes the tables of src/datum/weights from WEIGHT_STRING of a local MySQL 8.4."""
+"""weights.py PORT FOLDER: writes the tables of kv/expr/src/datum/weights from WEIGHT_STRING of a local MySQL 8.4."""
 import sys
 from collections.abc import Iterator
 

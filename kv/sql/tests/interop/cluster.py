@@ -62,9 +62,9 @@ class Cluster(contextlib.ExitStack):
         return list(self.servers)
 
     def wait_for_copies(self):
-        """Returns once no region lacks a copy, and the scheduler is moving none."""
+        """Returns once the cluster is healthy: no region lacks a copy."""
         command = [BIN / "tinykv", f"--addr=127.0.0.1:{self.stores[0].ports['native']}", "admin", "status"]
-        while set(subprocess.check_output(command, text=True).splitlines()[1].split()[1:6]) != {"0"}:
+        while subprocess.run(command, capture_output=True).returncode:
             time.sleep(0.2)
 
     def add_server(self, *flags):

@@ -84,11 +84,12 @@ fn memory_and_connections_are_limited_and_results_stream() {
     for (statement, expected) in [
         (format!("SELECT {product}"), None),
         (format!("SELECT {product} ORDER BY 2 LIMIT 5"), None),
-        (format!("SELECT {product} ORDER BY 2"), Some(Kind::OutOfMemory)),
-        (format!("SELECT DISTINCT {product}"), Some(Kind::OutOfMemory)),
-        (format!("SELECT {product} GROUP BY 1, 2, 3, 4"), Some(Kind::OutOfMemory)),
+        (format!("SELECT {product} ORDER BY 2"), None),
+        (
+            "SELECT RANK() OVER (ORDER BY a.a) FROM t a, t b, t c, t d".to_owned(),
+            Some(Kind::OutOfMemory),
+        ),
         ("SELECT REPEAT('x', 1e12)".to_owned(), Some(Kind::OutOfMemory)),
-        ("INSERT INTO t SELECT 1 FROM t a, t b, t c".to_owned(), Some(Kind::TransactionTooLarge)),
         ("SET max_execution_time = 1; SELECT SLEEP(1e6)".to_owned(), Some(Kind::Timeout)),
     ] {
         assert_eq!(failure(&mut session, &statement), expected, "{statement}");

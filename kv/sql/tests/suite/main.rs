@@ -5,9 +5,13 @@
 mod answers;
 mod auto_increment;
 mod charsets;
+mod costs;
+mod large;
 mod limits;
+mod plan_cache;
 mod plans;
 mod protocol;
+mod pushdown;
 mod schema_change;
 mod scripts;
 mod stored;

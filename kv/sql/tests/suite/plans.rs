@@ -10,7 +10,7 @@ use sql::Options;
 use crate::cluster::{Event, Stores, connect, execute, run};
 
 /// Columns, the values that are stored in them, and further ones with which they are compared.
-const COLUMNS: [(&str, &[&str], &[&str]); 7] = [
+pub(crate) const COLUMNS: [(&str, &[&str], &[&str]); 7] = [
     ("i", &["-2", "0", "1", "2", "3"], &["1.5", "-2.5e0", "'2'", "'x'", "99999999999999999999"]),
     ("u", &["0", "1", "18446744073709551615"], &["-1", "0.5", "9223372036854775808"]),
     ("d", &["-10.5", "-1", "0", "0.01", "1.25", "10"], &["1.249", "1.251", "'1.25'", "1e1"]),
@@ -28,26 +28,31 @@ const COLUMNS: [(&str, &[&str], &[&str]); 7] = [
     ),
 ];
 
-const DEFINITION: &str =
+pub(crate) const DEFINITION: &str =
     "id INT, i INT, u BIGINT UNSIGNED, d DECIMAL(6,2), f DOUBLE, s TEXT, b BLOB, t DATE";
 const KEYS: &str =
     "PRIMARY KEY (id), KEY (i, s), KEY (u), KEY (d), KEY (f), KEY (s), KEY (b, i), UNIQUE (t, id)";
 
-fn pick(rng: &mut StdRng, lists: &[&[&'static str]]) -> &'static str {
+pub(crate) fn pick(rng: &mut StdRng, lists: &[&[&'static str]]) -> &'static str {
     lists.concat().choose(rng).unwrap()
 }
 
-fn condition(rng: &mut StdRng, depth: u32) -> String {
+pub(crate) fn condition(rng: &mut StdRng, depth: u32) -> String {
     let (name, stored, others) = COLUMNS.choose(rng).unwrap();
     let [a, b] = [(); 2].map(|()| pick(rng, &[stored, others, &["NULL"]]));
     let [one, other] = [(); 2].map(|()| pick(rng, &[&["=", "<", "<=", ">", ">=", "<>"]]));
-    match rng.random_range(0..7 + 2 * depth) {
+    match rng.random_range(0..7 + 4 * depth) {
         0 | 1 => format!("x.{name} {one} {a}"),
         2 => format!("({a} {one} x.{name} OR x.{name} {other} {b})"),
         3 => format!("x.{name} BETWEEN {a} AND {b}"),
         4 => format!("x.{name} IN ({a}, {b})"),
         5 => format!("(x.{name} IS NULL OR x.{name} = {a})"),
         6 => format!("x.{name} LIKE {}", pick(rng, &[&["'a%'", "'A_'", "'abcdefgh%'", "'1%'"]])),
+        7 => format!("({} OR {})", condition(rng, depth - 1), condition(rng, depth - 1)),
+        8 => {
+            let inner = pick(rng, &[&[name, "i", "s", "id"]]);
+            format!("x.{name} IN (SELECT {inner} FROM $ x WHERE {})", condition(rng, 0))
+        }
         _ => format!("{} AND {}", condition(rng, depth - 1), condition(rng, depth - 1)),
     }
 }
@@ -69,7 +74,10 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
         5 | 6 => format!(
             "SELECT x.id, y.id FROM $ x LEFT JOIN $ y ON x.{name} = y.{other} WHERE {filter} ORDER BY 1, 2"
         ),
-        7 => format!("SELECT {}(d) FROM $ x WHERE {filter}", pick(rng, &[&["MIN", "MAX"]])),
+        7 => format!(
+            "SELECT {} FROM $ x WHERE {filter}",
+            pick(rng, &[&["MIN(d)", "MAX(d)", "MIN(u), MAX(d), MAX(id)"]])
+        ),
         8..12 => format!(
             "SELECT id FROM $ x WHERE {filter} ORDER BY {name} {direction}, id {direction} LIMIT 1, 4"
         ),
@@ -79,7 +87,7 @@ fn statement(rng: &mut StdRng, id: usize) -> String {
 
 #[test]
 fn random_statements_have_the_same_results_with_and_without_keys() {
-    for seed in 0..std::env::var("SQL_SEEDS").map_or(1, |it| it.parse().unwrap()) {
+    for seed in 0..std::env::var("SQL_SEEDS").map_or(2, |it| it.parse().unwrap()) {
         let (mut session, mut rng) = (Stores::new(5).connect(), StdRng::seed_from_u64(seed));
         execute(
             &mut session,
@@ -89,6 +97,9 @@ fn random_statements_have_the_same_results_with_and_without_keys() {
         )
         .unwrap();
         for id in 0..400 {
+            if id == 200 {
+                execute(&mut session, "ANALYZE TABLE plain, keyed").unwrap();
+            }
             let statement = statement(&mut rng, id);
             let [plain, keyed] =
                 ["plain", "keyed"].map(|table| run(&mut session, &statement.replace('$', table)));
@@ -122,6 +133,10 @@ fn statements_read_with_few_requests() {
         ("SELECT COUNT(*) FROM t WHERE k BETWEEN 11 AND 60", "50", 2),
         ("SELECT id FROM t ORDER BY k DESC LIMIT 1", "1", 2),
         ("SELECT MAX(id) FROM t", "1000", 1),
+        ("SELECT MIN(id), MAX(id), MAX(k) FROM t", "1 | 1000 | 1000", 4),
+        ("SELECT k FROM t WHERE id IN (SELECT id FROM t WHERE k = 7)", "7", 3),
+        ("SELECT SUM(id) FROM t WHERE id = 1 OR k = 1", "1001", 3),
+        ("SELECT SUM(k) FROM t WHERE id IN ('1', 2, 3.0, NULL)", "2997", 1),
         ("SELECT a.id FROM t a JOIN t b ON a.id = b.k WHERE b.id = 3", "998", 2),
         ("SELECT SUM(b.id) FROM t a JOIN t b ON a.k = b.id", "500500", 60),
     ] {
@@ -129,4 +144,97 @@ fn statements_read_with_few_requests() {
         assert_eq!(run(&mut session, query), result, "{query}");
         assert!(reads.load(Relaxed) <= reads_max, "{query}: {reads:?} reads");
     }
+}
+
+/// Returns a session with 3,000 orders of 30 customers, nearly all of which are done.
+fn shop(stores: &Arc<Stores>) -> (Arc<sql::Instance>, sql::Session) {
+    let server = stores.server(Options::default(), |_| true);
+    let mut session = connect(&server);
+    let order =
+        |id| format!("({id}, {}, '{}')", id % 30, if id % 1000 == 0 { "open" } else { "done" });
+    let script = format!(
+        "CREATE TABLE orders (id INT PRIMARY KEY, customer INT, state VARCHAR(9), KEY (state), KEY (customer)); \
+         CREATE TABLE customers (id INT PRIMARY KEY, name INT); \
+         INSERT INTO orders VALUES {}; INSERT INTO customers SELECT id, id FROM orders WHERE id < 30",
+        (0..3000).map(order).collect::<Vec<_>>().join(",")
+    );
+    execute(&mut session, &script).unwrap();
+    (server, session)
+}
+
+fn first_scan(session: &mut sql::Session, query: &str) -> String {
+    let plan = run(session, &format!("EXPLAIN {query}"));
+    let scan = plan.lines().find(|it| it.contains(" scan of ")).unwrap_or(&plan);
+    scan.trim().split(':').next().unwrap().to_owned()
+}
+
+#[test]
+fn statistics_choose_indexes_and_the_order_of_joins() {
+    let (_, mut session) = shop(&Stores::new(1000));
+    let cases = [
+        (
+            "SELECT * FROM orders WHERE state = 'done' AND customer = 7",
+            "orders by state",
+            "orders by customer",
+        ),
+        (
+            "SELECT * FROM orders WHERE state = 'open' AND customer = 7",
+            "orders by state",
+            "orders by state",
+        ),
+        ("SELECT * FROM orders WHERE state = 'done'", "orders by state", "orders"),
+        ("SELECT * FROM orders WHERE id > 5 AND customer > 28", "orders", "orders by customer"),
+        (
+            "SELECT * FROM orders JOIN customers c ON customer = c.id WHERE state = 'done' AND name = 3",
+            "orders by state",
+            "customers",
+        ),
+    ];
+    let mut scans = |script| {
+        run(&mut session, script);
+        cases.map(|it| first_scan(&mut session, it.0).split_once(" of ").unwrap().1.to_owned())
+    };
+    assert_eq!(scans("SELECT 1"), cases.map(|it| it.1));
+    assert_eq!(scans("ANALYZE TABLE orders, customers"), cases.map(|it| it.2));
+}
+
+#[test]
+fn statistics_are_gathered_and_renewed_without_a_request() {
+    let stores = Stores::new(1000);
+    let ((server, mut session), query) =
+        (shop(&stores), "SELECT * FROM orders WHERE state = 'done'");
+    assert_eq!(first_scan(&mut session, query), "Range scan of orders by state");
+    server.refresh_statistics().unwrap();
+    assert_eq!(first_scan(&mut session, query), "Full scan of orders");
+    execute(&mut session, "UPDATE orders SET state = 'lost' WHERE id > 5").unwrap();
+    server.refresh_statistics().unwrap();
+    assert_eq!(first_scan(&mut session, query), "Range scan of orders by state");
+
+    let other = stores.server(Options::default(), |_| true);
+    let (mut session, query) = (connect(&other), "SELECT * FROM orders WHERE state = 'lost'");
+    first_scan(&mut session, query);
+    stores.take_scanned();
+    other.refresh_statistics().unwrap();
+    assert_eq!(first_scan(&mut session, query), "Full scan of orders");
+    assert!(stores.take_scanned() < 10, "another server reads the statistics, not the table");
+}
+
+#[test]
+fn explain_analyze_counts_the_rows_and_requests_of_each_operator() {
+    let (_, mut session) = shop(&Stores::new(1000));
+    let plan = run(
+        &mut session,
+        "EXPLAIN ANALYZE SELECT id FROM orders WHERE customer = 7 AND id > 2000 LIMIT 5",
+    );
+    let work = plan
+        .lines()
+        .filter_map(|it| Some((it.split_whitespace().next()?, it.split_once("(rows=")?.1)));
+    let work: Vec<_> =
+        work.map(|(name, it)| format!("{name} {}", it.split_once(" time=").unwrap().0)).collect();
+    assert_eq!(
+        work,
+        ["Limit 5 requests=6", "Filter: 5 requests=6", "Range 72 requests=6"],
+        "{plan}"
+    );
+    assert!(run(&mut session, "EXPLAIN ANALYZE DELETE FROM orders").starts_with("error 1235"));
 }

@@ -2,10 +2,12 @@
 //! thread that sends them. Time advances only during sleeps.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{Cause, Cluster, Pending};
 use engine::{Durability, Engine, Memory};
 use parking_lot::Mutex;
@@ -29,6 +31,10 @@ pub struct Stores {
     now: Mutex<Timestamp>,
     waits: Mutex<BTreeMap<Timestamp, Timestamp>>,
     changed: Notify,
+    /// The first keys of regions, as servers are told. The stores do not mind them.
+    bounds: Mutex<Vec<Bytes>>,
+    /// Pairs that scans have returned.
+    scanned: AtomicUsize,
 }
 
 /// The next action of a server.
@@ -53,6 +59,8 @@ impl Stores {
             now,
             waits: Mutex::default(),
             changed: Notify::new(),
+            bounds: Mutex::default(),
+            scanned: AtomicUsize::new(0),
         })
     }
 
@@ -77,9 +85,29 @@ impl Stores {
         self.changed.notify_waiters();
     }
 
+    /// Divides all tables into regions of about this many keys.
+    pub fn split(&self, keys: usize) {
+        *self.bounds.lock() = self.keys().into_iter().step_by(keys).collect();
+    }
+
+    /// Returns the number of pairs that scans have returned since the last call.
+    pub fn take_scanned(&self) -> usize {
+        self.scanned.swap(0, Ordering::Relaxed)
+    }
+
+    /// Returns the number of locked keys.
+    pub fn locks(&self) -> usize {
+        let view = self.engine.view().expect("a view");
+        view.keys(engine::Cf::Lock, engine::Range::all(), engine::Direction::Forward).count()
+    }
+
     /// Returns the number of rows and index entries of all tables, including dropped ones.
     pub fn table_keys(&self) -> usize {
-        let point = txn::ReadPoint { ts: *self.now.lock(), ..txn::ReadPoint::default() };
+        self.keys().len()
+    }
+
+    fn keys(&self) -> Vec<Bytes> {
+        let point = txn::ReadPoint { ts: self.now.lock().next(), ..txn::ReadPoint::default() };
         let scan = txn::Read::Scan {
             start: "t".into(),
             end: None,
@@ -89,12 +117,14 @@ impl Stores {
             point,
         };
         match ::txn::read(&*self.engine.view().expect("a view"), &scan) {
-            Ok(txn::Response::Pairs { pairs, next: None }) => pairs.len(),
+            Ok(txn::Response::Pairs { pairs, next: None }) => {
+                pairs.into_iter().map(|it| it.0).collect()
+            }
             other => panic!("{other:?}"),
         }
     }
 
-    fn answer(&self, request: Request) -> Response {
+    fn answer(&self, request: Request, program: Option<Bytes>) -> Response {
         let mut now = self.now.lock();
         let view = self.engine.view().expect("a view");
         *now = now.next();
@@ -113,10 +143,22 @@ impl Stores {
                 Response::Scheduler(scheduler::Response::Timestamps { first: *now, count: 1 })
             }
             Request::TxnRead(mut read) => {
+                let mut reduced = None;
                 if let txn::Read::Scan { limit, .. } = &mut read {
                     *limit = self.page.min(*limit);
+                    let (rows, records) = (*limit as usize, 4 * self.page as usize);
+                    reduced = program.and_then(|program| {
+                        expr::reduce(&program, rows, false, |it| {
+                            ::txn::reduce(&*view, &read, it, records).expect("a scan")
+                        })
+                    });
                 }
-                Response::Txn(::txn::read(&*view, &read).expect("a read"))
+                let response =
+                    reduced.unwrap_or_else(|| ::txn::read(&*view, &read).expect("a read"));
+                if let txn::Response::Pairs { pairs, .. } = &response {
+                    self.scanned.fetch_add(pairs.len(), Ordering::Relaxed);
+                }
+                Response::Txn(response)
             }
             Request::TxnWrite(mut write) => {
                 match &mut write {
@@ -139,8 +181,12 @@ impl Stores {
     }
 }
 
-impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
-    fn send(&self, request: Request) -> Pending<'_, client::Result<Response>> {
+impl<F: Fn(Event<'_>) -> bool + Send + Sync> Link<F> {
+    fn deliver(
+        &self,
+        request: Request,
+        program: Option<Bytes>,
+    ) -> Pending<'_, client::Result<Response>> {
         Box::pin(async move {
             if !(self.observe)(Event::Send(&request)) {
                 return Err(client::Error::Undetermined {
@@ -152,7 +198,8 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
             } else {
                 0
             };
-            let (changed, response) = (self.stores.changed.notified(), self.stores.answer(request));
+            let (changed, response) =
+                (self.stores.changed.notified(), self.stores.answer(request, program));
             if wait_ms > 0
                 && matches!(&response, Response::Txn(txn::Response::Failed(it)) if matches!(it[0], KeyError::Locked(_)))
             {
@@ -163,6 +210,35 @@ impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
                 }
             }
             Ok(response)
+        })
+    }
+}
+
+impl<F: Fn(Event<'_>) -> bool + Send + Sync> Cluster for Link<F> {
+    fn send(&self, request: Request) -> Pending<'_, client::Result<Response>> {
+        self.deliver(request, None)
+    }
+
+    fn send_with(&self, scan: txn::Read, program: Bytes) -> Pending<'_, client::Result<Response>> {
+        self.deliver(Request::TxnRead(scan), Some(program))
+    }
+
+    fn clock(&self) -> Option<Duration> {
+        Some(Duration::from_millis(self.stores.now.lock().physical_ms()))
+    }
+
+    fn region_bounds(
+        &self,
+        (start, end): (&[u8], &[u8]),
+        reverse: bool,
+        limit: usize,
+    ) -> Option<Vec<Bytes>> {
+        let bounds = self.stores.bounds.lock();
+        let within = bounds.iter().filter(|it| start < &it[..] && &it[..] < end).cloned();
+        Some(if reverse {
+            within.rev().take(limit).collect()
+        } else {
+            within.take(limit).collect()
         })
     }
 
@@ -189,6 +265,10 @@ pub fn connect(server: &Arc<Instance>) -> Session {
 
 /// Executes statements, and returns the result of the last one.
 pub fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, sql::Done)> {
+    if !text.contains(';') {
+        let mut rows = Rows::default();
+        return session.execute_text(text.as_bytes(), &mut rows).map(|done| (rows, done));
+    }
     let mut script = Script::new(text.as_bytes())?;
     loop {
         let mut rows = Rows::default();

@@ -16,7 +16,7 @@ use proto::{Error, ErrorCode, InRegion, Message, Request, Response};
 use super::answer::{of_denial, of_error, of_node};
 use crate::doors::context::Context;
 use crate::doors::gate::{Admitted, Gate};
-use crate::service::{Mailbox, OutcomeSender, Tag, TaggedOutcome, TaggedReply};
+use crate::service::{Mailbox, OutcomeSender, ScanProgram, Tag, TaggedOutcome, TaggedReply};
 
 /// Operation for a request.
 #[derive(Debug)]
@@ -83,7 +83,12 @@ impl<'a> Flight<'a> {
     }
 
     /// Starts a request. Returns the answer if it is available at once.
-    pub(super) fn start(&mut self, request: Request, id: u64) -> Option<Message> {
+    pub(super) fn start(
+        &mut self,
+        request: Request,
+        program: Option<Box<ScanProgram>>,
+        id: u64,
+    ) -> Option<Message> {
         if let Err(denial) = self.gate.authenticate(None) {
             return Some(of_denial(&denial));
         }
@@ -112,7 +117,12 @@ impl<'a> Flight<'a> {
             Request::Ring(request) => return self.launch(id, Op::Ring(request), None),
             Request::Scheduler(request) => return self.schedule(id, request),
             Request::TxnRead(read) => {
-                return self.launch(id, Op::from(Chunk::from(vec![read.into()])), None);
+                return self.launch_with(
+                    id,
+                    Op::from(Chunk::from(vec![read.into()])),
+                    None,
+                    program,
+                );
             }
             Request::TxnWrite(write) => {
                 return self.launch(id, Op::from(Chunk::from(vec![write.into()])), None);
@@ -153,11 +163,22 @@ impl<'a> Flight<'a> {
 
     /// Submits a request, and records it as in flight.
     fn launch(&mut self, id: u64, op: Op, named: Option<NamedRegion>) -> Option<Message> {
+        self.launch_with(id, op, named, None)
+    }
+
+    fn launch_with(
+        &mut self,
+        id: u64,
+        op: Op,
+        named: Option<NamedRegion>,
+        program: Option<Box<ScanProgram>>,
+    ) -> Option<Message> {
         let admitted = match self.gate.admit(&op) {
             Ok(admitted) => Some(admitted),
             Err(denial) => return Some(of_denial(&denial)),
         };
-        let (tag, to) = self.record(InFlight { id, names_region: named.is_some(), admitted });
+        let (tag, mut to) = self.record(InFlight { id, names_region: named.is_some(), admitted });
+        to.program = program;
         let error: RequestError = self.mailbox.start(op, named.map(region_of), to).err()?;
         self.requests.remove(&tag);
         Some(Message::Error(of_error(&error, named.is_some())))

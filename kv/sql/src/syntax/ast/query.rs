@@ -1,10 +1,11 @@
 //! The trees of queries and expressions.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::TableName;
+pub(crate) use expr::operator::{Arithmetic, Comparison, Strength};
+
 use crate::datum::{Collation, Length, Type, Value};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -142,19 +143,6 @@ pub(crate) enum Expr {
     Any(Comparison, Box<Expr>, Box<Query>),
 }
 
-/// How firmly a string holds its collation when it meets another one: the inverse of MySQL's coercibility.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Strength {
-    #[default]
-    Literal,
-    /// A variable, or a column of `information_schema`.
-    System,
-    /// A column, or a cast.
-    Column,
-    /// A `COLLATE` clause.
-    Explicit,
-}
-
 impl Expr {
     pub(crate) fn call(name: &str, arguments: impl Into<Vec<Expr>>) -> Expr {
         Expr::Call(Box::new(Call {
@@ -197,56 +185,4 @@ pub(crate) struct Frame {
     pub(crate) is_rows: bool,
     pub(crate) start: Option<i64>,
     pub(crate) end: Option<i64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Arithmetic {
-    Add,
-    Subtract,
-    Multiply,
-    Divide,
-    IntegerDivide,
-    Remainder,
-}
-
-impl Arithmetic {
-    pub(crate) fn symbol(self) -> &'static str {
-        ["+", "-", "*", "/", "DIV", "%"][self as usize]
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Comparison {
-    Eq,
-    Ne,
-    Lt,
-    Le,
-    Gt,
-    Ge,
-}
-
-impl Comparison {
-    pub(crate) const ALL: [Comparison; 6] =
-        [Self::Eq, Self::Ne, Self::Lt, Self::Le, Self::Gt, Self::Ge];
-
-    pub(crate) fn symbol(self) -> &'static str {
-        ["=", "<>", "<", "<=", ">", ">="][self as usize]
-    }
-
-    pub(crate) fn holds(self, ordering: Ordering) -> bool {
-        match ordering {
-            Ordering::Less => matches!(self, Self::Ne | Self::Lt | Self::Le),
-            Ordering::Equal => matches!(self, Self::Eq | Self::Le | Self::Ge),
-            Ordering::Greater => matches!(self, Self::Ne | Self::Gt | Self::Ge),
-        }
-    }
-
-    /// Returns the comparison for swapped operands.
-    pub(crate) fn mirrored(self) -> Comparison {
-        [Self::Eq, Self::Ne, Self::Gt, Self::Ge, Self::Lt, Self::Le][self as usize]
-    }
-
-    pub(crate) fn negated(self) -> Comparison {
-        [Self::Ne, Self::Eq, Self::Ge, Self::Gt, Self::Le, Self::Lt][self as usize]
-    }
 }

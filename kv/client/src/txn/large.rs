@@ -1,0 +1,133 @@
+//! The commit of a transaction whose writes do not fit in memory: [`LargeCommit`].
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use proto::txn::{Mutation, Prewrite, Timestamp, Write};
+
+use super::commit::parts;
+use super::locks::{KeepAlive, STEP_KEYS};
+use super::{Lease, Transaction};
+use crate::error::{Error, Result};
+
+/// A commit in two phases, for which the caller passes the keys twice, a batch at a time:
+///
+/// ```text
+///  prewrite ... prewrite  ->  commit  ->  finish ... finish
+/// ```
+///
+/// The requests of a batch are sent in parallel. `finish` also follows a failure, and then rolls back. Keys that it misses
+/// stay locked until a reader resolves them.
+#[derive(Debug)]
+pub struct LargeCommit {
+    txn: Transaction,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum State {
+    Open,
+    /// A batch may be incomplete.
+    Failed,
+    Committed(Timestamp),
+    Undetermined,
+}
+
+impl Transaction {
+    /// Begins a commit that takes further writes in batches.
+    #[must_use]
+    pub fn into_large_commit(self) -> LargeCommit {
+        LargeCommit { txn: self, state: State::Open }
+    }
+}
+
+impl LargeCommit {
+    /// Returns the transaction, to take further locks.
+    pub fn transaction(&mut self) -> &mut Transaction {
+        &mut self.txn
+    }
+
+    /// Locks keys with their new values. No key may be passed twice. A key without a pessimistic lock must be unchanged
+    /// since the start, whatever [`Mutation::is_locked`] says.
+    ///
+    /// # Errors
+    /// See [`Error`]. The transaction cannot be committed afterwards, nor after the future is dropped.
+    pub async fn prewrite(&mut self, mut mutations: Vec<Mutation>) -> Result<()> {
+        self.check_open()?;
+        let Some(first) = mutations.first().map(|it| it.key.clone()) else { return Ok(()) };
+        self.state = State::Failed;
+        let txn = &mut self.txn;
+        let txns = &txn.snapshot.txns().clone();
+        let (start_ts, for_update_ts) = (txn.start_ts(), txn.for_update_ts);
+        let is_first = txn.primary.is_none();
+        let primary = txn.primary.get_or_insert(first).clone();
+        txn.keep_alive.get_or_insert_with(|| KeepAlive::start(txns, primary.clone(), start_ts));
+        for mutation in &mut mutations {
+            mutation.is_locked = txn.writes.remove(&mutation.key).is_some_and(|it| it.needs_lock);
+        }
+        let common = Prewrite { primary, start_ts, for_update_ts, ..Prewrite::default() };
+        // The other locks live as long as that of the primary is renewed.
+        let (leading, others) = mutations.split_at(is_first.into());
+        for batch in [leading, others] {
+            let sent =
+                parts(batch).map(|part| txns.prewrite_part(&common, part, None, txn.lock_wait));
+            for prewritten in join_all(sent).await {
+                prewritten.map_err(Error::into_unfinished)?;
+            }
+        }
+        self.state = State::Open;
+        Ok(())
+    }
+
+    /// Prewrites the keys that the transaction itself remembers, and commits as [`Transaction::commit_under`] does.
+    ///
+    /// # Errors
+    /// As [`Transaction::commit_under`].
+    pub async fn commit(&mut self, lease: Option<Lease>) -> Result<Timestamp> {
+        let own = self.txn.writes.iter().map(|(key, it)| it.clone().into_mutation(key.clone()));
+        let own: Vec<Mutation> = own.collect();
+        let keys: Vec<Bytes> = own.iter().map(|it| it.key.clone()).collect();
+        let committed = match self.prewrite(own).await {
+            Ok(()) => self.commit_primary(lease).await,
+            Err(error) => Err(error),
+        };
+        self.finish(&keys).await;
+        committed
+    }
+
+    /// Commits keys, or rolls them back if the transaction is not committed. Returns whether that has succeeded.
+    pub async fn finish(&mut self, keys: &[Bytes]) -> bool {
+        if let State::Open = self.state {
+            self.state = State::Failed;
+        }
+        let (txns, start_ts) = (self.txn.snapshot.txns(), self.txn.start_ts());
+        let steps = keys.chunks(STEP_KEYS).map(<[Bytes]>::to_vec).map(|keys| match self.state {
+            State::Committed(commit_ts) => Some(Write::Commit { keys, start_ts, commit_ts }),
+            State::Open | State::Failed => Some(Write::Rollback { keys, start_ts }),
+            State::Undetermined => None,
+        });
+        let Some(steps) = steps.collect::<Option<Vec<Write>>>() else { return false };
+        join_all(steps.into_iter().map(|step| txns.step(step))).await.iter().all(Result::is_ok)
+    }
+
+    async fn commit_primary(&mut self, lease: Option<Lease>) -> Result<Timestamp> {
+        let (txns, start_ts) = (self.txn.snapshot.txns().clone(), self.txn.start_ts());
+        let Some(primary) = self.txn.primary.clone() else { return Ok(start_ts) };
+        let reads = self.txn.reads.take().and_then(|reads| reads.without(|_| false));
+        self.state = State::Undetermined;
+        let committed = txns.commit_primary(&primary, start_ts, reads, lease).await;
+        self.state = match &committed {
+            Ok(commit_ts) => State::Committed(*commit_ts),
+            Err(Error::Undetermined { .. }) => State::Undetermined,
+            Err(_) => State::Failed,
+        };
+        self.txn.keep_alive = None;
+        committed
+    }
+
+    fn check_open(&self) -> Result<()> {
+        match self.state {
+            State::Open => self.txn.check_failure(),
+            _ => Err(Error::Invalid("the commit has failed or ended".to_owned())),
+        }
+    }
+}

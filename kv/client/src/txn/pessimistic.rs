@@ -1,0 +1,212 @@
+//! Pessimistic locks of a [`Transaction`].
+//!
+//! A request that takes the newest version always becomes an entry of the log. One that fails on a newer version may stay
+//! in the leader's memory, because any copy of it locks the same version or nothing. So a transaction that allows locks in
+//! memory tries that kind first.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto::txn::{ConflictReason, KeyError, PessimisticLock, ReadPoint, Response, Timestamp};
+
+use super::locks::{KeepAlive, LOCK_TTL_MS, Patience, STEP_KEYS};
+use super::requests::unexpected;
+use super::{Change, Transaction};
+use crate::error::{Error, Result};
+
+/// Maximum number of keys of a request that a leader keeps in memory.
+const MEMORY_KEYS: usize = 64;
+
+/// Locks that were granted.
+struct Granted {
+    /// A timestamp since which the keys are unchanged.
+    since: Timestamp,
+    values: Vec<Option<Bytes>>,
+    /// Whether a change of the leader cannot lose them.
+    is_durable: bool,
+}
+
+impl Transaction {
+    /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
+    /// waits for it up to the lock wait limit.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn get_for_update(&mut self, key: impl Into<Bytes>) -> Result<Option<Bytes>> {
+        let key = key.into();
+        Ok(self.batch_get_for_update(&[key]).await?.pop().flatten())
+    }
+
+    /// The same for many keys. Returns one entry per key, in order.
+    ///
+    /// # Errors
+    /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
+    pub async fn batch_get_for_update(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let (again, new): (Vec<Bytes>, Vec<Bytes>) =
+            keys.iter().cloned().partition(|it| self.is_in_memory(it));
+        let mut values = BTreeMap::new();
+        for keys in self.requests(&new) {
+            values.extend(keys.iter().zip(self.lock(keys, None).await?.values));
+        }
+        if !again.is_empty() {
+            let latest = self.snapshot.txns().snapshot(ReadPoint::LATEST);
+            values.extend(again.iter().zip(latest.batch_get(again.iter().cloned()).await?));
+        }
+        let own = |key| self.writes.get(key).and_then(Change::value);
+        Ok(keys
+            .iter()
+            .map(|key| own(key).unwrap_or_else(|| values.get(key).cloned().flatten()))
+            .collect())
+    }
+
+    /// Locks keys that were read at `read_ts`, which is not before the start. Returns whether those that were not
+    /// locked yet are known to be unchanged since. If not, read them again at a new timestamp.
+    ///
+    /// # Errors
+    /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
+    pub async fn lock_keys(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
+        let is_locked = |key: &Bytes| self.writes.get(key).is_some_and(|it| it.is_locked);
+        let keys: Vec<Bytes> = keys.iter().filter(|key| !is_locked(key)).cloned().collect();
+        let mut is_unchanged = true;
+        for keys in self.requests(&keys) {
+            is_unchanged &= self.lock(keys, Some(read_ts)).await?.since <= read_ts;
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
+    pub fn limit_lock_wait(&mut self, limit: Duration) {
+        self.lock_wait = limit;
+    }
+
+    /// Locks keys as [`Transaction::lock_keys`] does, but does not remember them, so they take no memory. The caller
+    /// must pass them to a [`LargeCommit`](super::LargeCommit), also to roll them back.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn lock_many(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
+        let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
+        let mut is_unchanged = self.lock_keys(primary, read_ts).await?;
+        self.allows_memory_locks = false;
+        let others: Vec<Bytes> =
+            others.iter().filter(|it| !self.is_in_memory(it)).cloned().collect();
+        for keys in others.chunks(STEP_KEYS) {
+            is_unchanged &= self.request_locks(keys, Some(read_ts), true).await?.since <= read_ts;
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Lets leaders keep this transaction's uncontended locks in memory for a moment, which saves a synced write for
+    /// each request. If a leader fails meanwhile, another transaction may change such a key; then the commit fails.
+    pub fn allow_memory_locks(&mut self) {
+        self.allows_memory_locks = true;
+    }
+
+    /// Whether it has locked a key at a later timestamp than its start.
+    #[must_use]
+    pub fn has_left_snapshot(&self) -> bool {
+        self.for_update_ts > self.start_ts()
+    }
+
+    /// Whether the lock of a key may have been lost. It must not be requested again: the new lock could be that of a newer
+    /// version, and would hide the loss from the commit.
+    fn is_in_memory(&self, key: &Bytes) -> bool {
+        self.writes.get(key).is_some_and(|it| it.is_locked && !it.is_durable)
+    }
+
+    /// Divides keys into requests. The primary goes first: the other locks live as long as its lock is renewed.
+    fn requests<'k>(&self, keys: &'k [Bytes]) -> impl Iterator<Item = &'k [Bytes]> + use<'k> {
+        let (primary, others) = keys.split_at(keys.len().min(self.primary.is_none().into()));
+        primary.chunks(1).chain(others.chunks(STEP_KEYS))
+    }
+
+    /// Locks and remembers at least one key. Values are read if there is no `read_ts`.
+    async fn lock(&mut self, keys: &[Bytes], read_ts: Option<Timestamp>) -> Result<Granted> {
+        // After a failure or a cancellation, a late copy of the request could replace a lost lock by one of another
+        // version. So all further locks are durable then.
+        let allows_memory = std::mem::take(&mut self.allows_memory_locks);
+        // A key that is locked already may be newer than the start.
+        let is_locked = |key| self.writes.get(key).is_some_and(|it: &Change| it.is_locked);
+        let takes_newest = !allows_memory || keys.len() > MEMORY_KEYS || keys.iter().any(is_locked);
+        let granted = self.request_locks(keys, read_ts, takes_newest).await?;
+        self.allows_memory_locks = allows_memory;
+        if self.primary.is_none() {
+            let (txns, primary) = (self.snapshot.txns(), keys[0].clone());
+            self.keep_alive = Some(KeepAlive::start(txns, primary.clone(), self.start_ts()));
+            self.primary = Some(primary);
+        }
+        let needs_lock = granted.is_durable || granted.since > self.start_ts();
+        for key in keys {
+            let change = self.change(key.clone());
+            (change.is_locked, change.is_durable, change.needs_lock) =
+                (true, granted.is_durable, needs_lock);
+        }
+        Ok(granted)
+    }
+
+    async fn request_locks(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+        mut takes_newest: bool,
+    ) -> Result<Granted> {
+        self.check_failure()?;
+        let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
+        let mut patience = Patience::in_queue(start_ts).at_most(self.lock_wait);
+        let (since, values) = loop {
+            let (now, age_ms) = match self.age() {
+                Some(age) => (start_ts, age.as_millis() as u64),
+                None => txns.timestamp().await.map(|now| (now, start_ts.ms_until(now)))?,
+            };
+            let for_update_ts = read_ts.unwrap_or(now);
+            let request = PessimisticLock {
+                keys: keys.to_vec(),
+                primary: self.primary.as_ref().unwrap_or(&keys[0]).clone(),
+                start_ts,
+                ttl_ms: LOCK_TTL_MS + age_ms,
+                for_update_ts,
+                returns_values: read_ts.is_none(),
+                only_if_exists: false,
+                wait_ms: patience.wait_ms(),
+                takes_newest,
+            };
+            match txns.step(request.into()).await? {
+                Response::Locked { for_update_ts, values } => break (for_update_ts, values),
+                Response::Values(values) if !takes_newest => break (for_update_ts, values),
+                Response::Done if !takes_newest && read_ts.is_some() => {
+                    break (for_update_ts, Vec::new());
+                }
+                Response::Failed(mut errors) => {
+                    if !std::mem::replace(&mut takes_newest, true) {
+                        errors.retain(|it| !is_newer_version(it));
+                    }
+                    self.overcome(errors, &mut patience).await?;
+                }
+                _ => return Err(unexpected()),
+            }
+        };
+        self.for_update_ts = self.for_update_ts.max(since);
+        Ok(Granted { since, values, is_durable: takes_newest })
+    }
+
+    /// Resolves the locks that a request has met, or waits for them.
+    async fn overcome(&mut self, errors: Vec<KeyError>, patience: &mut Patience) -> Result<()> {
+        if errors.is_empty() {
+            return Ok(());
+        }
+        let txns = self.snapshot.txns().clone();
+        match Box::pin(txns.resolve(errors, patience)).await {
+            Err(Error::Conflict { source: deadlock @ KeyError::Deadlock { .. } }) => {
+                // The others of the cycle must not have to wait until the caller drops it.
+                txns.roll_back_later(self.take_locked(), self.start_ts());
+                Err(self.failure.insert(deadlock).clone().into())
+            }
+            resolved => resolved,
+        }
+    }
+}
+
+fn is_newer_version(error: &KeyError) -> bool {
+    matches!(error, KeyError::WriteConflict { reason: ConflictReason::Pessimistic, .. })
+}

@@ -1,0 +1,296 @@
+//! Values with MySQL's rules for comparing and converting them: [`Value`], and their static types: [`Type`].
+
+pub mod charset;
+mod collation;
+pub mod json;
+pub mod notation;
+pub mod number;
+mod primitive;
+pub mod time;
+mod types;
+mod weights;
+
+mod context;
+mod convert;
+mod packed;
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::sync::Arc;
+
+use bigdecimal::{BigDecimal, RoundingMode, ToPrimitive, Zero};
+use bytes::Bytes;
+use chrono::{NaiveDate, NaiveDateTime};
+use serde::{Deserialize, Serialize};
+
+pub use charset::Charset;
+pub use collation::Collation;
+pub use context::{Context, truncated};
+use json::{Document, Json};
+use notation::Reading;
+pub(crate) use primitive::from_primitives;
+pub use types::Length;
+pub use types::{Type, Words};
+
+/// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
+pub const PACKET_BYTES_MAX: usize = 64 << 20;
+
+/// Value of a cell, a parameter or an expression. Cloning it is cheap.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(into = "packed::Packed", try_from = "packed::Packed")]
+pub enum Value {
+    /// No value.
+    #[default]
+    Null,
+    /// An integer from `i64::MIN` to `u64::MAX`.
+    Int(i128),
+    /// An exact number.
+    Decimal(Arc<BigDecimal>),
+    /// A finite floating-point number.
+    Double(f64),
+    /// Characters.
+    Text(Arc<str>, Collation),
+    /// Bytes without a character set.
+    Bytes(Bytes),
+    /// A day.
+    Date(NaiveDate),
+    /// A moment in UTC, and the number of fractional digits that are shown.
+    DateTime(NaiveDateTime, u8),
+    /// A duration in microseconds, and the number of fractional digits that are shown.
+    Time(i64, u8),
+    /// A JSON document.
+    Json(Document),
+}
+
+impl Value {
+    /// Returns text if the bytes are UTF-8, and bytes otherwise.
+    pub fn of_string(bytes: &[u8]) -> Value {
+        str::from_utf8(bytes)
+            .map_or_else(|_| Value::Bytes(Bytes::copy_from_slice(bytes)), Value::from)
+    }
+
+    pub fn is_null(&self) -> bool {
+        matches!(self, Value::Null)
+    }
+
+    pub fn is_string(&self) -> bool {
+        matches!(self, Value::Text(..) | Value::Bytes(_))
+    }
+
+    pub fn is_number(&self) -> bool {
+        matches!(self, Value::Int(_) | Value::Decimal(_) | Value::Double(_))
+    }
+
+    /// Returns the value as a condition; `None` means unknown.
+    pub fn truth(&self) -> Option<bool> {
+        match self {
+            Value::Null => None,
+            Value::Int(int) => Some(*int != 0),
+            Value::Decimal(decimal) => Some(!decimal.is_zero()),
+            // MySQL compares it with the JSON number 0, so even `false` is true.
+            Value::Json(_) => self.compare(&Value::Int(0)).map(Ordering::is_ne),
+            other => Some(other.to_double() != 0.0),
+        }
+    }
+
+    /// Returns the nearest integer, saturating.
+    pub fn to_int(&self) -> i128 {
+        match self {
+            Value::Int(int) => *int,
+            Value::Double(double) => double.round_ties_even() as i128,
+            other => {
+                let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
+                rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
+            }
+        }
+    }
+
+    /// Returns the nearest 64-bit integer, saturating.
+    pub fn to_i64(&self) -> i64 {
+        self.to_int().clamp(i64::MIN.into(), i64::MAX.into()) as i64
+    }
+
+    pub fn to_double(&self) -> f64 {
+        match self {
+            Value::Int(int) => *int as f64,
+            Value::Double(double) => *double,
+            other => number::parse_double(&other.digits()),
+        }
+    }
+
+    pub fn to_decimal(&self) -> Cow<'_, BigDecimal> {
+        match self {
+            Value::Int(int) => Cow::Owned((*int).into()),
+            Value::Decimal(decimal) => Cow::Borrowed(decimal),
+            other => Cow::Owned(number::parse_decimal(&other.digits())),
+        }
+    }
+
+    /// Returns the text from which a number is read: a date counts as `YYYYMMDD`.
+    fn digits(&self) -> Cow<'_, str> {
+        match self {
+            Value::Date(_) | Value::DateTime(..) => {
+                self.to_string().replace(['-', ' ', ':'], "").into()
+            }
+            Value::Time(..) => self.to_string().replace(':', "").into(),
+            Value::Json(document) => document.to_scalar().digits().into_owned().into(),
+            other => other.to_text(),
+        }
+    }
+
+    pub fn to_text(&self) -> Cow<'_, str> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text),
+            Value::Bytes(bytes) => String::from_utf8_lossy(bytes),
+            Value::Json(document) => Cow::Borrowed(document.text()),
+            other => Cow::Owned(other.to_string()),
+        }
+    }
+
+    pub fn to_bytes(&self) -> Cow<'_, [u8]> {
+        match self {
+            Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
+            Value::Bytes(bytes) => Cow::Borrowed(bytes),
+            Value::Json(document) => Cow::Borrowed(document.text().as_bytes()),
+            other => Cow::Owned(other.to_string().into_bytes()),
+        }
+    }
+
+    /// Returns the value as a moment; `None` if it is not a valid one.
+    pub fn to_datetime(&self) -> Option<NaiveDateTime> {
+        self.read_datetime().map(|it| it.value)
+    }
+
+    /// Returns the value as a duration or a time of day, in microseconds.
+    pub fn to_time(&self) -> Option<i64> {
+        self.read_time().map(|it| it.value)
+    }
+
+    pub fn read_datetime(&self) -> Option<Reading<NaiveDateTime>> {
+        let exact = |value, has_time, digits| {
+            Some(Reading { value, has_time, digits, is_truncated: false })
+        };
+        match self {
+            Value::Date(date) => exact((*date).into(), false, 0),
+            Value::DateTime(moment, digits) => exact(*moment, true, *digits),
+            Value::Null | Value::Time(..) => None,
+            Value::Json(document) => {
+                Some(document.to_scalar()).filter(|it| !it.is_number())?.read_datetime()
+            }
+            Value::Text(..) | Value::Bytes(_) => notation::datetime(&self.to_text()),
+            number => notation::datetime_of_number(&number.to_text()),
+        }
+    }
+
+    pub fn read_time(&self) -> Option<Reading<i64>> {
+        match self {
+            Value::Time(value, digits) => Some(Reading {
+                value: *value,
+                has_time: true,
+                digits: *digits,
+                is_truncated: false,
+            }),
+            Value::Json(document) => {
+                Some(document.to_scalar()).filter(|it| !it.is_number())?.read_time()
+            }
+            Value::Text(..) | Value::Bytes(_) => notation::time(&self.to_text()),
+            number if number.is_number() && number.to_double().abs() < 1e10 => {
+                notation::time(&number.to_decimal().to_plain_string())
+                    .filter(|it| it.value.abs() < time::TIME_MAX + time::SECOND)
+            }
+            other => other
+                .read_datetime()
+                .filter(|it| it.has_time || !other.is_number())
+                .map(|it| it.map(time::of_day)),
+        }
+    }
+
+    pub fn collation(&self) -> Collation {
+        match self {
+            Value::Text(_, collation) => *collation,
+            Value::Bytes(_) => Collation::Binary,
+            Value::Json(_) => Collation::Bin,
+            _ => Collation::default(),
+        }
+    }
+
+    /// Returns text with another collation, and other values as they are.
+    pub fn with_collation(self, collation: Collation) -> Value {
+        if let Value::Text(text, _) = self { Value::Text(text, collation) } else { self }
+    }
+
+    /// Compares as SQL does; `None` if a value is null, or no valid date where one is needed.
+    pub fn compare(&self, other: &Value) -> Option<Ordering> {
+        use Value::{Bytes, Date, DateTime, Double, Int, Null, Text, Time};
+        Some(match (self, other) {
+            (Null, _) | (_, Null) => return None,
+            (Int(a), Int(b)) => a.cmp(b),
+            (Value::Json(_), _) | (_, Value::Json(_)) => {
+                Json::of(self).ok()?.compare(&Json::of(other).ok()?)
+            }
+            (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
+            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
+            (Date(_) | DateTime(..) | Time(..), number)
+            | (number, Date(_) | DateTime(..) | Time(..))
+                if number.is_number() =>
+            {
+                self.to_decimal().cmp(&other.to_decimal())
+            }
+            (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
+                self.to_datetime()?.cmp(&other.to_datetime()?)
+            }
+            (Time(..), _) | (_, Time(..)) => self.to_time()?.cmp(&other.to_time()?),
+            (Double(_), _) | (_, Double(_)) => self.to_double().partial_cmp(&other.to_double())?,
+            _ => self.to_decimal().cmp(&other.to_decimal()),
+        })
+    }
+
+    /// Returns roughly the number of bytes that it occupies in memory.
+    pub fn memory_bytes(&self) -> usize {
+        size_of::<Value>()
+            + match self {
+                Value::Text(text, _) => text.len(),
+                Value::Bytes(bytes) => bytes.len(),
+                Value::Json(document) => document.stored().len(),
+                Value::Decimal(_) => size_of::<BigDecimal>(),
+                _ => 0,
+            }
+    }
+
+    /// Returns the value as it is written in a statement.
+    pub fn to_literal(&self) -> String {
+        match self {
+            Value::Null | Value::Int(_) | Value::Decimal(_) | Value::Double(_) => self.to_string(),
+            Value::Bytes(bytes) => format!("x'{}'", hex::encode(bytes)),
+            other => quote(&other.to_text()),
+        }
+    }
+}
+
+/// Returns text as a string literal.
+pub fn quote(text: &str) -> String {
+    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+impl fmt::Display for Value {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Value::Null => f.write_str("NULL"),
+            Value::Int(int) => write!(f, "{int}"),
+            Value::Decimal(decimal) => decimal.write_plain_string(f),
+            Value::Double(double) if *double == 0.0 || (1e-15..1e15).contains(&double.abs()) => {
+                write!(f, "{double}")
+            }
+            Value::Double(double) => write!(f, "{double:e}"),
+            Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
+            Value::Date(date) => write!(f, "{date}"),
+            Value::DateTime(moment, digits) => {
+                write!(f, "{} {}", moment.date(), Value::Time(time::of_day(*moment), *digits))
+            }
+            Value::Time(micros, digits) => time::write(f, *micros, *digits),
+        }
+    }
+}
+
+from_primitives!();

@@ -1,0 +1,58 @@
+//! Arithmetic and printing of dates and times. Durations are in microseconds.
+
+use std::fmt;
+use std::ops::Range;
+
+use chrono::{DateTime, Datelike, NaiveDateTime};
+
+pub const SECOND: i64 = 1_000_000;
+pub const MINUTE: i64 = 60 * SECOND;
+pub const HOUR: i64 = 60 * MINUTE;
+pub const DAY: i64 = 24 * HOUR;
+
+/// The greatest `TIME`: 838:59:59.
+pub const TIME_MAX: i64 = 839 * HOUR - SECOND;
+
+/// The values of `TIMESTAMP`, in microseconds since 1970.
+pub(super) const TIMESTAMPS: Range<i64> = SECOND..(1 << 31) * SECOND;
+
+/// Returns the microseconds since 1970.
+pub fn to_micros(moment: NaiveDateTime) -> i64 {
+    moment.and_utc().timestamp_micros()
+}
+
+/// Inverse of [`to_micros`]; `None` outside of the years 0 to 9999.
+pub fn from_micros(micros: i64) -> Option<NaiveDateTime> {
+    Some(DateTime::from_timestamp_micros(micros)?.naive_utc())
+        .filter(|it| (0..=9999).contains(&it.year()))
+}
+
+/// Returns the time since midnight.
+pub fn of_day(moment: NaiveDateTime) -> i64 {
+    to_micros(moment).rem_euclid(DAY)
+}
+
+/// Returns the resolution in microseconds of a time with `digits` fractional digits.
+pub fn resolution(digits: u8) -> i64 {
+    10_i64.pow(6 - u32::from(digits.min(6)))
+}
+
+pub(super) fn round(micros: i64, digits: u8) -> i64 {
+    let step = resolution(digits);
+    (micros + step / 2).div_euclid(step) * step
+}
+
+pub(super) fn write(f: &mut fmt::Formatter<'_>, micros: i64, digits: u8) -> fmt::Result {
+    let (sign, micros) = (if micros < 0 { "-" } else { "" }, micros.saturating_abs());
+    write!(
+        f,
+        "{sign}{:02}:{:02}:{:02}",
+        micros / HOUR,
+        micros / MINUTE % 60,
+        micros / SECOND % 60
+    )?;
+    match usize::from(digits) {
+        0 => Ok(()),
+        width => write!(f, ".{:0width$}", micros % SECOND / resolution(digits)),
+    }
+}

@@ -1,0 +1,123 @@
+//! Evaluation of expressions, in three-valued logic: [`Evaluator`].
+
+use std::cmp::Ordering;
+use std::time::Duration;
+
+use crate::datum::{Type, Value, truncated};
+use crate::error::{Error, Kind, error};
+use crate::expr::Expr;
+use crate::function::{Function, arithmetic};
+
+/// The surroundings of an expression: a statement of the SQL server, or a row in a store.
+pub trait Evaluator<F, S>: Sized {
+    /// The reason why an evaluation ends.
+    type Error: From<Error>;
+
+    /// Returns the value of a column in the present row.
+    fn field(&self, field: &F) -> Value;
+
+    /// Returns the value of a `?`.
+    fn parameter(&self, at: usize) -> Value;
+
+    /// Evaluates arguments, and [applies](Function::apply) a function to them.
+    fn call(
+        &mut self,
+        function: &'static Function,
+        arguments: &[Expr<F, S>],
+        ty: &Type,
+    ) -> Result<(Value, Option<Error>), Self::Error>;
+
+    /// Runs a subquery, whose rows may be compared with `row`.
+    fn subquery(&mut self, subquery: &S, row: &[Expr<F, S>]) -> Result<Value, Self::Error>;
+
+    /// Waits.
+    fn sleep(&mut self, time: Duration) -> Result<(), Self::Error>;
+
+    /// Takes the report of a loss of data, or of a division by zero.
+    fn lose(&mut self, loss: Error) -> Result<(), Self::Error>;
+
+    /// Computes an expression.
+    fn eval(&mut self, expr: &Expr<F, S>) -> Result<Value, Self::Error> {
+        let (value, loss) = match expr {
+            Expr::Constant(value) => return Ok(value.clone()),
+            Expr::Boolean(truth) => return Ok((*truth).into()),
+            Expr::Parameter(at, ty) => {
+                return Ok(self.parameter(*at).with_collation(ty.collation()));
+            }
+            Expr::Field(field) => return Ok(self.field(field)),
+            Expr::And(parts) => {
+                return connect(parts.iter().map(|it| self.truth(it)), false).map(Value::from);
+            }
+            Expr::Or(parts) => {
+                return connect(parts.iter().map(|it| self.truth(it)), true).map(Value::from);
+            }
+            Expr::Compare(comparison, pair) => {
+                let ordering = self.eval(&pair[0])?.compare(&self.eval(&pair[1])?);
+                return Ok(ordering.map(|it| comparison.holds(it)).into());
+            }
+            Expr::Arithmetic(operator, pair, ty) => {
+                match arithmetic::apply(*operator, &self.eval(&pair[0])?, &self.eval(&pair[1])?, ty)
+                {
+                    Err(error) if error.kind == Kind::DivisionByZero => (Value::Null, Some(error)),
+                    result => (result?, None),
+                }
+            }
+            Expr::In(operand, values) => return Ok(is_among(&self.eval(operand)?, values)),
+            Expr::Case(parts, ty) => {
+                let mut rest = &parts[..];
+                while let [condition, result, others @ ..] = rest {
+                    let holds = self.truth(condition)? == Some(true);
+                    rest = if holds { std::slice::from_ref(result) } else { others };
+                }
+                (ty.cast(self.eval(&rest[0])?), None)
+            }
+            Expr::Cast(operand, ty) => {
+                let value = self.eval(operand)?;
+                let (converted, loss) = ty.convert(value.clone());
+                (converted, loss.map(|_| truncated(ty, &value)))
+            }
+            Expr::Collate(operand, ty, _) => {
+                return Ok(self.eval(operand)?.with_collation(ty.collation()));
+            }
+            Expr::Read(operand, context, _) => context.read(self.eval(operand)?),
+            Expr::Call(function, arguments, ty) => self.call(function, arguments, ty)?,
+            Expr::Subquery(subquery, row) => return self.subquery(subquery, row),
+            Expr::Sleep(seconds) => {
+                let time = Duration::try_from_secs_f64(self.eval(seconds)?.to_double());
+                let time =
+                    time.map_err(|_| error!(WrongArguments, "Incorrect arguments to sleep"))?;
+                return self.sleep(time).map(|()| 0.into());
+            }
+        };
+        loss.map_or(Ok(()), |it| self.lose(it)).map(|()| value)
+    }
+
+    /// Computes a condition; `None` means unknown.
+    fn truth(&mut self, condition: &Expr<F, S>) -> Result<Option<bool>, Self::Error> {
+        Ok(self.eval(condition)?.truth())
+    }
+}
+
+fn is_among(value: &Value, sorted: &[Value]) -> Value {
+    let found = || sorted.binary_search_by(|it| it.compare(value).unwrap_or(Ordering::Less));
+    (!value.is_null()).then(|| found().is_ok()).into()
+}
+
+/// Combines truth values by `OR` if `decisive` is true, and by `AND` otherwise.
+///
+/// # Errors
+/// The first among `truths`, unless the result is decided before.
+pub fn connect<E>(
+    truths: impl Iterator<Item = Result<Option<bool>, E>>,
+    decisive: bool,
+) -> Result<Option<bool>, E> {
+    let mut result = Some(!decisive);
+    for truth in truths {
+        match truth? {
+            Some(truth) if truth == decisive => return Ok(Some(decisive)),
+            Some(_) => {}
+            None => result = None,
+        }
+    }
+    Ok(result)
+}

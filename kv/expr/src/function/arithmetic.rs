@@ -1,0 +1,98 @@
+//! The arithmetic operators. Integers and decimals are exact, and overflow is an error.
+
+use bigdecimal::{BigDecimal, ToPrimitive};
+
+use crate::datum::number::{PRECISION_MAX, magnitude};
+use crate::datum::{Type, Value};
+use crate::error::{Result, bail, error};
+use crate::operator::Arithmetic::{
+    self, Add, Divide, IntegerDivide, Multiply, Remainder, Subtract,
+};
+
+/// Digits that a division adds after the point: `div_precision_increment`.
+const DIVISION_DIGITS: u8 = 4;
+
+/// Maximum number of digits after the point of an intermediate result.
+const WORKING_SCALE_MAX: i64 = 72;
+
+pub fn result_type(operator: Arithmetic, left: &Type, right: &Type) -> Type {
+    let (left, right) = (left.numeric(), right.numeric());
+    let is_unsigned = left == Type::UNSIGNED || (right == Type::UNSIGNED && operator != Remainder);
+    let integer = if is_unsigned { Type::UNSIGNED } else { Type::INT };
+    match operator {
+        IntegerDivide => integer,
+        _ if left == Type::Double || right == Type::Double => Type::Double,
+        Divide => Type::decimal(left.scale() + DIVISION_DIGITS),
+        _ if left.is_integer() && right.is_integer() => integer,
+        Multiply => Type::decimal(left.scale() + right.scale()),
+        Add | Subtract | Remainder => Type::decimal(left.scale().max(right.scale())),
+    }
+}
+
+/// Computes a result of the type `ty`. A decimal may have more digits than that, as in MySQL, where `1 / 3 * 3` is
+/// `1.0000`.
+pub fn apply(operator: Arithmetic, left: &Value, right: &Value, ty: &Type) -> Result<Value> {
+    if left.is_null() || right.is_null() {
+        return Ok(Value::Null);
+    }
+    if matches!(operator, Divide | IntegerDivide | Remainder) && right.to_double() == 0.0 {
+        bail!(DivisionByZero, "Division by 0");
+    }
+    let exact = || decimal(operator, &left.to_decimal(), &right.to_decimal());
+    let result = match (ty.range(), left, right) {
+        (Some(range), Value::Int(a), Value::Int(b)) => {
+            integer(operator, *a, *b).filter(|it| range.contains(it)).map(Value::Int)
+        }
+        (Some(range), ..) => exact().to_i128().filter(|it| range.contains(it)).map(Value::Int),
+        _ if *ty == Type::Double => Some(double(operator, left.to_double(), right.to_double()))
+            .filter(|it| it.is_finite())
+            .map(Value::Double),
+        _ => Some(exact())
+            .filter(|it| magnitude(it) + i64::from(ty.scale()) <= PRECISION_MAX.into())
+            .map(Value::from),
+    };
+    result.ok_or_else(|| {
+        error!(Overflow, "{ty} value is out of range in '({left} {} {right})'", operator.symbol())
+    })
+}
+
+fn integer(operator: Arithmetic, a: i128, b: i128) -> Option<i128> {
+    match operator {
+        Add => a.checked_add(b),
+        Subtract => a.checked_sub(b),
+        Multiply => a.checked_mul(b),
+        Divide | IntegerDivide => a.checked_div(b),
+        Remainder => a.checked_rem(b),
+    }
+}
+
+fn double(operator: Arithmetic, a: f64, b: f64) -> f64 {
+    match operator {
+        Add => a + b,
+        Subtract => a - b,
+        Multiply => a * b,
+        Divide | IntegerDivide => a / b,
+        Remainder => a % b,
+    }
+}
+
+fn decimal(operator: Arithmetic, a: &BigDecimal, b: &BigDecimal) -> BigDecimal {
+    let scales =
+        (a.fractional_digit_count() + b.fractional_digit_count()).clamp(0, WORKING_SCALE_MAX);
+    match operator {
+        Add => a + b,
+        Subtract => a - b,
+        Multiply => (a * b).with_scale(scales),
+        // MySQL computes in words of nine digits.
+        Divide => quotient(a, b, (scales + i64::from(DIVISION_DIGITS) + 8) / 9 * 9),
+        IntegerDivide => quotient(a, b, 0),
+        Remainder => a % b,
+    }
+}
+
+/// Divides, and truncates after `scale` digits.
+fn quotient(a: &BigDecimal, b: &BigDecimal, scale: i64) -> BigDecimal {
+    let (divisor, divisor_scale) = b.as_bigint_and_exponent();
+    let (dividend, _) = a.with_scale(scale + divisor_scale).into_bigint_and_exponent();
+    BigDecimal::new(dividend / divisor, scale)
+}

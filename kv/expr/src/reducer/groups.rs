@@ -1,0 +1,104 @@
+//! Partial aggregates of the rows of a piece: [`Groups`].
+
+use std::collections::HashMap;
+
+use super::Numbered;
+use super::inputs::{Inputs, Undecided};
+use crate::datum::{Type, Value, number};
+use crate::evaluator::Evaluator;
+use crate::function::aggregate::Accumulator;
+use crate::program::{Expr, Fold, encode_group};
+
+/// Maximum number of digits before the point of a summand. The sum of a piece then cannot overflow.
+const SUMMAND_DIGITS_MAX: i64 = 40;
+
+/// Maximum bytes of an argument that an accumulator may keep.
+const ARGUMENT_BYTES_MAX: usize = 8 << 10;
+
+/// Groups in the order of their first rows.
+pub(super) struct Groups<'a> {
+    keys: &'a [Expr],
+    folds: &'a [(Fold, Expr)],
+    groups: Vec<(Numbered, Vec<Accumulator>)>,
+    /// Positions in `groups`. Equal values may have different keys, such as 0 and -0: the server merges their groups.
+    positions: HashMap<Vec<u8>, usize>,
+    /// The key and the arguments of the present row.
+    key: Vec<u8>,
+    arguments: Vec<Value>,
+}
+
+impl<'a> Groups<'a> {
+    pub(super) fn new(keys: &'a [Expr], folds: &'a [(Fold, Expr)]) -> Groups<'a> {
+        let (groups, key, arguments) = (Vec::new(), Vec::new(), Vec::new());
+        Groups { keys, folds, groups, positions: HashMap::new(), key, arguments }
+    }
+
+    /// Adds the present row to its group, or else changes nothing. `pair` makes the row's pair, given the further bytes
+    /// that are held for it.
+    pub(super) fn add(
+        &mut self,
+        inputs: &mut Inputs<'_>,
+        pair: impl FnOnce(usize) -> Numbered,
+    ) -> Result<(), Undecided> {
+        self.key.clear();
+        for key in self.keys {
+            append(&mut self.key, &inputs.eval(key)?);
+        }
+        self.arguments.clear();
+        for (fold, argument) in self.folds {
+            self.arguments
+                .push(Some(inputs.eval(argument)?).filter(|it| takes(*fold, it)).ok_or(Undecided)?);
+        }
+        let known = match self.keys {
+            [] => self.groups.first().map(|_| 0),
+            _ => self.positions.get(&self.key).copied(),
+        };
+        let at = known.unwrap_or_else(|| {
+            let held =
+                self.key.len() + self.arguments.iter().map(Value::memory_bytes).sum::<usize>();
+            self.positions.insert(self.key.clone(), self.groups.len());
+            self.groups
+                .push((pair(held), self.folds.iter().map(|_| Accumulator::default()).collect()));
+            self.groups.len() - 1
+        });
+        let each = self.groups[at].1.iter_mut().zip(self.folds).zip(self.arguments.drain(..));
+        for ((accumulator, (fold, _)), argument) in each {
+            let added = accumulator.add(&fold.function(), &Type::decimal(0), argument, Vec::new());
+            added.expect("the summands are small");
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> impl Iterator<Item = Numbered> {
+        self.groups.into_iter().map(|((number, (key, row)), accumulators)| {
+            let partials = accumulators.into_iter().map(Accumulator::into_partial).collect();
+            (number, (key, encode_group(row, partials)))
+        })
+    }
+}
+
+/// Whether a fold can add a value without failing, and without holding much memory.
+fn takes(fold: Fold, value: &Value) -> bool {
+    match (fold, value) {
+        (Fold::Count, _) | (_, Value::Null | Value::Int(_)) => true,
+        (Fold::Sum, Value::Decimal(decimal)) => number::magnitude(decimal) <= SUMMAND_DIGITS_MAX,
+        (Fold::Sum, _) => false,
+        _ => value.memory_bytes() <= ARGUMENT_BYTES_MAX,
+    }
+}
+
+/// Appends bytes that are equal only for values that are.
+fn append(key: &mut Vec<u8>, value: &Value) {
+    let mut put = |tag: u8, bytes: &[u8]| {
+        key.push(tag);
+        key.extend((bytes.len() as u32).to_le_bytes());
+        key.extend_from_slice(bytes);
+    };
+    match value {
+        Value::Null => put(0, &[]),
+        Value::Int(int) => put(1, &int.to_le_bytes()),
+        Value::Text(text, collation) => put(2, &collation.sort_key(text)),
+        Value::Json(document) => put(3, document.stored().as_bytes()),
+        other => rmp_serde::encode::write(key, other).expect("memory takes all bytes"),
+    }
+}

@@ -1,0 +1,108 @@
+//! The values of the present row, and the work that a piece has left: [`Inputs`].
+
+use std::time::Duration;
+
+use crate::datum::{Type, Value};
+use crate::error::Error;
+use crate::evaluator::Evaluator;
+use crate::function::Function;
+use crate::program::{Expr, Never, Position, Program};
+use crate::row;
+
+/// Maximum bytes of the arguments of a call. Some functions take their square.
+const ARGUMENT_BYTES_MAX: usize = 8 << 10;
+
+/// The store leaves a row to the server.
+pub(super) struct Undecided;
+
+impl From<Error> for Undecided {
+    fn from(_: Error) -> Undecided {
+        Undecided
+    }
+}
+
+pub(super) struct Inputs<'a> {
+    columns: &'a [(u32, Type, Value)],
+    values: Vec<Value>,
+    /// Number of nodes in the program's expressions.
+    nodes: usize,
+    fuel: usize,
+}
+
+impl<'a> Inputs<'a> {
+    pub(super) fn new(program: &'a Program, fuel: usize) -> Inputs<'a> {
+        let mut nodes = program.inputs.len() * program.inputs.len();
+        program.exprs().for_each(|it| it.walk(&mut |_| nodes += 1));
+        Inputs { columns: &program.inputs, values: Vec::new(), nodes, fuel }
+    }
+
+    pub(super) fn has_fuel(&self) -> bool {
+        self.fuel > 0
+    }
+
+    /// Decodes the cells of the next row that the program reads.
+    pub(super) fn load(&mut self, stored: &[u8]) -> Result<(), Undecided> {
+        self.burn(self.nodes.saturating_mul(1 + stored.len() / 64))?;
+        if self.columns.is_empty() {
+            return Ok(());
+        }
+        self.values.clear();
+        self.values.extend(self.columns.iter().map(|(.., initial)| initial.clone()));
+        let mut is_valid = true;
+        let visited = row::visit(stored, |(id, cell), _| {
+            if let Some(at) = self.columns.iter().position(|it| it.0 == id) {
+                match cell
+                    .map_or(Some(Value::Null), |it| row::decode_datum(it, &self.columns[at].1))
+                {
+                    Some(value) => self.values[at] = value,
+                    None => is_valid = false,
+                }
+            }
+        });
+        visited.filter(|()| is_valid).ok_or(Undecided)
+    }
+
+    fn burn(&mut self, fuel: usize) -> Result<(), Undecided> {
+        self.fuel = self.fuel.saturating_sub(fuel);
+        if self.has_fuel() { Ok(()) } else { Err(Undecided) }
+    }
+}
+
+impl Evaluator<Position, Never> for Inputs<'_> {
+    type Error = Undecided;
+
+    fn field(&self, field: &Position) -> Value {
+        self.values[field.0].clone()
+    }
+
+    fn parameter(&self, _: usize) -> Value {
+        unreachable!("a program with a parameter is not decoded")
+    }
+
+    fn call(
+        &mut self,
+        function: &'static Function,
+        arguments: &[Expr],
+        ty: &Type,
+    ) -> Result<(Value, Option<Error>), Undecided> {
+        let values = arguments.iter().map(|it| self.eval(it)).collect::<Result<Vec<_>, _>>()?;
+        let bytes = values.iter().map(Value::memory_bytes).sum::<usize>();
+        if bytes > ARGUMENT_BYTES_MAX {
+            return Err(Undecided);
+        }
+        self.burn(bytes * bytes / 256)?;
+        Ok(function.apply(&values, ty)?)
+    }
+
+    fn subquery(&mut self, subquery: &Never, _: &[Expr]) -> Result<Value, Undecided> {
+        match *subquery {}
+    }
+
+    fn sleep(&mut self, _: Duration) -> Result<(), Undecided> {
+        Err(Undecided)
+    }
+
+    fn lose(&mut self, _: Error) -> Result<(), Undecided> {
+        Err(Undecided)
+    }
+}

@@ -1,0 +1,134 @@
+//! The value of a row's key: its cells, each with the id of its column. So columns can be added and dropped without
+//! rewriting rows.
+//!
+//! ```text
+//!  row    01  cell ...
+//!  cell   column id (varint)  length + 1, or 0 for null (varint)  bytes
+//!  bytes  integer, date, time: zigzag varint    double: 8 bytes, little-endian    others: as text
+//! ```
+//!
+//! The text of JSON may be followed by annotations: see [`Document`].
+
+use bytes::Bytes;
+
+use crate::datum::json::Document;
+use crate::datum::{Type, Value, number, time};
+use crate::value;
+
+const VERSION: u8 = 1;
+
+/// The id of a column, and the bytes of its value unless that is null.
+pub type Cell<'a> = (u32, Option<&'a [u8]>);
+
+/// Encodes cells with the ids of their columns.
+#[must_use]
+pub fn encode<'a>(cells: impl IntoIterator<Item = (u32, &'a value::Value)>) -> Vec<u8> {
+    let (columns, data): (Vec<u32>, Vec<Value>) =
+        cells.into_iter().map(|(column, it)| (column, Value::from(it))).unzip();
+    encode_data(columns.into_iter().zip(&data))
+}
+
+pub fn encode_data<'a>(cells: impl IntoIterator<Item = (u32, &'a Value)>) -> Vec<u8> {
+    let (mut row, mut cell) = (vec![VERSION], Vec::new());
+    for (column, value) in cells {
+        let mut put_int =
+            |int: i128| put_varint(&mut cell, ((int << 1) ^ (int >> 127)).cast_unsigned());
+        match value {
+            Value::Null => {}
+            Value::Int(int) => put_int(*int),
+            Value::Date(date) => put_int(time::to_micros((*date).into()).into()),
+            Value::DateTime(moment, _) => put_int(time::to_micros(*moment).into()),
+            Value::Time(micros, _) => put_int((*micros).into()),
+            Value::Double(double) => cell.extend(double.to_le_bytes()),
+            Value::Json(document) => cell.extend(document.stored().as_bytes()),
+            other => cell.extend_from_slice(&other.to_bytes()),
+        }
+        put_varint(&mut row, column.into());
+        put_varint(&mut row, if value.is_null() { 0 } else { cell.len() as u128 + 1 });
+        row.append(&mut cell);
+    }
+    row
+}
+
+/// Splits a row into its cells; `None` if it is damaged.
+#[must_use]
+pub fn split(row: &[u8]) -> Option<Vec<Cell<'_>>> {
+    let mut cells = Vec::new();
+    visit(row, |cell, _| cells.push(cell)).map(|()| cells)
+}
+
+/// Passes on each cell of a row, also in its stored form. Returns `None` if the row is damaged.
+pub fn visit<'a>(row: &'a [u8], mut each: impl FnMut(Cell<'a>, &'a [u8])) -> Option<()> {
+    let mut rest = row.strip_prefix(&[VERSION])?;
+    while !rest.is_empty() {
+        let before = rest;
+        let column = take_varint(&mut rest)?.try_into().ok()?;
+        let cell = match usize::try_from(take_varint(&mut rest)?).ok()? {
+            0 => None,
+            length => Some(rest.split_off(..length - 1)?),
+        };
+        each((column, cell), &before[..before.len() - rest.len()]);
+    }
+    Some(())
+}
+
+/// Appends a row with only the cells of some columns. Returns `None` if the row is damaged.
+pub(crate) fn project(row: &[u8], columns: &[u32], out: &mut Vec<u8>) -> Option<()> {
+    out.push(VERSION);
+    visit(row, |(column, _), stored| {
+        if columns.binary_search(&column).is_ok() {
+            out.extend_from_slice(stored);
+        }
+    })
+}
+
+/// Decodes the bytes of a cell; `None` if they are not of that type.
+#[must_use]
+pub fn decode_cell(cell: &[u8], ty: &value::Type) -> Option<value::Value> {
+    decode_datum(cell, &ty.into()).map(|it| it.to_public())
+}
+
+pub fn decode_datum(cell: &[u8], ty: &Type) -> Option<Value> {
+    let int =
+        || take_varint(&mut { cell }).map(|it| (it >> 1).cast_signed() ^ -(it & 1).cast_signed());
+    let micros = || i64::try_from(int()?).ok();
+    Some(match *ty {
+        Type::Decimal(..) => number::parse_decimal(str::from_utf8(cell).ok()?).into(),
+        Type::Float | Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),
+        Type::Text(..) | Type::Enum(_) | Type::Set(_) => {
+            Value::Text(str::from_utf8(cell).ok()?.into(), ty.collation())
+        }
+        Type::Bytes(_) => Value::Bytes(Bytes::copy_from_slice(cell)),
+        Type::Json => Value::Json(Document::from_stored(str::from_utf8(cell).ok()?)),
+        Type::Date => Value::Date(time::from_micros(micros()?)?.date()),
+        Type::DateTime(digits) | Type::Timestamp(digits) => {
+            Value::DateTime(time::from_micros(micros()?)?, digits)
+        }
+        Type::Time(digits) => Value::Time(micros()?, digits),
+        _ => Value::Int(int()?),
+    })
+}
+
+fn put_varint(bytes: &mut Vec<u8>, mut int: u128) {
+    while int >= 0x80 {
+        bytes.push(int as u8 | 0x80);
+        int >>= 7;
+    }
+    bytes.push(int as u8);
+}
+
+fn take_varint(bytes: &mut &[u8]) -> Option<u128> {
+    if let [byte @ ..0x80, rest @ ..] = *bytes {
+        *bytes = rest;
+        return Some((*byte).into());
+    }
+    let mut int = 0;
+    for shift in (0..70).step_by(7) {
+        let byte = bytes.split_off_first()?;
+        int |= u128::from(byte & 0x7f) << shift;
+        if *byte < 0x80 {
+            return Some(int);
+        }
+    }
+    None
+}

@@ -1,0 +1,42 @@
+//! The program that a SQL server sends with a scan: [`ScanProgram`].
+
+use bytes::Bytes;
+use node::{Outcome, ReadTask};
+use proto::frame::Frame;
+use proto::txn::{Read, pushdown};
+use proto::{Message, Request};
+
+/// A program, with the limit of its scan.
+#[derive(Debug)]
+#[cfg_attr(not(feature = "pushdown"), expect(dead_code, reason = "programs are ignored"))]
+pub(crate) struct ScanProgram {
+    program: Bytes,
+    rows_max: usize,
+}
+
+impl ScanProgram {
+    /// Returns the program in the frame of a message, if that is a scan with one.
+    pub(crate) fn of(message: &Message, frame: &Frame) -> Option<Box<ScanProgram>> {
+        let Message::Request(Request::TxnRead(Read::Scan { limit, .. })) = message else {
+            return None;
+        };
+        Some(Box::new(ScanProgram {
+            program: pushdown::program_of(frame)?,
+            rows_max: *limit as usize,
+        }))
+    }
+
+    /// Runs a scan through it. `None` means that this may block, or that the scan has to return plain pairs.
+    #[cfg(feature = "pushdown")]
+    pub(super) fn run<R>(&self, task: &ReadTask<R>, may_block: bool) -> Option<Outcome> {
+        expr::reduce(&self.program, self.rows_max, !may_block, |reducer| match may_block {
+            true => task.reduce(reducer),
+            false => task.reduce_nowait(reducer),
+        })
+    }
+
+    #[cfg(not(feature = "pushdown"))]
+    pub(super) fn run<R>(&self, _: &ReadTask<R>, _may_block: bool) -> Option<Outcome> {
+        None
+    }
+}

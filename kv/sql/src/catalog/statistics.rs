@@ -1,0 +1,100 @@
+//! The size of a table and the distribution of its values, estimated from a sample: [`Statistics`].
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::codec::key;
+use crate::codec::range::KeyRange;
+use crate::datum::Value;
+
+/// Maximum number of quantiles of a column.
+const QUANTILES_MAX: usize = 128;
+
+/// Maximum bytes of a quantile; the rest of a value is cut off.
+const QUANTILE_BYTES_MAX: usize = 64;
+
+/// Statistics by the id of their table.
+pub(crate) type AllStatistics = BTreeMap<u64, Arc<Statistics>>;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Statistics {
+    pub(crate) rows: u64,
+    /// By the id of the column.
+    pub(crate) columns: BTreeMap<u32, Distribution>,
+}
+
+/// The values of a column.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Distribution {
+    /// The share of rows in which it is null.
+    pub(crate) nulls: f64,
+    /// The number of different values, at least 1.
+    pub(crate) distinct: f64,
+    /// The keys of values that divide the others into equal parts, ascending.
+    quantiles: Vec<Bytes>,
+}
+
+impl Distribution {
+    /// Returns what a sample keeps of a value: the start of its key, and a checksum of the rest. `None` for a null.
+    pub(crate) fn sampled(value: &Value) -> Option<Vec<u8>> {
+        let mut key = (!value.is_null()).then(|| key::of([value]))?;
+        if key.len() > QUANTILE_BYTES_MAX {
+            let add = |sum: u64, byte: u8| (sum ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+            let sum = key.drain(QUANTILE_BYTES_MAX..).fold(0, add);
+            key.extend(sum.to_be_bytes());
+            key.shrink_to_fit();
+        }
+        Some(key)
+    }
+
+    /// Estimates it from the [sampled](Distribution::sampled) values of `sampled` among `rows` rows.
+    pub(crate) fn new(mut values: Vec<&[u8]>, sampled: usize, rows: u64) -> Distribution {
+        values.sort_unstable();
+        let (len, runs) = (values.len(), values.chunk_by(|a, b| a == b));
+        let (seen, once) =
+            (runs.clone().count() as f64, runs.filter(|it| it.len() == 1).count() as f64);
+        // The estimator Duj1 of Haas and Stokes.
+        let unsampled = 1.0 - sampled as f64 / rows.max(1) as f64;
+        let distinct = seen / (1.0 - unsampled * once / len.max(1) as f64);
+        let count = len.min(QUANTILES_MAX);
+        let quantile = |at: usize| values[(2 * at + 1) * len / (2 * count)];
+        let cut = |key: &[u8]| Bytes::copy_from_slice(&key[..key.len().min(QUANTILE_BYTES_MAX)]);
+        Distribution {
+            nulls: (sampled - len) as f64 / sampled.max(1) as f64,
+            distinct: distinct.max(1.0),
+            quantiles: (0..count).map(quantile).map(cut).collect(),
+        }
+    }
+
+    /// Returns the share of rows that have some value.
+    pub(crate) fn share_of_value(&self) -> f64 {
+        (1.0 - self.nulls) / self.distinct
+    }
+
+    /// Whether some values are far more frequent, or far rarer, than others.
+    pub(crate) fn is_skewed(&self) -> bool {
+        let runs = self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len);
+        let longest = runs.clone().max().unwrap_or(0);
+        // Among few values, each of ordinary frequency is a quantile.
+        let has_rare = 4.0 * self.distinct <= self.quantiles.len() as f64
+            && (runs.count() as f64) < self.distinct.round();
+        has_rare
+            || longest > 1 && self.share_of_quantiles(longest as f64) > 4.0 * self.share_of_value()
+    }
+
+    /// Returns the share of rows whose keys are in a range, which may be that of a single value.
+    pub(crate) fn share_of(&self, range: &KeyRange, is_point: bool) -> f64 {
+        let below = |key: &[u8]| self.quantiles.partition_point(|it| it[..] < *key);
+        match below(&range.end).saturating_sub(below(&range.start)) {
+            0 | 1 if is_point => self.share_of_value().min(self.share_of_quantiles(0.5)),
+            count => self.share_of_quantiles((count as f64).max(0.25)),
+        }
+    }
+
+    fn share_of_quantiles(&self, count: f64) -> f64 {
+        (1.0 - self.nulls) * count / self.quantiles.len().max(1) as f64
+    }
+}

@@ -1,0 +1,186 @@
+//! `INSERT` and `REPLACE`.
+
+use bytes::Bytes;
+
+use super::Executor;
+use super::write::{BATCH_ROWS, Changes};
+use crate::catalog::{Table, floor_key};
+use crate::datum::Value;
+use crate::error::{Result, bail, error};
+use crate::plan::{Insert, Plan};
+use crate::store::rows::{Duplicate, Row, checked};
+
+/// The number of rows that are taken from a temporary file at once. They get consecutive ids.
+const SPILLED_ROWS: usize = 1024;
+
+impl Executor<'_> {
+    pub(crate) fn insert(&mut self, insert: &Insert) -> Result<Changes> {
+        self.will_write(&insert.new.table, insert.target.ignore)?;
+        let (slots, mut changes): (Vec<_>, _) =
+            (insert.new.columns().collect(), Changes::default());
+        // Drivers compute the ids of a list of rows from the first one.
+        if matches!(&insert.rows, Plan::Unary(input, _) if matches!(**input, Plan::Values { .. })) {
+            let rows = self.collect(&insert.rows, &slots)?;
+            return self.insert_rows(insert, rows, &mut changes).map(|()| changes);
+        }
+        let mut found = self.sorter(None);
+        self.for_each(&insert.rows, |executor| found.add(Vec::new(), executor.save(&slots)))?;
+        let mut found = found.finish()?;
+        let count = if found.is_in_memory() { usize::MAX } else { SPILLED_ROWS };
+        loop {
+            let rows: Vec<_> =
+                found.by_ref().take(count).map(|it| Ok(it?.1)).collect::<Result<_>>()?;
+            if rows.is_empty() {
+                return Ok(changes);
+            }
+            self.insert_rows(insert, rows, &mut changes)?;
+        }
+    }
+
+    /// Inserts rows that have a value for each column.
+    pub(crate) fn insert_rows(
+        &mut self,
+        insert: &Insert,
+        mut rows: Vec<Vec<Value>>,
+        changes: &mut Changes,
+    ) -> Result<()> {
+        let (table, before) = (&insert.new.table, changes.rows);
+        self.start_writing(insert.target.ignore);
+        for (row, number) in rows.iter_mut().zip(before + 1..) {
+            for (value, column) in row
+                .iter_mut()
+                .zip(&table.columns)
+                .filter(|(value, it)| !(it.is_auto_increment && value.is_null()))
+            {
+                *value = self.convert(value, column, number)?;
+            }
+        }
+        let keeps_zero = self.resources.mode.keeps_zero_ids;
+        let is_missing = |id: &Value| id.is_null() || (*id == Value::Int(0) && !keeps_zero);
+        let auto = table.auto_increment();
+        let generated: Vec<bool> =
+            rows.iter().map(|row| auto.is_some_and(|at| is_missing(&row[at]))).collect();
+        let rows = self.keyed_rows(table, rows, &generated)?;
+        for (rows, generated) in rows.chunks(BATCH_ROWS).zip(generated.chunks(BATCH_ROWS)) {
+            // The claims of the first batch were fetched with the floor.
+            if changes.rows > before {
+                self.prefetch_claims(table, rows, None)?;
+            }
+            for (row, is_generated) in rows.iter().zip(generated) {
+                changes.rows += 1;
+                if self.passes_checks(&insert.target, row)?
+                    && self.make_room(insert, row, changes)?
+                {
+                    self.txn()?.write_row(table, None, Some(row))?;
+                    changes.affected += 1;
+                    changes.last_id = id_of(table, row);
+                    changes.generated_id =
+                        changes.generated_id.or(is_generated.then_some(changes.last_id));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Assigns ids and keys to new rows, and prefetches the claims of the first batch.
+    ///
+    /// The floor of the counter is read along with the claims, which saves a round trip. It is rarely in the way; if
+    /// so, the ids are generated again.
+    fn keyed_rows(
+        &mut self,
+        table: &Table,
+        mut values: Vec<Vec<Value>>,
+        generated: &[bool],
+    ) -> Result<Vec<Row>> {
+        let first = generated.iter().position(|it| *it);
+        loop {
+            self.generate_ids(table, &mut values, generated)?;
+            let txn = self.txn()?;
+            let rows: Vec<Row> =
+                values.into_iter().map(|it| txn.new_row(table, it)).collect::<Result<_>>()?;
+            let floor = first.map(|_| floor_key(table.counter_id));
+            self.prefetch_claims(table, &rows[..rows.len().min(BATCH_ROWS)], floor)?;
+            let Some(id) = first.map(|at| i128::from(id_of(table, &rows[at]))) else {
+                return Ok(rows);
+            };
+            if id > self.txn()?.follow_floor(table.counter_id)? {
+                return Ok(rows);
+            }
+            values = rows.into_iter().map(|it| it.values).collect();
+        }
+    }
+
+    fn prefetch_claims(&mut self, table: &Table, rows: &[Row], other: Option<Bytes>) -> Result<()> {
+        let claims = rows.iter().flat_map(|it| it.claims(table, None)).map(|(key, _)| key);
+        self.txn()?.prefetch(claims.chain(other).map(checked).collect::<Result<_>>()?)
+    }
+
+    /// Fills in the `AUTO_INCREMENT` column of the rows that are marked in `generated`.
+    fn generate_ids(
+        &mut self,
+        table: &Table,
+        rows: &mut [Vec<Value>],
+        generated: &[bool],
+    ) -> Result<()> {
+        let Some(at) = table.auto_increment() else { return Ok(()) };
+        let (ty, mut marked): (_, Vec<_>) = (
+            &table.columns[at].ty,
+            rows.iter_mut().map(|row| &mut row[at]).zip(generated).collect(),
+        );
+        for run in marked.chunk_by_mut(|a, b| a.1 == b.1) {
+            if !run[0].1 {
+                let ids: Vec<i128> = run.iter().map(|(id, _)| id.to_int()).collect();
+                self.txn()?.exclude(table.counter_id, ty, &ids)?;
+                continue;
+            }
+            let first = self.txn()?.allocate(table.counter_id, ty, run.len())?;
+            for ((cell, _), id) in run.iter_mut().zip(first..) {
+                // Clamping it, as IGNORE would, leads to the row with the greatest id.
+                if ty.range().is_some_and(|it| !it.contains(&id)) {
+                    bail!(
+                        OutOfRange,
+                        "Out of range value for column '{}' at row 1",
+                        table.columns[at].name
+                    );
+                }
+                **cell = Value::Int(id);
+            }
+        }
+        Ok(())
+    }
+
+    /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
+    fn make_room(&mut self, insert: &Insert, row: &Row, changes: &mut Changes) -> Result<bool> {
+        let (target, table) = (&insert.target, &insert.new.table);
+        while let Some(Duplicate { key, error }) = self.txn()?.find_duplicate(table, None, row)? {
+            changes.duplicates += 1;
+            self.txn()?.lock(key.clone())?;
+            if !insert.replace && target.assignments.is_empty() {
+                return self.reject(error).map(|()| false);
+            }
+            let stored = self.txn()?.get(&key)?;
+            let stored = stored.ok_or_else(|| {
+                error!(Internal, "An index of '{}' has an entry without a row", table.name)
+            })?;
+            let old = Row::decode(table, (key, stored))?;
+            if !insert.replace {
+                self.slots[insert.new.columns()].clone_from_slice(&row.values);
+                let new = self.assigned(target, &old, changes.rows)?;
+                if self.replace(target, &old, &new)? {
+                    changes.affected += 2;
+                    changes.last_id = id_of(table, &new);
+                } else {
+                    changes.unchanged += 1;
+                }
+                return Ok(false);
+            }
+            self.txn()?.write_row(table, Some(&old), None)?;
+            changes.affected += 1;
+        }
+        Ok(true)
+    }
+}
+
+fn id_of(table: &Table, row: &Row) -> u64 {
+    table.auto_increment().map_or(0, |at| row.values[at].to_int() as u64)
+}

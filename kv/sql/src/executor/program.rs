@@ -1,0 +1,58 @@
+//! Turns the work that a scan [pushes down](crate::plan::Pushed) into a program for the stores.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use expr::program::{self, Program};
+
+use super::{Evaluator, Executor};
+use crate::plan::{Expr, Reduction, Scan};
+
+impl Executor<'_> {
+    /// Returns the program of a scan; `None` if it is too large. If the pairs are merged with the transaction's own
+    /// writes, the stores cannot tell which rows come first or belong together.
+    pub(super) fn program(&mut self, scan: &Scan, is_merged: bool) -> Option<Bytes> {
+        let (Scan { source, pushed, .. }, mut program) = (scan, Program::default());
+        program.has_keys = is_merged || self.reads(source.key_slot());
+        if !source.columns().all(|slot| self.reads(slot)) {
+            let read =
+                source.columns().zip(&source.table.columns).filter(|(slot, _)| self.reads(*slot));
+            let mut ids: Vec<u32> = read.map(|(_, column)| column.id).collect();
+            ids.sort_unstable();
+            program.outputs = Some(ids);
+        }
+        let mut inputs = Vec::new();
+        let mut convert =
+            |expr: &Expr| expr.rewrite(&mut |leaf| self.leaf(scan, leaf, &mut inputs));
+        program.conditions = pushed.conditions.iter().map(&mut convert).collect::<Option<_>>()?;
+        program.reduction = match pushed.reduction.as_ref().filter(|_| !is_merged) {
+            None => program::Reduction::Rows,
+            Some(Reduction::Top(keys, count)) => {
+                let keys = keys.iter().map(|it| Some((convert(&it.expr)?, it.is_descending)));
+                program::Reduction::Top(keys.collect::<Option<_>>()?, *count)
+            }
+            Some(Reduction::Groups(keys, folds)) => {
+                let keys = keys.iter().map(&mut convert).collect::<Option<_>>()?;
+                let folds = folds.iter().map(|(fold, argument)| Some((*fold, convert(argument)?)));
+                program::Reduction::Groups(keys, folds.collect::<Option<_>>()?)
+            }
+        };
+        let columns = inputs.into_iter().map(|at: usize| &source.table.columns[at]);
+        program.inputs = columns.map(|it| (it.id, it.ty.clone(), it.initial_value())).collect();
+        // Even an empty program makes the store take its faster way.
+        Some(program.encode()).filter(|it| it.len() <= program::BYTES_MAX)
+    }
+
+    /// Converts a column of the table to an input, whose positions are listed in `inputs`, and the rest to constants.
+    fn leaf(&mut self, scan: &Scan, leaf: &Expr, inputs: &mut Vec<usize>) -> Option<program::Expr> {
+        let Some(slot) = leaf.as_slot().filter(|it| scan.source.columns().contains(it)) else {
+            return self.eval(leaf).ok().map(program::Expr::Constant);
+        };
+        let column = slot - scan.source.first;
+        let at = inputs.iter().position(|it| *it == column).unwrap_or_else(|| {
+            inputs.push(column);
+            inputs.len() - 1
+        });
+        Some(program::Expr::Field(Arc::new(at.into())))
+    }
+}

@@ -1,0 +1,108 @@
+//! Conditions on the columns of a key, and the ranges that they become: [`Bounds`].
+
+use std::cmp::Ordering;
+use std::ops::Bound::{Excluded, Included, Unbounded};
+use std::sync::Arc;
+
+use super::{Expr, Subquery};
+use crate::codec::key;
+use crate::codec::range::{self, KeyRange};
+use crate::datum::{Type, Value};
+use crate::syntax::ast::Comparison;
+
+/// The number of rows that a subquery is assumed to have.
+const SUBQUERY_ROWS: usize = 16;
+
+/// A condition on one column of a key.
+#[derive(Debug)]
+pub(crate) enum Bounds {
+    Null,
+    Compare(Comparison, Expr),
+    Prefix(String),
+    /// The column has one of the values of a subquery, which reads no outer slot.
+    Among(Arc<Subquery>),
+    All(Vec<Bounds>),
+    Any(Vec<Bounds>),
+}
+
+impl Bounds {
+    /// Returns how many values at most satisfy the condition, or a guess for a subquery; `None` if a range or null does.
+    pub(crate) fn points(&self) -> Option<usize> {
+        match self {
+            Bounds::Compare(Comparison::Eq, _) => Some(1),
+            Bounds::Among(_) => Some(SUBQUERY_ROWS),
+            Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
+            Bounds::Any(parts) => parts.iter().map(Bounds::points).sum(),
+            _ => None,
+        }
+    }
+
+    /// Whether it reads no slot.
+    pub(crate) fn is_constant(&self) -> bool {
+        !self.has(&|it| matches!(it, Bounds::Compare(_, value) if !value.slots().is_empty()))
+    }
+
+    pub(crate) fn has_subquery(&self) -> bool {
+        self.has(&|it| matches!(it, Bounds::Among(_)))
+    }
+
+    /// Whether one of its simple conditions passes a test.
+    pub(crate) fn has(&self, test: &impl Fn(&Bounds) -> bool) -> bool {
+        match self {
+            Bounds::All(parts) | Bounds::Any(parts) => parts.iter().any(|it| it.has(test)),
+            simple => test(simple),
+        }
+    }
+
+    /// Returns the sorted ranges of the keys of a column that satisfy it. `values` gives those of each `Compare` and
+    /// `Among`.
+    pub(crate) fn ranges<E>(
+        &self,
+        ty: &Type,
+        values: &mut impl FnMut(&Bounds) -> Result<Vec<Value>, E>,
+    ) -> Result<Vec<KeyRange>, E> {
+        let mut of_each = |parts: &[Bounds]| {
+            parts.iter().map(|it| it.ranges(ty, values)).collect::<Result<Vec<_>, E>>()
+        };
+        Ok(match self {
+            Bounds::Any(parts) => range::union(of_each(parts)?.concat()),
+            Bounds::All(parts) => of_each(parts)?
+                .into_iter()
+                .reduce(|a, b| range::intersection(&a, &b))
+                .unwrap_or_default(),
+            Bounds::Null => vec![KeyRange::with_prefix(key::of([&Value::Null]))],
+            Bounds::Prefix(prefix) => {
+                let low = ty.collation().prefix_key(prefix).into_owned();
+                // The collation may ignore all characters of the prefix.
+                let high =
+                    Some(range::successor(low.clone())).filter(|it| !it.is_empty()).map(Into::into);
+                vec![KeyRange::between(
+                    Included(&low.into()),
+                    high.as_ref().map_or(Unbounded, Excluded),
+                )]
+            }
+            Bounds::Compare(comparison, _) => {
+                values(self)?.iter().filter_map(|it| compared(*comparison, it, ty)).collect()
+            }
+            Bounds::Among(_) => range::union(
+                values(self)?.iter().filter_map(|it| compared(Comparison::Eq, it, ty)).collect(),
+            ),
+        })
+    }
+}
+
+/// Returns the values of a column that satisfy a comparison with a value, which may be of another type.
+fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange> {
+    let nearest = match (ty.widened(), value) {
+        (Type::Text(..), Value::Bytes(_)) => value.clone(),
+        (Type::DateTime(_), _) => Type::DateTime(6).cast(value.clone()),
+        (ty, _) => ty.cast(value.clone()),
+    };
+    // No value of the column lies between the two, so only the nearest one is in doubt: `id < 2.5` is `id < 3`.
+    let key = key::comparable(&nearest);
+    let bound =
+        if comparison.holds(nearest.compare(value)?) { Included(&key) } else { Excluded(&key) };
+    let side = |ordering| if comparison.holds(ordering) { Unbounded } else { bound };
+    Some(KeyRange::between(side(Ordering::Less), side(Ordering::Greater)))
+        .filter(|it| it.start < it.end)
+}

@@ -1,0 +1,119 @@
+//! The work that the stores begin for the operators above a scan: [`Pushed`].
+//!
+//! The operators stay in the plan, and see fewer rows: [`expr::program`] says why that gives the same result.
+
+use std::sync::Arc;
+
+use expr::program::{self, Fold};
+
+use super::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey};
+use crate::datum::{Type, Value};
+
+/// Maximum number of rows of a top-n in the stores.
+const TOP_ROWS_MAX: usize = 4096;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pushed {
+    /// Conditions that all rows of the result satisfy.
+    pub(crate) conditions: Vec<Expr>,
+    pub(crate) reduction: Option<Reduction>,
+    /// Whether the server has further conditions, so that the stores cannot tell which rows count.
+    is_partial: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Reduction {
+    Top(Vec<SortKey>, usize),
+    /// The keys of groups, and each aggregate with its argument.
+    Groups(Vec<Expr>, Vec<(Fold, Expr)>),
+}
+
+/// Passes an operator that is put on top of a plan to the scan below, as far as possible.
+pub(super) fn push(plan: &mut Plan, operator: &Operator) {
+    match (operator, plan) {
+        (Operator::Filter(conditions), Plan::Scan(scan)) => filter(scan, conditions),
+        (Operator::Filter(conditions), Plan::Merge(scans)) => {
+            scans.iter_mut().for_each(|it| filter(it, conditions))
+        }
+        (Operator::Sort { keys, limit: Some(count @ 1..=TOP_ROWS_MAX), .. }, plan) => {
+            let (input, computed) = match plan {
+                Plan::Unary(input, Operator::Project(computed)) => (&mut **input, &computed[..]),
+                plan => (plan, &[][..]),
+            };
+            if let Some(scan) = whole_scan(input) {
+                scan.pushed.reduction =
+                    top(keys, computed).map(|keys| Reduction::Top(keys, *count));
+            }
+        }
+        (Operator::Group { keys, aggregates, .. }, plan) => {
+            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable)) {
+                let folds = aggregates.iter().map(fold).collect::<Option<_>>();
+                scan.pushed.reduction = folds.map(|folds| Reduction::Groups(keys.clone(), folds));
+            }
+        }
+        _ => {}
+    }
+}
+
+impl Scan {
+    /// Whether it reads ranges of rows, to which a program applies.
+    pub(crate) fn takes_program(&self) -> bool {
+        self.index.is_none() && !self.is_point_get()
+    }
+}
+
+fn filter(scan: &mut Scan, conditions: &[Expr]) {
+    if scan.takes_program() {
+        // A volatile condition is evaluated for each row that passes the ones before it.
+        let pushed =
+            conditions.iter().take_while(|it| !it.is_volatile()).filter(|it| is_pushable(it));
+        scan.pushed.conditions = pushed.cloned().collect();
+        scan.pushed.is_partial = scan.pushed.conditions.len() < conditions.len();
+    }
+}
+
+/// Returns the scan of a plan that produces exactly the rows that the stores select.
+fn whole_scan(plan: &mut Plan) -> Option<&mut Scan> {
+    let scan = match plan {
+        Plan::Unary(input, Operator::Filter(_)) => &mut **input,
+        plan => plan,
+    };
+    match scan {
+        Plan::Scan(scan) if scan.takes_program() && !scan.pushed.is_partial => Some(scan),
+        _ => None,
+    }
+}
+
+/// Returns sort keys that read the table instead of computed columns.
+fn top(keys: &[SortKey], computed: &[(Slot, Expr)]) -> Option<Vec<SortKey>> {
+    let mut inline =
+        |leaf: &Expr| match computed.iter().find(|(slot, _)| leaf.as_slot() == Some(*slot)) {
+            Some((_, expr)) => Some(expr.clone()),
+            None => Some(leaf.clone()),
+        };
+    let key = |key: &SortKey| {
+        let expr =
+            key.expr.rewrite(&mut inline).filter(|it| is_pushable(it) && it.ty() != Type::Json)?;
+        Some(SortKey { expr, ..*key })
+    };
+    keys.iter()
+        .map(key)
+        .collect::<Option<_>>()
+        .filter(|_| !computed.iter().any(|it| it.1.is_volatile()))
+}
+
+fn fold(call: &AggregateCall) -> Option<(Fold, Expr)> {
+    let [argument] = &call.arguments[..] else { return None };
+    let fold = Fold::of(&call.function, &argument.ty())?;
+    (!call.is_distinct && call.order.is_empty() && is_pushable(argument))
+        .then(|| (fold, argument.clone()))
+}
+
+fn is_pushable(expr: &Expr) -> bool {
+    let mut leaf = |leaf: &Expr| match leaf {
+        Expr::Field(_) => Some(program::Expr::Field(Arc::new(0.into()))),
+        Expr::Parameter(..) => Some(program::Expr::Constant(Value::Null)),
+        _ => None,
+    };
+    expr.rewrite(&mut leaf).is_some_and(|it| program::can_run(&it, 1))
+}

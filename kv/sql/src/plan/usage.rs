@@ -1,0 +1,118 @@
+//! The slots that a query reads. The other columns of its tables are neither sent nor decoded.
+
+use std::collections::HashSet;
+use std::ptr;
+
+use super::{Bounds, Expr, Operator, Plan, Query, Scan, Slot, SortKey, Subquery};
+
+struct Usage {
+    is_read: Vec<bool>,
+    /// Copies of an expression share their subqueries.
+    visited: HashSet<*const Subquery>,
+}
+
+impl Query {
+    /// Returns for each of the statement's slots whether its value matters.
+    pub(crate) fn read_slots(&self, slots: usize) -> Vec<bool> {
+        let mut usage = Usage { is_read: vec![false; slots], visited: HashSet::new() };
+        usage.query(self);
+        usage.is_read
+    }
+}
+
+impl Usage {
+    fn query(&mut self, query: &Query) {
+        query.fields.iter().for_each(|it| self.is_read[it.slot] = true);
+        self.plan(&query.plan);
+    }
+
+    fn plan(&mut self, plan: &Plan) {
+        match plan {
+            Plan::Values { rows, slots: _ } => self.exprs(rows.iter().flatten()),
+            Plan::Scan(scan) => self.scan(scan),
+            Plan::Merge(scans) => {
+                for scan in scans {
+                    self.slots(&[scan.source.key_slot()]);
+                    self.scan(scan);
+                }
+            }
+            Plan::Join { left, right } => [left, right].into_iter().for_each(|it| self.plan(it)),
+            Plan::Set { operator: _, left, right, slots } => {
+                self.slots(slots);
+                [left, right].into_iter().for_each(|it| self.plan(it));
+            }
+            Plan::Recursive { anchor, step, derived, slots, is_distinct: _ } => {
+                self.slots(slots);
+                self.exprs(derived);
+                [anchor, step].into_iter().for_each(|it| self.plan(it));
+            }
+            Plan::Unary(input, operator) => {
+                self.operator(operator);
+                self.plan(input);
+            }
+        }
+    }
+
+    /// Slots that an operator only keeps for later ones do not count.
+    fn operator(&mut self, operator: &Operator) {
+        match operator {
+            Operator::Filter(conditions) => self.exprs(conditions),
+            Operator::Project(columns) => self.exprs(columns.iter().map(|it| &it.1)),
+            Operator::OrNulls(_) | Operator::Limit { .. } => {}
+            Operator::Distinct { slots, .. } | Operator::Lock(slots) => self.slots(slots),
+            Operator::Sort { keys, .. } => self.keys(keys),
+            Operator::Hash(hash) => {
+                self.exprs(hash.build.iter().chain(&hash.probe));
+                hash.lookup.iter().for_each(|it| self.scan(it));
+            }
+            Operator::Group { keys, aggregates, .. } => {
+                self.exprs(keys);
+                for call in aggregates {
+                    self.exprs(&call.arguments);
+                    self.keys(&call.order);
+                }
+            }
+            Operator::Window { call, .. } => {
+                self.exprs(call.arguments.iter().chain(&call.partition));
+                self.keys(&call.order);
+            }
+        }
+    }
+
+    fn scan(&mut self, scan: &Scan) {
+        scan.bounds.iter().for_each(|it| self.bounds(it));
+    }
+
+    fn bounds(&mut self, bounds: &Bounds) {
+        match bounds {
+            Bounds::Null | Bounds::Prefix(_) => {}
+            Bounds::Compare(_, value) => self.exprs([value]),
+            Bounds::Among(subquery) => self.subquery(subquery),
+            Bounds::All(parts) | Bounds::Any(parts) => parts.iter().for_each(|it| self.bounds(it)),
+        }
+    }
+
+    fn keys(&mut self, keys: &[SortKey]) {
+        self.exprs(keys.iter().map(|it| &it.expr));
+    }
+
+    fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) {
+        for expr in exprs {
+            expr.walk(&mut |part| match part {
+                Expr::Field(field) => self.is_read[field.slot] = true,
+                Expr::Subquery(subquery, _) => self.subquery(subquery),
+                _ => {}
+            });
+        }
+    }
+
+    fn subquery(&mut self, subquery: &Subquery) {
+        if self.visited.insert(ptr::from_ref(subquery)) {
+            self.query(&subquery.query);
+        }
+    }
+
+    fn slots(&mut self, slots: &[Slot]) {
+        slots.iter().for_each(|slot| self.is_read[*slot] = true);
+    }
+}

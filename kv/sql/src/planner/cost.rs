@@ -1,0 +1,122 @@
+//! Estimates of the rows and the cost of a scan, from the statistics of its table: [`Estimator`].
+//!
+//! Costs are about microseconds of all processes together.
+
+use super::Environment;
+use crate::catalog::{Distribution, Statistics, Table};
+use crate::datum::Value;
+use crate::plan::{Bounds, Expr, Scan, TableRef};
+use crate::syntax::ast::Comparison;
+
+/// A request that is waited for, and one among many in parallel.
+const REQUEST: f64 = 100.0;
+const PARALLEL_REQUEST: f64 = 20.0;
+
+/// A row that a store passes over, and one that is fetched by its key.
+pub(super) const SCANNED_ROW: f64 = 0.4;
+const FETCHED_ROW: f64 = 4.0;
+
+/// The share of rows that satisfy a condition of which nothing is known.
+pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;
+
+/// A table counts as at least this large. A small one may have grown, and any plan is fast for it otherwise.
+const ROWS_MIN: u64 = 1000;
+
+pub(super) struct Estimator<'a> {
+    environment: &'a Environment<'a>,
+    table: &'a Table,
+    statistics: &'a Statistics,
+}
+
+impl<'a> Estimator<'a> {
+    /// Returns `None` if the table has no statistics yet.
+    pub(super) fn of(
+        environment: &'a Environment<'a>,
+        source: &'a TableRef,
+    ) -> Option<Estimator<'a>> {
+        environment.dependencies.note_estimated(source.table.id);
+        let statistics = environment.statistics.get(&source.table.id)?;
+        Some(Estimator { environment, table: &source.table, statistics })
+    }
+
+    pub(super) fn rows(&self) -> f64 {
+        self.statistics.rows.max(1) as f64
+    }
+
+    /// Returns the cost of one run of a scan. `matching` gives the share of rows that satisfy all conditions.
+    pub(super) fn cost(&self, scan: &Scan, matching: impl FnOnce() -> f64) -> f64 {
+        let all = self.statistics.rows.max(ROWS_MIN) as f64;
+        let shares =
+            scan.key_columns().iter().zip(&scan.bounds).map(|(at, bounds)| self.share(*at, bounds));
+        let ranges: f64 = scan.bounds.iter().map(|it| it.points().unwrap_or(1) as f64).product();
+        let mut rows = if scan.is_point_get() { ranges } else { all * shares.product::<f64>() };
+        if let Some(limit) = scan.expected {
+            rows *= (limit as f64 / (all * matching()).max(1.0)).min(1.0);
+        }
+        let ranges = if scan.is_point_get() {
+            FETCHED_ROW * rows
+        } else {
+            PARALLEL_REQUEST * (ranges - 1.0)
+        };
+        let lookups = scan.index.map_or(0.0, |_| REQUEST + FETCHED_ROW * rows);
+        REQUEST + ranges + SCANNED_ROW * rows + lookups
+    }
+
+    /// Returns the share of rows whose column at a position is within bounds.
+    pub(super) fn share(&self, at: usize, bounds: &Bounds) -> f64 {
+        let column = &self.table.columns[at];
+        let Some(distribution) = self.statistics.columns.get(&column.id) else {
+            return UNKNOWN_SHARE;
+        };
+        let is_point = bounds.points().is_some();
+        // A plan that does not look at the value of a parameter can be used again.
+        let ranges = (!is_point || distribution.is_skewed()).then(|| {
+            bounds.ranges(&column.ty, &mut |it| self.value_of(it).map(|it| vec![it]).ok_or(())).ok()
+        });
+        let share = match ranges.flatten() {
+            Some(ranges) => {
+                let nulls =
+                    ranges.first().is_some_and(|it| it.start == [0]).then_some(distribution.nulls);
+                let others = ranges
+                    .iter()
+                    .skip(nulls.is_some().into())
+                    .map(|it| distribution.share_of(it, is_point));
+                others.chain(nulls).sum()
+            }
+            None => self.guess(distribution, bounds),
+        };
+        share.clamp(0.1 / self.rows(), 1.0)
+    }
+
+    /// Returns the share of rows within bounds whose values are not known.
+    fn guess(&self, distribution: &Distribution, bounds: &Bounds) -> f64 {
+        match bounds {
+            Bounds::Null => distribution.nulls,
+            // Of two joined columns, the one with fewer values has only values of the other.
+            Bounds::Compare(Comparison::Eq, other) => distribution
+                .share_of_value()
+                .min(self.distribution_of(other).map_or(1.0, |it| 1.0 / it.distinct)),
+            Bounds::Among(_) => distribution.share_of_value() * bounds.points().unwrap_or(1) as f64,
+            Bounds::Compare(..) | Bounds::Prefix(_) => UNKNOWN_SHARE,
+            Bounds::All(parts) => parts.iter().map(|it| self.guess(distribution, it)).product(),
+            Bounds::Any(parts) => parts.iter().map(|it| self.guess(distribution, it)).sum(),
+        }
+    }
+
+    fn value_of(&self, bounds: &Bounds) -> Option<Value> {
+        match bounds {
+            Bounds::Compare(_, Expr::Parameter(at, ty)) => {
+                self.environment.dependencies.note_value(*at);
+                Some(self.environment.parameters.get(*at)?.clone().with_collation(ty.collation()))
+            }
+            Bounds::Compare(_, value) => value.as_constant().cloned(),
+            _ => None,
+        }
+    }
+
+    fn distribution_of(&self, expr: &Expr) -> Option<&Distribution> {
+        let Expr::Field(field) = expr else { return None };
+        let (table, at) = field.origin.as_ref()?;
+        self.environment.statistics.get(&table.id)?.columns.get(&table.columns[*at].id)
+    }
+}

@@ -1,0 +1,145 @@
+//! The facts on which a plan relies, beyond the catalog and the settings: [`Dependencies`].
+//!
+//! A parameter is planned as a constant, since much depends on the value of one: `'7'` beside an integer, the pattern of
+//! `LIKE`, a limit. Where a value is only compared with a column, added or stored, and the planner has left it as it is,
+//! any other of its type would have led to the same plan. There the constant is replaced by a reference. The other
+//! parameters stay part of the plan.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+use client::Timestamp;
+
+use super::Planner;
+use crate::datum::{Charset, Type, Value};
+use crate::plan::Expr;
+use crate::syntax::ast;
+
+/// What the planner has relied on so far.
+#[derive(Debug, Default)]
+pub(crate) struct Dependencies {
+    /// Whether it keeps all parameters as constants.
+    keeps_constants: bool,
+    /// Whether it has read the time, a variable or `information_schema`.
+    is_transient: Cell<bool>,
+    /// For each parameter, the number of constants with its value.
+    constants: RefCell<Vec<usize>>,
+    /// The first snapshot in which all its tables and indexes are complete.
+    complete_since: Cell<Timestamp>,
+    /// The ids of the tables for which it has asked for statistics.
+    estimated: RefCell<BTreeSet<u64>>,
+}
+
+/// The values of a parameter for which a plan is right.
+#[derive(Debug)]
+pub(crate) enum Guard {
+    Type(Type),
+    Value(Value),
+}
+
+impl Dependencies {
+    /// Without `is_reused`, parameters stay constants.
+    pub(crate) fn new(is_reused: bool) -> Dependencies {
+        Dependencies { keeps_constants: !is_reused, ..Dependencies::default() }
+    }
+
+    pub(crate) fn note_transient(&self) {
+        self.is_transient.set(true);
+    }
+
+    /// Records that the plan is made for the value of a parameter.
+    pub(super) fn note_value(&self, at: usize) {
+        let mut constants = self.constants.borrow_mut();
+        let len = constants.len().max(at + 1);
+        constants.resize(len, 0);
+        constants[at] += 1;
+    }
+
+    pub(super) fn note_complete_since(&self, since: Timestamp) {
+        self.complete_since.set(self.complete_since.get().max(since));
+    }
+
+    pub(super) fn note_estimated(&self, table: u64) {
+        self.estimated.borrow_mut().insert(table);
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        self.is_transient.get()
+    }
+
+    pub(crate) fn complete_since(&self) -> Timestamp {
+        self.complete_since.get()
+    }
+
+    pub(crate) fn take_estimated(&self) -> BTreeSet<u64> {
+        self.estimated.take()
+    }
+
+    pub(crate) fn guards(&self, parameters: &[Value]) -> Vec<Guard> {
+        let constants = self.constants.borrow();
+        let guard = |(at, value): (usize, &Value)| match constants.get(at) {
+            Some(1..) => Guard::Value(value.clone()),
+            _ => Guard::Type(Type::of(value)),
+        };
+        parameters.iter().enumerate().map(guard).collect()
+    }
+}
+
+impl Guard {
+    pub(crate) fn admits(&self, value: &Value) -> bool {
+        match self {
+            Guard::Type(ty) => Type::of(value) == *ty,
+            // Equal decimals may have different scales, and equal doubles different signs.
+            Guard::Value(Value::Double(own)) => {
+                matches!(value, Value::Double(it) if it.to_bits() == own.to_bits())
+            }
+            Guard::Value(own) => own == value && Type::of(own) == Type::of(value),
+        }
+    }
+}
+
+impl Planner<'_> {
+    /// Replaces the constant that a parameter has become by a reference, if it still has the parameter's value.
+    pub(super) fn refer(&self, source: &ast::Expr, planned: &mut Expr) {
+        let (ast::Expr::Parameter(at), Expr::Constant(value)) = (source, &*planned) else { return };
+        let environment = &self.environment;
+        let Some(given) = environment.parameters.get(*at) else { return };
+        let is_same = match given {
+            // A narrower character set checks each value.
+            Value::Text(..) if environment.collation.charset() != Charset::Utf8mb4 => false,
+            _ => Guard::Value(given.clone().with_collation(value.collation())).admits(value),
+        };
+        if is_same && !environment.dependencies.keeps_constants {
+            environment.dependencies.constants.borrow_mut()[*at] -= 1;
+            *planned = Expr::Parameter(*at, Type::of(value));
+        }
+    }
+
+    /// Does that for an operand of a planned comparison, if the other one is a column of its kind.
+    pub(super) fn refer_compared(&self, sources: [&ast::Expr; 2], planned: &mut Expr) {
+        let Expr::Compare(_, pair) = planned else { return };
+        for (own, other) in [(0, 1), (1, 0)] {
+            let (Expr::Field(column), ast::Expr::Parameter(at)) = (&pair[other], sources[own])
+            else {
+                continue;
+            };
+            let is_of_kind = match self.environment.parameters.get(*at) {
+                Some(Value::Text(..)) => column.ty.is_text(),
+                Some(value) => {
+                    value.is_number() && column.ty.is_number() && column.ty != Type::Year
+                }
+                None => false,
+            };
+            if is_of_kind {
+                self.refer(sources[own], &mut pair[own]);
+            }
+        }
+    }
+
+    /// Does that for an operand of arithmetic, if it is an integer.
+    pub(super) fn refer_integer(&self, source: &ast::Expr, planned: &mut Expr) {
+        if matches!(planned, Expr::Constant(Value::Int(_))) {
+            self.refer(source, planned);
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! Plans statements, and keeps the plans of those that may come again: [`Plans`].
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use client::Timestamp;
+
+use super::Session;
+use crate::catalog::{AllStatistics, Catalog};
+use crate::datum::{Collation, Value};
+use crate::error::Result;
+use crate::mode::SqlMode;
+use crate::plan::{Slot, Statement, slots_of};
+use crate::planner::{Dependencies, Environment, Guard, Planner};
+use crate::result::ResultColumn;
+use crate::store::Txn;
+use crate::syntax::ast::Data;
+
+/// Maximum number of plans of a session. When it is reached, those that were not used twice are dropped.
+const PLANS_MAX: usize = 128;
+
+/// Limits of a plan that is kept: its nodes and slots, and the bytes of parameters that are part of it.
+const SIZE_MAX: usize = 2000;
+const PARAMETER_BYTES_MAX: usize = 16 << 10;
+
+/// A statement that is ready to run.
+pub(super) struct Planned {
+    pub(super) statement: Statement,
+    pub(super) slots: usize,
+    /// Of a query: whether it reads each slot, the slots of its result, and their description.
+    pub(super) read_slots: Vec<bool>,
+    pub(super) outputs: Vec<Slot>,
+    pub(super) columns: Vec<ResultColumn>,
+    /// Whether it reads one key, and so needs no snapshot.
+    pub(super) is_single_get: bool,
+}
+
+/// The transaction for which a statement is planned.
+#[derive(Clone, Copy)]
+pub(super) struct Snapshot {
+    pub(super) read_ts: Timestamp,
+    pub(super) can_reverse: bool,
+}
+
+/// Plans by the id of their parsed statement.
+#[derive(Default)]
+pub(super) struct Plans(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    kept: HashMap<u64, Kept>,
+    /// The plan that is dropped when the running statement ends.
+    transient: Option<u64>,
+}
+
+/// A plan with all that it depends on.
+struct Kept {
+    planned: Arc<Planned>,
+    /// Weak references keep their addresses from being used again.
+    catalog: Weak<Catalog>,
+    statistics: Weak<AllStatistics>,
+    user: String,
+    database: Option<String>,
+    settings: (u64, Collation, SqlMode, bool),
+    complete_since: Timestamp,
+    guards: Vec<Guard>,
+    is_reused: bool,
+}
+
+impl Snapshot {
+    /// That of a statement that reads no rows.
+    pub(super) const ANY: Snapshot = Snapshot::at(Timestamp(u64::MAX));
+
+    pub(super) const fn at(read_ts: Timestamp) -> Snapshot {
+        Snapshot { read_ts, can_reverse: true }
+    }
+
+    pub(super) fn of(txn: &Txn) -> Snapshot {
+        Snapshot { read_ts: txn.read_ts, can_reverse: !txn.is_serializable() }
+    }
+}
+
+impl Plans {
+    pub(super) fn end_statement(&self) {
+        let mut state = self.state();
+        if let Some(id) = state.transient.take() {
+            state.kept.remove(&id);
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn keep(&self, id: u64, kept: Kept, is_transient: bool) {
+        let mut state = self.state();
+        while state.kept.len() >= PLANS_MAX {
+            state.kept.retain(|_, it| std::mem::take(&mut it.is_reused));
+        }
+        state.kept.insert(id, kept);
+        state.transient = is_transient.then_some(id);
+    }
+}
+
+impl Session {
+    /// Returns the plan of a statement. With the `id` of its parsed form, it may be an earlier one, and is kept.
+    pub(super) fn plan_with(
+        &self,
+        catalog: &Arc<Catalog>,
+        (data, id): (&Data, Option<u64>),
+        parameters: &[Value],
+        snapshot: Snapshot,
+    ) -> Result<Arc<Planned>> {
+        let statistics = Arc::downgrade(&self.instance.store.statistics.all());
+        let settings =
+            (self.user_id, self.variables.collation(), self.variables.mode(), snapshot.can_reverse);
+        if let Some(id) = id
+            && let Some(kept) = self.plans.state().kept.get_mut(&id)
+            && (kept.catalog.as_ptr() == Arc::as_ptr(catalog)
+                && kept.statistics.ptr_eq(&statistics))
+            && (&kept.user, &kept.database, kept.settings) == (&self.user, &self.database, settings)
+            && kept.complete_since <= snapshot.read_ts
+            && kept.guards.iter().zip(parameters).all(|(guard, value)| guard.admits(value))
+        {
+            kept.is_reused = true;
+            return Ok(kept.planned.clone());
+        }
+        let dependencies = Dependencies::new(id.is_some());
+        let (planned, size) =
+            self.with_environment(catalog, parameters, snapshot, &dependencies, |it| {
+                plan(it, data)
+            })?;
+        self.instance.metrics.plans.inc();
+        dependencies
+            .take_estimated()
+            .into_iter()
+            .for_each(|table| self.instance.store.statistics.want(table));
+        let (planned, complete_since) = (Arc::new(planned), dependencies.complete_since());
+        // An older snapshot has a worse plan than the next one may have.
+        if let Some(id) = id.filter(|_| complete_since <= snapshot.read_ts) {
+            let guards = dependencies.guards(parameters);
+            let bytes = guards
+                .iter()
+                .map(|it| if let Guard::Value(value) = it { value.memory_bytes() } else { 0 });
+            let is_large = size > SIZE_MAX || bytes.sum::<usize>() > PARAMETER_BYTES_MAX;
+            let kept = Kept {
+                planned: planned.clone(),
+                catalog: Arc::downgrade(catalog),
+                statistics,
+                user: self.user.clone(),
+                database: self.database.clone(),
+                settings,
+                complete_since,
+                guards,
+                is_reused: false,
+            };
+            self.plans.keep(id, kept, is_large || dependencies.is_transient());
+        }
+        Ok(planned)
+    }
+
+    pub(super) fn with_environment<T>(
+        &self,
+        catalog: &Catalog,
+        parameters: &[Value],
+        Snapshot { read_ts, can_reverse }: Snapshot,
+        dependencies: &Dependencies,
+        body: impl FnOnce(Environment<'_>) -> Result<T>,
+    ) -> Result<T> {
+        body(Environment {
+            catalog,
+            user: self.account(catalog)?,
+            database: self.database.as_deref(),
+            parameters,
+            variable: &|name| self.variable(name),
+            system_table: &|name| self.system_table(name),
+            now: chrono::Utc::now().naive_utc(),
+            collation: self.variables.collation(),
+            mode: self.variables.mode(),
+            read_ts,
+            can_reverse,
+            statistics: &self.instance.store.statistics.all(),
+            dependencies,
+        })
+    }
+}
+
+/// Returns the plan of a statement, and its size.
+fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
+    let mut planner = Planner::new(environment);
+    let (statement, slots) = (planner.statement(data)?, planner.slots);
+    let (read_slots, outputs, columns) = match &statement {
+        Statement::Query(query) => {
+            let columns = query.fields.iter().map(|it| ResultColumn::of(it)).collect();
+            (query.read_slots(slots), slots_of(&query.fields), columns)
+        }
+        _ => Default::default(),
+    };
+    let is_single_get = planner.tables == 1 && statement.is_single_get();
+    Ok((Planned { statement, slots, read_slots, outputs, columns, is_single_get }, planner.size()))
+}

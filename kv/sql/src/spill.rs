@@ -1,0 +1,154 @@
+//! Temporary files for work that does not fit in memory: [`TempSpace`], and the sorted [`Run`]s in them.
+//!
+//! ```text
+//!  block   ( key length  value length  key  value ) ...      lengths as u32, little-endian
+//! ```
+//!
+//! The files have no name, so nobody else can open them, and a crash leaves nothing behind.
+
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::{Buf, BufMut, Bytes};
+use parking_lot::Mutex;
+
+use crate::error::{Error, Result, bail, error};
+use crate::fiber;
+
+/// Size in bytes from which a block is written.
+const BLOCK_BYTES: usize = 16 << 10;
+
+/// Default limit of all temporary files of a server, in bytes.
+const BYTES_MAX: u64 = 16 << 30;
+
+/// The folder of a server's temporary files, and their total size.
+#[derive(Debug)]
+pub(crate) struct TempSpace {
+    /// The folder, and the limit in bytes.
+    settings: Mutex<(PathBuf, u64)>,
+    used: AtomicU64,
+}
+
+/// A file that only grows. Its space is released when it is dropped.
+#[derive(Debug)]
+pub(crate) struct TempFile {
+    space: Arc<TempSpace>,
+    file: File,
+    len: u64,
+}
+
+/// Pairs in a file, sorted by their keys.
+#[derive(Debug, Default)]
+pub(crate) struct Run {
+    /// The first key, the offset and the length of each block.
+    blocks: Vec<(Bytes, u64, usize)>,
+}
+
+impl Default for TempSpace {
+    fn default() -> TempSpace {
+        TempSpace {
+            settings: Mutex::new((std::env::temp_dir(), BYTES_MAX)),
+            used: AtomicU64::new(0),
+        }
+    }
+}
+
+impl TempSpace {
+    pub(crate) fn configure(&self, folder: PathBuf, bytes_max: u64) {
+        *self.settings.lock() = (folder, bytes_max);
+    }
+
+    pub(crate) fn create(self: &Arc<Self>) -> Result<TempFile> {
+        let folder = self.settings.lock().0.clone();
+        let file = tempfile::tempfile_in(folder).map_err(|error| self.failed(&error))?;
+        Ok(TempFile { space: self.clone(), file, len: 0 })
+    }
+
+    fn failed(&self, error: &std::io::Error) -> Error {
+        let folder = self.settings.lock().0.clone();
+        error!(
+            OutOfMemory,
+            "Cannot use a temporary file in {}: {error}; see --temp-dir",
+            folder.display()
+        )
+    }
+}
+
+impl TempFile {
+    /// Writes pairs, which are sorted.
+    pub(crate) fn write_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+        &mut self,
+        pairs: impl IntoIterator<Item = (K, V)>,
+    ) -> Result<Run> {
+        let (mut run, mut block, mut first) = (Run::default(), Vec::new(), Bytes::new());
+        let mut pairs = pairs.into_iter().peekable();
+        while let Some((key, value)) = pairs.next() {
+            let (key, value) = (key.as_ref(), value.as_ref());
+            if block.is_empty() {
+                first = Bytes::copy_from_slice(&key[..key.len().min(BLOCK_BYTES)]);
+            }
+            block.put_u32_le(key.len() as u32);
+            block.put_u32_le(value.len() as u32);
+            block.extend_from_slice(key);
+            block.extend_from_slice(value);
+            if block.len() >= BLOCK_BYTES || pairs.peek().is_none() {
+                run.blocks.push((first.clone(), self.append(&block)?, block.len()));
+                block.clear();
+                fiber::share();
+            }
+        }
+        Ok(run)
+    }
+
+    /// Returns the pairs of a block; none after the last one.
+    pub(crate) fn read_block(&self, run: &Run, at: usize) -> Result<Vec<(Bytes, Bytes)>> {
+        let Some((_, offset, len)) = run.blocks.get(at) else { return Ok(Vec::new()) };
+        let mut block = vec![0; *len];
+        self.file.read_exact_at(&mut block, *offset).map_err(|error| self.space.failed(&error))?;
+        let (mut rest, mut pairs) = (Bytes::from(block), Vec::new());
+        while !rest.is_empty() {
+            pairs.push(take_pair(&mut rest).ok_or_else(damaged)?);
+        }
+        Ok(pairs)
+    }
+
+    /// Returns the offset of the bytes.
+    fn append(&mut self, bytes: &[u8]) -> Result<u64> {
+        let (offset, len, limit) = (self.len, bytes.len() as u64, self.space.settings.lock().1);
+        self.len += len;
+        if self.space.used.fetch_add(len, Ordering::Relaxed) + len > limit {
+            bail!(
+                OutOfMemory,
+                "Temporary files need more than {limit} bytes; do less at once, or raise --temp-space"
+            );
+        }
+        self.file.write_all_at(bytes, offset).map_err(|error| self.space.failed(&error))?;
+        Ok(offset)
+    }
+}
+
+impl Drop for TempFile {
+    fn drop(&mut self) {
+        self.space.used.fetch_sub(self.len, Ordering::Relaxed);
+    }
+}
+
+impl Run {
+    /// Returns the number of blocks whose first key satisfies a condition, which holds for the first blocks only.
+    pub(crate) fn count_blocks(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
+        self.blocks.partition_point(|(first, ..)| is_before(first))
+    }
+}
+
+fn take_pair(rest: &mut Bytes) -> Option<(Bytes, Bytes)> {
+    let (key, value) = (rest.try_get_u32_le().ok()? as usize, rest.try_get_u32_le().ok()? as usize);
+    (key + value <= rest.len()).then(|| (rest.split_to(key), rest.split_to(value)))
+}
+
+/// Returns the error for bytes that were not written to a temporary file.
+pub(crate) fn damaged() -> Error {
+    error!(Internal, "A temporary file is damaged")
+}

@@ -1,0 +1,199 @@
+//! The end of a transaction: [`Commit`]. A small one is handed to the client whole, and a large one in batches.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{LargeCommit, Lease, Transaction};
+use proto::txn::{Mutation, Op};
+use tokio::sync::oneshot;
+
+use super::buffer::Buffer;
+use super::{Interrupt, LEASE_MS, Store};
+use crate::catalog::{Object, Table};
+use crate::codec::key;
+use crate::error::{Error, Result, bail, error};
+
+/// Memory of writes in bytes up to which they are committed at once.
+const SMALL_BYTES_MAX: usize = 2 << 20;
+
+/// Maximum number of keys of a batch.
+const BATCH_KEYS: usize = 4096;
+
+/// The state of a transaction after its last statement.
+pub(super) struct Commit {
+    pub(super) inner: Transaction,
+    pub(super) writes: Buffer,
+    /// Locked keys that `inner` does not remember.
+    pub(super) locks: Buffer,
+    /// Whether index entries have to be locked before they are written.
+    pub(super) locks_entries: bool,
+    /// The definitions under which it has written.
+    pub(super) tables: Vec<Arc<Table>>,
+    pub(super) lock_wait: Duration,
+    pub(super) interrupt: Interrupt,
+}
+
+/// The keys of a large transaction: first the written ones, and then those that are only locked.
+struct Batches {
+    writes: Buffer,
+    locks: Buffer,
+    /// The parts of both that are left.
+    rest: [Range<Bytes>; 2],
+    /// The written keys that an earlier pass has sent.
+    sent: Range<Bytes>,
+}
+
+impl Commit {
+    pub(super) fn run(mut self, store: &Store) -> Result<()> {
+        self.inner.limit_lock_wait(self.lock_wait);
+        let lease = match self.lease(store) {
+            Ok(lease) => lease,
+            Err(error) => {
+                self.abandon(store);
+                return Err(error);
+            }
+        };
+        match self.writes.memory_bytes() {
+            Some(..=SMALL_BYTES_MAX) if self.locks.is_empty() => self.run_small(store, lease),
+            _ => self.run_large(store, lease),
+        }
+    }
+
+    /// Rolls back. Locks that cannot be released expire.
+    pub(super) fn abandon(self, store: &Store) {
+        if !self.locks.is_empty() {
+            finish(store, self.inner.into_large_commit(), Batches::new(self.writes, self.locks));
+        } else if !std::thread::panicking() {
+            let _ = store.block_on(self.inner.rollback());
+        }
+    }
+
+    /// Returns the lease on the definitions of its tables, if it writes.
+    fn lease(&self, store: &Store) -> Result<Option<Lease>> {
+        if self.writes.is_empty() || self.tables.is_empty() {
+            return Ok(None);
+        }
+        let (catalog, read_ts) = store.schema.lock().clone();
+        if let Some(table) = self.tables.iter().find(|it| !catalog.is_current(it)) {
+            return Err(schema_changed(table));
+        }
+        let pairs =
+            self.tables.iter().map(|it| (Object::Table(it.clone()).key(), it.stored.clone()));
+        Ok(Some(Lease { pairs: pairs.collect(), read_ts, duration_ms: LEASE_MS }))
+    }
+
+    fn run_small(self, store: &Store, lease: Option<Lease>) -> Result<()> {
+        let Commit { mut inner, mut writes, locks_entries, interrupt, .. } = self;
+        let mut writes = writes.page(&mut all_keys(), false, usize::MAX)?;
+        writes.retain(|_, it| it.is_dirty);
+        if locks_entries {
+            let (keys, start_ts): (Vec<Bytes>, _) =
+                (writes.keys().cloned().collect(), inner.start_ts());
+            interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
+        }
+        for (key, entry) in writes {
+            match entry.value {
+                Some(value) => inner.put(key, value),
+                None => inner.delete(key),
+            }
+        }
+        // Not interruptible: the outcome would be unknown.
+        outcome(store.block_on(inner.commit_under(lease)))
+    }
+
+    fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
+        let Commit { inner, writes, locks, locks_entries, interrupt, .. } = self;
+        let start_ts = inner.start_ts();
+        let (mut commit, mut batches) = (inner.into_large_commit(), Batches::new(writes, locks));
+        let mut prewrite = || -> Result<()> {
+            while let Some(batch) = batches.next()? {
+                if locks_entries {
+                    let keys = batch.iter().map(|it| it.key.clone());
+                    let entries: Vec<Bytes> = keys.filter(|it| !key::is_row_key(it)).collect();
+                    interrupt.block_on(
+                        &store.runtime,
+                        commit.transaction().lock_many(&entries, start_ts),
+                    )??;
+                }
+                interrupt.block_on(&store.runtime, commit.prewrite(batch))??;
+            }
+            Ok(())
+        };
+        let result = prewrite().and_then(|()| outcome(store.block_on(commit.commit(lease))));
+        let finished = finish(store, commit, batches);
+        if result.is_ok() {
+            // The next statement would meet the locks. The transaction is committed even if the wait is interrupted.
+            let _ = interrupt.block_on(&store.runtime, finished);
+        }
+        result
+    }
+}
+
+impl Batches {
+    fn new(writes: Buffer, locks: Buffer) -> Batches {
+        Batches { writes, locks, rest: [all_keys(), all_keys()], sent: all_keys() }
+    }
+
+    /// Begins again, without the writes that were not reached.
+    fn rewind(&mut self) {
+        self.sent.end = self.rest[0].start.clone();
+        self.rest = [self.sent.clone(), all_keys()];
+    }
+
+    fn next(&mut self) -> Result<Option<Vec<Mutation>>> {
+        let mutation = |key, op| Mutation { key, op, is_locked: false, assertion: None };
+        let ([writes, locks], mut batch) = (&mut self.rest, Vec::new());
+        if !writes.is_empty() {
+            let page =
+                self.writes.page(writes, false, BATCH_KEYS)?.into_iter().filter(|it| it.1.is_dirty);
+            batch.extend(page.map(|(key, it)| mutation(key, it.value.map_or(Op::Delete, Op::Put))));
+        } else if !locks.is_empty() {
+            for key in self.locks.page(locks, false, BATCH_KEYS)?.into_keys() {
+                if !(self.sent.contains(&key) && self.writes.is_dirty(&key)?) {
+                    batch.push(mutation(key, Op::Lock));
+                }
+            }
+        } else {
+            return Ok(None);
+        }
+        Ok(Some(batch))
+    }
+}
+
+/// Commits or rolls back the keys in the background. What a failure leaves is resolved by those who meet it.
+fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> oneshot::Receiver<()> {
+    let (done, finished) = oneshot::channel();
+    batches.rewind();
+    let _runtime = tokio::runtime::Handle::try_current().is_err().then(|| store.runtime.enter());
+    store.cluster.spawn(Box::pin(async move {
+        while let Ok(Some(batch)) = batches.next()
+            && commit.finish(&batch.into_iter().map(|it| it.key).collect::<Vec<_>>()).await
+        {
+        }
+        let _ = done.send(());
+    }));
+    finished
+}
+
+fn outcome<T>(result: client::Result<T>) -> Result<()> {
+    match result {
+        Err(client::Error::Undetermined { cause }) => {
+            bail!(Undetermined, "The transaction may or may not have been committed: {cause}")
+        }
+        result => Ok(result.map(drop)?),
+    }
+}
+
+/// Returns a range with all keys of tables and of the catalog.
+pub(super) fn all_keys() -> Range<Bytes> {
+    Bytes::new()..Bytes::from_static(&[0xff])
+}
+
+pub(super) fn schema_changed(table: &Table) -> Error {
+    error!(
+        SchemaChanged,
+        "The definition of '{}' has changed; try restarting transaction", table.name
+    )
+}

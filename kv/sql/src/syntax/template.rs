@@ -1,0 +1,98 @@
+//! The text of a statement with `?` for the values that vary between its executions: [`Template`].
+//!
+//! Many drivers send each statement as text. Those with the same template are parsed and planned once. A literal is replaced
+//! only where a parameter means the same: as an operand of a comparison or a sum after `WHERE` or `SET`, and as a whole
+//! value in the rows of `INSERT`. Elsewhere it may name a column of the result, a position, or a part of a type.
+
+use super::lexer::{Token, tokenize};
+use crate::datum::Value;
+use crate::value;
+
+/// Maximum bytes of a text that gets a template.
+const TEXT_BYTES_MAX: usize = 4 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Template {
+    pub(crate) text: Vec<u8>,
+    pub(crate) parameters: Vec<value::Value>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Clause {
+    Head,
+    Conditions,
+    Rows,
+    Tail,
+}
+
+impl Template {
+    /// Returns `None` unless the text is one short statement without parameters or subqueries that reads or writes rows,
+    /// or that begins or ends a transaction.
+    pub(crate) fn of(text: &[u8]) -> Option<Template> {
+        let tokens = tokenize(Some(text).filter(|it| it.len() <= TEXT_BYTES_MAX)?).ok()?;
+        let kinds = [
+            "SELECT", "UPDATE", "DELETE", "INSERT", "REPLACE", "BEGIN", "START", "COMMIT",
+            "ROLLBACK",
+        ];
+        if !is_any(&tokens[0].0, &kinds) {
+            return None;
+        }
+        let mut template =
+            Template { text: Vec::with_capacity(text.len()), parameters: Vec::new() };
+        let (mut clause, mut depth, mut copied) = (Clause::Head, 0, 0);
+        for [(before, _), (token, span), (after, _)] in tokens.array_windows() {
+            match token {
+                Token::Symbol("(") => depth += 1,
+                Token::Symbol(")") => depth -= 1,
+                Token::Symbol("?") => return None,
+                Token::Symbol(";") if *after != Token::End => return None,
+                Token::Word(_) if is_any(token, &["SELECT"]) => return None,
+                // After a dot, a keyword is a name.
+                Token::Word(_) if *before == Token::Symbol(".") => {}
+                Token::Word(_) => clause = clause.after(token, depth),
+                Token::Literal(literal @ (Value::Int(_) | Value::Text(..)))
+                    if clause.varies(before, after, depth) =>
+                {
+                    template.text.extend([&text[copied..span.start], b" ? "].into_iter().flatten());
+                    template.parameters.push(literal.to_public());
+                    copied = span.end;
+                }
+                _ => {}
+            }
+        }
+        template.text.extend_from_slice(&text[copied..]);
+        Some(template)
+    }
+}
+
+impl Clause {
+    fn after(self, word: &Token<'_>, depth: i32) -> Clause {
+        match self {
+            Clause::Head if depth == 0 && is_any(word, &["WHERE", "SET"]) => Clause::Conditions,
+            Clause::Head if depth == 0 && is_any(word, &["VALUES"]) => Clause::Rows,
+            Clause::Head => Clause::Head,
+            _ if is_any(word, &["GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "ON"]) => {
+                Clause::Tail
+            }
+            clause => clause,
+        }
+    }
+
+    /// Whether a literal between two tokens can be a parameter.
+    fn varies(self, before: &Token<'_>, after: &Token<'_>, depth: i32) -> bool {
+        match self {
+            Clause::Conditions => {
+                let is_operator =
+                    is_any(before, &["=", "<>", "<", "<=", ">", ">=", "+", "BETWEEN", "AND"]);
+                // Adjacent strings are one.
+                is_operator && !matches!(after, Token::Literal(_))
+            }
+            Clause::Rows => depth == 1 && is_any(before, &["(", ","]) && is_any(after, &[",", ")"]),
+            Clause::Head | Clause::Tail => false,
+        }
+    }
+}
+
+fn is_any(token: &Token<'_>, texts: &[&str]) -> bool {
+    matches!(token, Token::Word(own) | Token::Symbol(own) if texts.iter().any(|it| it.eq_ignore_ascii_case(own)))
+}

@@ -1,0 +1,75 @@
+//! The timestamps and requests that common statements take.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use proto::Request;
+use proto::txn::Write;
+use sql::Options;
+
+use crate::cluster::{Event, Stores, connect, execute, on_thread, run};
+
+#[test]
+fn common_statements_take_the_short_way() {
+    let sent = Arc::new(Mutex::new(Vec::new()));
+    let log = sent.clone();
+    let mut session = connect(&Stores::new(100).server(Options::default(), move |event| {
+        log.lock().push(match event {
+            Event::Send(Request::Scheduler(_)) => "timestamp",
+            Event::Send(Request::TxnRead(_)) => "read",
+            Event::Send(Request::TxnWrite(Write::PessimisticLock(it))) if !it.takes_newest => {
+                "lock"
+            }
+            Event::Send(Request::TxnWrite(Write::Prewrite(_))) => "prewrite",
+            _ => "other",
+        });
+        true
+    }));
+    execute(
+        &mut session,
+        "CREATE TABLE t (id INT PRIMARY KEY, k INT, KEY (k)); INSERT INTO t VALUES (1, 1), (2, 2)",
+    )
+    .unwrap();
+    for (script, expected) in [
+        ("SELECT k FROM t WHERE id = 1", "read"),
+        ("SELECT k FROM t WHERE id IN (1, 2)", "timestamp read"),
+        ("SELECT (SELECT k FROM t WHERE id = 2) FROM t WHERE id = 1", "timestamp read read"),
+        ("UPDATE t SET k = k + 1 WHERE id = 1", "timestamp read prewrite"),
+        (
+            "BEGIN; SELECT k FROM t WHERE id = 1 FOR UPDATE; UPDATE t SET k = 5 WHERE id = 1; \
+             DELETE FROM t WHERE id = 2; INSERT INTO t VALUES (2, 7), (3, 3); COMMIT",
+            "timestamp lock lock lock timestamp prewrite",
+        ),
+        (
+            "BEGIN; UPDATE t SET k = 0 WHERE id < 2; COMMIT",
+            "timestamp timestamp read lock lock timestamp prewrite",
+        ),
+    ] {
+        sent.lock().clear();
+        execute(&mut session, script).unwrap();
+        assert_eq!(sent.lock().join(" "), expected, "{script}");
+    }
+}
+
+/// The table is rebuilt, and its old keys are deleted, while the get is on its way.
+#[test]
+fn a_select_without_a_timestamp_does_not_outlive_its_schema() {
+    let (stores, is_armed) = (Stores::new(100), Arc::new(Mutex::new(false)));
+    let (other, trigger) = (stores.server(Options::default(), |_| true), is_armed.clone());
+    let mut session = connect(&stores.server(Options::default(), move |_| {
+        if std::mem::take(&mut *trigger.lock()) {
+            on_thread(|| {
+                execute(&mut connect(&other), "ALTER TABLE t MODIFY k VARCHAR(9)").unwrap();
+                other.clean_up().unwrap();
+            });
+        }
+        true
+    }));
+    execute(
+        &mut session,
+        "CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t VALUES (1, 5)",
+    )
+    .unwrap();
+    *is_armed.lock() = true;
+    assert_eq!(run(&mut session, "SELECT k FROM t WHERE id = 1"), "5");
+}

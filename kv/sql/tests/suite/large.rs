@@ -1,0 +1,120 @@
+//! Work that does not fit in memory continues in temporary files, with the same results.
+
+use std::sync::Arc;
+
+use rand::prelude::*;
+use sql::{Instance, Kind, Options, Session};
+
+use crate::cluster::{Stores, connect, execute, run};
+
+const NUMBERS: &str = "CREATE TABLE n (n INT PRIMARY KEY); INSERT INTO n VALUES (0), (1), (2), (3), (4), (5), (6), (7), (8), (9); \
+    CREATE TABLE t (id INT PRIMARY KEY, k INT, d DECIMAL(9,2), s VARCHAR(20), KEY (k)); \
+    INSERT INTO t SELECT i, i * 7 % 331, i / 8, CONCAT(IF(i % 2, 'a', 'A'), i * 13 % 499) \
+    FROM (SELECT a.n * 100 + b.n * 10 + c.n AS i FROM n a, n b, n c) numbers";
+
+fn small(stores: &Arc<Stores>) -> Arc<Instance> {
+    stores.server(
+        Options { query_bytes_max: 60_000, txn_bytes_max: 40_000, ..Options::default() },
+        |_| true,
+    )
+}
+
+/// Returns two sessions on clusters of their own: one with little memory, and one with enough.
+fn sessions() -> (Arc<Stores>, [Session; 2]) {
+    let stores = Stores::new(64);
+    let mut sessions = [connect(&small(&stores)), Stores::new(64).connect()];
+    sessions.iter_mut().for_each(|it| drop(execute(it, NUMBERS).unwrap()));
+    (stores, sessions)
+}
+
+#[test]
+fn sorts_and_groups_spill() {
+    let (stores, mut sessions) = sessions();
+    let without_space = small(&stores);
+    without_space.set_temp_space(std::env::temp_dir(), 1000);
+    for query in [
+        "SELECT * FROM t ORDER BY s DESC",
+        "SELECT * FROM t ORDER BY s, d LIMIT 700, 20",
+        "SELECT s, id, COUNT(*), AVG(d), MAX(k) FROM t GROUP BY s",
+        "SELECT k, GROUP_CONCAT(s), COUNT(DISTINCT s), STD(d) FROM t GROUP BY k",
+        "SELECT DISTINCT s, k % 2 FROM t ORDER BY id DESC",
+        "SELECT DISTINCT s, k % 2 FROM t ORDER BY d % 3",
+        "SELECT s, k FROM t UNION SELECT s, k + 1 FROM t",
+    ] {
+        let [spilled, plain] = sessions.each_mut().map(|it| run(it, query));
+        assert!(!plain.starts_with("error"), "{query}: {plain}");
+        assert_eq!(spilled, plain, "{query}");
+        let refused = execute(&mut connect(&without_space), query).unwrap_err();
+        assert!(
+            refused.kind == Kind::OutOfMemory && refused.message.contains("--temp-space"),
+            "{query}: {refused}"
+        );
+    }
+}
+
+#[test]
+fn a_transaction_in_temporary_files_reads_and_undoes_its_writes() {
+    let ((stores, mut sessions), rng) = (sessions(), &mut StdRng::seed_from_u64(3));
+    for round in 0..120 {
+        let (low, len) = (rng.random_range(0..1200), rng.random_range(1..300));
+        let range = format!("id BETWEEN {low} AND {}", low + len);
+        let statement = match if round % 30 == 0 { 99 } else { rng.random_range(0..11) } {
+            0 | 1 => format!("UPDATE t SET k = k + 1, s = CONCAT({round}) WHERE {range}"),
+            2 => format!("DELETE FROM t WHERE {range} AND id % 3 = 0"),
+            3 => format!("REPLACE INTO t SELECT id + 150, k, d, s FROM t WHERE {range}"),
+            // It mostly fails after some rows.
+            4 => format!("INSERT INTO t SELECT 1400 - id, k, d, s FROM t WHERE {range}"),
+            5 => format!("SAVEPOINT s{}", round % 2),
+            6 => format!("ROLLBACK TO s{}", round % 2),
+            7 => format!("SELECT * FROM t WHERE {range} ORDER BY id DESC"),
+            8 => format!("SELECT * FROM t WHERE k BETWEEN {} AND {}", len, len + 9),
+            9 | 10 => "SELECT COUNT(*), SUM(k), BIT_XOR(CRC32(s)) FROM t".to_owned(),
+            _ => ["BEGIN", "BEGIN OPTIMISTIC"][round / 30 % 2].to_owned(),
+        };
+        let [spilled, plain] = sessions.each_mut().map(|it| run(it, &statement));
+        assert_eq!(spilled, plain, "round {round}: {statement}");
+    }
+    let [spilled, plain] = sessions.each_mut().map(|it| run(it, "COMMIT; SELECT * FROM t"));
+    assert_eq!((spilled, stores.locks()), (plain, 0));
+    assert!(run(&mut sessions[0], "CHECK TABLE t").ends_with("OK"));
+}
+
+#[test]
+fn many_locks_are_released_by_a_rollback_a_commit_and_a_failed_commit() {
+    let (stores, [mut session, _]) = sessions();
+    for offset in [1000, 2000, 3000, 4000] {
+        let copy = format!("INSERT INTO t SELECT id + {offset}, k, d, s FROM t WHERE id < 1000");
+        execute(&mut session, &copy).unwrap();
+    }
+    let update = "UPDATE t SET d = IF(id % 2, d, -1)";
+    for (end, changed) in [("ROLLBACK", "0"), ("COMMIT", "2500")] {
+        execute(&mut session, &format!("BEGIN; {update}")).unwrap();
+        assert_eq!(stores.locks(), 5000);
+        execute(&mut session, end).unwrap();
+        assert_eq!(
+            (stores.locks(), &*run(&mut session, "SELECT COUNT(*) FROM t WHERE d < 0")),
+            (0, changed)
+        );
+    }
+    execute(&mut session, "BEGIN OPTIMISTIC; UPDATE t SET d = 7777").unwrap();
+    execute(&mut stores.connect(), "DELETE FROM t WHERE id = 4999").unwrap();
+    assert_eq!(execute(&mut session, "COMMIT").unwrap_err().kind, Kind::Conflict);
+    assert_eq!(
+        (stores.locks(), &*run(&mut session, "SELECT COUNT(*) FROM t WHERE d = 7777")),
+        (0, "0")
+    );
+}
+
+/// None of them would end in the time that a test has.
+#[test]
+fn a_time_limit_stops_work_that_produces_no_rows() {
+    let (_, [_, mut session]) = sessions();
+    execute(&mut session, "SET max_execution_time = 50").unwrap();
+    for query in [
+        "SELECT COUNT(*) FROM t a, t b, t c, t d",
+        "SELECT a.s FROM t a, t b, t c, t d ORDER BY 1 LIMIT 1",
+        "SELECT REPEAT('a', 3e6) LIKE CONCAT('%', REPEAT('a', 1e6), 'b')",
+    ] {
+        assert_eq!(execute(&mut session, query).unwrap_err().kind, Kind::Timeout, "{query}");
+    }
+}

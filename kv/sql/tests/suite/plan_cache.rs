@@ -1,0 +1,117 @@
+//! A plan is used again exactly when a new one would give the same result.
+
+use rand::prelude::*;
+use sql::{Parsed, Rows, Script, Session, Value};
+
+use crate::cluster::{Stores, execute, run};
+use crate::plans::{COLUMNS, DEFINITION, pick};
+
+fn parse(text: &str) -> Parsed {
+    Script::new(text.as_bytes()).unwrap().only_statement().unwrap()
+}
+
+fn rows(session: &mut Session, parsed: &Parsed, parameters: &[Value]) -> String {
+    let mut rows = Rows::default();
+    let done = session.execute(parsed, parameters, &mut rows);
+    format!(
+        "{done:?} {:?} {:?}",
+        rows.columns.iter().map(|it| &it.ty).collect::<Vec<_>>(),
+        rows.rows
+    )
+}
+
+fn plans(session: &mut Session) -> u64 {
+    // The statement itself is planned too.
+    run(session, "SHOW STATUS LIKE 'Tinysql_plans'").rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+#[test]
+fn prepared_and_repeated_statements_are_planned_once() {
+    let mut session = Stores::new(100).connect();
+    execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(9), KEY (k))")
+        .unwrap();
+    let (prepared, before) =
+        (parse("SELECT s FROM t WHERE id BETWEEN ? AND ? ORDER BY s"), plans(&mut session));
+    for id in 0..20 {
+        execute(&mut session, &format!("INSERT INTO t VALUES ({id}, {id}, 'a{id}')")).unwrap();
+        execute(&mut session, &format!("UPDATE t SET k = k + {id}, s = 'b{id}' WHERE id = {id}"))
+            .unwrap();
+        assert_eq!(
+            run(&mut session, &format!("SELECT id FROM t WHERE k = {} AND s = 'B{id}'", 2 * id)),
+            id.to_string()
+        );
+        assert!(rows(&mut session, &prepared, &[id.into(), 99.into()]).contains(&format!("b{id}")));
+    }
+    let (after, later) = (plans(&mut session), plans(&mut session));
+    assert_eq!(after - before - (later - after), 4);
+}
+
+#[test]
+fn a_kept_plan_gives_the_result_of_a_new_one_for_any_parameters() {
+    let (mut session, rng) = (Stores::new(5).connect(), &mut StdRng::seed_from_u64(1));
+    let keys = "y YEAR, e ENUM('a', '2'), PRIMARY KEY (id), KEY (i), KEY (s), KEY (d), KEY (t)";
+    execute(&mut session, &format!("CREATE TABLE t ({DEFINITION}, {keys})")).unwrap();
+    for id in 0..20 {
+        let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
+        execute(
+            &mut session,
+            &format!("INSERT INTO t VALUES ({id}, {cells}, {}, {})", 2000 + id % 3, 1 + id % 2),
+        )
+        .unwrap();
+    }
+    let literals = "0, 1, 2, -1, 2001, 20240229, 18446744073709551615, 1.25, 1.250, 0.01, 0.1e0, 1e20, NULL, \
+                    '1', '2', 'a', 'AB', 'a%', '1.25', '2024-02-29', x'61', x'ff', DATE '2024-02-29'";
+    let values = execute(&mut session, &format!("SELECT {literals}")).unwrap().0.rows.remove(0);
+    for column in COLUMNS.map(|it| it.0).into_iter().chain(["y", "e", "id"]) {
+        for text in [
+            "SELECT id FROM t WHERE $ = ? OR ? > $ ORDER BY id",
+            "SELECT id FROM t WHERE $ BETWEEN ? AND ? ORDER BY id",
+            "SELECT $ + ?, ? FROM t WHERE id = 3",
+            "SELECT id FROM t WHERE $ LIKE ? OR $ IN (?) ORDER BY id",
+            "UPDATE t SET $ = ? WHERE id = ?",
+        ] {
+            let text = text.replace('$', column);
+            let kept = parse(&text);
+            let mut parameters = [(); 2].map(|()| values.choose(rng).unwrap().clone());
+            for _ in 0..24 {
+                // Neighbours in the list mostly have the same type.
+                let own = parameters.choose_mut(rng).unwrap();
+                let at = values.iter().position(|it| it == own).unwrap() + rng.random_range(1..3);
+                *own = values[at % values.len()].clone();
+                let [old, new] = [&kept, &parse(&text)].map(|parsed| {
+                    execute(&mut session, "BEGIN").unwrap();
+                    let result = rows(&mut session, parsed, &parameters);
+                    let written = text
+                        .starts_with("UPDATE")
+                        .then(|| run(&mut session, "SELECT * FROM t LIMIT 3"));
+                    execute(&mut session, "ROLLBACK").map(|_| (result, written)).unwrap()
+                });
+                assert_eq!(old, new, "{text} with {parameters:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_kept_plan_follows_the_schema_the_session_and_the_privileges() {
+    let stores = Stores::new(5);
+    let (mut session, mut other) = (stores.connect(), stores.connect());
+    let setup = "CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (1); CREATE DATABASE d; \
+                 CREATE TABLE d.t (id INT PRIMARY KEY); CREATE USER u; GRANT SELECT ON d.t TO u";
+    execute(&mut session, setup).unwrap();
+    let query = "SELECT * FROM t WHERE id = 1";
+    assert_eq!(run(&mut session, query), "1");
+    execute(&mut other, "ALTER TABLE t ADD a INT DEFAULT 7").unwrap();
+    assert_eq!(run(&mut session, query), "1 | 7");
+    for value in ["3", "4"] {
+        execute(&mut session, &format!("SET @v = {value}")).unwrap();
+        assert_eq!(run(&mut session, "SELECT @v FROM t WHERE id = 1"), value);
+    }
+    execute(&mut session, "USE d").unwrap();
+    assert_eq!(run(&mut session, query), "(no rows)");
+    session.log_in("u", &[], &[]).unwrap();
+    execute(&mut session, "USE d").unwrap();
+    assert_eq!(run(&mut session, query), "(no rows)");
+    execute(&mut other, "REVOKE SELECT ON d.t FROM u").unwrap();
+    assert!(run(&mut session, query).starts_with("error 1142"));
+}

@@ -1,0 +1,110 @@
+//! Programs change how much the stores send, and never the result.
+
+use rand::prelude::*;
+use sql::Session;
+
+use crate::cluster::{Stores, execute, run};
+use crate::plans::{COLUMNS, DEFINITION, condition, pick};
+
+fn operand(rng: &mut StdRng) -> String {
+    let [one, other] = [(); 2].map(|()| COLUMNS.choose(rng).unwrap().0);
+    match rng.random_range(0..12) {
+        0 => format!("x.{one} {} x.{other}", pick(rng, &[&["+", "/", "%", "<", "*"]])),
+        1 => format!("{}(x.{one})", pick(rng, &[&["LOWER", "ABS", "LENGTH", "YEAR", "HEX"]])),
+        2 => format!("CASE WHEN {} THEN x.{one} END", condition(rng, 0)),
+        3 => pick(rng, &[&["x.added", "x.id % 4", "x.s COLLATE utf8mb4_bin"]]).to_owned(),
+        _ => format!("x.{one}"),
+    }
+}
+
+fn query(rng: &mut StdRng) -> String {
+    let ([a, b, c], direction) = ([(); 3].map(|()| operand(rng)), pick(rng, &[&["ASC", "DESC"]]));
+    let filter = match rng.random_range(0..4) {
+        0 => "TRUE".to_owned(),
+        1 => format!("id > {} AND {c}", rng.random_range(0..80)),
+        _ => condition(rng, 1).replace('$', "t"),
+    };
+    let function = pick(rng, &[&["COUNT", "SUM", "AVG", "MIN", "MAX", "BIT_XOR", "BIT_AND"]]);
+    match rng.random_range(0..7) {
+        0 => format!("SELECT {a} FROM t x WHERE {filter} ORDER BY id {direction} LIMIT 9"),
+        1 => format!("SELECT COUNT(*), {function}({a}) FROM t x WHERE {filter}"),
+        2 | 3 => {
+            format!("SELECT {a}, id, {function}({b}), COUNT(*) FROM t x WHERE {filter} GROUP BY 1")
+        }
+        4 => {
+            format!("SELECT id, {a} FROM t x WHERE {filter} ORDER BY 2 {direction}, {b} LIMIT 1, 3")
+        }
+        5 => format!(
+            "SELECT y.id, (SELECT {function}({a}) FROM t x WHERE x.id > y.id AND x.i = y.i) FROM t y LIMIT 4"
+        ),
+        _ => format!("SELECT DISTINCT {a} FROM t x WHERE {filter}"),
+    }
+}
+
+fn insert(session: &mut Session, rng: &mut StdRng, id: usize) {
+    let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
+    execute(session, &format!("REPLACE INTO t (id, i, u, d, f, s, b, t) VALUES ({id}, {cells})"))
+        .unwrap();
+}
+
+#[test]
+fn random_queries_have_the_same_rows_with_and_without_pushdown() {
+    for seed in 0..std::env::var("SQL_SEEDS").map_or(2, |it| it.parse().unwrap()) {
+        let (stores, rng) = (Stores::new(6), &mut StdRng::seed_from_u64(seed));
+        let (mut session, mut scanned) = (stores.connect(), [0, 0]);
+        execute(&mut session, &format!("CREATE TABLE t ({DEFINITION}, PRIMARY KEY (id))")).unwrap();
+        (0..60).for_each(|id| insert(&mut session, rng, id));
+        execute(&mut session, "ALTER TABLE t ADD added INT DEFAULT 5").unwrap();
+        (50..80).for_each(|id| insert(&mut session, rng, id));
+        stores.split(25);
+        for round in 0..400 {
+            // The last ones are merged with the transaction's own writes.
+            if round == 300 {
+                execute(&mut session, "BEGIN; DELETE FROM t WHERE id % 7 = 3").unwrap();
+                (75..85).for_each(|id| insert(&mut session, rng, id));
+            }
+            let query = query(rng);
+            let [plain, pushed] = [0, 1].map(|is_on| {
+                execute(&mut session, &format!("SET tinysql_pushdown = {is_on}")).unwrap();
+                let rows = run(&mut session, &query);
+                scanned[is_on] += stores.take_scanned();
+                rows
+            });
+            // A row that the stores drop cannot overflow in the select list.
+            assert!(
+                plain == pushed || plain.starts_with("error 1690"),
+                "seed {seed}: {query}\n{plain}\n--\n{pushed}"
+            );
+        }
+        assert!(5 * scanned[1] < 4 * scanned[0], "seed {seed}: {scanned:?}");
+    }
+}
+
+#[test]
+fn the_stores_send_few_rows_and_leave_warnings_to_the_server() {
+    let stores = Stores::new(1000);
+    let mut session = stores.connect();
+    let rows: Vec<String> = (1..=1000).map(|id| format!("({id}, {}, '{id}')", id % 3)).collect();
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, k INT, s VARCHAR(9)); INSERT INTO t VALUES (0, 0, 'x'),";
+    execute(&mut session, &format!("{script} {}", rows.join(","))).unwrap();
+    stores.split(600);
+    for (query, result, scanned) in [
+        ("SELECT COUNT(*) FROM t", "1001", 2),
+        ("SELECT AVG(id) FROM t WHERE id > 0 GROUP BY k", "501.0000\n500.5000\n500.0000", 6),
+        ("SELECT id FROM t ORDER BY s DESC LIMIT 2", "0\n999", 4),
+        ("SELECT id FROM t WHERE s LIKE '77_' AND k = 0 LIMIT 1", "771", 3),
+        (
+            "SELECT id FROM t WHERE s = 5; SHOW WARNINGS",
+            "Warning | 1292 | Truncated incorrect DOUBLE value: 'x'",
+            2,
+        ),
+        ("DELETE FROM t WHERE s = 5", "error 1292: Truncated incorrect DOUBLE value: 'x'", 2),
+    ] {
+        stores.take_scanned();
+        assert_eq!(
+            (run(&mut session, query), stores.take_scanned()),
+            (result.to_owned(), scanned),
+            "{query}"
+        );
+    }
+}
