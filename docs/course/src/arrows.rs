@@ -60,7 +60,7 @@ struct Arrow {
 pub(crate) fn check(metadata: &Metadata) -> Result<Vec<Finding>> {
     let text = std::fs::read_to_string(metadata.workspace_root.join(TABLE)).context(TABLE)?;
     let table: Table = toml::from_str(&text).context(TABLE)?;
-    let order: Vec<&str> = metadata.ours().map(|package| package.short()).collect();
+    let order = listed_order(metadata)?;
     let arrows = arrows(metadata, &order);
     let mut findings = compare(&table, &order, &arrows);
     let plain_build = workspace::tree("normal,build", &[])?;
@@ -89,6 +89,19 @@ pub(crate) fn check(metadata: &Metadata) -> Result<Vec<Finding>> {
         crate::note(&line);
     }
     Ok(findings)
+}
+
+/// Returns our packages as the root manifest lists them. Cargo reports a package as soon as a test depends on it.
+fn listed_order(metadata: &Metadata) -> Result<Vec<&str>> {
+    let text = std::fs::read_to_string(metadata.workspace_root.join("Cargo.toml"))?;
+    let manifest: toml::Table = toml::from_str(&text).context("Cargo.toml")?;
+    let members = manifest.get("workspace").and_then(|it| it.get("members")?.as_array());
+    let members = members.context("Cargo.toml lists no members")?;
+    let mut packages: Vec<_> = metadata.ours().collect();
+    packages.sort_by_key(|package| {
+        members.iter().position(|it| it.as_str().map(Path::new) == Some(metadata.folder(package)))
+    });
+    Ok(packages.into_iter().map(|package| package.short()).collect())
 }
 
 /// All arrows that the manifests ask for.

@@ -10,7 +10,7 @@ use serde::Deserialize;
 #[derive(Debug, Deserialize)]
 pub(crate) struct Metadata {
     packages: Vec<Package>,
-    /// The identifiers of our own packages, in the order of the members.
+    /// The identifiers of our own packages.
     workspace_members: Vec<String>,
     pub(crate) workspace_root: PathBuf,
     pub(crate) target_directory: PathBuf,
@@ -45,7 +45,7 @@ impl Metadata {
         Ok(serde_json::from_slice(&output.stdout)?)
     }
 
-    /// Our own packages in the order of the members.
+    /// Our own packages, in the order in which cargo finds them.
     pub(crate) fn ours(&self) -> impl Iterator<Item = &Package> {
         self.workspace_members.iter().filter_map(|id| self.packages.iter().find(|p| &p.id == id))
     }

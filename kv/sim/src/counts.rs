@@ -4,6 +4,7 @@
 //! and tests can hold them. `make bench-counts` prints them.
 
 mod lockstep;
+mod statements;
 
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use crate::random::{mix, stream};
 use crate::txn::remote::{Event, Remote, Want};
 use lockstep::Lockstep;
 pub use lockstep::{STORES, Totals};
+pub use statements::{SqlBench, Workload};
 
 /// Number of clients under load. Each has one operation in flight.
 pub const CLIENTS: u64 = 64;
@@ -213,7 +215,16 @@ fn answered(client: &mut Client, call: u64, outcome: lockstep::Answer) -> bool {
         assert!(is_done, "an operation fails: {outcome:?}");
         return true;
     };
-    let response = match outcome {
+    let reply = reply_to(outcome);
+    let is_commit = matches!(&reply, Reply::Response(it) if matches!(**it, Ok(proto::Response::Txn(proto::txn::Response::Prewritten { .. }))));
+    running.is_committed |= is_commit;
+    running.remote.take(call, Event::Replied(reply));
+    is_commit
+}
+
+/// Returns an answer as a transaction's client takes it.
+fn reply_to(answer: lockstep::Answer) -> Reply {
+    let response = match answer {
         lockstep::Answer::Timestamp(first) => {
             proto::Response::Scheduler(scheduler::Response::Timestamps { first, count: 1 })
         }
@@ -222,11 +233,7 @@ fn answered(client: &mut Client, call: u64, outcome: lockstep::Answer) -> bool {
             _ => panic!("a step fails: {outcome:?}"),
         },
     };
-    let is_commit =
-        matches!(response, proto::Response::Txn(proto::txn::Response::Prewritten { .. }));
-    running.is_committed |= is_commit;
-    running.remote.take(call, Event::Replied(Reply::Response(Box::new(Ok(response)))));
-    is_commit
+    Reply::Response(Box::new(Ok(response)))
 }
 
 fn has_succeeded(outcome: &Outcome) -> bool {

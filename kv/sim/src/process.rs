@@ -86,6 +86,11 @@ pub trait Process: Sized {
         0
     }
 
+    /// Whether these clients are SQL servers.
+    fn has_sql(_features: &Features) -> bool {
+        false
+    }
+
     /// Starts with what is on the disk.
     ///
     /// # Errors
@@ -100,6 +105,11 @@ pub trait Process: Sized {
 
     /// Takes a request of a client, which is named by its call.
     fn request(&mut self, call: u64, ask: &Ask, clock: Shown);
+
+    /// Takes a scan with a [program](proto::txn::pushdown), which it may ignore.
+    fn request_with(&mut self, call: u64, ask: &Ask, _program: bytes::Bytes, clock: Shown) {
+        self.request(call, ask, clock);
+    }
 
     /// There is a connection to another store.
     fn connected(&mut self, _store: Place, _clock: Shown) {}

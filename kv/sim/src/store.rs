@@ -113,6 +113,9 @@ struct Open {
     is_read: bool,
     /// It must be refused.
     is_wrong: bool,
+    /// The program of a scan.
+    #[cfg_attr(not(feature = "transactions"), expect(dead_code, reason = "nobody sends one"))]
+    program: Option<bytes::Bytes>,
 }
 
 impl Store {
@@ -184,7 +187,7 @@ impl Store {
                 self.ticks + u64::from(request.deadline_ticks) + DEADLINE_SLACK
             }
         };
-        self.calls.insert(call, Open { ask, due, is_read: false, is_wrong });
+        self.calls.insert(call, Open { ask, due, is_read: false, is_wrong, program: None });
         self.node.request(request);
     }
 
@@ -239,6 +242,10 @@ impl Process for Store {
 
     fn transactions(features: &Features) -> u64 {
         settings::transactions(features)
+    }
+
+    fn has_sql(features: &Features) -> bool {
+        feature(features, "sql", 0u64) == 1
     }
 
     fn folders() -> &'static [(&'static str, bool)] {
@@ -305,6 +312,11 @@ impl Process for Store {
             self.suspicions.proposes(&self.node);
         }
         self.ask(call, Some(ask.clone()), request);
+    }
+
+    fn request_with(&mut self, call: u64, ask: &Ask, program: bytes::Bytes, clock: Shown) {
+        self.request(call, ask, clock);
+        self.calls.entry(call).and_modify(|open| open.program = Some(program));
     }
 
     fn connected(&mut self, store: Place, clock: Shown) {

@@ -1,7 +1,7 @@
 //! Transactional clients, and the checkers that judge what they saw.
 //!
 //! ```text
-//!  workload    transactions as a program writes them
+//!  workload    transactions as a program writes them; or, in sql, the statements of kv/sql
 //!     |
 //!  client      the logic of kv/client: locks, commit in two phases, garbage collection
 //!     |
@@ -25,6 +25,8 @@ pub mod workload;
 
 #[cfg(feature = "transactions")]
 pub(crate) mod remote;
+#[cfg(feature = "transactions")]
+pub(crate) mod sql;
 
 use history::Txn;
 

@@ -194,7 +194,11 @@ impl<'a, P: Process> World<'a, P> {
             links: Links::default(),
             stores: stores.collect(),
             clients: clients.collect(),
-            transactions: Transactions::new(seed, P::transactions(&scenario.features)),
+            transactions: Transactions::new(
+                seed,
+                P::transactions(&scenario.features),
+                P::has_sql(&scenario.features),
+            ),
             history: History::default(),
             invariants: Invariants::default(),
             trace: Trace::new(keeps_trace),

@@ -18,8 +18,8 @@ const TESTKIT: &str = "kv/testkit";
 /// Its dependencies that no two suites disagree about, and that 1a need not wait for.
 const TESTKIT_UNNEEDED: [&str; 2] = ["either", "syn2"];
 
-/// The simulator, whose default features no stage needs.
-const SIMULATOR: &str = "kv/sim";
+/// The crates whose default features no stage needs.
+const WITHOUT_DEFAULTS: [&str; 2] = ["kv/server", "kv/sim"];
 
 /// The dev-dependencies that stay even if no suite names them, because they unify features.
 const UNIFYING: [&str; 4] = ["engine", "futures-core", "slab", "testkit"];
@@ -92,7 +92,7 @@ fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
             "[dependencies]" | "[build-dependencies]" if folder == Path::new(TESTKIT) => {
                 kept += &dependencies(head, table, |name| !TESTKIT_UNNEEDED.contains(&name))?;
             }
-            "[features]" if folder == Path::new(SIMULATOR) => {
+            "[features]" if WITHOUT_DEFAULTS.iter().any(|it| folder == Path::new(it)) => {
                 let lines = table.split_inclusive('\n');
                 kept.extend(lines.filter(|line| !line.starts_with("default = ")));
             }

@@ -25,7 +25,10 @@ use wal::{Durability, MemFs, Wal};
 /// Number of stores. Each has a peer of every region, and leads a third of them.
 pub const STORES: u64 = 3;
 
-/// Steps of a tick: a step stands for half a millisecond.
+/// The time that a step stands for.
+pub(super) const STEP_MICROS: u64 = 500;
+
+/// Steps of a tick.
 const TICK_STEPS: u64 = 100;
 
 /// Ticks that a request may take.
@@ -54,6 +57,8 @@ pub struct Totals {
     pub syncs: u64,
     /// Timestamps that clients and stores asked for.
     pub timestamps: u64,
+    /// Requests of clients to stores.
+    pub requests: u64,
 }
 
 /// The answer to a call.
@@ -111,6 +116,11 @@ impl Lockstep {
         cluster
     }
 
+    /// Returns the number of steps so far.
+    pub(super) fn now(&self) -> u64 {
+        self.step
+    }
+
     pub(super) fn set_disk_steps(&mut self, steps: usize) {
         self.disk_steps = steps;
     }
@@ -122,6 +132,7 @@ impl Lockstep {
 
     /// Sends commands to the leader of an engine's key.
     pub(super) fn request(&mut self, key: &Bytes, chunk: Chunk, call: Call) {
+        self.totals.requests += 1;
         let leader = self.bounds.partition_point(|bound| bound <= key) % STORES as usize;
         self.after(0, Arrival::Request(leader, Request::new(chunk.into(), DEADLINE_TICKS, call)));
     }
@@ -253,7 +264,8 @@ impl Lockstep {
 
     fn timestamp(&mut self) -> Timestamp {
         self.totals.timestamps += 1;
-        self.last_timestamp += 1;
+        let now = Timestamp::of_ms(self.step * STEP_MICROS / 1000);
+        self.last_timestamp = now.0.max(self.last_timestamp + 1);
         Timestamp(self.last_timestamp)
     }
 

@@ -291,12 +291,39 @@ impl Store {
 
     fn read(&mut self, task: ReadTask<u64>) {
         let call = task.client().copied();
+        #[cfg(feature = "transactions")]
+        if let Some(outcome) = self.reduce(&task) {
+            return self.finish_read(call, task.finish(outcome));
+        }
         // Both paths must produce the same result.
         let task = match self.rng.random_bool(0.5) {
             true => task.run_nowait(self.now),
             false => Err(task),
         };
-        match task.unwrap_or_else(|task| task.run(self.now)) {
+        self.finish_read(call, task.unwrap_or_else(|task| task.run(self.now)));
+    }
+
+    /// Runs a scan through its program, if it has one.
+    #[cfg(feature = "transactions")]
+    fn reduce(&mut self, task: &ReadTask<u64>) -> Option<node::Outcome> {
+        use proto::{Request, txn::Read};
+
+        let open = self.calls.get(task.client()?)?;
+        let (program, Some(crate::ask::Ask::Request(request))) =
+            (open.program.as_ref()?, &open.ask)
+        else {
+            return None;
+        };
+        let Request::TxnRead(Read::Scan { limit, .. }) = **request else { return None };
+        let is_inline = self.rng.random_bool(0.5);
+        expr::reduce(program, limit as usize, is_inline, |reducer| match is_inline {
+            true => task.reduce_nowait(reducer),
+            false => task.reduce(reducer),
+        })
+    }
+
+    fn finish_read(&mut self, call: Option<u64>, done: ReadDone<u64>) {
+        match done {
             ReadDone::Answer(call, outcome) => self.answer(call, outcome),
             ReadDone::Report(result) => {
                 if let Some(open) = call.and_then(|call| self.calls.get_mut(&call)) {

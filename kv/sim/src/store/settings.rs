@@ -11,6 +11,7 @@ use wal::TailPolicy;
 
 use crate::fault::Fault;
 use crate::process::{Features, Setup};
+use crate::queue::SECOND;
 use crate::random::{mix, stream};
 use crate::scenario::Scenario;
 
@@ -61,6 +62,9 @@ const CHOICES: &[(&str, &[u64])] = &[
 /// Number of transactional clients; zero in most runs.
 const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 
+/// Share of the runs with transactions whose clients are SQL servers.
+const SQL_SHARE: f64 = 0.4;
+
 /// Ticks between two comparisons of the peers of a region: none in most runs.
 const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 
@@ -106,6 +110,13 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     let is_alone = scenario.stores == 1;
     let count = if is_alone { 0 } else { TRANSACTIONS[choice] };
     scenario.features.insert("transactions".to_owned(), count);
+    let has_sql = count > 0 && stream(scenario.seed, "sql", 0).random_bool(SQL_SHARE);
+    scenario.features.insert("sql".to_owned(), u64::from(has_sql));
+    if has_sql {
+        // The catalog alone has more keys than a small region, and its set-up takes a few seconds.
+        scenario.features.entry("region_keys".to_owned()).and_modify(|keys| *keys *= 4);
+        scenario.duration = scenario.duration.max(10 * SECOND);
+    }
     let choice = stream(scenario.seed, "comparisons", 0).random_range(0..COMPARISON_TICKS.len());
     scenario.features.insert("comparison_ticks".to_owned(), COMPARISON_TICKS[choice]);
     let choice = stream(scenario.seed, "links", 0).random_range(0..LINKS.len());

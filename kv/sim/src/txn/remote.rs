@@ -5,11 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
+use bytes::Bytes;
 use client::{Cause, Cluster, Error, Pending, Result};
+use proto::txn::Read;
 use proto::{ErrorCode, Request, Response};
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -21,6 +24,9 @@ use crate::queue::{MILLI, Micros, SECOND};
 
 /// Time after which a request is given up.
 const TIMEOUT: Micros = 5 * SECOND;
+
+/// A future that stays on its thread.
+pub(crate) type Local = Pin<Box<dyn Future<Output = ()>>>;
 
 /// A client process: its tasks, and what they wait for.
 pub(crate) struct Remote {
@@ -45,8 +51,8 @@ struct State {
 
 /// Request of a task to the simulated world.
 pub(crate) enum Want {
-    /// To send a request to a store.
-    Send { number: u64, store: Place, request: Request },
+    /// To send a request to a store; a scan may have a program.
+    Send { number: u64, store: Place, request: Request, program: Option<Bytes> },
     /// To hear when a time has passed.
     Sleep { number: u64, time: Micros },
 }
@@ -96,6 +102,18 @@ impl Remote {
         std::mem::take(&mut state.wants)
     }
 
+    /// The same beside futures that are no tasks, since they hold fibers. Those that have ended are removed.
+    pub(crate) fn run_with(&self, now: Micros, sessions: &mut Vec<Local>) -> Vec<Want> {
+        self.state().now = now;
+        let (mut wants, mut context) = (Vec::new(), Context::from_waker(Waker::noop()));
+        // Each side may wait for the other.
+        for _ in 0..if sessions.is_empty() { 1 } else { 2 } {
+            sessions.retain_mut(|session| session.as_mut().poll(&mut context).is_pending());
+            wants.extend(self.run(now));
+        }
+        wants
+    }
+
     /// Takes an event that a task may wait for.
     pub(crate) fn take(&self, number: u64, event: Event) {
         if let Some(wait) = self.state().waits.get_mut(&number) {
@@ -141,12 +159,13 @@ impl Remote {
     }
 
     /// Sends a request until it has an answer.
-    async fn ask(&self, request: Request) -> Result<Response> {
+    async fn ask(&self, request: Request, program: Option<Bytes>) -> Result<Response> {
         let until = self.now() + TIMEOUT;
         let kind = usize::from(matches!(request, Request::Scheduler(_)));
         loop {
-            let (copy, store) = (request.clone(), self.state().favourites[kind]);
-            let event = self.wait(|number, _| Want::Send { number, store, request: copy }).await;
+            let (request, program) = (request.clone(), program.clone());
+            let store = self.state().favourites[kind];
+            let event = self.wait(|number, _| Want::Send { number, store, request, program }).await;
             let (leader, error) = match event {
                 Event::Replied(Reply::Response(response)) => {
                     return response.map_err(Error::Rejected);
@@ -194,7 +213,15 @@ impl Host for Remote {
 
 impl Cluster for Remote {
     fn send(&self, request: Request) -> Pending<'_, Result<Response>> {
-        Box::pin(self.ask(request))
+        Box::pin(self.ask(request, None))
+    }
+
+    fn send_with(&self, scan: Read, program: Bytes) -> Pending<'_, Result<Response>> {
+        Box::pin(self.ask(Request::TxnRead(scan), Some(program)))
+    }
+
+    fn clock(&self) -> Option<Duration> {
+        Some(Duration::from_micros(self.now()))
     }
 
     fn sleep(&self, longest: Duration) -> Pending<'_, ()> {

@@ -19,8 +19,8 @@ pub const LISTS: [&str; 4] = ["list0", "list1", "list2", "list3"];
 const ACCOUNTS: [&str; 4] = ["account0", "account1", "account2", "account3"];
 
 /// Longest time between two transactions, and before the first one of a client that takes a dead one's place.
-const THINK: Micros = 100 * MILLI;
-const RESTART: Micros = 2_000 * MILLI;
+pub(super) const THINK: Micros = 100 * MILLI;
+pub(super) const RESTART: Micros = 2_000 * MILLI;
 
 /// The transactions of all clients.
 pub type Log = Arc<Mutex<Vec<Txn>>>;
@@ -94,7 +94,8 @@ impl Program {
         self.read_all().await
     }
 
-    async fn resolve_all(&self, places: &[Place]) -> Result<()> {
+    /// Resolves all locks that clients at these places left.
+    pub(crate) async fn resolve_all(&self, places: &[Place]) -> Result<()> {
         let now = self.transactions().timestamp().await?;
         for place in places {
             self.hold(*place, now).await?;
@@ -147,7 +148,10 @@ impl Program {
             None if self.host.random(2) == 0 => Isolation::Serializable,
             None => Isolation::Snapshot,
         };
-        let txn = self.transactions().begin_with(TxnOptions { isolation, commit }).await?;
+        let mut txn = self.transactions().begin_with(TxnOptions { isolation, commit }).await?;
+        if locks && self.host.random(2) == 0 {
+            txn.allow_memory_locks();
+        }
         self.hold(self.place, txn.start_ts()).await?;
         let mut log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
         let (client, outcome, steps) = (self.place, Outcome::Aborted, Vec::new());

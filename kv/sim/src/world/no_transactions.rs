@@ -14,13 +14,17 @@ pub(super) struct Transactions;
 impl Transactions {
     /// # Panics
     /// If the scenario has such clients: a run without them would not be the one that was asked for.
-    pub(super) fn new(_seed: u64, count: u64) -> Transactions {
+    pub(super) fn new(_seed: u64, count: u64, _has_sql: bool) -> Transactions {
         assert!(count == 0, "this scenario has transactions: build with `--features transactions`");
         Transactions
     }
 
     pub(super) fn has(&self, _place: Place) -> bool {
         false
+    }
+
+    pub(super) fn take_program(&mut self, _call: u64) -> Option<bytes::Bytes> {
+        None
     }
 
     pub(super) fn committed(&self) -> u64 {

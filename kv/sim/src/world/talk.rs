@@ -135,7 +135,10 @@ impl<P: Process> World<'_, P> {
         }
         it.calls.insert(call, client);
         self.note(store, false, || format!("is asked by client {client}: {}", ask.short()));
-        self.with(store, |program| program.request(call, ask, clock))
+        match self.transactions.take_program(call) {
+            Some(pushed) => self.with(store, |it| it.request_with(call, ask, pushed, clock)),
+            None => self.with(store, |program| program.request(call, ask, clock)),
+        }
     }
 
     /// A store answers a call.

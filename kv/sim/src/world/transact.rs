@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
 
+use bytes::Bytes;
 use client::Isolation;
 use rand::RngExt;
 use rand::rngs::SmallRng;
@@ -16,7 +17,8 @@ use crate::process::Process;
 use crate::queue::Micros;
 use crate::random::{mix, stream};
 use crate::txn::history::Outcome;
-use crate::txn::remote::{self, Remote, Want};
+use crate::txn::remote::{self, Local, Remote, Want};
+use crate::txn::sql::SqlProgram;
 use crate::txn::workload::{Log, Program};
 use crate::txn::{self, Anomaly};
 
@@ -30,6 +32,10 @@ const DEATHS: u32 = 150;
 pub(super) struct Transactions {
     seed: u64,
     clients: BTreeMap<Place, TxnClient>,
+    /// Whether the clients are SQL servers.
+    has_sql: bool,
+    /// The programs of scans that are on their way, by call.
+    programs: BTreeMap<u64, Bytes>,
     log: Log,
     rng: SmallRng,
 }
@@ -37,6 +43,8 @@ pub(super) struct Transactions {
 /// The process at a place.
 struct TxnClient {
     remote: Arc<Remote>,
+    /// The sessions of a SQL server.
+    sessions: Vec<Local>,
     /// Counts the processes; what was meant for an earlier one is lost.
     life: u64,
     /// Events that wait for the answers to calls.
@@ -51,13 +59,23 @@ impl Drop for TxnClient {
 }
 
 impl Transactions {
-    pub(super) fn new(seed: u64, count: u64) -> Transactions {
+    pub(super) fn new(seed: u64, count: u64, has_sql: bool) -> Transactions {
         let client = |place| {
             let remote = Arc::new(Remote::new(1, stream(seed, "transactions", place)));
-            (place, TxnClient { remote, life: 0, calls: BTreeMap::new() })
+            (place, TxnClient { remote, sessions: Vec::new(), life: 0, calls: BTreeMap::new() })
         };
         let clients = (FIRST..FIRST + count).map(client).collect();
-        Transactions { seed, clients, log: Log::default(), rng: stream(seed, "deaths", 0) }
+        let (programs, rng) = (BTreeMap::new(), stream(seed, "deaths", 0));
+        Transactions { seed, clients, has_sql, programs, log: Log::default(), rng }
+    }
+
+    /// Returns the program of a call that arrives.
+    pub(super) fn take_program(&mut self, call: u64) -> Option<Bytes> {
+        self.programs.remove(&call)
+    }
+
+    fn add_session(&mut self, place: Place, session: Local) {
+        self.clients.entry(place).and_modify(|it| it.sessions.push(session));
     }
 
     pub(super) fn has(&self, place: Place) -> bool {
@@ -69,7 +87,12 @@ impl Transactions {
         let life = self.clients.get(&place).map_or(0, |it| it.life) + 1;
         let remote =
             Arc::new(Remote::new(stores, stream(self.seed, "transactions", mix(place, life))));
-        let client = TxnClient { remote: remote.clone(), life, calls: BTreeMap::new() };
+        let client = TxnClient {
+            remote: remote.clone(),
+            sessions: Vec::new(),
+            life,
+            calls: BTreeMap::new(),
+        };
         self.clients.insert(place, client);
         // In a third of the runs all transactions are serializable, so that no cycle is allowed.
         let isolation = self.seed.is_multiple_of(3).then_some(Isolation::Serializable);
@@ -100,20 +123,24 @@ impl<P: Process> World<'_, P> {
 
     fn begin(&mut self, place: Place, is_first: bool) {
         let program = self.transactions.start(place, self.scenario.stores);
-        let remote = program.cluster.clone();
-        remote.spawn(Box::pin(program.run(is_first)));
+        match self.transactions.has_sql {
+            true => {
+                self.transactions.add_session(place, Box::pin(SqlProgram::run(program, is_first)))
+            }
+            false => program.cluster.clone().spawn(Box::pin(program.run(is_first))),
+        }
         self.poll(place);
     }
 
     /// Lets the tasks of a client go on, and does what they want.
     fn poll(&mut self, place: Place) {
         let now = self.queue.now();
-        let Some(client) = self.transactions.clients.get(&place) else { return };
+        let Some(client) = self.transactions.clients.get_mut(&place) else { return };
         let life = client.life;
-        for want in client.remote.run(now) {
+        for want in client.remote.run_with(now, &mut client.sessions) {
             let (number, time) = match want {
                 Want::Sleep { number, time } => (number, time),
-                Want::Send { number, store, request } => {
+                Want::Send { number, store, request, program } => {
                     self.calls += 1;
                     let (call, ask) = (self.calls, Ask::Request(Box::new(request)));
                     self.note(place, false, || ask.short());
@@ -121,6 +148,7 @@ impl<P: Process> World<'_, P> {
                         client.calls.insert(call, number);
                     }
                     if let Some(delay) = self.network.send(now, place, store).delays[0] {
+                        self.transactions.programs.extend(program.map(|it| (call, it)));
                         self.queue.add(delay, Event::Request { client: place, store, call, ask });
                     }
                     if !self.peace && self.transactions.rng.random_ratio(1, DEATHS) {
@@ -164,15 +192,23 @@ impl<P: Process> World<'_, P> {
         let end = end.max(self.queue.now() + self.scenario.patience);
         self.run_tasks(end, "transactions end")?;
         let program = self.transactions.start(first, self.scenario.stores);
-        let remote = program.cluster.clone();
-        remote.spawn(Box::pin(program.finish(places)));
+        match self.transactions.has_sql {
+            true => {
+                self.transactions.add_session(first, Box::pin(SqlProgram::finish(program, places)))
+            }
+            false => program.cluster.clone().spawn(Box::pin(program.finish(places))),
+        }
         self.poll(first);
         self.run_tasks(end, "all locks are resolved")
     }
 
     fn run_tasks(&mut self, end: Micros, what: &str) -> Result<(), Failure> {
         let is_idle = |world: &World<'_, P>| {
-            world.transactions.clients.values().all(|it| it.remote.is_idle())
+            world
+                .transactions
+                .clients
+                .values()
+                .all(|it| it.remote.is_idle() && it.sessions.is_empty())
         };
         match self.run_until(end, is_idle)? {
             true => Ok(()),

@@ -1,6 +1,6 @@
 //! The cost of operations does not grow with the number of regions.
 
-use tinykv_sim::counts::{Bench, Operation};
+use tinykv_sim::counts::{Bench, Operation, SqlBench, Workload};
 
 const OPERATIONS: u64 = 640;
 
@@ -34,4 +34,28 @@ fn heartbeats_are_by_pair_of_stores() {
 fn a_transaction_over_two_regions_waits_for_one_sync() {
     let cost = Bench::new(Operation::Transaction, 10, true).cost(OPERATIONS / 10);
     assert_eq!(cost.sequential_syncs, 1, "{cost:?}");
+}
+
+/// Renewals of the schema lease add a few requests and timestamps to each total.
+const RENEWALS: u64 = OPERATIONS / 5;
+
+#[test]
+fn a_point_select_takes_one_request_and_no_timestamp() {
+    let cost = SqlBench::start().cost(Workload::PointSelect, OPERATIONS);
+    assert!(cost.totals.requests <= OPERATIONS + RENEWALS, "{cost:?}");
+    assert!(cost.totals.timestamps <= RENEWALS, "{cost:?}");
+    assert_eq!((cost.sequential_syncs, cost.round_trips), (0, 2.0));
+}
+
+#[test]
+fn an_autocommit_update_takes_one_synced_round() {
+    let cost = SqlBench::start().cost(Workload::UpdateIndex, OPERATIONS);
+    assert!(cost.totals.entries <= OPERATIONS && cost.sequential_syncs == 1, "{cost:?}");
+}
+
+#[test]
+fn a_read_write_transaction_takes_three_timestamps_at_most_and_one_sync() {
+    let cost = SqlBench::start().cost(Workload::ReadWrite, 128);
+    assert!(cost.totals.timestamps <= 3 * cost.operations, "{cost:?}");
+    assert!(cost.totals.entries <= cost.operations && cost.sequential_syncs == 1, "{cost:?}");
 }

@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use tinykv_sim::counts::{Bench, CLIENTS, Cost, Operation, STORES, Totals};
+use tinykv_sim::counts::{Bench, CLIENTS, Cost, Operation, STORES, SqlBench, Totals, Workload};
 
 /// Operations that are counted for each row.
 const OPERATIONS: u64 = 5000;
@@ -57,7 +57,29 @@ pub(crate) fn print(words: &[String]) -> ExitCode {
         let totals = Bench::new(Operation::Set, *regions, has_links).idle_second(OPERATIONS);
         println!("{}", row("idle second", *regions, totals, 1));
     }
+    print_sql();
     ExitCode::SUCCESS
+}
+
+fn print_sql() {
+    println!("\nThe same for one transaction of sysbench, from a SQL server on one region.\n");
+    println!("transaction       requests  entries  syncs  timestamps  round trips  syncs in a row");
+    let mut bench = SqlBench::start();
+    for (name, workload) in [
+        ("point_select", Workload::PointSelect),
+        ("update_index", Workload::UpdateIndex),
+        ("update, no change", Workload::UpdateNothing),
+        ("read_write", Workload::ReadWrite),
+    ] {
+        let Cost { totals, operations, round_trips, sequential_syncs, .. } =
+            bench.cost(workload, OPERATIONS);
+        let [requests, entries, syncs, timestamps] =
+            [totals.requests, totals.entries, totals.syncs, totals.timestamps]
+                .map(|total| total as f64 / operations as f64);
+        println!(
+            "{name:<17}{requests:>9.2}{entries:>9.2}{syncs:>7.2}{timestamps:>12.2}{round_trips:>13.1}{sequential_syncs:>16}"
+        );
+    }
 }
 
 fn row(name: &str, regions: u64, totals: Totals, operations: u64) -> String {
