@@ -1,6 +1,6 @@
 //! The cluster as sessions use it: [`Store`], and transactions made of statements: [`Txn`].
 //!
-//! A session waits here, as a [fiber](crate::fiber) or on a thread of its own, while a runtime does the IO.
+//! A session waits here, as a [fiber] or on a thread of its own, while a runtime does the IO.
 //!
 //! # The schema lease
 //!

@@ -1,4 +1,4 @@
-//! A TCP stream for a [fiber](crate::fiber), with deadlines, which may switch to TLS: [`Socket`].
+//! A TCP stream for a [fiber], with deadlines, which may switch to TLS: [`Socket`].
 
 use std::io::{self, BufReader, ErrorKind, Read, Write};
 use std::net::TcpStream;
