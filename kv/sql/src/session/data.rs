@@ -69,8 +69,13 @@ impl Session {
         } else {
             Access::Write
         };
-        let mut run = |session: &Session, txn: Option<&mut Txn>| {
-            let planned = session.plan(data, request, txn.as_deref().map(Snapshot::of))?;
+        let mut run = |session: &Session, mut txn: Option<&mut Txn>| {
+            let mut planned = session.plan(data, request, txn.as_deref().map(Snapshot::of))?;
+            if let Some(txn) = txn.as_deref_mut()
+                && txn.follow_catalog()?
+            {
+                planned = session.plan(data, request, Some(Snapshot::of(txn)))?;
+            }
             session.run(&planned, request, txn, request.locking.is_none().then_some(&mut *sink))
         };
         let single = if access == Access::Read && request.has_tables {

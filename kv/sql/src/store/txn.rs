@@ -76,6 +76,8 @@ pub(crate) struct Txn {
     pub(crate) read_ts: Timestamp,
     /// Whether the running statement has read nothing but rows that it has locked, and so has no snapshot.
     is_timeless: bool,
+    /// The catalog that has to stay recent until a statement ends that began without a timestamp.
+    assumed_catalog: Option<Arc<Catalog>>,
     /// Whether the start timestamp is new enough for the next statement.
     pub(crate) is_fresh: bool,
     pub(super) buffer: Buffer,
@@ -134,6 +136,7 @@ impl Txn {
             inner,
             read_ts,
             is_timeless: false,
+            assumed_catalog: None,
             is_fresh: true,
             buffer: buffer(),
             recorded_bytes: 0,
@@ -161,8 +164,8 @@ impl Txn {
     pub(crate) fn write<T>(&mut self, mut body: impl FnMut(&mut Txn) -> Result<T>) -> Result<T> {
         let mark = self.mark();
         for run in 0..RUNS_MAX {
-            let catalog = if run == 0 { self.begin_timeless()? } else { None };
-            if catalog.is_none() {
+            self.assumed_catalog = if run == 0 { self.begin_timeless()? } else { None };
+            if self.assumed_catalog.is_none() {
                 self.choose_snapshot(self.follows_commits())?;
             }
             self.wanted = Some(Buffer::new(
@@ -170,7 +173,7 @@ impl Txn {
                 BUFFER_BYTES_MAX.min(self.options.bytes_max / 8),
             ));
             let result = body(self);
-            let wanted = self.wanted.take();
+            let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
             self.prefetched = HashMap::new();
             let result = result.and_then(|value| {
                 let stands = wanted.map_or(Ok(true), |it| self.acquire(it))?
@@ -186,6 +189,16 @@ impl Txn {
             }
         }
         Err(changed())
+    }
+
+    /// Gives the statement a timestamp if its planning has met a newer catalog, and returns whether it must be planned
+    /// again. A second run would come too late: the first one has used up values of `AUTO_INCREMENT`.
+    pub(crate) fn follow_catalog(&mut self) -> Result<bool> {
+        let is_outdated = |it: &mut Arc<Catalog>| it.version != self.store.cached_catalog().version;
+        if self.assumed_catalog.take_if(is_outdated).is_none() {
+            return Ok(false);
+        }
+        self.choose_snapshot(true).map(|()| true)
     }
 
     pub(crate) fn commit(mut self) -> Result<()> {
