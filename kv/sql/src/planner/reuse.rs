@@ -15,7 +15,7 @@ use crate::datum::{Charset, Type, Value};
 use crate::plan::Expr;
 use crate::syntax::ast;
 
-/// What the planner has relied on so far.
+/// Records the parameters, statistics and snapshot on which a plan depends.
 #[derive(Debug, Default)]
 pub(crate) struct Dependencies {
     /// Whether it keeps all parameters as constants.

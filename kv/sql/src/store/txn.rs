@@ -191,8 +191,8 @@ impl Txn {
         Err(changed())
     }
 
-    /// Gives the statement a timestamp if its planning has met a newer catalog, and returns whether it must be planned
-    /// again. A second run would come too late: the first one has used up values of `AUTO_INCREMENT`.
+    /// Takes a timestamp if the catalog changed during planning. Returns whether the statement must be planned again.
+    /// This happens before it runs, since a repeated run would skip values of `AUTO_INCREMENT`.
     pub(crate) fn follow_catalog(&mut self) -> Result<bool> {
         let is_outdated = |it: &mut Arc<Catalog>| it.version != self.store.cached_catalog().version;
         if self.assumed_catalog.take_if(is_outdated).is_none() {
