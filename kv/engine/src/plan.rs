@@ -66,16 +66,19 @@ impl Plan {
         if self.points.is_sorted_by(ascending) {
             return;
         }
-        self.points.sort_by(|a, b| (a.cf, &a.key).cmp(&(b.cf, &b.key)));
-        // Of several writes of a key the last one stays.
-        let mut kept: Vec<Point> = Vec::with_capacity(self.points.len());
-        for point in self.points.drain(..) {
-            match kept.last_mut() {
-                Some(last) if last.cf == point.cf && last.key == point.key => *last = point,
-                _ => kept.push(point),
-            }
+        // A commit alternates between families, each of which ascends. Apart, they are runs that the sort only merges.
+        self.points.sort_by_key(|point| point.cf);
+        for family in self.points.chunk_by_mut(|a, b| a.cf == b.cf) {
+            family.sort_by(|a, b| a.key.cmp(&b.key));
         }
-        self.points = kept;
+        // Of several writes of a key the last one stays.
+        self.points.dedup_by(|later, kept| {
+            let is_same = later.cf == kept.cf && later.key == kept.key;
+            if is_same {
+                std::mem::swap(later, kept);
+            }
+            is_same
+        });
     }
 
     pub(crate) fn is_empty(&self) -> bool {

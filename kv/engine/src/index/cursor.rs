@@ -21,6 +21,8 @@ pub(crate) struct Cursor<V> {
     range: Range,
     direction: Direction,
     done: bool,
+    /// Whether the rest of the leaf is known to be in the range, so that its keys need no comparison.
+    is_inside: bool,
 }
 
 impl<V: Clone> Cursor<V> {
@@ -46,7 +48,7 @@ impl<V: Clone> Cursor<V> {
         let leaf = page.child(place).load_full();
         let at = edge.map_or(leaf.len(), |key| leaf.search(key).unwrap_or_else(|i| i));
         let done = range.end.as_ref().is_some_and(|end| *end <= range.start);
-        Cursor { root, chunk, page, place, leaf, at, seq, range, direction, done }
+        Cursor { root, chunk, page, place, leaf, at, seq, range, direction, done, is_inside: false }
     }
 
     /// Calls `read` with the next key, its sequence number and its value.
@@ -57,10 +59,7 @@ impl<V: Clone> Cursor<V> {
                 continue;
             };
             let key = self.leaf.key(at);
-            self.done = match self.direction {
-                Direction::Forward => self.range.end.as_ref().is_some_and(|end| key >= &end[..]),
-                Direction::Backward => key < &self.range.start[..],
-            };
+            self.done = !self.is_inside && self.is_beyond(key);
             if self.done {
                 break;
             }
@@ -69,6 +68,13 @@ impl<V: Clone> Cursor<V> {
             }
         }
         None
+    }
+
+    fn is_beyond(&self, key: &[u8]) -> bool {
+        match self.direction {
+            Direction::Forward => self.range.end.as_ref().is_some_and(|end| key >= &end[..]),
+            Direction::Backward => key < &self.range.start[..],
+        }
     }
 
     /// The next position in this leaf.
@@ -104,10 +110,12 @@ impl<V: Clone> Cursor<V> {
             _ => return false,
         }
         self.leaf = self.page.child(self.place).load_full();
-        self.at = match self.direction {
-            Direction::Forward => 0,
-            Direction::Backward => self.leaf.len(),
+        let last;
+        (self.at, last) = match self.direction {
+            Direction::Forward => (0, self.leaf.len().saturating_sub(1)),
+            Direction::Backward => (self.leaf.len(), 0),
         };
+        self.is_inside = last < self.leaf.len() && !self.is_beyond(self.leaf.key(last));
         true
     }
 }

@@ -55,10 +55,12 @@ impl Keys {
         }
         let head = head(key, common);
         let first = heads.partition_point(|&other| other < head);
-        let (mut low, mut high) = (first, first);
-        while heads.get(high) == Some(&head) {
-            high += 1;
-        }
+        let mut low = first;
+        // Keys of one table or one index may all have the same head.
+        let mut high = match heads.get(first + 1) {
+            Some(&next) if next == head => heads.partition_point(|&other| other <= head),
+            _ => first + usize::from(heads.get(first) == Some(&head)),
+        };
         while low < high {
             let middle = low.midpoint(high);
             let other = &self.bytes[start(ends, middle)..ends[middle] as usize];
