@@ -11,10 +11,10 @@
 //!
 //! The bits of a timestamp are inverted, so that the newest version comes first.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use engine::Range;
 use proto::txn::Timestamp;
-use proto::txn::keys::{decode_key, encode_key, end};
+use proto::txn::keys::{decode_key, encode_key, encode_key_with, end};
 
 /// Bytes of a timestamp in a key.
 pub(crate) const TIMESTAMP_BYTES: usize = 8;
@@ -23,13 +23,11 @@ pub(crate) const TIMESTAMP_BYTES: usize = 8;
 /// value at its transaction's start timestamp.
 ///
 /// It is `encode_key` of the user's key, followed by the timestamp, inverted and big-endian, so
-/// that newer versions sort first.
+/// that newer versions sort first. `encode_key_with` joins the two.
 #[must_use]
 pub fn version_key(user_key: &[u8], ts: Timestamp) -> Bytes {
     // stage 4a
-    let mut key = BytesMut::from(encode_key(user_key));
-    key.put_u64(!ts.0);
-    key.freeze()
+    encode_key_with(user_key, &(!ts.0).to_be_bytes()).into()
 }
 
 /// Splits the key of a version into the key, still encoded, and the timestamp.
@@ -57,10 +55,8 @@ pub(crate) fn user_key(encoded: &[u8]) -> engine::Result<Bytes> {
 /// version of another key.
 pub(crate) fn versions_range(user_key: &[u8], newest: Timestamp) -> Range {
     // stage 4a
-    let start = version_key(user_key, newest);
-    let mut end = BytesMut::from(&start[..start.len() - TIMESTAMP_BYTES]);
-    end.put_bytes(0xff, TIMESTAMP_BYTES + 1);
-    Range { start, end: Some(end.freeze()) }
+    let end = encode_key_with(user_key, &[0xff; TIMESTAMP_BYTES + 1]);
+    Range { start: version_key(user_key, newest), end: Some(end.into()) }
 }
 
 /// Returns the range of all that belongs to the user's keys from `start` to before `end`.

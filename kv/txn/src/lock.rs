@@ -48,7 +48,11 @@ impl Lock {
     /// ```
     #[must_use]
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(64 + self.primary.len());
+        // Exactly its size, so that it is allocated once.
+        let value = self.short_value.as_ref().map_or(0, |it| 4 + it.len());
+        let keys = self.secondaries.as_ref();
+        let keys = keys.map_or(0, |keys| 4 + keys.iter().map(|it| 4 + it.len()).sum::<usize>());
+        let mut out = BytesMut::with_capacity(38 + self.primary.len() + value + keys);
         out.put_u8(match self.kind {
             LockKind::Put => b'P',
             LockKind::Delete => b'D',

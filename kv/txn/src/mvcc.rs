@@ -1,7 +1,7 @@
 //! The versions and the lock of a key: [`Reader`] reads them, [`MvccTxn`] changes them.
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Direction, View};
+use engine::{Batch, Cf, Direction, Range, View};
 use proto::txn::keys::encode_key;
 use proto::txn::{ReadPoint, RecordKind, Timestamp};
 
@@ -50,7 +50,27 @@ impl<'a> Reader<'a> {
         key: &[u8],
         newest: Timestamp,
     ) -> impl Iterator<Item = engine::Result<(Timestamp, Record)>> + use<'a> {
-        let range = versions_range(key, newest);
+        self.records_in(versions_range(key, newest))
+    }
+
+    /// Returns the records of a key at or after `oldest`, the newest first. Older ones are not even read, and a key
+    /// that a transaction is about to write usually has no other.
+    pub(crate) fn records_since(
+        &self,
+        key: &[u8],
+        oldest: Timestamp,
+    ) -> impl Iterator<Item = engine::Result<(Timestamp, Record)>> + use<'a> {
+        let mut range = versions_range(key, ReadPoint::LATEST);
+        if let Some(before) = oldest.0.checked_sub(1) {
+            range.end = Some(version_key(key, Timestamp(before)));
+        }
+        self.records_in(range)
+    }
+
+    fn records_in(
+        &self,
+        range: Range,
+    ) -> impl Iterator<Item = engine::Result<(Timestamp, Record)>> + use<'a> {
         self.view.iter(Cf::Write, range, Direction::Forward).map(|pair| {
             let (key, bytes) = pair?;
             let record = Record::decode(&bytes).ok_or_else(|| invalid("a record"))?;

@@ -33,21 +33,26 @@ pub const KEY_BYTES_MAX: usize = 56 << 10;
 /// ```
 #[must_use]
 pub fn encode_key(user_key: &[u8]) -> Bytes {
-    let groups = user_key.len() / GROUP_BYTES + 1;
-    // With room for a timestamp.
-    let mut key = BytesMut::with_capacity(1 + groups * (GROUP_BYTES + 1) + 8);
-    key.put_u8(TXN);
-    let mut chunks = user_key.chunks_exact(GROUP_BYTES);
-    for chunk in &mut chunks {
-        key.put_slice(chunk);
-        key.put_u8(MORE);
+    encode_key_with(user_key, &[]).into()
+}
+
+/// Returns the [encoded](encode_key) key followed by `suffix`, without spare capacity: it becomes `Bytes` without a
+/// second allocation.
+#[must_use]
+pub fn encode_key_with(user_key: &[u8], suffix: &[u8]) -> Vec<u8> {
+    let (full, last) = user_key.as_chunks::<GROUP_BYTES>();
+    let mut key = Vec::with_capacity(1 + (full.len() + 1) * (GROUP_BYTES + 1) + suffix.len());
+    key.push(TXN);
+    for group in full {
+        key.extend_from_slice(group);
+        key.push(MORE);
     }
-    let last = chunks.remainder();
-    let padding = GROUP_BYTES - last.len();
-    key.put_slice(last);
-    key.put_bytes(0, padding);
-    key.put_u8(MORE - padding as u8);
-    key.freeze()
+    let mut group = [0; GROUP_BYTES + 1];
+    group[..last.len()].copy_from_slice(last);
+    group[GROUP_BYTES] = MORE - (GROUP_BYTES - last.len()) as u8;
+    key.extend_from_slice(&group);
+    key.extend_from_slice(suffix);
+    key
 }
 
 /// Decodes an engine's key to the user's key and what follows it; `None` if it is not valid.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -26,8 +27,8 @@ pub(crate) struct Overlay<'a> {
 struct Index {
     /// Number of writes of the batch that are indexed.
     len: usize,
-    /// Last write of each key, where `None` is a removal, and the number of ranges removed before it.
-    keys: BTreeMap<(Cf, Bytes), (Option<Bytes>, usize)>,
+    /// By [`Cf::index`], the last write of each key, where `None` is a removal, and the number of ranges removed before it.
+    keys: [BTreeMap<Bytes, (Option<Bytes>, usize)>; Cf::ALL.len()],
     /// Removed ranges in order.
     ranges: Vec<(Cf, Range)>,
 }
@@ -115,9 +116,10 @@ impl Overlaid {
         cf: Cf,
         range: &'a Range,
     ) -> impl Iterator<Item = (&'a Bytes, Option<Bytes>)> {
-        let written = self.index.keys.range((cf, range.start.clone())..);
-        let written = written.take_while(move |((at, key), _)| *at == cf && range.contains(key));
-        written.map(move |((_, key), _)| (key, self.index.get(cf, key).flatten()))
+        let from = (Bound::Included(&range.start[..]), Bound::Unbounded);
+        let written = self.index.keys[cf.index()].range::<[u8], _>(from).map(|(key, _)| key);
+        let written = written.take_while(move |key| range.contains(key));
+        written.map(move |key| (key, self.index.get(cf, key).flatten()))
     }
 
     /// Merges the written pairs of a range with what the view below has there.
@@ -131,6 +133,10 @@ impl Overlaid {
         let written = self.written(cf, range);
         let alive = written.filter_map(|(key, value)| Some(item(key, &value?)));
         let mut own: Vec<T> = alive.collect();
+        let is_untouched = self.index.ranges.is_empty() && self.index.keys[cf.index()].is_empty();
+        if is_untouched {
+            return below;
+        }
         if direction == Direction::Backward {
             own.reverse();
         }
@@ -179,10 +185,10 @@ impl Index {
             match write {
                 Write::Put { cf, key, value } => {
                     let entry = (Some(value.clone()), self.ranges.len());
-                    self.keys.insert((*cf, key.clone()), entry);
+                    self.keys[cf.index()].insert(key.clone(), entry);
                 }
                 Write::Delete { cf, key } => {
-                    self.keys.insert((*cf, key.clone()), (None, self.ranges.len()));
+                    self.keys[cf.index()].insert(key.clone(), (None, self.ranges.len()));
                 }
                 Write::DeleteRange { cf, range } => self.ranges.push((*cf, range.clone())),
             }
@@ -193,7 +199,7 @@ impl Index {
     /// Returns the batch's value of a key: `None` if the batch does not write it, `Some(None)` if it
     /// removes it.
     fn get(&self, cf: Cf, key: &[u8]) -> Option<Option<Bytes>> {
-        let written = self.keys.get(&(cf, Bytes::copy_from_slice(key)));
+        let written = self.keys[cf.index()].get(key);
         let ranges_before = written.map_or(0, |(_, ranges)| *ranges);
         if self.ranges[ranges_before..].iter().any(|(at, range)| *at == cf && range.contains(key)) {
             return Some(None);

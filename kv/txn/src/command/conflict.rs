@@ -1,7 +1,7 @@
 //! Conflicts with what others have committed, or with a rollback.
 
 use bytes::Bytes;
-use proto::txn::{ConflictReason, KeyError, ReadPoint, RecordKind, Timestamp};
+use proto::txn::{ConflictReason, KeyError, RecordKind, Timestamp};
 
 use crate::error::{Error, Result};
 use crate::mvcc::MvccTxn;
@@ -15,7 +15,7 @@ use crate::mvcc::MvccTxn;
 ///
 /// Report the newest such record, with its `start_ts` and the timestamp at which it is stored.
 /// `seen` is `start_ts` for a prewrite, but later for a pessimistic lock, so search
-/// `Reader::records` all the way down to `start_ts`.
+/// all the way down to `start_ts`, with `Reader::records_since`.
 pub(super) fn check_conflict(
     txn: &MvccTxn<'_>,
     key: &Bytes,
@@ -23,7 +23,7 @@ pub(super) fn check_conflict(
     reason: ConflictReason,
 ) -> Result<()> {
     // stage 4b
-    for found in txn.reader.records(key, ReadPoint::LATEST) {
+    for found in txn.reader.records_since(key, txn.start_ts) {
         let (ts, record) = found?;
         let is_rollback = record.kind == RecordKind::Rollback;
         let reason = if ts == txn.start_ts && (is_rollback || record.has_rollback) {
