@@ -16,6 +16,21 @@ pub trait Evaluator<F, S>: Sized {
     /// Returns the value of a column in the present row.
     fn field(&self, field: &F) -> Value;
 
+    /// Lends that value, if it is stored as it is.
+    fn borrow_field(&self, _field: &F) -> Option<&Value> {
+        None
+    }
+
+    /// Lends the value of a constant or a column. That saves a call of [`Evaluator::eval`] and a copy.
+    #[inline]
+    fn peek<'a>(&'a self, expr: &'a Expr<F, S>) -> Option<&'a Value> {
+        match expr {
+            Expr::Constant(value) => Some(value),
+            Expr::Field(field) => self.borrow_field(field),
+            _ => None,
+        }
+    }
+
     /// Returns the value of a `?`.
     fn parameter(&self, at: usize) -> Value;
 
@@ -45,15 +60,8 @@ pub trait Evaluator<F, S>: Sized {
                 return Ok(self.parameter(*at).with_collation(ty.collation()));
             }
             Expr::Field(field) => return Ok(self.field(field)),
-            Expr::And(parts) => {
-                return connect(parts.iter().map(|it| self.truth(it)), false).map(Value::from);
-            }
-            Expr::Or(parts) => {
-                return connect(parts.iter().map(|it| self.truth(it)), true).map(Value::from);
-            }
-            Expr::Compare(comparison, pair) => {
-                let ordering = self.eval(&pair[0])?.compare(&self.eval(&pair[1])?);
-                return Ok(ordering.map(|it| comparison.holds(it)).into());
+            Expr::And(_) | Expr::Or(_) | Expr::Compare(..) => {
+                return self.truth(expr).map(Value::from);
             }
             Expr::Arithmetic(operator, pair, ty) => {
                 match arithmetic::apply(*operator, &self.eval(&pair[0])?, &self.eval(&pair[1])?, ty)
@@ -94,7 +102,18 @@ pub trait Evaluator<F, S>: Sized {
 
     /// Computes a condition; `None` means unknown.
     fn truth(&mut self, condition: &Expr<F, S>) -> Result<Option<bool>, Self::Error> {
-        Ok(self.eval(condition)?.truth())
+        match condition {
+            Expr::And(parts) => connect(parts.iter().map(|it| self.truth(it)), false),
+            Expr::Or(parts) => connect(parts.iter().map(|it| self.truth(it)), true),
+            Expr::Compare(comparison, pair) => {
+                let ordering = match (self.peek(&pair[0]), self.peek(&pair[1])) {
+                    (Some(left), Some(right)) => left.compare(right),
+                    _ => self.eval(&pair[0])?.compare(&self.eval(&pair[1])?),
+                };
+                Ok(ordering.map(|it| comparison.holds(it)))
+            }
+            _ => Ok(self.eval(condition)?.truth()),
+        }
     }
 }
 

@@ -6,7 +6,7 @@ mod top;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use proto::txn::keys::decode_key;
 use proto::txn::pushdown::Reducer;
 
@@ -52,6 +52,7 @@ pub fn reduce<T>(
         },
         rows: Vec::new(),
         rows_max,
+        output: Output::default(),
         seen: 0,
         bytes: 0,
     };
@@ -66,6 +67,7 @@ struct Piece<'a> {
     /// Rows that are returned one by one.
     rows: Vec<Numbered>,
     rows_max: usize,
+    output: Output,
     /// Number of rows so far.
     seen: usize,
     /// Bytes of all pairs that were made so far.
@@ -81,7 +83,7 @@ enum State<'a> {
 impl Piece<'_> {
     /// Drops or combines a row. Returns whether it has done so.
     fn absorb(&mut self, key: &[u8], value: &[u8]) -> Result<bool, Undecided> {
-        let Piece { program, inputs, state, seen, bytes, .. } = self;
+        let Piece { program, inputs, state, seen, bytes, output, .. } = self;
         inputs.load(value)?;
         for condition in &program.conditions {
             if inputs.truth(condition)? != Some(true) {
@@ -89,7 +91,7 @@ impl Piece<'_> {
             }
         }
         let pair = |held: usize| {
-            let pair = output(program, key, value);
+            let pair = output.pair(program, key, value);
             *bytes += held + pair.0.len() + pair.1.len();
             (*seen, pair)
         };
@@ -105,7 +107,7 @@ impl Reducer for Piece<'_> {
     fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
         self.seen += 1;
         if is_sampled(key, self.program.sampling) && !self.absorb(key, value).unwrap_or(false) {
-            let pair = output(self.program, key, value);
+            let pair = self.output.pair(self.program, key, value);
             self.bytes += pair.0.len() + pair.1.len();
             self.rows.push((self.seen, pair));
         }
@@ -124,15 +126,30 @@ impl Reducer for Piece<'_> {
     }
 }
 
-/// Returns the parts of a pair that a program asks for. A damaged row stays whole, for the server to report.
-fn output(program: &Program, key: &[u8], value: &[u8]) -> (Bytes, Bytes) {
-    let key = program.has_keys.then(|| decode_key(key)).flatten().unwrap_or_default().0;
-    let mut row = Vec::with_capacity(value.len());
-    if program.outputs.as_ref().and_then(|it| row::project(value, it, &mut row)).is_none() {
-        value.clone_into(&mut row);
+/// The memory of returned rows, which share their allocations.
+#[derive(Default)]
+struct Output {
+    block: BytesMut,
+    /// The size of that block. Each is larger than the one before.
+    block_bytes: usize,
+    row: Vec<u8>,
+}
+
+impl Output {
+    /// Returns the parts of a pair that a program asks for. A damaged row stays whole, for the server to report.
+    fn pair(&mut self, program: &Program, key: &[u8], value: &[u8]) -> (Bytes, Bytes) {
+        let key = program.has_keys.then(|| decode_key(key)).flatten().unwrap_or_default().0;
+        self.row.clear();
+        let projected =
+            program.outputs.as_ref().and_then(|it| row::project(value, it, &mut self.row));
+        let row = projected.map_or(value, |()| &self.row);
+        if self.block.capacity() < row.len() {
+            self.block_bytes = (4 * self.block_bytes).clamp(512, 16 << 10);
+            self.block = BytesMut::with_capacity(row.len().max(self.block_bytes));
+        }
+        self.block.extend_from_slice(row);
+        (key, self.block.split().freeze())
     }
-    row.shrink_to_fit();
-    (key, row.into())
 }
 
 #[cfg(test)]

@@ -72,6 +72,14 @@ pub fn visit<'a>(row: &'a [u8], mut each: impl FnMut(Cell<'a>, &'a [u8])) -> Opt
     Some(())
 }
 
+/// Whether a row has a cell of a column. One that is older than the column has none.
+#[must_use]
+pub fn has_column(row: &[u8], column: u32) -> bool {
+    let mut is_found = false;
+    visit(row, |(id, _), _| is_found |= id == column);
+    is_found
+}
+
 /// Appends a row with only the cells of some columns. Returns `None` if the row is damaged.
 pub(crate) fn project(row: &[u8], columns: &[u32], out: &mut Vec<u8>) -> Option<()> {
     out.push(VERSION);
@@ -117,6 +125,7 @@ fn put_varint(bytes: &mut Vec<u8>, mut int: u128) {
     bytes.push(int as u8);
 }
 
+#[inline]
 fn take_varint(bytes: &mut &[u8]) -> Option<u128> {
     if let [byte @ ..0x80, rest @ ..] = *bytes {
         *bytes = rest;

@@ -122,8 +122,10 @@ impl<'a> Executor<'a> {
         slots: &[Slot],
         mut emit: impl FnMut(&[Value]) -> Result<()>,
     ) -> Result<()> {
+        let mut row = Vec::with_capacity(slots.len());
         self.for_each(plan, |executor| {
-            let row = executor.save(slots);
+            row.clear();
+            row.extend(slots.iter().map(|slot| executor.slots[*slot].clone()));
             executor.memory.sibling().add_row(&row)?;
             emit(&row)
         })

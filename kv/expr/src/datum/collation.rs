@@ -144,6 +144,15 @@ impl Collation {
         key
     }
 
+    /// Appends the [sort key](Collation::sort_key) of a text that has one weight for each byte, as most ASCII has.
+    /// Otherwise it returns `false`, and what it has appended means nothing.
+    pub fn append_ascii_key(self, text: &str, key: &mut Vec<u8>) -> bool {
+        match self.order() {
+            Order::Table(table, 1) if !self.is_padded() => table.append_ascii(text, key),
+            _ => false,
+        }
+    }
+
     /// Returns the bytes with which the sort keys of all texts begin that match `LIKE 'prefix%'`.
     pub fn prefix_key(self, prefix: &str) -> Cow<'_, [u8]> {
         match self.order() {

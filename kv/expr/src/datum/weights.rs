@@ -63,6 +63,17 @@ impl Weights {
         text.bytes().map(|byte| self.ascii[usize::from(byte)]).take_while(|weight| *weight != 0)
     }
 
+    /// Appends the primary weights of a text, big-endian. Returns whether each byte has had just one.
+    pub(super) fn append_ascii(&self, text: &str, key: &mut Vec<u8>) -> bool {
+        let (start, mut is_whole) = (key.len(), true);
+        key.resize(start + 2 * text.len(), 0);
+        for (bytes, byte) in key[start..].as_chunks_mut().0.iter_mut().zip(text.bytes()) {
+            let weight = self.ascii[usize::from(byte)];
+            (*bytes, is_whole) = (weight.to_be_bytes(), is_whole & (weight != 0));
+        }
+        is_whole
+    }
+
     fn search(&self, code: u32) -> usize {
         self.runs.partition_point(|run| run.first <= code) - 1
     }

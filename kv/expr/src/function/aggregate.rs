@@ -146,6 +146,19 @@ impl Accumulator {
         Ok(())
     }
 
+    /// Adds a value if that only changes an integer, which is far cheaper than [`Accumulator::add`]. Returns whether it did.
+    #[inline]
+    pub(crate) fn add_simply(&mut self, function: &Aggregate, value: &Value) -> bool {
+        match (function, &mut self.value, value) {
+            (.., Value::Null) => return true,
+            (Aggregate::Count, ..) => {}
+            (Aggregate::Sum, Value::Int(sum), Value::Int(int)) => *sum += int,
+            _ => return false,
+        }
+        self.count += 1;
+        true
+    }
+
     /// Returns the state of an aggregate that [merges](Aggregate::merges).
     pub fn into_partial(self) -> Partial {
         (self.count, self.value)

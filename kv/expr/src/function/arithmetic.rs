@@ -35,7 +35,8 @@ pub fn apply(operator: Arithmetic, left: &Value, right: &Value, ty: &Type) -> Re
     if left.is_null() || right.is_null() {
         return Ok(Value::Null);
     }
-    if matches!(operator, Divide | IntegerDivide | Remainder) && right.to_double() == 0.0 {
+    let is_zero = || if let Value::Int(int) = right { *int == 0 } else { right.to_double() == 0.0 };
+    if matches!(operator, Divide | IntegerDivide | Remainder) && is_zero() {
         bail!(DivisionByZero, "Division by 0");
     }
     let exact = || decimal(operator, &left.to_decimal(), &right.to_decimal());

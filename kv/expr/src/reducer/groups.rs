@@ -29,7 +29,7 @@ pub(super) struct Groups<'a> {
 
 impl<'a> Groups<'a> {
     pub(super) fn new(keys: &'a [Expr], folds: &'a [(Fold, Expr)]) -> Groups<'a> {
-        let (groups, key, arguments) = (Vec::new(), Vec::new(), Vec::new());
+        let (groups, key, arguments) = (Vec::new(), Vec::new(), vec![Value::Null; folds.len()]);
         Groups { keys, folds, groups, positions: HashMap::new(), key, arguments }
     }
 
@@ -44,10 +44,14 @@ impl<'a> Groups<'a> {
         for key in self.keys {
             append(&mut self.key, &inputs.eval(key)?);
         }
-        self.arguments.clear();
-        for (fold, argument) in self.folds {
-            self.arguments
-                .push(Some(inputs.eval(argument)?).filter(|it| takes(*fold, it)).ok_or(Undecided)?);
+        for ((fold, expr), argument) in self.folds.iter().zip(&mut self.arguments) {
+            // A constant stays from the first row on.
+            if self.groups.is_empty() || !matches!(expr, Expr::Constant(_)) {
+                *argument = inputs.eval(expr)?;
+                if !takes(*fold, argument) {
+                    return Err(Undecided);
+                }
+            }
         }
         let known = match self.keys {
             [] => self.groups.first().map(|_| 0),
@@ -61,10 +65,13 @@ impl<'a> Groups<'a> {
                 .push((pair(held), self.folds.iter().map(|_| Accumulator::default()).collect()));
             self.groups.len() - 1
         });
-        let each = self.groups[at].1.iter_mut().zip(self.folds).zip(self.arguments.drain(..));
-        for ((accumulator, (fold, _)), argument) in each {
-            let added = accumulator.add(&fold.function(), &Type::decimal(0), argument, Vec::new());
-            added.expect("the summands are small");
+        for (at, accumulator) in self.groups[at].1.iter_mut().enumerate() {
+            let (function, argument) = (self.folds[at].0.function(), &self.arguments[at]);
+            if !accumulator.add_simply(&function, argument) {
+                let added =
+                    accumulator.add(&function, &Type::decimal(0), argument.clone(), Vec::new());
+                added.expect("the summands are small");
+            }
         }
         Ok(())
     }

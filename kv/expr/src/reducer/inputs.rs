@@ -33,7 +33,8 @@ impl<'a> Inputs<'a> {
     pub(super) fn new(program: &'a Program, fuel: usize) -> Inputs<'a> {
         let mut nodes = program.inputs.len() * program.inputs.len();
         program.exprs().for_each(|it| it.walk(&mut |_| nodes += 1));
-        Inputs { columns: &program.inputs, values: Vec::new(), nodes, fuel }
+        let values = vec![Value::Null; program.inputs.len()];
+        Inputs { columns: &program.inputs, values, nodes, fuel }
     }
 
     pub(super) fn has_fuel(&self) -> bool {
@@ -46,20 +47,26 @@ impl<'a> Inputs<'a> {
         if self.columns.is_empty() {
             return Ok(());
         }
-        self.values.clear();
-        self.values.extend(self.columns.iter().map(|(.., initial)| initial.clone()));
-        let mut is_valid = true;
+        let (mut is_valid, mut found) = (true, 0);
         let visited = row::visit(stored, |(id, cell), _| {
             if let Some(at) = self.columns.iter().position(|it| it.0 == id) {
                 match cell
                     .map_or(Some(Value::Null), |it| row::decode_datum(it, &self.columns[at].1))
                 {
-                    Some(value) => self.values[at] = value,
+                    Some(value) => (self.values[at], found) = (value, found + 1),
                     None => is_valid = false,
                 }
             }
         });
-        visited.filter(|()| is_valid).ok_or(Undecided)
+        visited.filter(|()| is_valid).ok_or(Undecided)?;
+        if found != self.columns.len() {
+            for ((id, _, initial), value) in self.columns.iter().zip(&mut self.values) {
+                if !row::has_column(stored, *id) {
+                    value.clone_from(initial);
+                }
+            }
+        }
+        Ok(())
     }
 
     fn burn(&mut self, fuel: usize) -> Result<(), Undecided> {
@@ -73,6 +80,10 @@ impl Evaluator<Position, Never> for Inputs<'_> {
 
     fn field(&self, field: &Position) -> Value {
         self.values[field.0].clone()
+    }
+
+    fn borrow_field(&self, field: &Position) -> Option<&Value> {
+        Some(&self.values[field.0])
     }
 
     fn parameter(&self, _: usize) -> Value {

@@ -30,6 +30,14 @@ impl<'a> Top<'a> {
         inputs: &mut Inputs<'_>,
         pair: impl FnOnce(usize) -> Numbered,
     ) -> Result<(), Undecided> {
+        // Most rows lose by their first key.
+        if let (true, Some((first, _))) = (self.is_full, self.keys.first())
+            && let Some(value) = inputs.peek(first)
+            && order(self.keys, std::slice::from_ref(value), &self.rows[self.count - 1].0).is_gt()
+            && self.keys[1..].iter().all(|(key, _)| inputs.peek(key).is_some())
+        {
+            return Ok(());
+        }
         self.values.clear();
         for (key, _) in self.keys {
             self.values.push(inputs.eval(key)?);

@@ -157,10 +157,7 @@ impl Table {
         values: &mut [Value],
         is_wanted: impl Fn(usize) -> bool,
     ) -> Result<()> {
-        for (at, column) in self.columns.iter().enumerate().filter(|(at, _)| is_wanted(*at)) {
-            values[at] = column.initial.as_ref().map_or(Value::Null, |_| column.initial_value());
-        }
-        let (mut next, mut is_valid) = (0, true);
+        let (mut next, mut found, mut is_valid) = (0, 0, true);
         let visited = row::visit(stored, |(id, cell), _| {
             // Unless the table was altered, the cells are in the order of the columns.
             let mut positions = (next..self.columns.len()).chain(0..next);
@@ -170,11 +167,18 @@ impl Table {
                 match cell
                     .map_or(Some(Value::Null), |it| row::decode_datum(it, &self.columns[at].ty))
                 {
-                    Some(value) => values[at] = value,
+                    Some(value) => (values[at], found) = (value, found + 1),
                     None => is_valid = false,
                 }
             }
         });
+        let wanted = || self.columns.iter().enumerate().filter(|(at, _)| is_wanted(*at));
+        if found != wanted().count() {
+            for (at, column) in wanted().filter(|(_, it)| !row::has_column(stored, it.id)) {
+                values[at] =
+                    column.initial.as_ref().map_or(Value::Null, |_| column.initial_value());
+            }
+        }
         visited
             .filter(|()| is_valid)
             .ok_or_else(|| Error::corrupt(&format!("a row of '{}'", self.name)))

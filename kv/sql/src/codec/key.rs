@@ -121,7 +121,16 @@ pub(crate) fn of<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8
 /// [`of`]: its sort key with `ff` after each zero, and two zeros.
 pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
     let bytes = match datum {
-        datum::Value::Text(text, collation) => collation.sort_key(text),
+        datum::Value::Text(text, collation) => {
+            let start = key.len();
+            key.reserve(2 * text.len() + 16);
+            key.push(BYTES);
+            if collation.append_ascii_key(text, key) && !key[start..].contains(&0) {
+                return key.extend([0, 0]);
+            }
+            key.truncate(start);
+            collation.sort_key(text)
+        }
         datum::Value::Bytes(bytes) => bytes[..].into(),
         other => return append(key, &comparable(other)),
     };

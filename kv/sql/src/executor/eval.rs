@@ -23,6 +23,10 @@ impl Evaluator<Field, Subquery> for Executor<'_> {
         self.slots[field.slot].clone()
     }
 
+    fn borrow_field(&self, field: &Field) -> Option<&Value> {
+        Some(&self.slots[field.slot])
+    }
+
     fn parameter(&self, at: usize) -> Value {
         self.parameters[at].clone()
     }

@@ -20,7 +20,8 @@ use crate::value::{PACKET_BYTES_MAX, Type, Value};
 const STATEMENTS_MAX: usize = 16_382;
 const STATEMENT_BYTES_MAX: usize = 8 << 20;
 
-type RowEncoder = fn(&[ResultColumn], &[Value]) -> Vec<u8>;
+/// Writes a row into an empty buffer.
+type RowEncoder = fn(&[ResultColumn], &[Value], &mut Vec<u8>);
 
 struct Connection<'a> {
     packets: Packets<'a>,
@@ -43,6 +44,7 @@ struct ResultWriter<'c, 'a> {
     packets: &'c mut Packets<'a>,
     status: Status,
     encode: RowEncoder,
+    row: Vec<u8>,
     columns: Vec<ResultColumn>,
 }
 
@@ -203,8 +205,13 @@ impl Connection<'_> {
         execute: impl FnOnce(&mut Session, &mut dyn Sink) -> Result<Option<Done>>,
     ) -> Result<bool> {
         let status = Status { has_more_results, warnings: 0, ..self.status() };
-        let mut writer =
-            ResultWriter { packets: &mut self.packets, status, encode, columns: Vec::new() };
+        let mut writer = ResultWriter {
+            packets: &mut self.packets,
+            status,
+            encode,
+            columns: Vec::new(),
+            row: Vec::new(),
+        };
         let Some(mut done) = execute(&mut self.session, &mut writer)? else { return Ok(false) };
         if self.capabilities & capability::FOUND_ROWS != 0 {
             done.affected_rows += take(&mut done.unchanged_rows);
@@ -305,7 +312,9 @@ impl Sink for ResultWriter<'_, '_> {
     }
 
     fn row(&mut self, row: &[Value]) -> Result<()> {
-        self.packets.send(&(self.encode)(&self.columns, row))
+        self.row.clear();
+        (self.encode)(&self.columns, row, &mut self.row);
+        self.packets.send(&self.row)
     }
 }
 

@@ -111,18 +111,15 @@ pub(super) fn column(column: &ResultColumn) -> Vec<u8> {
     out
 }
 
-pub(super) fn text_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<u8> {
-    let mut out = Vec::new();
-    columns
-        .iter()
-        .zip(row)
-        .for_each(|(column, value)| put_text(&mut out, &(&column.ty).into(), &value.into()));
-    out
+pub(super) fn text_row(columns: &[ResultColumn], row: &[value::Value], out: &mut Vec<u8>) {
+    for (column, value) in columns.iter().zip(row) {
+        put_text(out, &(&column.ty).into(), &value.into());
+    }
 }
 
-pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<u8> {
+pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value], out: &mut Vec<u8>) {
     // A zero, and a bitmap of nulls whose first two bits are unused.
-    let mut out = vec![0; 1 + (row.len() + 2).div_ceil(8)];
+    out.resize(1 + (row.len() + 2).div_ceil(8), 0);
     for ((column, value), bit) in columns.iter().zip(row).zip(2..) {
         let (ty, value) = (&Type::from(&column.ty), &Value::from(value));
         let (code, _) = wire_type(ty);
@@ -136,7 +133,7 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<
                 let clock =
                     if code == field::DATE { Vec::new() } else { clock(time::of_day(moment)) };
                 put_string(
-                    &mut out,
+                    out,
                     &[
                         &(moment.year() as u16).to_le_bytes()[..],
                         &[moment.month() as u8, moment.day() as u8],
@@ -149,7 +146,7 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<
                 let micros = value.to_time().unwrap_or_default();
                 let days = (micros / DAY).unsigned_abs() as u32;
                 put_string(
-                    &mut out,
+                    out,
                     &[
                         &[u8::from(micros < 0)][..],
                         &days.to_le_bytes(),
@@ -158,10 +155,9 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value]) -> Vec<
                     .concat(),
                 );
             }
-            _ => put_text(&mut out, ty, value),
+            _ => put_text(out, ty, value),
         }
     }
-    out
 }
 
 fn put_text(out: &mut Vec<u8>, ty: &Type, value: &Value) {

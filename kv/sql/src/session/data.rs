@@ -238,7 +238,12 @@ impl Session {
             }
             (Statement::Query(query), Some(sink)) => {
                 sink.columns(planned.columns.clone())?;
-                executor.stream(&query.plan, &planned.outputs, |row| sink.row(&public_row(row)))?;
+                let mut public = Vec::new();
+                executor.stream(&query.plan, &planned.outputs, |row| {
+                    public.clear();
+                    public.extend(row.iter().map(Value::to_public));
+                    sink.row(&public)
+                })?;
             }
             (Statement::Insert(insert), _) => outcome.changes = executor.insert(insert)?,
             (Statement::Update { rows, targets }, _) => {

@@ -71,7 +71,8 @@ impl Sink for Encoder<'_> {
     }
 
     fn row(&mut self, row: &[Value]) -> Result<()> {
-        if self.charset == Some(Charset::Utf8mb4) {
+        let is_ascii = |value: &Value| !matches!(value, Value::Text(text, _) if !text.is_ascii());
+        if self.charset == Some(Charset::Utf8mb4) || row.iter().all(is_ascii) {
             return self.sink.row(row);
         }
         let encode = |value: &Value| match (value, self.charset) {
