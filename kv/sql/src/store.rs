@@ -34,6 +34,7 @@ use crate::error::{Kind, Result, error};
 use crate::fiber;
 use crate::spill::TempSpace;
 
+pub(crate) use commit::Outcome;
 pub(crate) use cursor::Cursor;
 pub(crate) use interrupt::Interrupt;
 pub(crate) use txn::{Isolation, Txn, TxnOptions};
@@ -79,6 +80,12 @@ impl Store {
     /// Waits for a future, whatever interrupts the session.
     pub(crate) fn block_on<F: Future>(&self, future: F) -> F::Output {
         fiber::wait(&self.runtime, future)
+    }
+
+    /// Runs a task in the background.
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let _runtime = Handle::try_current().is_err().then(|| self.runtime.enter());
+        self.cluster.spawn(Box::pin(task));
     }
 
     /// Runs a long computation on another thread, so that the session can be interrupted, and others go on.

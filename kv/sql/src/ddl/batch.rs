@@ -1,8 +1,11 @@
 //! Work on all rows of a table: filling a new index, and checking the others.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use expr::program::Program;
 
 use super::edit::Editor;
 use crate::catalog::Table;
@@ -10,28 +13,87 @@ use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::Result;
 use crate::store::rows::{Row, checked};
-use crate::store::{Cursor, Txn};
+use crate::store::{Cursor, Outcome, Txn, TxnOptions};
 
 /// The number of keys that one transaction works on.
 const BATCH_KEYS: usize = 1024;
 
-/// Passes the pairs with a prefix to `work`, in a transaction for each batch.
+/// Maximum number of batches that are committed while the next one is read.
+const COMMITS_MAX: usize = 2;
+
+type Work<'a> = &'a mut dyn FnMut(&mut Txn, Vec<(Bytes, Bytes)>) -> Result<()>;
+
+/// A pass over a range, with a transaction for each batch.
+struct Pass<'a> {
+    editor: &'a Editor<'a>,
+    work: Work<'a>,
+    /// Batches whose commits are in flight, oldest first.
+    committing: VecDeque<(KeyRange, Option<Outcome>)>,
+}
+
+/// Passes the pairs with a prefix to `work`, in a transaction for each batch. It may get a pair more than once.
 pub(super) fn in_batches(
     editor: &Editor<'_>,
     prefix: Vec<u8>,
     mut work: impl FnMut(&mut Txn, Vec<(Bytes, Bytes)>) -> Result<()>,
 ) -> Result<()> {
-    let mut rest = KeyRange::with_prefix(prefix);
-    while rest.start < rest.end {
-        rest = editor.store.transact(&editor.options, |txn| {
-            // The commit compares the definitions that `work` depends on with the cached catalog.
-            editor.store.leased_catalog(txn.read_ts)?;
-            let mut cursor = Cursor::new(rest.clone(), false, Some(BATCH_KEYS));
-            let pairs = cursor.next_page(txn)?.unwrap_or_default();
-            work(txn, pairs).map(|()| cursor.rest())
-        })?;
+    let mut pass = Pass { editor, work: &mut work, committing: VecDeque::new() };
+    let result = pass.run(KeyRange::with_prefix(prefix));
+    // After a failure, the caller undoes the work, so no commit may still be on its way.
+    pass.committing
+        .into_iter()
+        .filter_map(|it| it.1)
+        .for_each(|it| drop(editor.store.block_on(it)));
+    result
+}
+
+impl Pass<'_> {
+    fn run(&mut self, mut rest: KeyRange) -> Result<()> {
+        let (store, options) = (self.editor.store, &self.editor.options);
+        let eager =
+            TxnOptions { is_optimistic: true, lock_wait: Duration::ZERO, ..options.clone() };
+        while rest.start < rest.end {
+            let mut txn = Txn::begin(store, eager.clone())?;
+            let Ok(after) = txn.write(|txn| self.step(txn, &rest)) else {
+                drop(txn);
+                rest = store.transact(options, |txn| self.step(txn, &rest))?;
+                continue;
+            };
+            let end = if after.start < after.end { after.start.clone() } else { rest.end };
+            self.committing.push_back((KeyRange { start: rest.start, end }, txn.start_commit()));
+            rest = after;
+            self.settle(COMMITS_MAX)?;
+        }
+        self.settle(0)
     }
-    Ok(())
+
+    /// Waits until no more than `left` commits are in flight. A batch that has failed is repeated with locks.
+    fn settle(&mut self, left: usize) -> Result<()> {
+        let (store, options) = (self.editor.store, &self.editor.options);
+        while self.committing.len() > left
+            && let Some((mut range, outcome)) = self.committing.pop_front()
+        {
+            if !matches!(outcome.map(|it| store.block_on(it)), Some(Ok(Ok(())))) {
+                while range.start < range.end {
+                    range = store.transact(options, |txn| self.step(txn, &range))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Works on the first batch of a range. Returns the rest.
+    fn step(&mut self, txn: &mut Txn, range: &KeyRange) -> Result<KeyRange> {
+        // The commit compares the definitions that `work` depends on with the cached catalog.
+        self.editor.store.leased_catalog(txn.read_ts)?;
+        let mut cursor = Cursor::new(range.clone(), false, Some(BATCH_KEYS));
+        // Even a program that keeps everything makes the stores take their faster way.
+        let mut program = Program::default();
+        program.has_keys = true;
+        cursor.push_down(program.encode());
+        let pairs = cursor.next_page(txn)?.unwrap_or_default();
+        (self.work)(txn, pairs).map(|()| cursor.rest())
+    }
 }
 
 /// Adds the missing entries of the indexes that are not public yet.

@@ -1,5 +1,6 @@
 //! The end of a transaction: [`Commit`]. A small one is handed to the client whole, and a large one in batches.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use client::{LargeCommit, Lease, Transaction};
 use proto::txn::{Mutation, Op};
 use tokio::sync::oneshot;
 
-use super::buffer::Buffer;
+use super::buffer::{Buffer, Entry};
 use super::{Interrupt, LEASE_MS, Store};
 use crate::catalog::{Object, Table};
 use crate::codec::key;
@@ -20,6 +21,9 @@ const SMALL_BYTES_MAX: usize = 2 << 20;
 
 /// Maximum number of keys of a batch.
 const BATCH_KEYS: usize = 4096;
+
+/// The result of a commit that goes on in the background.
+pub(crate) type Outcome = oneshot::Receiver<Result<()>>;
 
 /// The state of a transaction after its last statement.
 pub(super) struct Commit {
@@ -55,10 +59,25 @@ impl Commit {
                 return Err(error);
             }
         };
-        match self.writes.memory_bytes() {
-            Some(..=SMALL_BYTES_MAX) if self.locks.is_empty() => self.run_small(store, lease),
-            _ => self.run_large(store, lease),
+        if self.is_small() { self.run_small(store, lease) } else { self.run_large(store, lease) }
+    }
+
+    /// Begins the commit of a transaction, and returns the receiver of its outcome. Only a small one that has no locks
+    /// left to take goes on in the background.
+    pub(super) fn start(mut self, store: &Store) -> Outcome {
+        let (sender, outcome) = oneshot::channel();
+        match self.lease(store) {
+            Ok(lease) if self.is_small() && !self.locks_entries => {
+                self.inner.limit_lock_wait(self.lock_wait);
+                let commit = async move {
+                    let writes = self.writes.page(&mut all_keys(), false, usize::MAX)?;
+                    outcome_of(with_writes(self.inner, writes).commit_under(lease).await)
+                };
+                store.spawn(async move { drop(sender.send(commit.await)) });
+            }
+            _ => drop(sender.send(self.run(store))),
         }
+        outcome
     }
 
     /// Rolls back. Locks that cannot be released expire.
@@ -68,6 +87,10 @@ impl Commit {
         } else if !std::thread::panicking() {
             let _ = store.block_on(self.inner.rollback());
         }
+    }
+
+    fn is_small(&self) -> bool {
+        matches!(self.writes.memory_bytes(), Some(..=SMALL_BYTES_MAX)) && self.locks.is_empty()
     }
 
     /// Returns the lease on the definitions of its tables, if it writes.
@@ -93,14 +116,8 @@ impl Commit {
                 (writes.keys().cloned().collect(), inner.start_ts());
             interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
         }
-        for (key, entry) in writes {
-            match entry.value {
-                Some(value) => inner.put(key, value),
-                None => inner.delete(key),
-            }
-        }
         // Not interruptible: the outcome would be unknown.
-        outcome(store.block_on(inner.commit_under(lease)))
+        outcome_of(store.block_on(with_writes(inner, writes).commit_under(lease)))
     }
 
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {
@@ -121,7 +138,7 @@ impl Commit {
             }
             Ok(())
         };
-        let result = prewrite().and_then(|()| outcome(store.block_on(commit.commit(lease))));
+        let result = prewrite().and_then(|()| outcome_of(store.block_on(commit.commit(lease))));
         let finished = finish(store, commit, batches);
         if result.is_ok() {
             // The next statement would meet the locks. The transaction is committed even if the wait is interrupted.
@@ -166,18 +183,28 @@ impl Batches {
 fn finish(store: &Store, mut commit: LargeCommit, mut batches: Batches) -> oneshot::Receiver<()> {
     let (done, finished) = oneshot::channel();
     batches.rewind();
-    let _runtime = tokio::runtime::Handle::try_current().is_err().then(|| store.runtime.enter());
-    store.cluster.spawn(Box::pin(async move {
+    store.spawn(async move {
         while let Ok(Some(batch)) = batches.next()
             && commit.finish(&batch.into_iter().map(|it| it.key).collect::<Vec<_>>()).await
         {
         }
         let _ = done.send(());
-    }));
+    });
     finished
 }
 
-fn outcome<T>(result: client::Result<T>) -> Result<()> {
+/// Hands the dirty entries to the client's transaction.
+fn with_writes(mut inner: Transaction, writes: BTreeMap<Bytes, Entry>) -> Transaction {
+    for (key, entry) in writes.into_iter().filter(|(_, it)| it.is_dirty) {
+        match entry.value {
+            Some(value) => inner.put(key, value),
+            None => inner.delete(key),
+        }
+    }
+    inner
+}
+
+fn outcome_of<T>(result: client::Result<T>) -> Result<()> {
     match result {
         Err(client::Error::Undetermined { cause }) => {
             bail!(Undetermined, "The transaction may or may not have been committed: {cause}")

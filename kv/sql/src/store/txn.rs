@@ -25,7 +25,7 @@ use client::Timestamp;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
-use super::commit::{Commit, all_keys, schema_changed};
+use super::commit::{Commit, Outcome, all_keys, schema_changed};
 use super::{Interrupt, Store};
 use crate::catalog::{Catalog, IndexState, Name, Table};
 use crate::codec::key;
@@ -211,6 +211,12 @@ impl Txn {
     pub(super) fn commit_statement(mut self) -> Result<()> {
         self.inner.iter_mut().for_each(client::Transaction::order_by_start);
         self.commit()
+    }
+
+    /// Begins to commit a transaction that consists of one statement, and does not wait for the result.
+    pub(crate) fn start_commit(mut self) -> Option<Outcome> {
+        self.inner.iter_mut().for_each(client::Transaction::order_by_start);
+        Some(self.end()?.start(&self.store))
     }
 
     /// Takes all that a commit or a rollback needs, once.
