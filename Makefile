@@ -193,7 +193,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The SQL server.
-.PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-cost bench-sql-index
+.PHONY: test-sql test-sql-interop sqllogictest faults-sql bench-sql bench-sql-cost bench-sql-index bench-sql-large
 PYTHON ?= python3
 SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop $(PYTHON) -B
 
@@ -226,6 +226,9 @@ bench-sql-cost: sql-release ## CPU per transaction and per scan beside one Maria
 
 bench-sql-index: sql-release ## build an index while its table is written (ROWS=1000000)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/index.py
+
+bench-sql-large: sql-release ## one transaction over all rows, and how soon long statements stop (ROWS=1000000)
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/large.py
 
 # What takes long. CI runs short forms.
 .PHONY: mutants mutants-stubs designs mutants-rocksdb book course-docs course-gate fuzz

@@ -14,9 +14,9 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::pace::Tickets;
-use super::record::{Figures, Recorder};
+use super::record::{Figures, Outcome, Recorder};
 use super::target::Target;
-use super::workload::{Kind, Workload};
+use super::workload::{Kind, Request, Workload};
 use super::{Bench, Protocol};
 use crate::cli::Global;
 
@@ -217,7 +217,14 @@ async fn lane(thread: usize, target: Target, job: Arc<Job>) {
             }
         };
         let begin = ticket.start(Instant::now());
-        let (kind, outcome) = target.send(request, check).await;
+        let (kind, outcome) = match (&target, &request) {
+            // Moving the future of `send`, which has room for a transaction, takes longer than a timestamp does.
+            (Target::Native(client, _), Request::Timestamp) => {
+                let failure = client.timestamp().await.err();
+                (request.kind(), failure.map_or(Outcome::Right, |it| Outcome::Failed(it.kind())))
+            }
+            _ => target.send(request, check).await,
+        };
         job.recorder.record(thread, kind, begin.elapsed(), outcome);
     }
 }
