@@ -11,7 +11,7 @@ use super::edit::Editor;
 use crate::catalog::Table;
 use crate::codec::key;
 use crate::codec::range::KeyRange;
-use crate::error::Result;
+use crate::error::{Kind, Result, error};
 use crate::store::rows::{Row, checked};
 use crate::store::{Cursor, Outcome, Txn, TxnOptions};
 
@@ -31,7 +31,7 @@ struct Pass<'a> {
     committing: VecDeque<(KeyRange, Option<Outcome>)>,
 }
 
-/// Passes the pairs with a prefix to `work`, in a transaction for each batch. It may get a pair more than once.
+/// Passes the pairs with a prefix to `work`, in a transaction for each batch.
 pub(super) fn in_batches(
     editor: &Editor<'_>,
     prefix: Vec<u8>,
@@ -73,10 +73,15 @@ impl Pass<'_> {
         while self.committing.len() > left
             && let Some((mut range, outcome)) = self.committing.pop_front()
         {
-            if !matches!(outcome.map(|it| store.block_on(it)), Some(Ok(Ok(())))) {
-                while range.start < range.end {
-                    range = store.transact(options, |txn| self.step(txn, &range))?;
-                }
+            let lost = |_| Err(error!(Undetermined, "The outcome of a commit is unknown"));
+            match outcome.map(|it| store.block_on(it).unwrap_or_else(lost)) {
+                Some(Ok(())) => continue,
+                // Repeating it could copy its rows twice.
+                Some(Err(error)) if error.kind == Kind::Undetermined => return Err(error),
+                _ => {}
+            }
+            while range.start < range.end {
+                range = store.transact(options, |txn| self.step(txn, &range))?;
             }
         }
         Ok(())
