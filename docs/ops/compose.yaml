@@ -19,7 +19,7 @@ services:
   scheduler:
     <<: *process
     entrypoint: [tinyscheduler-server, --path=/var/lib/tinykv/data, "--addr=0.0.0.0:2379", "--status-addr=0.0.0.0:2381"]
-    command: [*access]
+    command: [*access, "--advertise-addr=scheduler:2379"]
     ports: ["127.0.0.1:2379:2379", "127.0.0.1:2381:2381"]
     volumes: [scheduler:/var/lib/tinykv]
   store1:

@@ -45,6 +45,7 @@ pub mod resp;
 pub mod ring;
 pub mod scheduler;
 pub mod store;
+pub mod text;
 pub mod txn;
 
 pub use credentials::{Credentials, DEFAULT_USER, Password};

@@ -1,10 +1,11 @@
 //! The monitoring API: a [`Query`] and its [`Report`].
 //!
 //! On the wire they are the family `m` of native requests and responses. A server of an earlier release answers
-//! [`ErrorCode::Unsupported`](crate::ErrorCode). No query changes durable state, so each can be repeated.
+//! [`ErrorCode::Unsupported`](crate::ErrorCode). Each query can be repeated.
 
 mod activity;
 mod health;
+mod users;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use crate::message::{encode_payload, read_whole};
 
 pub use activity::{BackupNote, Sample, SlowRequest, Statement};
 pub use health::{Health, Pulse, Ranges, Verdict};
+pub use users::{UserChanges, UserList};
 
 /// Request of the monitoring API. A scheduler that does not lead redirects those about the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +41,21 @@ pub enum Query {
     /// Tells a scheduler of the most expensive statements of an SQL server, which the number identifies. Answered by
     /// [`Report::Done`].
     Statements(u64, Vec<Statement>),
+    /// Asks the scheduler for the users of the cluster, and waits a moment for a change. Answered by [`Report::Users`],
+    /// or by [`Report::Done`] if they still have this version.
+    Users {
+        /// A random number that identifies the asking process.
+        watcher: u64,
+        /// The version that it has put in force.
+        version: u64,
+    },
+    /// Changes users. Answered by [`Report::Users`] once the running processes have taken the new list.
+    ChangeUsers {
+        /// The asking process, which takes it from the answer.
+        watcher: u64,
+        /// The changes.
+        changes: UserChanges,
+    },
 }
 
 /// Response to a [`Query`].
@@ -56,6 +73,8 @@ pub enum Report {
     Causes(BTreeMap<u64, String>),
     /// The activity of a store.
     Sample(Box<Sample>),
+    /// The users of the cluster.
+    Users(UserList),
 }
 
 #[derive(Serialize, Deserialize)]

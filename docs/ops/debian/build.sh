@@ -40,8 +40,9 @@ put "$root/etc/tinykv/tinykv.toml" <<'END'
 # `tinykv-server --print-config` lists all keys.
 path = "/var/lib/tinykv/data"
 END
+echo '# `tinysql-server --print-config` lists all keys.' | put "$root/etc/tinykv/tinysql.toml"
 echo ADDRESS=127.0.0.1 | put "$root/etc/tinykv/scheduler"
-printf '/etc/tinykv/%s\n' tinykv.toml scheduler | put "$root/DEBIAN/conffiles"
+printf '/etc/tinykv/%s\n' tinykv.toml tinysql.toml scheduler | put "$root/DEBIAN/conffiles"
 
 # dpkg-shlibdeps runs only in what looks like a source package.
 : >"$work/debian/control"

@@ -70,7 +70,6 @@ pub(crate) struct Answer {
 }
 
 /// A response of any family.
-#[expect(clippy::large_enum_variant, reason = "a box would cost every request an allocation")]
 enum Received {
     Answer(Answer),
     Report(Report),

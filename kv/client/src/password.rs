@@ -14,7 +14,8 @@ const BYTES_MAX: usize = 4096;
 /// If the file cannot be read, or the line is empty or longer than 4096 bytes.
 pub fn read_password(path: &str) -> io::Result<Password> {
     let mut line = Vec::new();
-    BufReader::new(File::open(path)?.take(BYTES_MAX as u64 + 2)).read_until(b'\n', &mut line)?;
+    let file = proto::text::skip_mark(File::open(path)?)?;
+    BufReader::new(file.take(BYTES_MAX as u64 + 2)).read_until(b'\n', &mut line)?;
     while line.pop_if(|byte| matches!(byte, b'\r' | b'\n')).is_some() {}
     if line.is_empty() || line.len() > BYTES_MAX {
         let reason = format!("its first line must be a password of 1 to {BYTES_MAX} bytes");

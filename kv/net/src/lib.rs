@@ -41,6 +41,7 @@
 //! Left out: retransmission, which a protocol knows better, and changes of the members of a running [`Node`].
 
 mod backoff;
+mod bounded;
 mod contact;
 mod context;
 mod endpoint;
@@ -58,6 +59,7 @@ pub mod tls;
 pub mod transport;
 
 pub use backoff::Backoff;
+pub use bounded::{Bounded, Timed};
 pub use context::{Context, Counters};
 pub use endpoint::Endpoint;
 pub use error::{Error, Result};

@@ -6,7 +6,6 @@
 mod access;
 mod file;
 mod manual;
-mod print;
 mod scheduler;
 mod tikv;
 mod tls;
@@ -14,11 +13,11 @@ mod values;
 
 use std::path::PathBuf;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 
 pub use access::AccessConfig;
-pub use file::ConfigError;
 pub use scheduler::SchedulerConfig;
+pub use settings::ConfigError;
 pub use tls::TlsConfig;
 pub use values::{
     Address, EngineKind, Join, Labels, LogFormat, Members, OptionalAddress, Period, PoolKind,
@@ -383,7 +382,8 @@ impl Config {
                 _ if self.join != Join::No => Err(format!(
                     "--join needs --cluster, which names the others: without it this store {founds_nothing}"
                 )),
-                _ if self.peer_addr.0.is_some() => {
+                // An image of a container passes a wildcard whatever the store is for.
+                _ if self.peer_addr.0.as_ref().is_some_and(|it| !it.starts_with("0.0.0.0:")) => {
                     Err("--peer-addr needs --cluster, which names the others".to_owned())
                 }
                 0 if self.split_keys.0.is_empty() => Ok(()),
@@ -495,12 +495,17 @@ impl Request {
     /// [`ConfigError`] describes the error.
     pub fn parse_scheduler(args: Vec<String>) -> Result<Request, ConfigError> {
         let tikv::Flags { args, ignored } = file::scheduler_flags(with_two_dashes(args).0)?;
-        let parsed = SchedulerConfig::try_parse_from(args);
-        let config = parsed.map_err(|error| ConfigError::Flags(Box::new(error)))?;
+        let flags = |error| ConfigError::Flags(Box::new(error));
+        let matches = SchedulerConfig::command().try_get_matches_from(args).map_err(flags)?;
+        let config = SchedulerConfig::from_arg_matches(&matches).map_err(flags)?;
         if let Some(text) = config.manual.text(SchedulerConfig::command()) {
             return Ok(Request::Print(text));
         }
+        let prints = config.print_config;
         let (config, options) = config.divide().map_err(ConfigError::Together)?;
+        if prints {
+            return Ok(Request::Print(settings::print(&SchedulerConfig::command(), &matches)));
+        }
         Ok(Request::Schedule(Box::new(Config { ignored, ..config }), options))
     }
 }

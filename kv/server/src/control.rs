@@ -155,6 +155,18 @@ impl Opened {
         let Opened { doors, context, workers, close, closed } = self;
         let next_worker = Arc::new(AtomicUsize::new(0));
         let mut listening = tokio::task::JoinSet::new();
+        if let Some((sync, local)) = context.user_sync() {
+            // A store may have missed the removal of a user.
+            if local.scheduling.is_none() {
+                sync.catch_up(local).await;
+            }
+            let context = Arc::clone(&context);
+            listening.spawn(async move {
+                if let Some((sync, local)) = context.user_sync() {
+                    sync.follow(local).await;
+                }
+            });
+        }
         for (door, listener) in [(Door::Native, doors.native), (Door::Resp, doors.resp)] {
             let Some(listener) = listener else { continue };
             match tokio::net::TcpListener::from_std(listener) {

@@ -20,6 +20,7 @@ mod resp;
 mod slow_log;
 mod stream;
 mod tls;
+mod user_sync;
 mod worker;
 
 pub(crate) use connection::Door;
@@ -27,6 +28,7 @@ pub(crate) use console::{Remote, admit_viewer, sample};
 pub(crate) use context::Context;
 pub(crate) use listener::Listener;
 pub(crate) use resp::{COMMANDS, OPERATIONS};
+pub(crate) use user_sync::UserSync;
 pub(crate) use worker::Worker;
 
 #[cfg(test)]

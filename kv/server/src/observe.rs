@@ -45,7 +45,7 @@ pub(crate) type Observed = Arc<OnceLock<Arc<Context>>>;
 /// Serves requests until the server has ended.
 pub(crate) async fn serve(listener: TcpListener, tls: Option<(Tls, Accept)>, observed: Observed) {
     let pages = router(observed).into_make_service_with_connect_info::<Remote>();
-    if let Err(error) = axum::serve(Bounded::new(listener, tls), pages).await {
+    if let Err(error) = axum::serve(Bounded(net::Bounded::new(listener, tls)), pages).await {
         log::error!("the status address failed"; "error" => error.to_string());
     }
 }

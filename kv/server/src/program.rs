@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, anyhow, bail};
 use log::{Destination, FileOptions, Filter, Format, Options};
 use rustix::process::{
-    Pid, Resource, Rlimit, Signal, getppid, getrlimit, set_parent_process_death_signal, setrlimit,
+    Pid, Resource, Rlimit, Signal, getpid, getppid, getrlimit, kill_process, setrlimit,
 };
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::config::{Config, ConfigError, EngineKind, LogFormat, Request};
@@ -77,7 +78,7 @@ fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Res
             signal(SignalKind::from_raw(SIGXFSZ))?,
         ))
     })?;
-    follow_parent(parent)?;
+    follow_parent(parent, &signals)?;
     let is_clustered = config.is_clustered();
     let start = move || match scheduler {
         Some(options) => Server::start_scheduler(config, options),
@@ -134,23 +135,44 @@ fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Res
 /// besides the connections.
 fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
-    let raised = Rlimit { current: limit.maximum, ..limit };
+    // macOS reports no maximum, and refuses more than its OPEN_MAX.
+    let fallback = cfg!(target_os = "macos").then(|| limit.current.unwrap_or(0).max(10_240));
+    let raised = Rlimit { current: limit.maximum.or(fallback), ..limit };
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         log::warn!("the limit on open files was not raised"; "error" => error.to_string());
     }
 }
 
 /// Has the system send this process SIGTERM when the process that started it ends, however it ends.
-fn follow_parent(parent: u32) -> Result<()> {
+fn follow_parent(parent: u32, signals: &Runtime) -> Result<()> {
     if parent == 0 {
         return Ok(());
     }
-    set_parent_process_death_signal(Some(Signal::TERM)).context("--parent")?;
+    #[cfg(any(target_os = "linux", target_os = "freebsd"))]
+    rustix::process::set_parent_process_death_signal(Some(Signal::TERM)).context("--parent")?;
+    if !cfg!(any(target_os = "linux", target_os = "freebsd")) {
+        signals.spawn(async move {
+            become_orphan(parent).await;
+            kill_process(getpid(), Signal::TERM)
+        });
+    }
     // It may have ended before.
-    if getppid().map(Pid::as_raw_nonzero).map(|id| id.get().unsigned_abs()) != Some(parent) {
+    if !is_parent(parent) {
         bail!("--parent: the process {parent} did not start this one, or has ended");
     }
     Ok(())
+}
+
+/// Returns once the process with this id is no longer the parent. Only systems without a signal for that need it.
+async fn become_orphan(parent: u32) {
+    let mut checks = tokio::time::interval(std::time::Duration::from_millis(200));
+    while is_parent(parent) {
+        checks.tick().await;
+    }
+}
+
+fn is_parent(parent: u32) -> bool {
+    getppid().map(Pid::as_raw_nonzero).map(|id| id.get().unsigned_abs()) == Some(parent)
 }
 
 /// Returns advice on data that cannot be opened; empty if there is none.

@@ -10,8 +10,11 @@
 //!                             scheduler processes
 //! ```
 //!
-//! All durable state is the value of one key. So replication, recovery and full disks are those of any
+//! All durable state is the value of one key, and the users that of another. So replication, recovery and full disks are those of any
 //! store, and the process whose store leads the region of that key leads the schedulers.
+
+mod stored;
+mod users;
 
 use std::collections::HashMap;
 use std::io;
@@ -21,8 +24,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use client::Client;
-use engine::Cf;
-use node::{Chunk, Condition, Expiry, Op, Read, RequestError, Response, Write};
+use node::{RequestError, Response};
 use parking_lot::Mutex;
 use proto::admin::EventKind;
 use proto::monitor::{Health, Query, Report};
@@ -34,15 +36,14 @@ use tokio::task::JoinSet;
 use crate::drive::Cluster;
 use crate::link::{Link, LinkError};
 use crate::service::{Destination, Mailbox, Reply, Service};
+use stored::{RETRY, read, save};
+use users::UserDirectory;
 
 /// The key of the state.
 const KEY: Bytes = Bytes::from_static(b"scheduler");
 
 /// Interval of the scheduler's clock.
 const TICK: Duration = Duration::from_millis(50);
-
-/// Delay before a read or write of the state that failed is tried again.
-const RETRY: Duration = Duration::from_millis(50);
 
 /// Maximum time for which a request waits for a leader. Clients of PD time out after 2 s.
 const LEADER_WAIT: Duration = Duration::from_millis(1500);
@@ -106,6 +107,7 @@ struct Host {
     scheduler: Scheduler,
     /// The store of this process.
     store: Arc<Mailbox>,
+    users: Arc<UserDirectory>,
     service: Arc<Service>,
     /// `None` if this process stands alone.
     cluster: Option<Arc<Cluster>>,
@@ -131,9 +133,11 @@ impl Scheduling {
         client: client::Options,
     ) -> io::Result<Scheduling> {
         let (calls, incoming) = mpsc::unbounded_channel();
+        let store = Arc::new(Mailbox::new(Arc::clone(&service)));
         let host = Host {
             scheduler: Scheduler::new(options, rand::random()),
-            store: Arc::new(Mailbox::new(Arc::clone(&service))),
+            users: Arc::new(UserDirectory::new(Arc::clone(&store))),
+            store,
             service,
             cluster,
             client: client.clone(),
@@ -295,6 +299,17 @@ impl Host {
     fn take(&mut self, call: Call) {
         match call {
             Call::Request(request, reply) => self.request(request, reply),
+            Call::Query(query @ (Query::Users { .. } | Query::ChangeUsers { .. }), mut to)
+                if self.scheduler.is_leading() =>
+            {
+                let users = Arc::clone(&self.users);
+                tokio::spawn(async move {
+                    tokio::select! {
+                        report = users.answer(query) => drop(to.send(report)),
+                        () = to.closed() => {}
+                    }
+                });
+            }
             Call::Query(query, to) => {
                 let report = self.scheduler.query(query);
                 let _ = to.send(report.map_err(|error| self.refusal(&error)));
@@ -340,7 +355,7 @@ impl Host {
             return;
         }
         let store = Arc::clone(&self.store);
-        self.work.spawn(async move { Done::Read(read(&store).await) });
+        self.work.spawn(async move { Done::Read(read(&store, KEY).await) });
     }
 
     fn done(&mut self, done: Done) {
@@ -383,12 +398,13 @@ impl Host {
             self.saved[1] = Some(after.clone());
             let store = Arc::clone(&self.store);
             self.work.spawn(async move {
-                Done::Saved { number, is_ours: save(&store, before, after).await }
+                Done::Saved { number, is_ours: save(&store, KEY, before, after).await }
             });
         }
         if let Some(number) = ready.confirm {
             let store = Arc::clone(&self.store);
-            self.work.spawn(async move { Done::Confirmed { number, value: read(&store).await } });
+            self.work
+                .spawn(async move { Done::Confirmed { number, value: read(&store, KEY).await } });
         }
         if let Some(collect) = ready.collect {
             let options = self.client.clone();
@@ -419,40 +435,4 @@ impl Host {
 async fn collect_garbage(collect: Collect, options: client::Options) -> client::Result<Timestamp> {
     let client = Client::connect(collect.stores.join(","), options).await?;
     client.collect_garbage(collect.safe_point).await
-}
-
-/// Reads the state, as often as it takes.
-async fn read(store: &Mailbox) -> Option<Bytes> {
-    loop {
-        let read = Read::Get { cf: Cf::Default, key: KEY };
-        match store.run(Op::from(Chunk::from(vec![read.into()]))).await.as_deref() {
-            Ok([Response::Value(value)]) => return value.clone(),
-            other => {
-                log::debug!("the state of the scheduler is not read"; "is" => format!("{other:?}"))
-            }
-        }
-        tokio::time::sleep(RETRY).await;
-    }
-}
-
-/// Saves the state by compare-and-swap, and returns whether it is saved. An undetermined write is retried, and the
-/// current value then shows the outcome.
-async fn save(store: &Mailbox, before: Option<Bytes>, after: Bytes) -> bool {
-    loop {
-        let write = Write::PutIf {
-            cf: Cf::Default,
-            key: KEY,
-            value: after.clone(),
-            expiry: Expiry::Never,
-            condition: before.clone().map_or(Condition::Absent, Condition::Equals),
-        };
-        match store.run(Op::from(Chunk::from(vec![write.into()]))).await.as_deref() {
-            Ok([Response::Stored { stored: true, .. }]) => return true,
-            Ok([Response::Stored { previous, .. }]) => return previous.as_ref() == Some(&after),
-            other => {
-                log::debug!("the state of the scheduler is not saved"; "is" => format!("{other:?}"))
-            }
-        }
-        tokio::time::sleep(RETRY).await;
-    }
 }

@@ -18,12 +18,12 @@ use node::{DirectReads, MemoryLimit};
 use proto::admin::EventKind;
 use wal::RealFs;
 
-use crate::acl::{Denial, Users};
+use crate::acl::{Denial, Replica, Users};
 use crate::addresses::Addresses;
 use crate::clock::Clock;
 use crate::config::{Address, Config, EngineKind};
 use crate::control::{Control, Doors, listen};
-use crate::doors::{COMMANDS, Context, OPERATIONS, Worker};
+use crate::doors::{COMMANDS, Context, OPERATIONS, UserSync, Worker};
 use crate::drive::open::Beginning;
 use crate::drive::raft::Surroundings;
 use crate::drive::roster::Roster;
@@ -78,6 +78,10 @@ impl Server {
     ) -> Result<Running, StartError> {
         let users = Users::open(&config.access, &OPERATIONS)
             .map_err(|error| StartError::Users { reason: error.to_string() })?;
+        let replica = (config.is_scheduled() || scheduler.is_some())
+            .then(|| Replica::open(&users, &config.path, &config.access, scheduler.is_some()))
+            .transpose()
+            .map_err(|reason| StartError::Users { reason })?;
         let base = Base::new(&config)?;
         node::check_version(&RealFs, &config.path)?;
         if !config.is_leaderless() {
@@ -124,6 +128,9 @@ impl Server {
         let context = Arc::new(context);
         if let Some(options) = scheduler {
             start_scheduling(&context, options)?;
+        }
+        if let Some(replica) = replica {
+            let _ = context.user_sync.set(UserSync::new(replica, &context.config));
         }
         let _ = context.addresses.set(addresses);
         warn_if_exposed(&context, addresses);

@@ -2,25 +2,27 @@
 
 use std::fmt::Write;
 
-use clap::{ArgMatches, CommandFactory};
+use clap::{ArgMatches, Command};
 
-use super::Config;
+use crate::file::keys;
 
-/// Formats the configuration as TOML, each key below its help.
-pub(super) fn print(matches: &ArgMatches) -> String {
-    let mut text = String::from("# The configuration of tinykv-server.\n");
-    for arg in Config::command().get_arguments() {
-        let (Some(key), Some(values)) = (arg.get_long(), matches.get_raw(arg.get_id().as_str()))
-        else {
-            continue;
-        };
+/// Formats the flags of a command as TOML, each key below its help. A key without a value is a comment.
+#[must_use]
+pub fn print(command: &Command, matches: &ArgMatches) -> String {
+    let mut text = format!("# The configuration of {}.\n", command.get_name());
+    for arg in keys(command) {
+        let key = arg.get_long().unwrap_or_default();
         let help = arg.get_help().map(ToString::to_string).unwrap_or_default();
-        let value = values.map(|value| value.to_string_lossy()).collect::<String>();
         text.push('\n');
         for line in wrap(&help) {
             writeln!(text, "# {line}").expect("writing to memory does not fail");
         }
-        let is_number = value.parse::<u32>().is_ok();
+        let Some(values) = matches.get_raw(arg.get_id().as_str()) else {
+            writeln!(text, "# {key} =").expect("writing to memory does not fail");
+            continue;
+        };
+        let value = values.map(|value| value.to_string_lossy()).collect::<String>();
+        let is_number = value.parse::<u32>().is_ok_and(|it| it.to_string() == value);
         let value = if is_number { value } else { toml::Value::from(value).to_string() };
         writeln!(text, "{key} = {value}").expect("writing to memory does not fail");
     }

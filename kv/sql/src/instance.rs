@@ -5,7 +5,7 @@ mod process;
 mod statements;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use client::Cluster;
@@ -55,6 +55,8 @@ pub struct Instance {
     /// Raised when the server begins to stop.
     pub(crate) stopping: Interrupt,
     is_protected: AtomicBool,
+    /// The initial `wait_timeout` of sessions in seconds; 0 for the default of MySQL.
+    idle_seconds: AtomicU64,
 }
 
 impl Instance {
@@ -78,6 +80,7 @@ impl Instance {
             started: Instant::now(),
             stopping: Interrupt::default(),
             is_protected: AtomicBool::new(true),
+            idle_seconds: AtomicU64::new(0),
         };
         instance.editor(Duration::from_secs(10), &instance.stopping).bootstrap(root_password)?;
         let catalog = instance.store.current_catalog()?;
@@ -100,6 +103,15 @@ impl Instance {
     /// Sets whether `root` is accepted only from the loopback interface while it has no password. That is the default.
     pub fn set_protected_mode(&self, is_on: bool) {
         self.is_protected.store(is_on, Ordering::Relaxed);
+    }
+
+    /// Sets the time after which later sessions are closed if they are idle, unless they change `wait_timeout`.
+    pub fn set_idle_timeout(&self, time: Duration) {
+        self.idle_seconds.store(time.as_secs().max(1), Ordering::Relaxed);
+    }
+
+    pub(crate) fn idle_seconds(&self) -> u64 {
+        self.idle_seconds.load(Ordering::Relaxed)
     }
 
     /// Whether protected mode keeps a user from logging in from other machines.

@@ -85,7 +85,7 @@ impl Session {
             user: String::new(),
             user_id: 0,
             database: None,
-            variables: Variables::default(),
+            variables: Variables::with_idle_seconds(instance.idle_seconds()),
             txn: None,
             is_read_only: false,
             savepoints: Vec::new(),
@@ -223,7 +223,8 @@ impl Session {
     /// Rolls back, and forgets everything but the user and the database.
     pub(crate) fn reset(&mut self) {
         self.take_transaction();
-        (self.variables, self.next_transaction, self.last_insert_id) = Default::default();
+        self.variables = Variables::with_idle_seconds(self.instance.idle_seconds());
+        (self.next_transaction, self.last_insert_id) = Default::default();
         self.named.clear();
         self.warnings.clear();
         self.failure = None;

@@ -172,14 +172,17 @@ impl Session {
     /// Reads lines from a file or a pipe.
     fn script(&mut self) -> anyhow::Result<()> {
         let mut input = io::stdin().lock();
-        let mut line = Vec::new();
+        let (mut line, mut is_first) = (Vec::new(), true);
         loop {
             line.clear();
             if input.read_until(b'\n', &mut line).context("cannot read stdin")? == 0 {
                 return Ok(());
             }
-            let end = line.trim_ascii_end().len();
-            if self.line(&line[..end])?.is_break() {
+            let text = match std::mem::take(&mut is_first) {
+                true => proto::text::without_mark(&line).context("cannot read stdin")?,
+                false => &line,
+            };
+            if self.line(text.trim_ascii_end())?.is_break() {
                 return Ok(());
             }
         }

@@ -1,7 +1,7 @@
 //! `tinykv txn`: transactions. Its commands are those of the shell between `begin` and `commit`, too.
 
 use std::ffi::OsString;
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -218,10 +218,12 @@ impl Maintenance {
 
 /// Reads the lines of a file.
 fn lines(file: &Path) -> anyhow::Result<Vec<Vec<u8>>> {
-    let read = |input: &mut dyn BufRead| input.split(b'\n').collect::<Result<Vec<_>, _>>();
+    let read = |input: &mut dyn Read| {
+        BufReader::new(proto::text::skip_mark(input)?).split(b'\n').collect::<Result<Vec<_>, _>>()
+    };
     let lines = match file.to_str() {
         Some("-") => read(&mut std::io::stdin().lock()),
-        _ => std::fs::File::open(file).and_then(|file| read(&mut BufReader::new(file))),
+        _ => std::fs::File::open(file).and_then(|mut file| read(&mut file)),
     };
     lines.with_context(|| format!("cannot read {}", file.display()))
 }

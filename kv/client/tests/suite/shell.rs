@@ -22,6 +22,13 @@ fn a_script_prints_results_only() {
 }
 
 #[test]
+fn a_script_may_be_saved_on_windows() {
+    check("\u{feff}set a 1\r\nget a\r\n", 0, "1\n", "");
+    let run = shell(&[], "s\0e\0t\0");
+    assert!(run.code == 1 && run.err().contains("UTF-16"), "{}", run.err());
+}
+
+#[test]
 fn every_raw_command_is_there() {
     let script = "put a 1\nbatch-put b 2 c 3\nbatch-get c b\ncas a 2 --expect 1\nttl a\n\
                   batch-del b x\ndel-range --prefix c\nrm a\nscan\n";

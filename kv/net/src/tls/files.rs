@@ -58,7 +58,8 @@ impl TlsFiles {
 
 impl Pem {
     pub(super) fn read(path: &Path) -> Result<Pem, TlsError> {
-        let text = fs::read(path).map_err(|error| TlsError::file(path, error))?;
+        let text = fs::read(path).and_then(|file| Ok(proto::text::without_mark(&file)?.to_vec()));
+        let text = text.map_err(|error| TlsError::file(path, error))?;
         Ok(Pem { path: path.to_owned(), text })
     }
 

@@ -24,8 +24,8 @@ pub(super) fn read(
     path: &Path,
     catalog: &[Operation],
 ) -> Result<BTreeMap<String, User>, FileError> {
-    let text =
-        fs::read_to_string(path).map_err(|error| FileError::Io { path: path.to_owned(), error })?;
+    let text = fs::read(path).and_then(|file| Ok(proto::text::decode(&file)?.to_owned()));
+    let text = text.map_err(|error| FileError::Io { path: path.to_owned(), error })?;
     let mut users = BTreeMap::new();
     for (line, text) in (1..).zip(text.lines()) {
         let invalid = |reason| FileError::Invalid { path: path.to_owned(), line, reason };

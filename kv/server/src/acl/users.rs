@@ -18,6 +18,9 @@ use super::selector::is_word;
 use super::user::{InvalidRule, PasswordHash, User, hash};
 use crate::config::AccessConfig;
 
+/// The rules of each user, as in an ACL file.
+pub(super) type Definitions = BTreeMap<String, String>;
+
 /// All users of a server. The default user always exists.
 #[derive(Debug)]
 pub(crate) struct Users {
@@ -28,6 +31,8 @@ pub(crate) struct Users {
     file: Option<Mutex<PathBuf>>,
     /// Password of the default user from the configuration, which overrides the file.
     requirepass: Mutex<Option<PasswordHash>>,
+    /// The users that the configuration gave at the start, or that the file had when it was last loaded or saved.
+    configured: Mutex<Definitions>,
     /// Whether a default user without a password is only accepted from the loopback interface.
     pub(crate) is_protected: AtomicBool,
     pub(crate) denials: Mutex<DenialLog>,
@@ -44,6 +49,7 @@ impl Users {
             catalog,
             file: config.aclfile.clone().map(Mutex::new),
             requirepass: Mutex::new(config.requirepass.as_ref().map(|it| hash(it.expose()))),
+            configured: Mutex::default(),
             is_protected: AtomicBool::new(config.protected_mode),
             denials: Mutex::default(),
         };
@@ -149,7 +155,46 @@ impl Users {
     /// Writes all users to the file.
     pub(crate) fn save(&self) -> Result<(), FileError> {
         let path = self.file.as_ref().ok_or(FileError::NotConfigured)?.lock();
-        file::write(&path, &self.lines())
+        file::write(&path, &self.lines())?;
+        *self.configured.lock() = self.definitions();
+        Ok(())
+    }
+
+    pub(super) fn definitions(&self) -> Definitions {
+        definitions_of(&self.accounts.lock())
+    }
+
+    pub(super) fn configured(&self) -> Definitions {
+        self.configured.lock().clone()
+    }
+
+    /// Gives a user new rules, or removes it, if its present ones are `expected`. Returns the new rules as this process
+    /// writes them, in either case. Rules that it cannot read leave a user without permissions.
+    pub(super) fn replace_if(
+        &self,
+        name: &str,
+        expected: Option<&str>,
+        rules: Option<&str>,
+    ) -> Option<String> {
+        let parse = |rules: &str| {
+            let words: Vec<&[u8]> = rules.split_ascii_whitespace().map(str::as_bytes).collect();
+            User::default().with(&words, self.catalog).unwrap_or_else(|_| {
+                log::warn!("the rules of a user of the cluster are not understood"; "user" => name);
+                User::default()
+            })
+        };
+        let user = rules.map(parse).or_else(|| (name == DEFAULT_USER).then(User::default));
+        let (written, mut accounts) = (user.as_ref().map(User::to_string), self.accounts.lock());
+        if accounts.get(name).map(|it| it.user().to_string()).as_deref() == expected {
+            match user {
+                Some(user) => accounts
+                    .entry(name.to_owned())
+                    .or_insert_with(|| Account::new(name))
+                    .replace(user),
+                None => accounts.remove(name).iter().for_each(|it| it.replace(User::default())),
+            }
+        }
+        written
     }
 
     fn replace_all(&self, mut users: BTreeMap<String, User>) {
@@ -164,7 +209,12 @@ impl Users {
         for (name, user) in users {
             accounts.entry(name).or_insert_with_key(|name| Account::new(name)).replace(user);
         }
+        *self.configured.lock() = definitions_of(&accounts);
     }
+}
+
+fn definitions_of(accounts: &BTreeMap<String, Arc<Account>>) -> Definitions {
+    accounts.iter().map(|(name, it)| (name.clone(), it.user().to_string())).collect()
 }
 
 #[cfg(test)]

@@ -66,6 +66,14 @@ pub struct SchedulerConfig {
     #[arg(long, value_name = "TIME", default_value = "30m")]
     pub store_down_time: Period,
 
+    /// Maximum number of connections of stores and clients; more are refused with an error.
+    #[arg(long, value_name = "N", default_value = "10000", value_parser = super::values::count(1, 1_000_000))]
+    pub max_connections: usize,
+
+    /// Time without a complete request after which a connection is closed; 0 for never.
+    #[arg(long, value_name = "TIME", default_value = "10m")]
+    pub idle_timeout: Period,
+
     /// Flags for users and passwords.
     #[command(flatten)]
     pub access: AccessConfig,
@@ -77,6 +85,10 @@ pub struct SchedulerConfig {
     /// Number of the process that starts this one, which stops as soon as that one ends; 0 for none.
     #[arg(long, value_name = "PID", default_value = "0")]
     pub parent: u32,
+
+    /// Prints the resulting configuration as a file with comments, and exits.
+    #[arg(long)]
+    pub(super) print_config: bool,
 
     #[command(flatten)]
     pub(super) manual: Manual,
@@ -108,6 +120,8 @@ impl SchedulerConfig {
             join: if self.join { Join::Members } else { Join::No },
             peer_addr: self.peer_addr,
             advertise_addr: self.advertise_addr,
+            max_connections: self.max_connections,
+            idle_timeout: self.idle_timeout,
             log: self.log,
             parent: self.parent,
             ..Config::default()

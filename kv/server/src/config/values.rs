@@ -18,7 +18,7 @@ impl FromStr for Address {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Address, String> {
-        if text == "off" {
+        if text.eq_ignore_ascii_case("off") {
             return Ok(Address::Off);
         }
         let wrong = || format!("{text:?} is no address: write HOST:PORT, like 127.0.0.1:6380");
@@ -272,7 +272,7 @@ macro_rules! named {
             type Err = String;
 
             fn from_str(text: &str) -> Result<$type, String> {
-                match text {
+                match &*text.to_ascii_lowercase() {
                     $($name => Ok($type::$variant),)+
                     _ => Err(format!("{text:?} is none of: {}", [$($name),+].join(", "))),
                 }

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 
 use super::connection::Connections;
 use super::slow_log::SlowLog;
+use super::user_sync::{Local, UserSync};
 use crate::acl::Users;
 use crate::addresses::Addresses;
 use crate::config::Config;
@@ -30,6 +31,8 @@ pub(crate) struct Context {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) users: Users,
+    /// The replication of the users, in a cluster with a scheduler.
+    pub(crate) user_sync: OnceLock<UserSync>,
     pub(crate) slow_log: SlowLog,
     pub(crate) history: Mutex<History>,
     pub(crate) started: Instant,
@@ -68,6 +71,7 @@ impl Context {
             connections: Arc::new(Connections::new(config.max_connections)),
             metrics: Arc::clone(&service.metrics),
             users,
+            user_sync: OnceLock::new(),
             slow_log: SlowLog::new(&config),
             config,
             service,
@@ -88,6 +92,16 @@ impl Context {
     /// Returns the time.
     pub(crate) fn now(&self) -> Time {
         self.service.clock.now()
+    }
+
+    /// Returns the replication of the users, if they are replicated, with the parts that it works on.
+    pub(crate) fn user_sync(&self) -> Option<(&UserSync, Local<'_>)> {
+        let local = Local {
+            users: &self.users,
+            connections: &self.connections,
+            scheduling: self.scheduling.get(),
+        };
+        Some((self.user_sync.get()?, local))
     }
 
     /// Returns the schedulers whose addresses this one knows, itself among them, by id.

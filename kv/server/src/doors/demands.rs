@@ -90,6 +90,8 @@ impl<'a> Demands<'a> {
                 demands.admin("view");
                 demands.push("scan", None, vec![(Target::Range(b"", None), KeyAccess::METADATA)]);
             }
+            Query::Users { .. } => demands.push("acl", Some(b"list"), Vec::new()),
+            Query::ChangeUsers { .. } => demands.push("acl", Some(b"setuser"), Vec::new()),
             _ => demands.admin("change"),
         }
         demands

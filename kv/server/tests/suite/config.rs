@@ -184,3 +184,42 @@ fn flags_and_keys_of_pd_are_understood() {
     assert_eq!(config.ignored, ["schedule.x"]);
     assert!(parse("--name=d").unwrap_err().to_string().starts_with("--name must be"));
 }
+
+#[test]
+fn a_file_may_be_written_as_users_of_toml_and_of_windows_do() {
+    let text = "\u{feff}sync = \"INTERVAL\"\r\nscheduler = [\"a:1\", \"b:2\"]\r\n[labels]\r\nzone = \"z\"\r\nrack = 7\r\n";
+    let (_file, path) = file(text);
+    let config = config(&["--config", &path]);
+    assert_eq!((config.sync, &*config.scheduler.to_string()), (Sync::Interval, "a:1,b:2"));
+    assert_eq!(config.labels.to_string(), "rack=7,zone=z");
+    assert_eq!(
+        error("path = [\"a\", \"b\"]"),
+        "FILE:1: `path`: a string or a number is expected, not a list or a table"
+    );
+    assert!(error("split-keys = [\"a,b\"]").contains("comma"));
+    let (_file, path) = file("s\0y\0n\0c\0");
+    let error = anyhow::Error::new(parse(&["--config", &path]).unwrap_err());
+    assert!(format!("{error:#}").contains("UTF-16"), "{error:#}");
+}
+
+#[test]
+fn a_scheduler_reads_the_configuration_that_it_prints() {
+    let parse = |flags: &[&str]| {
+        Request::parse_scheduler(["s"].iter().chain(flags).map(|it| (*it).to_owned()).collect())
+    };
+    let Ok(Request::Print(text)) =
+        parse(&["--max-connections=7", "--replicas=5", "--print-config"])
+    else {
+        panic!()
+    };
+    let (_file, path) = file(&text);
+    let Ok(Request::Schedule(config, options)) = parse(&["--config", &path]) else {
+        panic!("{text}")
+    };
+    assert_eq!(
+        (config.max_connections, options.config.replicas, config.ignored),
+        (7, 5, Vec::new())
+    );
+    let (_file, path) = file("\nreplicas = \"many\"");
+    assert!(parse(&["--config", &path]).unwrap_err().to_string().contains(":2: `replicas`"));
+}

@@ -172,6 +172,17 @@ async fn the_native_door_has_the_same_users() {
 }
 
 #[test]
+fn files_of_users_and_passwords_may_be_saved_on_windows() {
+    let folder = TempDir::new().unwrap();
+    let users = file_flag(&folder, "aclfile", "\u{feff}user app on >secret ~* +@all\r\n");
+    let server =
+        start_memory(&[&users, &file_flag(&folder, "requirepass-file", "\u{feff}secret\r\n")]);
+    for user in ["app", "default"] {
+        login(&server, user).expect("PING", "PONG");
+    }
+}
+
+#[test]
 fn stores_and_clients_log_in_to_the_scheduler() {
     let folder = TempDir::new().unwrap();
     let users = file_flag(&folder, "aclfile", USERS);

@@ -1,5 +1,6 @@
 //! The HTTP pages for monitoring: `/status`, `/ready` and `/metrics`.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -14,12 +15,28 @@ use tokio::net::TcpListener;
 use crate::instance::Instance;
 use crate::session::VERSION;
 
+/// A listener with limits on the number of its connections and on their idle time.
+struct Bounded(net::Bounded);
+
+impl axum::serve::Listener for Bounded {
+    type Io = net::Timed;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (net::Timed, SocketAddr) {
+        self.0.accept(|_| true).await
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.0.local_addr()
+    }
+}
+
 pub(super) async fn serve(listener: TcpListener, instance: Arc<Instance>) -> std::io::Result<()> {
     let router = Router::new()
         .route("/status", get(status))
         .route("/ready", get(ready))
         .route("/metrics", get(metrics));
-    axum::serve(listener, router.with_state(instance)).await
+    axum::serve(Bounded(net::Bounded::new(listener, None)), router.with_state(instance)).await
 }
 
 async fn status(State(instance): State<Arc<Instance>>) -> impl IntoResponse {

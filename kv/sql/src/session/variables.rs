@@ -89,6 +89,16 @@ const SYSTEM: &[(&str, Domain)] = &[
 pub(crate) struct Variables(BTreeMap<String, Value>);
 
 impl Variables {
+    /// Returns the variables of a new session. 0 leaves `wait_timeout` at its default.
+    pub(super) fn with_idle_seconds(seconds: u64) -> Variables {
+        Variables(
+            (seconds > 0)
+                .then(|| ("wait_timeout".to_owned(), seconds.into()))
+                .into_iter()
+                .collect(),
+        )
+    }
+
     /// Returns the names of the system variables, and whether each is a switch.
     pub(super) fn system() -> impl Iterator<Item = (&'static str, bool)> {
         SYSTEM.iter().map(|(name, domain)| (*name, matches!(domain, Switch(_))))

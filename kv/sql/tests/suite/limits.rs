@@ -160,3 +160,11 @@ fn damaged_statements_cause_no_panic() {
         }
     }
 }
+
+#[test]
+fn sessions_begin_with_the_idle_timeout_of_their_server() {
+    let server = Stores::new(3).server(Options::default(), |_| true);
+    assert_eq!(run(&mut connect(&server), "SELECT @@wait_timeout"), "28800");
+    server.set_idle_timeout(std::time::Duration::from_secs(90));
+    assert_eq!(run(&mut connect(&server), "SELECT @@wait_timeout"), "90");
+}

@@ -6,6 +6,7 @@ mod answers;
 mod auto_increment;
 mod charsets;
 mod costs;
+mod flags;
 mod large;
 mod limits;
 mod plan_cache;

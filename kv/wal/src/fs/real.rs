@@ -152,7 +152,8 @@ impl File for RealFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        if len == 0 {
+        // On macOS the call sets the length, and so would cut a longer file.
+        if len == 0 || (cfg!(target_vendor = "apple") && len <= self.len()?) {
             return Ok(());
         }
         loop {
@@ -160,6 +161,8 @@ impl File for RealFile {
                 Ok(()) => return Ok(()),
                 Err(rustix::io::Errno::INTR) => {}
                 Err(rustix::io::Errno::OPNOTSUPP | rustix::io::Errno::NOSYS) => break,
+                #[cfg(target_vendor = "apple")]
+                Err(rustix::io::Errno::NOTSUP) => break,
                 Err(error) => return Err(error.into()),
             }
         }
@@ -182,6 +185,7 @@ impl File for RealFile {
         Ok(self.file.metadata()?.len())
     }
 
+    /// On macOS this is `F_FULLFSYNC`, since `fsync` leaves data in the cache of the drive there.
     fn sync_data(&self) -> io::Result<()> {
         self.file.sync_data()
     }

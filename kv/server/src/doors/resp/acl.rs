@@ -6,7 +6,7 @@ use proto::resp::{Command, Writer};
 use super::args::{integer, is, text};
 use super::problem::{Problem, subcommand_syntax};
 use super::session::Session;
-use super::spec::{Answer, Step};
+use super::spec::{Answer, Spec, Step};
 use super::subcommands::help;
 use crate::acl::{CATEGORIES, Scope, Selector, Users};
 
@@ -46,6 +46,25 @@ pub(super) fn acl(session: &mut Session<'_>, command: &Command, out: &mut Writer
         _ => help("acl", out),
     }
     Ok(Step::Replied)
+}
+
+/// Whether executing a command now may change users that the cluster shares.
+pub(super) fn may_change_users(session: &Session<'_>, spec: &Spec, command: &Command) -> bool {
+    let changes = |command: &Command| {
+        let has = |words: &[&str]| words.iter().any(|word| is(command, 1, word));
+        is(command, 0, "acl") && has(&["setuser", "deluser", "load", "save"])
+            || is(command, 0, "config")
+                && (2..command.len()).any(|at| is(command, at, "requirepass"))
+                && has(&["set"])
+    };
+    !spec.joins_chunk()
+        && session.context.user_sync.get().is_some()
+        && match &session.transaction {
+            Some(transaction) => {
+                spec.name == "exec" && transaction.queued.iter().any(|it| changes(&it.1))
+            }
+            None => changes(command),
+        }
 }
 
 /// `ACL CAT [category]`

@@ -11,7 +11,7 @@ use super::session::{Replies, Session};
 use super::spec::{CF, KeyScan, Spec, Step};
 use super::table::{self, COMMANDS};
 use super::transaction::run_watch;
-use super::{command_info, keys, objects, permissions, random_key, slowlog};
+use super::{acl, command_info, keys, objects, permissions, random_key, slowlog};
 use crate::acl::Scope;
 
 /// Executes a command of a connection, or appends it to the chunk.
@@ -61,11 +61,39 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
         session.complete(output).await;
         slowlog::lap(session);
     }
-    execute(session, spec, &command, output).await;
+    match acl::may_change_users(session, spec, &command) {
+        true => Box::pin(execute_and_share(session, spec, &command, output)).await,
+        false => execute(session, spec, &command, output).await,
+    }
     session.timed.push(command);
     if !spec.joins_chunk() {
         session.complete(output).await;
         slowlog::lap(session);
+    }
+}
+
+/// Executes a command that may change users, and answers once the cluster has the change.
+async fn execute_and_share(
+    session: &mut Session<'_>,
+    spec: &Spec,
+    command: &Command,
+    output: &mut BytesMut,
+) {
+    let (context, before, answered) =
+        (session.context, session.context.users.lines(), output.len());
+    execute(session, spec, command, output).await;
+    let Some((sync, local)) = context.user_sync() else { return };
+    let has_changed = context.users.lines() != before;
+    // The answers of a transaction stand, and its changes are sent again later.
+    if let Err(reason) = sync.push(local).await
+        && has_changed
+        && spec.name != "exec"
+    {
+        output.truncate(answered);
+        let text = format!(
+            "ERR the change holds at this store, and at the others once a scheduler answers: {reason}"
+        );
+        Problem::Owned(text).write(&mut Writer::new(output, session.version));
     }
 }
 
