@@ -28,6 +28,7 @@ mod rm;
 mod salvage;
 mod set;
 mod shell;
+mod transfer;
 mod txn;
 mod wal;
 
@@ -121,6 +122,8 @@ enum Command {
     Cluster(cluster::Cluster),
     Cert(cert::Cert),
     Admin(admin::Admin),
+    Import(transfer::Import),
+    Export(transfer::Export),
     Backup(backup::Backup),
     Restore(backup::Restore),
     Verify(backup::Verify),
@@ -166,6 +169,8 @@ fn run(args: Args) -> anyhow::Result<ExitCode> {
         Command::Cluster(command) => command.run(out),
         Command::Cert(command) => command.run(out),
         Command::Admin(command) => block_on(command.run(&global, out)),
+        Command::Import(command) => block_on(command.run(&global, out)),
+        Command::Export(command) => block_on(command.run(&global, out)),
         Command::Backup(command) => command.run(&global, out),
         Command::Restore(command) => command.run(&global, out),
         Command::Verify(command) => command.run(&global, out),

@@ -15,6 +15,7 @@ mod raw;
 mod regions;
 mod shell;
 mod transactions;
+mod transfer;
 mod wal;
 
 mod support;
