@@ -49,6 +49,7 @@ fn any_bytes_and_expiries_survive_a_round_trip() {
     let awkward = [
         r"\xff\0",
         "a,b;c",
+        " padded ",
         "\"q\" \"",
         r"two\nlines",
         r"cr\r\n",
@@ -67,8 +68,8 @@ fn any_bytes_and_expiries_survive_a_round_trip() {
     from.0.ok(&["raw", "put", "brief", "1", "--ttl=1h"]);
     for name in ["keys.jsonl", "keys.csv"] {
         let (to, file) = (Bench::new(), from.path(name));
-        assert_eq!(from.0.ok(&["export", &file]), format!("exported 14 keys to {file}\n"));
-        assert_eq!(to.0.ok(&["import", &file]), "imported 14 keys\n");
+        assert_eq!(from.0.ok(&["export", &file]), format!("exported 15 keys to {file}\n"));
+        assert_eq!(to.0.ok(&["import", &file]), "imported 15 keys\n");
         assert_eq!(to.pairs(), from.pairs());
         assert!((3000..=3601).contains(&to.ttl_seconds("brief")) && to.ttl_seconds("empty") == 0);
         assert!(from.0.run(&["export", &file]).err().contains("--overwrite"));
@@ -79,7 +80,8 @@ fn any_bytes_and_expiries_survive_a_round_trip() {
 
 #[test]
 fn csv_is_read_as_spreadsheets_save_it() {
-    let files: [(&str, &[&str]); 6] = [
+    let files: [(&str, &[&str]); 7] = [
+        ("key; value; ttl\n a ; 1,5;\nb; 2; 600\n", &["--spaces=trim"]),
         ("key,value,ttl\na,\"1,5\",\nb,2,600", &[]),
         ("\u{feff}Key;Value;TTL\r\na;1,5;\r\n;;\r\nb;2;600\r\n\r\n", &[]),
         ("sep=;\nStock, \"2026\";;\n\nkey;value;ttl;\na;1,5;-1;\nb;2;600;\n", &[]),
@@ -103,7 +105,8 @@ fn csv_is_read_as_spreadsheets_save_it() {
 
 #[test]
 fn a_bad_file_names_its_line_and_changes_nothing() {
-    let files: [(&str, &[u8], &str); 14] = [
+    let files: [(&str, &[u8], &str); 15] = [
+        ("a.csv", b"key, value\na, 1\n", "line 2: field 2 has spaces around it"),
         ("a.csv", b"a,1\nb,2\n", "no header"),
         ("a.csv", b"key,value,price\n", "\"price\""),
         ("a.csv", b"key,value\na,1\nb,1,5\n", "line 3: field 3 has no column"),

@@ -17,7 +17,7 @@ use bytes::Bytes;
 
 use super::lines::Lines;
 use super::record::{EXPIRY_FIELDS, Expiry, Record};
-use fields::{quote, split};
+use fields::{Spaces, quote, split};
 
 pub(super) const HEADER: &str = "key,value,expires_at_ms,encoding\n";
 
@@ -39,6 +39,9 @@ pub(super) struct Layout {
     /// The character between fields [default: the one in the header, or a comma with --columns]
     #[arg(long, value_name = "CHAR")]
     delimiter: Option<char>,
+    /// Whether spaces around a field without quotes belong to it [default: such a field is an error]
+    #[arg(long, value_name = "HOW")]
+    spaces: Option<Spaces>,
     /// Number of lines to ignore at the start, such as a header with other names
     #[arg(long, value_name = "N", default_value_t = 0)]
     skip_lines: u64,
@@ -47,6 +50,7 @@ pub(super) struct Layout {
 pub(super) struct Reader {
     lines: Lines,
     delimiter: char,
+    spaces: Option<Spaces>,
     columns: Vec<String>,
     /// Number of lines with text that were skipped before the header.
     pub(super) titles: u64,
@@ -59,6 +63,7 @@ impl Reader {
         let mut reader = Reader {
             lines,
             delimiter: layout.delimiter.unwrap_or(','),
+            spaces: layout.spaces,
             columns: Vec::new(),
             titles: 0,
         };
@@ -87,8 +92,8 @@ impl Reader {
     pub(super) fn read(&mut self) -> anyhow::Result<Option<Record>> {
         while let Some(line) = self.lines.next()? {
             let place = format!("line {}", self.lines.number);
-            let fields =
-                split(line, self.delimiter, || self.lines.next()).with_context(|| place.clone())?;
+            let fields = split(line, self.delimiter, self.spaces, || self.lines.next())
+                .with_context(|| place.clone())?;
             if fields.iter().any(|it| !it.trim().is_empty()) {
                 return self.record(&fields).map(Some).context(place);
             }
@@ -106,8 +111,10 @@ impl Reader {
                 "its lines end with CR alone; save it with LF or CRLF"
             );
             for &delimiter in delimiters {
-                let columns =
-                    names(&split(line.clone(), delimiter, || Ok(None)).unwrap_or_default());
+                let columns = names(
+                    &split(line.clone(), delimiter, Some(Spaces::Trim), || Ok(None))
+                        .unwrap_or_default(),
+                );
                 if is_header(&columns) {
                     (self.delimiter, self.columns) = (delimiter, columns);
                     return Ok(());

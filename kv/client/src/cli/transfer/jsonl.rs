@@ -58,6 +58,9 @@ pub(super) fn write(record: &Record, out: &mut impl Write) -> io::Result<()> {
 }
 
 fn parse(line: &str) -> anyhow::Result<Record> {
+    if line.contains("}\r{") {
+        bail!("the lines end with CR alone; save the file with LF or CRLF");
+    }
     if !line.trim_start().starts_with('{') || !line.trim_end().ends_with('}') {
         bail!(
             "each line must be one whole object, such as {{\"key\":\"a\",\"value\":\"1\"}}; `jq -c '.[]'` converts an array"

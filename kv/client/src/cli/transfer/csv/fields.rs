@@ -9,10 +9,18 @@ use anyhow::{bail, ensure};
 
 use crate::cli::transfer::lines::RECORD_BYTES_MAX;
 
+/// The meaning of spaces around a field without quotes. People type them for looks, and programs write them as data.
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum Spaces {
+    Keep,
+    Trim,
+}
+
 /// Splits the row that begins with a line. `more` returns the next line while a quoted field goes on.
 pub(super) fn split(
     mut line: String,
     delimiter: char,
+    spaces: Option<Spaces>,
     mut more: impl FnMut() -> anyhow::Result<Option<String>>,
 ) -> anyhow::Result<Vec<String>> {
     let (mut fields, mut at) = (Vec::new(), 0);
@@ -43,7 +51,12 @@ pub(super) fn split(
             "field {} has text outside of its quotes; write a quote within a field twice",
             fields.len() + 1
         );
-        field.push_str(text);
+        ensure!(
+            spaces.is_some() || text.trim().is_empty() || text.trim() == text,
+            "field {} has spaces around it; add --spaces trim or --spaces keep",
+            fields.len() + 1
+        );
+        field.push_str(if spaces == Some(Spaces::Trim) { text.trim() } else { text });
         fields.push(field);
         if text.len() == rest.len() {
             return Ok(fields);
@@ -52,9 +65,9 @@ pub(super) fn split(
     }
 }
 
-/// Puts a field in quotes if a reader could take it for several.
+/// Puts a field in quotes if a reader could take it for several, or drop its spaces.
 pub(super) fn quote(text: &str) -> Cow<'_, str> {
-    match text.contains([',', ';', '\t', '"', '\n']) {
+    match text.contains([',', ';', '\t', '"', '\n']) || text.trim() != text {
         true => format!("\"{}\"", text.replace('"', "\"\"")).into(),
         false => text.into(),
     }
