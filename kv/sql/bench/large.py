@@ -63,8 +63,8 @@ def main() -> None:
         db = cluster.enter_context(server.connect())
         query(db, "CREATE TABLE t (id INT PRIMARY KEY, k INT)")
         for first in range(0, ROWS, BATCH):
-            rows = (f"({row}, {row * 7919 % ROWS})" for row in range(first, min(ROWS, first + BATCH)))
-            query(db, "INSERT INTO t VALUES " + ",".join(rows))
+            values = (f"({row}, {row * 7919 % ROWS})" for row in range(first, min(ROWS, first + BATCH)))
+            query(db, "INSERT INTO t VALUES " + ",".join(values))
         for rows in [ROWS // 10, ROWS]:
             [(before,)], start = query(db, "SELECT SUM(k) FROM t"), time.monotonic()
             query(db, f"UPDATE t SET k = k + 1 WHERE id < {rows}")
