@@ -130,8 +130,10 @@ fn a_bad_file_names_its_line_and_changes_nothing() {
         ),
         ("a.txt", b"", "--format"),
     ];
-    let bench = Bench::new();
-    for (name, content, cause) in files {
+    let (bench, long) = (Bench::new(), format!("key,value\na,1\n{},2\n", "k".repeat(65_521)));
+    for (name, content, cause) in
+        files.into_iter().chain([("a.csv", long.as_bytes(), "line 3: the key has")])
+    {
         let run = bench.import(name, content, &[]);
         assert!(run.code == 1 && run.err().contains(cause), "{cause}: {}", run.err());
         assert_eq!(bench.pairs(), "");

@@ -5,8 +5,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use anyhow::{bail, ensure};
 use bytes::Bytes;
 
-/// Maximum length of a key in bytes.
-const KEY_BYTES_MAX: usize = 64 << 10;
+/// Maximum length of a key that a store takes, in bytes.
+const KEY_BYTES_MAX: usize = 65_520;
 
 /// The first Unix time in milliseconds that cannot be one in seconds of this millennium.
 const MILLISECONDS_MIN: u64 = 100_000_000_000;
