@@ -53,8 +53,11 @@ fn changes_survive_restarts_and_reach_stores_that_were_away() {
     wait_until("store 3 has caught up", || logs_in(&cluster, 3, "new two"));
     assert!(!logs_in(&cluster, 3, "old one"));
 
+    // Only a store that has a region and knows another one starts without a scheduler. Store 1 has founded the region.
+    let roster = cluster.path(1).join("ROSTER");
+    wait_until("store 1 knows store 2", || fs::read_to_string(&roster).unwrap().contains("\"2\":"));
     scheduler(&mut cluster).kill(1);
-    cluster.client(2).expect("ACL SETUSER alone on >three", "holds at this store");
+    cluster.client(1).expect("ACL SETUSER alone on >three", "holds at this store");
     // Without a scheduler, a store starts only at the addresses that it has registered.
     let flags = [
         ("addr", "native"),
@@ -62,14 +65,14 @@ fn changes_survive_restarts_and_reach_stores_that_were_away() {
         ("status-addr", "status"),
         ("peer-addr", "peer"),
     ]
-    .map(|(flag, field)| format!("--{flag}={}", cluster.stores[&2].field(field)));
-    cluster.set_flags(2, &flags.each_ref().map(String::as_str));
-    cluster.kill(2);
-    cluster.start_store(2);
-    assert!(logs_in(&cluster, 2, "new two") && logs_in(&cluster, 2, "alone three"));
-    assert!(!logs_in(&cluster, 1, "alone three"));
+    .map(|(flag, field)| format!("--{flag}={}", cluster.stores[&1].field(field)));
+    cluster.set_flags(1, &flags.each_ref().map(String::as_str));
+    cluster.kill(1);
+    cluster.start_store(1);
+    assert!(logs_in(&cluster, 1, "new two") && logs_in(&cluster, 1, "alone three"));
+    assert!(!logs_in(&cluster, 2, "alone three"));
     scheduler(&mut cluster).start_store(1);
-    wait_until("the change has spread", || logs_in(&cluster, 1, "alone three"));
+    wait_until("the change has spread", || logs_in(&cluster, 2, "alone three"));
 }
 
 #[test]
