@@ -3,6 +3,7 @@
 //! `input` and `encoding` turn arguments into bytes, `output` turns bytes into what people and
 //! programs read, `folder` looks at data folders. Exit codes: 0 done, 1 not found or failed, 2 wrong usage.
 
+mod clock;
 mod encoding;
 mod folder;
 mod input;

@@ -85,7 +85,7 @@ pub(crate) struct Flags {
     /// Time that open transactions get to end after SIGTERM or ctrl-c
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = humantime::parse_duration)]
     pub(crate) grace: Duration,
-    /// What is logged: error, warn, info or debug
+    /// Log level: error, warn, info or debug
     #[arg(long, value_name = "FILTER", default_value = "info")]
     pub(crate) log_level: String,
     /// File for the log, which is rotated [default: standard error]

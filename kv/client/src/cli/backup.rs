@@ -16,6 +16,7 @@ use backup::{Image, Manifest, Records, Repository, WriteOptions};
 use proto::monitor::{BackupNote, Query};
 use serde_json::{Value, json};
 
+use crate::cli::clock::now_ms;
 use crate::cli::output::Output;
 use crate::cli::{Global, block_on, progress, table};
 pub(crate) use recover::Recover;
@@ -138,11 +139,6 @@ fn row(manifest: &Manifest) -> Value {
         "changes": manifest.changes,
         "bytes": manifest.bytes,
     })
-}
-
-/// Returns the milliseconds since the Unix epoch.
-fn now_ms() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().map_or(0, |it| it.as_millis() as u64)
 }
 
 /// Formats milliseconds since the Unix epoch.

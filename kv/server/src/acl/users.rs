@@ -117,7 +117,7 @@ impl Users {
 
     /// Returns all users as lines of an ACL file.
     pub(crate) fn lines(&self) -> Vec<String> {
-        self.accounts.lock().iter().map(|(name, it)| format!("user {name} {}", it.user())).collect()
+        self.definitions().iter().map(|(name, rules)| format!("user {name} {rules}")).collect()
     }
 
     /// Creates or changes a user. If a rule is invalid, nothing changes.
@@ -168,8 +168,9 @@ impl Users {
         self.configured.lock().clone()
     }
 
-    /// Gives a user new rules, or removes it, if its present ones are `expected`. Returns the new rules as this process
-    /// writes them, in either case. Rules that it cannot read leave a user without permissions.
+    /// Compares and swaps the rules of a user; `None` stands for an absent user. Invalid rules disable the user.
+    ///
+    /// Returns `rules` in their normal form, whether or not the comparison succeeded.
     pub(super) fn replace_if(
         &self,
         name: &str,

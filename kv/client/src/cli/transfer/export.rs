@@ -14,8 +14,9 @@ use serde_json::json;
 use tinykv_client::{Pages, Raw, Scan};
 
 use super::checkpoint::{Checkpoint, Position, with_suffix};
-use super::record::{Expiry, Record, now_ms};
+use super::record::{Expiry, Record};
 use super::{Format, csv, jsonl, named};
+use crate::cli::clock::now_ms;
 use crate::cli::output::Output;
 use crate::cli::{Global, input, progress};
 

@@ -14,8 +14,9 @@ use tinykv_client::{Error, Raw};
 
 use super::checkpoint::{Checkpoint, Position};
 use super::lines::Lines;
-use super::record::{Record, now_ms};
+use super::record::Record;
 use super::{Format, csv, jsonl, named, rdb};
+use crate::cli::clock::now_ms;
 use crate::cli::output::{Output, complain};
 use crate::cli::{Global, progress};
 

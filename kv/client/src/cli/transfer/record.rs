@@ -1,14 +1,10 @@
 //! A key with its value and its expiry, in any format: [`Record`].
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use anyhow::{bail, ensure};
 use bytes::Bytes;
+use node::format::KEY_BYTES_MAX;
 
-/// Maximum length of a key that a store takes, in bytes.
-const KEY_BYTES_MAX: usize = 65_520;
-
-/// The first Unix time in milliseconds that cannot be one in seconds of this millennium.
+/// Minimum expiry in milliseconds since 1970. A smaller number is probably in seconds.
 const MILLISECONDS_MIN: u64 = 100_000_000_000;
 
 /// Maximum time to live in milliseconds: a thousand years.
@@ -80,9 +76,4 @@ impl Expiry {
             Expiry::After(ms) => Some(ms),
         }
     }
-}
-
-/// Returns the Unix time in milliseconds.
-pub(super) fn now_ms() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |it| it.as_millis() as u64)
 }
