@@ -18,7 +18,7 @@ use crate::message::{encode_payload, read_whole};
 
 pub use activity::{BackupNote, Sample, SlowRequest, Statement};
 pub use health::{Health, Pulse, Ranges, Verdict};
-pub use users::{UserChanges, UserList};
+pub use users::{UserChanges, UserGossip, UserList, UserVersion};
 
 /// Request of the monitoring API. A scheduler that does not lead redirects those about the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,6 +6,7 @@
 //! | u8 = 4 | MessagePack of a StoreMessage                   |  every release since d10279d reads it
 //! | u8 = 5 | MessagePack of a LinkMessage                    |  only for stores that announce links
 //! | u8 = 6 | peer messages, packed one after the other       |  the same
+//! | u8 = 7 | MessagePack of a UserGossip                     |  only for stores that announce users
 //! +--------+-------------------------------------------------+
 //! ```
 
@@ -15,11 +16,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::link::LinkMessage;
 use crate::message::read_whole;
+use crate::monitor::UserGossip;
 use crate::peer::PeerMessage;
 use crate::store::{StoreMessage, StoreMessageError, put_serialized};
 
 const LINK: u8 = 5;
 const PACKED: u8 = 6;
+const USERS: u8 = 7;
 
 /// Bytes after which a packet takes no further peer message, so that it stays far below the limit of a frame.
 const PACKED_BYTES: usize = 1 << 20;
@@ -34,6 +37,8 @@ pub enum Packet {
     Link(LinkMessage),
     /// Messages of peers, in order, in a compact encoding.
     Peers(Vec<PeerMessage>),
+    /// A message about the users of the cluster.
+    Users(UserGossip),
 }
 
 impl Packet {
@@ -56,12 +61,12 @@ impl Packet {
         }
     }
 
-    /// Returns the store messages in it; a link message is none.
+    /// Returns the store messages in it; messages about links and users are none.
     #[must_use]
     pub fn unpack(self) -> Vec<StoreMessage> {
         match self {
             Packet::Store(message) => vec![message],
-            Packet::Link(_) => Vec::new(),
+            Packet::Link(_) | Packet::Users(_) => Vec::new(),
             Packet::Peers(messages) => messages.into_iter().map(StoreMessage::Peer).collect(),
         }
     }
@@ -72,6 +77,10 @@ impl Packet {
             Packet::Store(message) => message.encode(out),
             Packet::Link(message) => {
                 out.put_u8(LINK);
+                put_serialized(message, out);
+            }
+            Packet::Users(message) => {
+                out.put_u8(USERS);
                 put_serialized(message, out);
             }
             Packet::Peers(messages) => {
@@ -90,6 +99,9 @@ impl Packet {
             Some((&LINK, rest)) => read_whole(rest)
                 .map(Packet::Link)
                 .map_err(|error| StoreMessageError::Damaged(error.to_string())),
+            Some((&USERS, rest)) => read_whole(rest)
+                .map(Packet::Users)
+                .map_err(|error| StoreMessageError::Damaged(error.to_string())),
             Some((&PACKED, _)) => packed::take_all(bytes, 1).map(Packet::Peers).ok_or_else(|| {
                 StoreMessageError::Damaged("a packed peer message is invalid".to_owned())
             }),
@@ -103,6 +115,7 @@ impl Packet {
         match self {
             Packet::Store(message) => message.size_bytes(),
             Packet::Link(message) => message.size_bytes(),
+            Packet::Users(message) => message.size_bytes(),
             Packet::Peers(messages) => messages.iter().map(PeerMessage::size_bytes).sum(),
         }
     }

@@ -9,7 +9,7 @@
 //! A door describes each request as a [`Demand`], so all protocols share one set of rules. A request of a
 //! user without restrictions is not described: it costs one atomic load.
 //!
-//! In a cluster with a scheduler, a [`Replica`] keeps them equal to those of the other processes. Only hashes of their passwords are kept.
+//! In a cluster, a [`Replica`] keeps them equal to those of the other processes. Only hashes of their passwords are kept.
 
 mod account;
 mod catalog;
@@ -26,6 +26,6 @@ pub(crate) use account::Login;
 pub(crate) use catalog::{CATEGORIES, Operation};
 pub(crate) use demand::{Demand, Denial, KeyAccess, Target};
 pub(crate) use denials::{DeniedAttempt, Scope};
-pub(crate) use replica::Replica;
+pub(crate) use replica::{Replica, Versions};
 pub(crate) use selector::Selector;
 pub(crate) use users::Users;

@@ -16,10 +16,12 @@ mod gate;
 mod grpc;
 mod listener;
 mod native;
+mod overflow;
 mod resp;
 mod slow_log;
 mod stream;
 mod tls;
+mod user_gossip;
 mod user_sync;
 mod worker;
 

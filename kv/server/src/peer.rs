@@ -2,6 +2,7 @@
 //! messages, both began with the same regions, and neither has lost its disk.
 
 mod disks;
+mod gossip;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -9,10 +10,12 @@ use std::sync::Arc;
 use net::transport::{PeersOptions, Policy};
 use parking_lot::Mutex;
 use proto::link;
+use proto::monitor::UserGossip;
 use proto::peer_frame::PeerHello;
 use tokio::net::TcpStream;
 
 pub(crate) use disks::Disks;
+pub(crate) use gossip::Gossip;
 
 use crate::config::Config;
 use crate::descriptors::{self, Peer};
@@ -23,6 +26,7 @@ pub(crate) type Announced = Arc<Mutex<BTreeSet<u64>>>;
 #[derive(Debug)]
 struct Stores {
     announced: Announced,
+    gossip: Arc<Gossip>,
     disks: Disks,
     /// Hash of the regions with which this store began; 0 if it is not compared.
     layout: u64,
@@ -34,10 +38,11 @@ pub(crate) fn options(
     disks: Disks,
     layout: u64,
     announced: Announced,
+    gossip: Arc<Gossip>,
 ) -> PeersOptions {
     PeersOptions {
         tls: config.tls.opened(),
-        policy: Arc::new(Stores { announced, disks, layout }),
+        policy: Arc::new(Stores { announced, gossip, disks, layout }),
         noun: "store",
         advice: "compare --cluster, --cluster-id and --store-id",
         // Snapshots must not delay other messages.
@@ -48,7 +53,8 @@ pub(crate) fn options(
 
 impl Policy for Stores {
     fn introduce(&self, hello: &mut PeerHello) {
-        hello.agent = format!("tinykv-server {} {}", env!("CARGO_PKG_VERSION"), link::ANNOUNCEMENT);
+        let words = [env!("CARGO_PKG_VERSION"), link::ANNOUNCEMENT, UserGossip::ANNOUNCEMENT];
+        hello.agent = format!("tinykv-server {}", words.join(" "));
         (hello.disk, hello.layout) = (self.disks.own(), self.layout);
     }
 
@@ -75,6 +81,10 @@ impl Policy for Stores {
         match link::is_announced(&hello.agent) {
             true => self.announced.lock().insert(hello.from),
             false => self.announced.lock().remove(&hello.from),
+        };
+        match hello.agent.split(' ').any(|word| word == UserGossip::ANNOUNCEMENT) {
+            true => self.gossip.stores.lock().insert(hello.from),
+            false => self.gossip.stores.lock().remove(&hello.from),
         };
         self.disks.answered(hello.from, hello.disk, is_member)
     }

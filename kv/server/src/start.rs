@@ -78,7 +78,7 @@ impl Server {
     ) -> Result<Running, StartError> {
         let users = Users::open(&config.access, &OPERATIONS)
             .map_err(|error| StartError::Users { reason: error.to_string() })?;
-        let replica = (config.is_scheduled() || scheduler.is_some())
+        let replica = (config.is_clustered() || scheduler.is_some())
             .then(|| Replica::open(&users, &config.path, &config.access, scheduler.is_some()))
             .transpose()
             .map_err(|reason| StartError::Users { reason })?;
@@ -130,7 +130,7 @@ impl Server {
             start_scheduling(&context, options)?;
         }
         if let Some(replica) = replica {
-            let _ = context.user_sync.set(UserSync::new(replica, &context.config));
+            let _ = context.user_sync.set(UserSync::new(replica, &context));
         }
         let _ = context.addresses.set(addresses);
         warn_if_exposed(&context, addresses);

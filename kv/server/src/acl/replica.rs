@@ -5,13 +5,15 @@
 //!
 //! The file `USERS` in the data folder holds that state as JSON, so that a process starts with the right users while no
 //! scheduler answers. It exists once a user of the cluster was changed.
+//!
+//! Without a scheduler there is no list to follow. Each change gets a [`UserVersion`], and the greatest one of a user wins.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use proto::DEFAULT_USER;
-use proto::monitor::{UserChanges, UserList};
+use proto::monitor::{UserChanges, UserList, UserVersion};
 use serde::{Deserialize, Serialize};
 
 use super::users::{Definitions, Users};
@@ -19,6 +21,8 @@ use crate::config::AccessConfig;
 use crate::small_file;
 
 const FILE: &str = "USERS";
+
+pub(crate) type Versions = BTreeMap<String, UserVersion>;
 
 type Changes = BTreeMap<String, Option<String>>;
 
@@ -30,12 +34,16 @@ struct Saved {
     pending: Changes,
     /// The users of the configuration, to notice at the next start that it was edited.
     configured: Definitions,
+    #[serde(default, skip_serializing_if = "Versions::is_empty")]
+    versions: Versions,
 }
 
 /// The last list of the cluster's users that a process has put in force.
 #[derive(Debug)]
 pub(crate) struct Replica {
     base: UserList,
+    /// The last change of each user that was ever changed, in a cluster without a scheduler.
+    versions: Versions,
     /// The content of the file; `None` while there is none.
     saved: Option<Saved>,
     folder: PathBuf,
@@ -69,7 +77,7 @@ impl Replica {
             }
             read => read.and_then(|it| Ok(serde_json::from_slice(&it)?)).map_err(|error| {
                 format!(
-                    "{}: {error}; remove the file to take the users from the scheduler again",
+                    "{}: {error}; remove the file to take the users from the cluster again",
                     path.display()
                 )
             })?,
@@ -78,9 +86,16 @@ impl Replica {
         base.users = users.configured();
         let kept = is_scheduler.then(|| access.cluster_user.clone());
         let needs_password = access.requirepass.is_some();
-        let mut replica =
-            Replica { base, saved: saved.clone(), folder: folder.to_owned(), kept, needs_password };
-        if let Some(Saved { base, mut pending, configured }) = saved {
+        let versions = saved.as_ref().map(|it| it.versions.clone()).unwrap_or_default();
+        let mut replica = Replica {
+            base,
+            versions,
+            saved: saved.clone(),
+            folder: folder.to_owned(),
+            kept,
+            needs_password,
+        };
+        if let Some(Saved { base, mut pending, configured, .. }) = saved {
             pending.extend(difference(&configured, &users.configured()));
             replica.adopt(users, &base);
             for (name, rules) in
@@ -139,12 +154,47 @@ impl Replica {
         barred
     }
 
+    pub(crate) fn versions(&self) -> &Versions {
+        &self.versions
+    }
+
+    /// Gives the changes of this process a version, of at least `now_ms`.
+    pub(crate) fn stamp(&mut self, users: &Users, now_ms: u64) {
+        let changes = self.changes(users);
+        if changes.changes.is_empty() {
+            return;
+        }
+        let time =
+            self.versions.values().fold(now_ms, |time, it| time.max(it.time.saturating_add(1)));
+        self.acknowledge(&changes);
+        self.base.version = 1;
+        let stamped =
+            changes.changes.into_iter().map(|(name, it)| (name, UserVersion::new(time, it)));
+        self.versions.extend(stamped);
+    }
+
+    /// Takes the newer versions of another store. Returns the list to adopt, if there are any.
+    pub(crate) fn merge(&mut self, theirs: &Versions) -> Option<UserList> {
+        let mut changes = UserChanges::default();
+        for (name, version) in theirs {
+            if self.versions.get(name).is_none_or(|own| own < version) {
+                changes.changes.insert(name.clone(), version.rules.clone());
+                self.versions.insert(name.clone(), version.clone());
+            }
+        }
+        changes.base = self.base.clone();
+        let mut list = changes.apply(&self.base);
+        list.version = 1;
+        (!changes.changes.is_empty()).then_some(list)
+    }
+
     /// Writes the file if it is outdated.
     pub(crate) fn save(&mut self, users: &Users) {
         let saved = Saved {
             base: self.base.clone(),
             pending: self.changes(users).changes,
             configured: users.configured(),
+            versions: self.versions.clone(),
         };
         let is_idle = saved.base.version == 0 && saved.pending.is_empty();
         if self.saved.as_ref().map_or(is_idle, |it| *it == saved) {

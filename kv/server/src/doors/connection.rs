@@ -22,6 +22,16 @@ pub(crate) enum Door {
     Resp,
 }
 
+impl Door {
+    /// Returns the protocols that it offers in a TLS handshake.
+    pub(super) fn protocols(self) -> &'static [&'static str] {
+        match self {
+            Door::Native => &["h2", "http/1.1"],
+            Door::Resp => &[],
+        }
+    }
+}
+
 /// One connection.
 #[derive(Debug)]
 pub(crate) struct Connection {

@@ -31,7 +31,7 @@ pub(crate) struct Context {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) connections: Arc<Connections>,
     pub(crate) users: Users,
-    /// The replication of the users, in a cluster with a scheduler.
+    /// The replication of the users, in a cluster.
     pub(crate) user_sync: OnceLock<UserSync>,
     pub(crate) slow_log: SlowLog,
     pub(crate) history: Mutex<History>,

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use proto::{Error, ErrorCode, Message};
 use socket2::SockRef;
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::descriptors::{self, Peer};
 use crate::doors::connection::Door;
 use crate::doors::context::Context;
+use crate::doors::overflow::Overflow;
 use crate::doors::worker::Worker;
 
 /// Maximum delay after a failed accept.
@@ -32,11 +32,12 @@ impl Listener {
     /// Accepts connections until the task is aborted.
     pub(crate) async fn run(self) {
         let mut backoff = Duration::from_millis(1);
+        let overflow = Overflow::new(self.door);
         loop {
             match self.listener.accept().await {
                 Ok((socket, _)) => {
                     backoff = Duration::from_millis(1);
-                    if let Err(error) = self.take(socket) {
+                    if let Err(error) = self.take(socket, &overflow) {
                         log::debug!("a connection was lost"; "error" => error.to_string());
                     }
                 }
@@ -51,14 +52,15 @@ impl Listener {
     }
 
     /// Passes a connection to a worker, or refuses it.
-    fn take(&self, socket: TcpStream) -> io::Result<()> {
+    fn take(&self, socket: TcpStream, overflow: &Overflow) -> io::Result<()> {
         socket.set_nodelay(true)?;
         SockRef::from(&socket).set_keepalive(true)?;
         let worker =
             &self.workers[self.next_worker.fetch_add(1, Ordering::Relaxed) % self.workers.len()];
         let addresses = (socket.peer_addr()?, socket.local_addr()?);
         let now = self.context.now();
-        let registration = match descriptors::leaves_enough(&socket, Peer::Client) {
+        let is_afforded = descriptors::leaves_enough(&socket, Peer::Client);
+        let registration = match is_afforded {
             true => self.context.connections.enter(self.door, addresses, worker.index(), now),
             false => None,
         };
@@ -72,26 +74,12 @@ impl Listener {
             }
             None => {
                 self.context.metrics.rejected.connections.inc();
-                // Best effort: the connection is closed anyway.
-                let _ = socket.try_write(&refusal(self.door));
+                match is_afforded {
+                    true => overflow.refuse(socket, &self.context),
+                    false => overflow.refuse_at_once(&socket),
+                }
             }
         }
         Ok(())
-    }
-}
-
-/// Returns the answer to a connection beyond the limit.
-fn refusal(door: Door) -> Vec<u8> {
-    match door {
-        Door::Resp => b"-ERR max number of clients reached\r\n".to_vec(),
-        Door::Native => {
-            let message = "the server has as many connections as it takes, try again later";
-            let error = Error::retry(ErrorCode::ServerIsBusy, 1000, message);
-            let mut out = bytes::BytesMut::new();
-            match Message::Error(error).encode(0, proto::frame::FRAME_BYTES_MAX, &mut out) {
-                Ok(()) => out.to_vec(),
-                Err(_) => Vec::new(),
-            }
-        }
     }
 }

@@ -29,11 +29,9 @@ pub(super) async fn accept(
     connection: &Arc<Connection>,
     context: &Arc<Context>,
 ) -> io::Result<net::Stream> {
-    let protocols: &[&str] = match connection.door {
-        Door::Native => &["h2", "http/1.1"],
-        Door::Resp => &[],
+    let Some((tls, accept)) = context.config.tls.door(connection.door.protocols()) else {
+        return Ok(socket.into());
     };
-    let Some((tls, accept)) = context.config.tls.door(protocols) else { return Ok(socket.into()) };
     let handshake = async {
         let mut first = [0];
         if socket.peek(&mut first).await? == 0 || is_handshake(first[0]) {

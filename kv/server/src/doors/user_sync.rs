@@ -1,4 +1,4 @@
-//! The exchange of users between a process and the scheduler that leads: [`UserSync`].
+//! The exchange of users between a process and its cluster, usually through the scheduler that leads: [`UserSync`].
 
 use std::time::Duration;
 
@@ -7,8 +7,11 @@ use proto::monitor::{Query, Report, UserList};
 use tokio::sync::Mutex;
 
 use super::connection::Connections;
+use super::context::Context;
+use super::user_gossip::MemberSync;
 use crate::acl::{Replica, Users};
 use crate::config::Config;
+use crate::drive::Mode;
 use crate::scheduling::Scheduling;
 
 /// Time that an exchange may take.
@@ -19,7 +22,14 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The replication of one process's users.
 #[derive(Debug)]
-pub(crate) struct UserSync {
+pub(crate) enum UserSync {
+    Scheduled(Box<SchedulerSync>),
+    Members(Box<MemberSync>),
+}
+
+/// The replication through the scheduler.
+#[derive(Debug)]
+pub(crate) struct SchedulerSync {
     /// Held from the choice of changes until they are acknowledged, so that they arrive in order.
     replica: Mutex<Replica>,
     watcher: u64,
@@ -37,9 +47,52 @@ pub(crate) struct Local<'a> {
 }
 
 impl UserSync {
-    pub(crate) fn new(replica: Replica, config: &Config) -> UserSync {
+    pub(crate) fn new(replica: Replica, context: &Context) -> UserSync {
+        let has_scheduler = context.config.is_scheduled() || context.scheduling.get().is_some();
+        match &context.mode {
+            Mode::Cluster(cluster) if !has_scheduler => UserSync::Members(
+                MemberSync::new(replica, cluster, context.service.clock.clone()).into(),
+            ),
+            _ => UserSync::Scheduled(SchedulerSync::new(replica, &context.config).into()),
+        }
+    }
+
+    /// Takes the users of the cluster, if a scheduler answers at once.
+    pub(crate) async fn catch_up(&self, local: Local<'_>) {
+        if let UserSync::Scheduled(sync) = self {
+            // No list has this version, so the query does not wait for a change.
+            drop(tokio::time::timeout(PAUSE, sync.watch(local, &mut None, u64::MAX)).await);
+        }
+    }
+
+    /// Follows the cluster for the life of the server, and sends changes that a command could not.
+    pub(crate) async fn follow(&self, local: Local<'_>) {
+        match self {
+            UserSync::Scheduled(sync) => sync.follow(local).await,
+            UserSync::Members(sync) => sync.follow(local).await,
+        }
+    }
+
+    /// Sends the changes of this process, and returns once the running processes have them.
+    ///
+    /// # Errors
+    /// Where the changes hold for now, and why. They are sent again later.
+    pub(crate) async fn push(&self, local: Local<'_>) -> Result<(), String> {
+        match self {
+            UserSync::Scheduled(sync) => sync.push(local).await.map_err(|reason| {
+                format!("at this store, and at the others once a scheduler answers: {reason}")
+            }),
+            UserSync::Members(sync) => {
+                sync.push(local).await.map_err(|reason| format!("at this store only: {reason}"))
+            }
+        }
+    }
+}
+
+impl SchedulerSync {
+    fn new(replica: Replica, config: &Config) -> SchedulerSync {
         let options = client::Options { timeout: TIMEOUT, ..config.client_options() };
-        UserSync {
+        SchedulerSync {
             replica: Mutex::new(replica),
             watcher: rand::random(),
             schedulers: config.scheduler.0.join(","),
@@ -47,14 +100,7 @@ impl UserSync {
         }
     }
 
-    /// Takes the users of the cluster, if a scheduler answers at once.
-    pub(crate) async fn catch_up(&self, local: Local<'_>) {
-        // No list has this version, so the query does not wait for a change.
-        drop(tokio::time::timeout(PAUSE, self.watch(local, &mut None, u64::MAX)).await);
-    }
-
-    /// Follows the cluster for the life of the server, and sends changes that a command could not.
-    pub(crate) async fn follow(&self, local: Local<'_>) {
+    async fn follow(&self, local: Local<'_>) {
         let mut client = None;
         loop {
             let pushed = self.push(local).await;
@@ -65,11 +111,7 @@ impl UserSync {
         }
     }
 
-    /// Sends the changes of this process, and returns once the running processes have them.
-    ///
-    /// # Errors
-    /// The reason why the scheduler has not acknowledged them. They are sent again later.
-    pub(crate) async fn push(&self, local: Local<'_>) -> Result<(), String> {
+    async fn push(&self, local: Local<'_>) -> Result<(), String> {
         self.send(local, &mut *self.replica.lock().await, false).await
     }
 
@@ -139,7 +181,7 @@ impl UserSync {
 }
 
 /// Puts a list in force, and closes the connections of the users that it bars.
-fn adopt(local: Local<'_>, replica: &mut Replica, list: &UserList) {
+pub(super) fn adopt(local: Local<'_>, replica: &mut Replica, list: &UserList) {
     let barred = replica.adopt(local.users, list);
     replica.save(local.users);
     let connections = local.connections.list().into_iter();

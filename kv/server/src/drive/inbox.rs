@@ -16,7 +16,7 @@ use proto::peer::StoreId;
 use proto::store::StoreMessage;
 use tokio::sync::{Notify, oneshot};
 
-use crate::peer::Announced;
+use crate::peer::{Announced, Gossip};
 use crate::service::{Driver, Reply, Round};
 
 /// Maximum bytes of queued messages from other stores; more are dropped.
@@ -156,7 +156,7 @@ impl Driver for Inbox {
 }
 
 /// Returns the handler of the connections' events, which queues them.
-pub(super) fn deliver(inbox: &Arc<Inbox>, announced: Announced) -> Deliver {
+pub(super) fn deliver(inbox: &Arc<Inbox>, announced: Announced, gossip: Arc<Gossip>) -> Deliver {
     let inbox = Arc::clone(inbox);
     // Stores whose unreadable messages were reported since they last connected.
     let reported = Mutex::new(BTreeSet::new());
@@ -179,7 +179,14 @@ pub(super) fn deliver(inbox: &Arc<Inbox>, announced: Announced) -> Deliver {
                 Packet::Peers(messages) => messages.iter().all(|it| it.from.store.0 == from),
                 _ => true,
             };
-            let messages = messages.iter().filter_map(decode).filter(is_own).collect();
+            let for_node = |packet| match packet {
+                Packet::Users(message) => {
+                    gossip.deliver(from, message);
+                    None
+                }
+                packet => Some(packet).filter(is_own),
+            };
+            let messages = messages.iter().filter_map(decode).filter_map(for_node).collect();
             inbox.push_messages(StoreId(from), messages);
         }
         Incoming::Connected { node, native, address } => {

@@ -132,7 +132,7 @@ fn options(config: &Config, address: String, start: Start) -> Options {
 /// Returns the id of the store at an address, once that answers.
 fn wait_for_member(config: &Config, address: &str) -> Result<u64, StartError> {
     let options =
-        peer::options(config, Disks::forgetful(config.store_id), 0, peer::Announced::default());
+        peer::options(config, Disks::forgetful(config.store_id), 0, Arc::default(), Arc::default());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut told: Option<Instant> = None;

@@ -64,6 +64,7 @@ const HAND_OVER_MAX: Duration = Duration::from_secs(2);
 pub(crate) struct Cluster {
     inbox: Arc<Inbox>,
     pub(crate) peers: Arc<Peers<Packet>>,
+    pub(crate) gossip: Arc<peer::Gossip>,
     pub(crate) metrics: Arc<ClusterMetrics>,
     store_id: StoreId,
     request_timeout: Duration,
@@ -148,13 +149,14 @@ impl Cluster {
         let metrics = Arc::new(ClusterMetrics::default());
         let Opened { node, raft, engine, disks, layout } = opened;
         let (wal, applier) = raft.unzip();
-        let announced = peer::Announced::default();
-        let mut options = peer::options(config, disks, layout, Arc::clone(&announced));
+        let (announced, gossip) = (peer::Announced::default(), Arc::default());
+        let mut options =
+            peer::options(config, disks, layout, Arc::clone(&announced), Arc::clone(&gossip));
         options.native = native_address(config, native).unwrap_or_default();
         // All readable sockets are read before the node is called, so that one round handles the
         // messages of all of them.
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        let deliver = deliver(&inbox, announced);
+        let deliver = deliver(&inbox, announced, Arc::clone(&gossip));
         let sockets = socket_threads(config)?;
         let handle = sockets.as_ref().unwrap_or(&runtime).handle();
         let peers = Arc::new(Peers::start(handle, listener, options, deliver)?);
@@ -203,6 +205,7 @@ impl Cluster {
         Ok(Cluster {
             inbox,
             peers,
+            gossip,
             metrics,
             store_id: StoreId(config.store_id),
             request_timeout: config.request_timeout.0,

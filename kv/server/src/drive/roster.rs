@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use proto::scheduler::{Addresses, Registration, StoreAddress};
+use proto::scheduler::{Addresses, Registered, Registration, StoreAddress};
 use serde::{Deserialize, Serialize};
 
 use crate::small_file;
@@ -18,12 +18,16 @@ pub(crate) struct Roster {
     addresses: Addresses,
     labels: BTreeMap<String, String>,
     pub(super) others: BTreeMap<u64, String>,
+    /// Whether the scheduler has said that another store founds the first region.
+    #[serde(default)]
+    pub(super) is_joiner: bool,
 }
 
 impl Roster {
-    pub(super) fn new(own: &Registration, others: &[StoreAddress]) -> Roster {
+    pub(super) fn new(own: &Registration, answer: &Registered) -> Roster {
         let (addresses, labels) = (own.addresses.clone(), own.labels.clone());
-        Roster { addresses, labels, others: BTreeMap::new() }.with(others)
+        let is_joiner = answer.first.is_none();
+        Roster { addresses, labels, others: BTreeMap::new(), is_joiner }.with(&answer.stores)
     }
 
     /// Returns it with another list of stores.

@@ -22,6 +22,7 @@ use super::roster::Roster;
 use crate::config::Config;
 use crate::error::StartError;
 use crate::link::{Link, LinkError};
+use crate::peer::Disks;
 use crate::small_file;
 
 /// The file with the numbers of the cluster and of the store: `CLUSTER STORE`.
@@ -63,15 +64,20 @@ pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartEr
     let registration = registration(config, at, known.unwrap_or_default())?;
     let engine = open::open_engine(config)?;
     let mut registrar = Registrar::new(config)?;
-    // A store that seems to be alone waits: only the scheduler knows whether another has a copy of a torn entry.
-    let is_known = !is_new
-        && Roster::load(&path).is_some_and(|it| it.has(&registration) && !it.others.is_empty());
-    if let Some((cluster, store)) = known.filter(|_| is_known && registrar.is_away()) {
+    let roster = Roster::load(&path).filter(|it| !is_new && it.has(&registration));
+    if let Some(((cluster, store), roster)) = known.zip(roster).filter(|_| registrar.is_away()) {
         log::warn!("no scheduler answers: this store starts with the addresses that it knows");
         (config.cluster_id, config.store_id) = (cluster, store);
         config.cluster.0.insert(store, registration.addresses.peer.clone());
-        let first = Box::new(move || Ok(Vec::from_iter(registrar.register(&registration)?.first)));
-        return open::open(config, engine, Beginning { first, is_alone: false }, native);
+        // The roster may lag. DISKS names every store that can have a copy of a torn entry.
+        let disks = Disks::open(store, &path)
+            .map_err(|source| StartError::Disks { folder: path.clone(), source })?;
+        let is_alone = roster.others.is_empty() && !disks.has_met();
+        let first = Box::new(move || match roster.is_joiner {
+            true => Ok(Vec::new()),
+            false => Ok(Vec::from_iter(registrar.register(&registration)?.first)),
+        });
+        return open::open(config, engine, Beginning { first, is_alone }, native);
     }
     registrar.refuse_twin(&registration)?;
     let mut registered = registrar.register(&registration)?;
@@ -87,7 +93,7 @@ pub(crate) fn open(config: &mut Config, at: Listening) -> Result<Opened, StartEr
     }
     (config.cluster_id, config.store_id) = (cluster, store.0);
     config.cluster.0.insert(store.0, registration.addresses.peer.clone());
-    Roster::new(&registration, &registered.stores).save(&path);
+    Roster::new(&registration, &registered).save(&path);
     let is_alone = registered.stores.is_empty();
     let first = Box::new(move || match registered.first {
         Some(_) => Ok(Vec::from_iter(

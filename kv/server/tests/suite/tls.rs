@@ -163,6 +163,23 @@ async fn every_port_serves_a_good_certificate_and_nothing_else() {
 }
 
 #[tokio::test]
+async fn a_client_beyond_the_limit_is_refused_in_its_own_protocol() {
+    let (authority, _folder) = authority();
+    let good = tls(&authority, &Subject::local(Role::Client, "app"));
+    let cluster = cluster(&authority, 1, &["--max-connections=1"]);
+    let server = &cluster.stores[&1];
+    let mut only = Stream::connect(server.field("resp"), Some(&good)).await.unwrap();
+    only.write_all(b"PING\r\n").await.unwrap();
+    only.flush().await.unwrap();
+    assert_eq!(only.read_u8().await.unwrap(), b'+');
+    let reasons = ["max number of clients", "as many connections", "503", "\x04\0\0\0\0\0"];
+    for ((port, request, _), reason) in requests().into_iter().zip(reasons) {
+        let answer = ask(server.field(port), Some(&good), &request).await.unwrap();
+        assert!(answer.contains(reason), "{port}: {answer:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_recorded_session_is_neither_readable_nor_replayable() {
     let (authority, folder) = authority();
     let server = Program::spawn(

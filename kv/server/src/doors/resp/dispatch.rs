@@ -90,9 +90,7 @@ async fn execute_and_share(
         && spec.name != "exec"
     {
         output.truncate(answered);
-        let text = format!(
-            "ERR the change holds at this store, and at the others once a scheduler answers: {reason}"
-        );
+        let text = format!("ERR the change holds {reason}");
         Problem::Owned(text).write(&mut Writer::new(output, session.version));
     }
 }
