@@ -1,0 +1,80 @@
+"""Plays a round: a new database, and random statements of one family."""
+
+import dataclasses
+import random
+from collections.abc import Callable, Iterator
+
+import alter_rounds
+import foreign_key_rounds
+import query_rounds
+import write_rounds
+from server_pair import REFUSED, ConnectionLostError, Pair, connected, disagreement
+from shrinking import Difference, Shrinker
+from sql_tree import Describe, Effect, Step
+
+
+@dataclasses.dataclass(frozen=True)
+class Family:
+    steps: Callable[[random.Random, Describe], Iterator[Step]]
+    size: int  # the statements of a round, without its setup
+    weight: int  # its share of a run
+
+
+FAMILIES = {
+    "mixed": Family(query_rounds.mixed, query_rounds.QUERIES, 30),
+    "json": Family(query_rounds.json, query_rounds.QUERIES, 14),
+    "dates": Family(query_rounds.dates, query_rounds.QUERIES, 14),
+    "collations": Family(query_rounds.collations, query_rounds.QUERIES, 14),
+    "writes": Family(write_rounds.writes, write_rounds.WRITES, 16),
+    "alter": Family(alter_rounds.alter, alter_rounds.ALTERS, 2),
+    "foreign-keys": Family(foreign_key_rounds.foreign_keys, foreign_key_rounds.WRITES, 10),
+}
+
+
+@dataclasses.dataclass
+class Outcome:
+    family: str
+    number: int
+    agreed: int = 0
+    agreed_errors: int = 0  # those of the agreed statements that both servers rejected
+    refusals: list[str] = dataclasses.field(default_factory=list)  # the messages
+    differences: list[Difference] = dataclasses.field(default_factory=list)
+    history: list[Step] = dataclasses.field(default_factory=list)  # the steps that were agreed on
+
+
+def take(pair: Pair, step: Step, outcome: Outcome) -> bool:
+    """Runs a step, and undoes it on both sides unless they agree. Returns whether the round can go on."""
+    is_write = step.effect is Effect.ROWS
+    if is_write:
+        pair.require("BEGIN")
+    expected, actual = pair.observe(step)
+    agrees = not disagreement(expected, actual)
+    if is_write:
+        pair.require("COMMIT" if agrees else "ROLLBACK")
+    if agrees:
+        outcome.history.append(step)
+        outcome.agreed += not step.is_setup
+        outcome.agreed_errors += not step.is_setup and expected.error != 0
+    elif actual.error == REFUSED:
+        outcome.refusals.append(actual.message)
+        if step.effect is Effect.SCHEMA and not expected.error:
+            pair.restore(outcome.history)
+    else:
+        outcome.differences.append(Shrinker(pair, outcome.history, step, (expected, actual)).difference())
+    return is_write or not step.is_setup or (agrees and not expected.error)
+
+
+def play(ports: tuple[int, int], seed: int, family: str, number: int) -> Outcome:
+    outcome = Outcome(family, number)
+    with connected(ports, f"{seed}_{family.replace('-', '_')}_{number}") as pair:
+
+        def describe() -> dict[str, str]:
+            return {str(row[0]): str(row[1]) for row in pair.mysql.run("SHOW COLUMNS FROM t").rows}
+
+        try:
+            for step in FAMILIES[family].steps(random.Random(f"{seed} {family} {number}"), describe):
+                if not take(pair, step, outcome):
+                    break
+        except ConnectionLostError as error:
+            outcome.differences.append(Difference("lost connection", str(error)))
+    return outcome
