@@ -58,7 +58,7 @@ def result_of(test: str, results: Results) -> Result:
     while name and name not in results:
         name = name.rpartition(".")[0]
     if name not in results:
-        return Result(test, False, "did not run: see the log")
+        return Result(test, False, "did not run, as after a timeout: see the log")
     return dataclasses.replace(results[name], test=test)
 
 
@@ -67,6 +67,8 @@ def kind_of(message: str) -> str:
     first = message.partition("\n")[0]
     if first.startswith("AssertionError"):
         return "AssertionError: another answer than MySQL's"
+    if first.lower().startswith("skipped"):
+        return "skipped here but not on MySQL, as for the server's version or a feature that it lacks"
     return re.sub(r"(?<![(\w])\d+\b", "N", first)[:160]
 
 

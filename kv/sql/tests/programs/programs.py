@@ -60,6 +60,8 @@ def run(options: argparse.Namespace) -> int:
             [(version,)] = found.query("SELECT VERSION()")
             if not str(version).startswith("8.4.") or "tiny" in str(version).lower():
                 raise ValueError(f"the server to compare with is {version}, not MySQL 8.4")
+            if found.query("SELECT CONVERT_TZ(NOW(), 'UTC', 'Europe/Berlin')") == [(None,)]:
+                raise ValueError("MySQL lacks its time zone tables: load them with mysql_tzinfo_to_sql")
             return found
 
         for name in options.programs or PROGRAMS:

@@ -109,8 +109,11 @@ def run(trial: Trial) -> str:
     with contextlib.ExitStack() as stack:
         stack.callback(lambda: trial.note(errors.read_text()))
         launch.start(stack, "php", port, [php, *flags, "-t", prepare(trial, port)])
-        visit(Browser(trial, port))
-        read(Browser(trial, port))
-    # WordPress carries on after most statements that fail.
-    expect("failed statements", re.findall("WordPress database error.*", errors.read_text()), [])
+        try:
+            visit(Browser(trial, port))
+            read(Browser(trial, port))
+        finally:
+            # WordPress carries on after most statements that fail, so the first one says more than a wrong page.
+            if failed := re.search("WordPress database error.*", errors.read_text()):
+                raise Failure(failed[0])
     return "install, log in, publish, comment, search"

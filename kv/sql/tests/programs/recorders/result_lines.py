@@ -14,7 +14,8 @@ def record_error(test: str, error: BaseException) -> None:
     """Records the server's own error with its statement, if that is what led to `error`."""
     cause: BaseException | None = error
     while cause:
-        for frame, _ in traceback.walk_tb(cause.__traceback__):
+        # SQLAlchemy's own errors have the driver's traceback too.
+        for frame, _ in [] if hasattr(cause, "orig") else traceback.walk_tb(cause.__traceback__):
             if frame.f_globals.get("__name__") == "MySQLdb.connections" and frame.f_code.co_name == "query":
                 sql = bytes(frame.f_locals["query"]).decode(errors="replace")
                 record(test, False, f"{type(cause).__name__}: {cause}", sql)
