@@ -9,6 +9,7 @@ mod primitive;
 pub mod time;
 mod types;
 mod weights;
+mod zone;
 
 mod context;
 mod convert;
@@ -32,6 +33,7 @@ use notation::Reading;
 pub(crate) use primitive::from_primitives;
 pub use types::Length;
 pub use types::{Type, Words};
+pub use zone::Zone;
 
 /// Maximum length of a packet, and of a computed string, in bytes: `max_allowed_packet`.
 pub const PACKET_BYTES_MAX: usize = 64 << 20;
@@ -80,6 +82,29 @@ impl Value {
 
     pub fn is_number(&self) -> bool {
         matches!(self, Value::Int(_) | Value::Decimal(_) | Value::Double(_))
+    }
+
+    /// Whether it is the date `0000-00-00`, which functions of dates treat as invalid.
+    pub fn is_zero_date(&self) -> bool {
+        self.moment() == Some(time::ZERO)
+    }
+
+    /// Whether it is the zero date, or a string or a number that stands for it.
+    pub fn means_zero_date(&self) -> bool {
+        match self {
+            Value::Text(..) | Value::Bytes(_) => notation::is_zero_date(&self.to_text()),
+            number if number.is_number() => number.truth() == Some(false),
+            other => other.is_zero_date(),
+        }
+    }
+
+    /// Returns the moment of a date, be it the zero date; `None` for other types.
+    fn moment(&self) -> Option<NaiveDateTime> {
+        match self {
+            Value::Date(date) => Some((*date).into()),
+            Value::DateTime(moment, _) => Some(*moment),
+            _ => None,
+        }
     }
 
     /// Returns the value as a condition; `None` means unknown.
@@ -169,9 +194,10 @@ impl Value {
 
     pub fn read_datetime(&self) -> Option<Reading<NaiveDateTime>> {
         let exact = |value, has_time, digits| {
-            Some(Reading { value, has_time, digits, is_truncated: false })
+            Some(Reading { value, has_time, digits, is_truncated: false, has_offset: false })
         };
         match self {
+            _ if self.is_zero_date() => None,
             Value::Date(date) => exact((*date).into(), false, 0),
             Value::DateTime(moment, digits) => exact(*moment, true, *digits),
             Value::Null | Value::Time(..) => None,
@@ -190,7 +216,9 @@ impl Value {
                 has_time: true,
                 digits: *digits,
                 is_truncated: false,
+                has_offset: false,
             }),
+            _ if self.is_zero_date() => Value::Time(0, 0).read_time(),
             Value::Json(document) => {
                 Some(document.to_scalar()).filter(|it| !it.is_number())?.read_time()
             }
@@ -238,7 +266,8 @@ impl Value {
                 self.to_decimal().cmp(&other.to_decimal())
             }
             (Date(_) | DateTime(..), _) | (_, Date(_) | DateTime(..)) => {
-                self.to_datetime()?.cmp(&other.to_datetime()?)
+                let moment = |it: &Value| it.moment().or_else(|| it.to_datetime());
+                moment(self)?.cmp(&moment(other)?)
             }
             (Time(..), _) | (_, Time(..)) => self.to_time()?.cmp(&other.to_time()?),
             (Double(_), _) | (_, Double(_)) => self.to_double().partial_cmp(&other.to_double())?,
@@ -270,7 +299,8 @@ impl Value {
 
 /// Returns text as a string literal.
 pub fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+    let escapes = [("\\", "\\\\"), ("'", "''"), ("\0", "\\0"), ("\n", "\\n"), ("\r", "\\r")];
+    format!("'{}'", escapes.iter().fold(text.to_owned(), |text, it| text.replace(it.0, it.1)))
 }
 
 impl fmt::Display for Value {
@@ -284,9 +314,15 @@ impl fmt::Display for Value {
             }
             Value::Double(double) => write!(f, "{double:e}"),
             Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
+            Value::Date(_) if self.is_zero_date() => f.write_str("0000-00-00"),
             Value::Date(date) => write!(f, "{date}"),
             Value::DateTime(moment, digits) => {
-                write!(f, "{} {}", moment.date(), Value::Time(time::of_day(*moment), *digits))
+                write!(
+                    f,
+                    "{} {}",
+                    Value::Date(moment.date()),
+                    Value::Time(time::of_day(*moment), *digits)
+                )
             }
             Value::Time(micros, digits) => time::write(f, *micros, *digits),
         }

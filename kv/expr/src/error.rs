@@ -10,14 +10,16 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub struct Error {
     /// The kind, for programs.
     pub kind: Kind,
+    /// The exact reason, for clients.
+    pub cause: Cause,
     /// The description, for people.
     pub message: String,
 }
 
-/// Creates an [`Error`] of a kind, with a formatted message.
+/// Creates an [`Error`] with a [`Cause`] and a formatted message.
 macro_rules! error {
-    ($kind:ident, $($message:tt)+) => {
-        $crate::error::Error { kind: $crate::error::Kind::$kind, message: format!($($message)+) }
+    ($cause:ident, $($message:tt)+) => {
+        $crate::error::Error::new($crate::error::Cause::$cause, format!($($message)+))
     };
 }
 
@@ -31,7 +33,10 @@ macro_rules! bail {
 pub(crate) use {bail, error};
 
 macro_rules! kinds {
-    ($($name:ident = $number:literal $state:literal,)+) => {
+    (
+        $($name:ident = $number:literal $state:literal,)+;
+        $($cause:ident = $exact:literal $exact_state:literal is $kind:ident,)+
+    ) => {
         /// Kinds of errors, with the numbers of [MySQL's list][list].
         ///
         /// [list]: https://dev.mysql.com/doc/mysql-errors/8.0/en/server-error-reference.html
@@ -46,6 +51,43 @@ macro_rules! kinds {
             pub fn code(self) -> (u16, &'static str) {
                 match self {
                     $(Kind::$name => ($number, $state),)+
+                }
+            }
+        }
+
+        /// The errors that clients are told. Programs match on [`Kind`], which therefore cannot grow: each further
+        /// error counts as the nearest kind there.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        #[non_exhaustive]
+        pub enum Cause {
+            $(#[doc = concat!("Error ", $number, ".")] $name,)+
+            $(#[doc = concat!("Error ", $exact, ".")] $cause,)+
+        }
+
+        impl Cause {
+            /// Returns the nearest kind.
+            #[must_use]
+            pub fn kind(self) -> Kind {
+                match self {
+                    $(Cause::$name => Kind::$name,)+
+                    $(Cause::$cause => Kind::$kind,)+
+                }
+            }
+
+            /// Returns the number and the SQLSTATE.
+            #[must_use]
+            pub fn code(self) -> (u16, &'static str) {
+                match self {
+                    $(Cause::$cause => ($exact, $exact_state),)+
+                    _ => self.kind().code(),
+                }
+            }
+        }
+
+        impl From<Kind> for Cause {
+            fn from(kind: Kind) -> Cause {
+                match kind {
+                    $(Kind::$name => Cause::$name,)+
                 }
             }
         }
@@ -136,9 +178,60 @@ kinds! {
     LockNowait = 3572 "HY000",
     RecursionLimit = 3636 "HY000",
     CheckViolated = 3819 "HY000",
+    ;
+    NotGrouped = 1055 "42000" is MisplacedAggregate,
+    CannotGroup = 1056 "42000" is MisplacedAggregate,
+    TableFull = 1114 "HY000" is OutOfMemory,
+    InvalidNull = 1138 "22004" is NotNull,
+    UnknownKey = 1176 "42000" is CannotDrop,
+    CannotAddForeignKey = 1215 "HY000" is Unsupported,
+    ForeignKeyColumnCount = 1239 "42000" is ColumnCount,
+    CollationOfOtherCharset = 1253 "42000" is WrongArguments,
+    TooFewFields = 1261 "01000" is ValueCount,
+    TooManyFields = 1262 "01000" is ValueCount,
+    MixedCollations = 1267 "HY000" is WrongArguments,
+    UnknownTimeZone = 1298 "HY000" is InvalidSetting,
+    InvalidView = 1356 "HY000" is UnknownColumn,
+    RowIsReferenced = 1451 "23000" is CheckViolated,
+    NoReferencedRow = 1452 "23000" is CheckViolated,
+    IndexNeeded = 1553 "HY000" is CannotDrop,
+    TruncateReferenced = 1701 "42000" is CannotDrop,
+    DuplicateInChild = 1761 "23000" is DuplicateEntry,
+    UnknownParent = 1824 "HY000" is UnknownTable,
+    DuplicateForeignKey = 1826 "HY000" is DuplicateIndex,
+    ChildColumnNeeded = 1828 "HY000" is CannotDrop,
+    ParentColumnNeeded = 1829 "HY000" is CannotDrop,
+    CannotSetNull = 1830 "HY000" is NotNull,
+    CascadeTooDeep = 3008 "HY000" is TooComplex,
+    InvalidLockName = 3057 "42000" is WrongArguments,
+    ValueForGenerated = 3105 "HY000" is InvalidValue,
+    LaterGenerated = 3107 "HY000" is UnknownColumn,
+    GeneratedDependency = 3108 "HY000" is UnknownColumn,
+    GeneratedFromAutoIncrement = 3109 "HY000" is InvalidAutoIncrement,
+    WildcardInPath = 3149 "42000" is WrongArguments,
+    UnknownLockedTable = 3568 "HY000" is BadTable,
+    WindowByPosition = 3592 "HY000" is WrongArguments,
+    TableReferenced = 3730 "HY000" is CannotDrop,
+    UnknownParentColumn = 3734 "HY000" is UnknownKeyColumn,
+    NotDeterministic = 3763 "HY000" is WrongArguments,
+    IncompatibleForeignKey = 3780 "HY000" is WrongArguments,
+    UnknownCheck = 3821 "HY000" is CannotDrop,
+    CheckOnCascade = 3823 "HY000" is WrongArguments,
+    CannotConvert = 3854 "HY000" is InvalidValue,
+    UnknownConstraint = 3940 "HY000" is CannotDrop,
+    LocalFilesDisabled = 3948 "42000" is Unsupported,
+    CheckDependency = 3959 "HY000" is UnknownColumn,
+    BinaryPattern = 3995 "HY000" is WrongArguments,
+    NoParentKey = 6125 "HY000" is UnknownKeyColumn,
 }
 
 impl Error {
+    /// Creates an error.
+    #[must_use]
+    pub fn new(cause: Cause, message: String) -> Error {
+        Error { kind: cause.kind(), cause, message }
+    }
+
     /// Creates the error for a feature of MySQL that is left out.
     #[must_use]
     pub fn unsupported(feature: &str) -> Error {

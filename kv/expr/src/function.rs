@@ -7,6 +7,7 @@ pub mod json;
 mod logic;
 mod math;
 mod regexp;
+mod session;
 mod signature;
 mod text;
 
@@ -86,9 +87,10 @@ impl Function {
     /// Finds a function by its name in lower case.
     pub fn named(name: &str) -> Option<&'static Function> {
         static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
-            let all = [logic::ALL, math::ALL, text::ALL, regexp::ALL, date::ALL, json::ALL]
-                .into_iter()
-                .flatten();
+            let all =
+                [logic::ALL, math::ALL, text::ALL, regexp::ALL, date::ALL, json::ALL, session::ALL]
+                    .into_iter()
+                    .flatten();
             all.flat_map(|it| it.names.split(' ').map(move |name| (name, it))).collect()
         });
         BY_NAME.get(name).copied()
@@ -125,12 +127,27 @@ impl Function {
         signature::inherits_collation(self.name())
     }
 
+    /// Whether it reads its arguments as text, although its result may be none.
+    pub fn reads_text(&self) -> bool {
+        signature::reads_text(self.name())
+    }
+
+    /// Returns the position of the argument to whose collation the others are converted, if there is one.
+    pub fn subject(&self) -> Option<usize> {
+        signature::subject(self.name())
+    }
+
     pub fn compares_text(&self) -> bool {
         signature::compares_text(self.name())
     }
 
     pub fn is_volatile(&self) -> bool {
         self.class == Class::Volatile
+    }
+
+    /// Whether it acts on the session, so that [`Function::apply`] cannot compute it.
+    pub fn needs_session(&self) -> bool {
+        self.is_volatile() && session::ALL.iter().any(|it| it.names == self.names)
     }
 
     /// Whether its time and its result are not much larger than its arguments.

@@ -36,7 +36,7 @@ pub mod function;
 pub mod program;
 mod reducer;
 
-pub use error::{Error, Kind, Result};
+pub use error::{Cause, Error, Kind, Result};
 pub use evaluator::{Evaluator, connect};
 pub use expr::{Column, Expr, Nested, Slot};
 pub use reducer::reduce;

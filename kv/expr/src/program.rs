@@ -21,7 +21,7 @@ use crate::datum::{Length, Type, Value};
 use crate::expr::{Column, Nested, Slot};
 use crate::function::aggregate::{Aggregate, Partial};
 
-const VERSION: u8 = 1;
+const VERSION: u8 = 2;
 
 /// First byte of a group. That of a row is its version.
 const GROUP: u8 = 0xff;

@@ -7,7 +7,7 @@
 //!  bytes  integer, date, time: zigzag varint    double: 8 bytes, little-endian    others: as text
 //! ```
 //!
-//! The text of JSON may be followed by annotations: see [`Document`].
+//! The zero date is stored as the first moment of the year -1. The text of JSON may be followed by annotations: see [`Document`].
 
 use bytes::Bytes;
 
@@ -93,7 +93,7 @@ pub(crate) fn project(row: &[u8], columns: &[u32], out: &mut Vec<u8>) -> Option<
 /// Decodes the bytes of a cell; `None` if they are not of that type.
 #[must_use]
 pub fn decode_cell(cell: &[u8], ty: &value::Type) -> Option<value::Value> {
-    decode_datum(cell, &ty.into()).map(|it| it.to_public())
+    decode_datum(cell, &ty.into()).map(|it| it.to_public_as(ty))
 }
 
 pub fn decode_datum(cell: &[u8], ty: &Type) -> Option<Value> {
@@ -102,15 +102,17 @@ pub fn decode_datum(cell: &[u8], ty: &Type) -> Option<Value> {
     let micros = || i64::try_from(int()?).ok();
     Some(match *ty {
         Type::Decimal(..) => number::parse_decimal(str::from_utf8(cell).ok()?).into(),
-        Type::Float | Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),
+        // Version 0.1.0 stored the double with the shortest notation.
+        Type::Float => f64::from(f64::from_le_bytes(cell.try_into().ok()?) as f32).into(),
+        Type::Double => f64::from_le_bytes(cell.try_into().ok()?).into(),
         Type::Text(..) | Type::Enum(_) | Type::Set(_) => {
             Value::Text(str::from_utf8(cell).ok()?.into(), ty.collation())
         }
         Type::Bytes(_) => Value::Bytes(Bytes::copy_from_slice(cell)),
         Type::Json => Value::Json(Document::from_stored(str::from_utf8(cell).ok()?)),
-        Type::Date => Value::Date(time::from_micros(micros()?)?.date()),
+        Type::Date => Value::Date(time::from_stored(micros()?)?.date()),
         Type::DateTime(digits) | Type::Timestamp(digits) => {
-            Value::DateTime(time::from_micros(micros()?)?, digits)
+            Value::DateTime(time::from_stored(micros()?)?, digits)
         }
         Type::Time(digits) => Value::Time(micros()?, digits),
         _ => Value::Int(int()?),

@@ -75,7 +75,7 @@ pub enum Type {
     Date,
     /// A day and a time, with the number of fractional digits.
     DateTime(u8),
-    /// The same as `DateTime`, since all sessions are in UTC.
+    /// A moment that is stored in UTC, and shown in the time zone of the session.
     Timestamp(u8),
     /// A duration, with the number of fractional digits.
     Time(u8),
@@ -124,6 +124,16 @@ impl From<&Value> for datum::Value {
 }
 
 impl datum::Value {
+    /// Returns the value of a column as the library's users see it. A `FLOAT` has its shortest notation.
+    pub fn to_public_as(&self, ty: &Type) -> Value {
+        match (self, ty) {
+            (Self::Double(float), Type::Float) => {
+                Value::Double(datum::number::shortest_float(*float))
+            }
+            _ => self.to_public(),
+        }
+    }
+
     /// Returns the value as the library's users see it.
     pub fn to_public(&self) -> Value {
         match self {

@@ -6,19 +6,22 @@
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
 //!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
+//!  "m_lock/" name              never has a value: the session that has called GET_LOCK holds its lock
 //!  "m_stats/" table id      -> its [`Statistics`] as MessagePack; they are ignored if they cannot be decoded
 //!  "m_stats"                -> timestamp of their last change
 //! ```
 //!
 //! `tinykv restore` knows these keys too, and the fields of a table that name it and its keys.
 
+mod foreign_key;
+mod references;
 mod statistics;
 mod table;
 mod user;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -26,8 +29,10 @@ use serde::{Deserialize, Serialize};
 use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
 
+pub(crate) use foreign_key::{Action, ForeignKey};
+pub(crate) use references::{Link, Parent, References};
 pub(crate) use statistics::{AllStatistics, Distribution, Statistics};
-pub(crate) use table::{Check, Column, Index, IndexState, Limits, Table};
+pub(crate) use table::{Check, Column, Generated, Index, IndexState, Limits, PartStyle, Table};
 pub(crate) use user::{AccountName, Level, Password, Privilege, User};
 
 pub(crate) const VERSION_KEY: Bytes = Bytes::from_static(b"m_version");
@@ -46,11 +51,13 @@ pub(crate) struct Catalog {
     pub(crate) version: u64,
     /// The default collation of each database.
     pub(crate) databases: BTreeMap<String, Collation>,
-    pub(crate) tables: BTreeMap<Name, Arc<Table>>,
+    pub(crate) tables: Tables,
     pub(crate) views: BTreeMap<Name, View>,
     pub(crate) users: BTreeMap<String, User>,
     /// Prefixes of dropped tables and indexes whose keys are still to be deleted.
     pub(crate) garbage: BTreeSet<Vec<u8>>,
+    /// Derived from the tables when it is first needed.
+    references: OnceLock<Arc<References>>,
 }
 
 /// Full name of a table or a view. Case matters, as in MySQL on Linux.
@@ -59,6 +66,9 @@ pub(crate) struct Name {
     pub(crate) database: String,
     pub(crate) table: String,
 }
+
+/// Tables by their names.
+pub(crate) type Tables = BTreeMap<Name, Arc<Table>>;
 
 /// A stored query.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -70,6 +80,12 @@ pub(crate) struct View {
     pub(crate) definer: String,
     #[serde(default)]
     pub(crate) definer_id: u64,
+    /// Whether `DEFINER` has named `localhost`, which a dump should show again. Any host means the account of the name.
+    #[serde(default)]
+    pub(crate) has_local_definer: bool,
+    /// Whether the query runs with the privileges of its reader instead.
+    #[serde(default)]
+    pub(crate) is_invoker: bool,
     /// The database of the tables that the query names without one.
     pub(crate) default_database: Option<String>,
     /// The collation of its literals.
@@ -113,8 +129,31 @@ impl Object {
 }
 
 impl Catalog {
-    /// Adds an object as it is stored.
-    pub(crate) fn add(&mut self, stored: Bytes) -> Result<()> {
+    /// Decodes the objects of a version. Tables that have not changed since `older` are shared with it.
+    pub(crate) fn decode(
+        version: u64,
+        objects: impl Iterator<Item = Bytes>,
+        older: &Catalog,
+    ) -> Result<Catalog> {
+        let known: BTreeMap<&Bytes, &Arc<Table>> =
+            older.tables.values().map(|it| (&it.stored, it)).collect();
+        let mut catalog = Catalog { version, ..Catalog::default() };
+        for stored in objects {
+            match known.get(&stored) {
+                Some(table) => drop(catalog.tables.insert(table.name.clone(), Arc::clone(table))),
+                // A slice would keep all of its response in memory.
+                None => catalog.add(Bytes::copy_from_slice(&stored))?,
+            }
+        }
+        Ok(catalog)
+    }
+
+    /// Returns the foreign keys between its tables.
+    pub(crate) fn references(&self) -> &Arc<References> {
+        self.references.get_or_init(|| Arc::new(References::new(&self.tables)))
+    }
+
+    fn add(&mut self, stored: Bytes) -> Result<()> {
         match serde_json::from_slice(&stored).map_err(|_| Error::corrupt("the catalog"))? {
             Object::Database(name, collation) => drop(self.databases.insert(name, collation)),
             Object::Table(mut table) => {

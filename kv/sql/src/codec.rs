@@ -4,6 +4,7 @@
 //!  row           't' table id "_r" handle                      -> the columns
 //!  index entry   't' table id "_i" index id  values handle     -> handle
 //!  unique entry  't' table id "_i" index id  values            -> handle
+//!  guard         't' table id "_g" rest of either  stripe         never has a value: foreign keys lock it
 //! ```
 //!
 //! The handle of a row is its primary key, or a generated number if the table has none. Values in keys are

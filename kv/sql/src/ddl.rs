@@ -6,25 +6,30 @@
 
 mod draft;
 mod edit;
+mod references;
 
 mod account;
 mod alter;
 mod batch;
 pub(crate) mod cleanup;
+mod create;
+mod expressions;
+mod temporary;
+mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::catalog::{
-    self, Catalog, Check, Column, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table,
-    View,
+    Catalog, INFORMATION_SCHEMA, Index, Level, Name, Object, Privilege, Table, Tables,
 };
-use crate::datum::{Collation, Value};
+use crate::datum::Collation;
 use crate::error::{Error, Result, bail, error};
-use crate::executor::{Evaluator, Executor, Resources};
-use crate::planner::{Environment, Planner};
-use crate::syntax::ast::{Change, Definition, TableName};
-use draft::{Draft, check_name};
+use crate::executor::Resources;
+use crate::planner::Environment;
+use crate::syntax::ast::{Definition, TableName};
+use draft::check_name;
+use references::{Transition, cannot_drop, cannot_truncate, require_childless};
 
 pub(crate) use batch::check_table;
 pub(crate) use edit::Editor;
@@ -34,6 +39,11 @@ pub(crate) struct Ddl<'a> {
     pub(crate) editor: Editor<'a>,
     pub(crate) environment: Environment<'a>,
     pub(crate) resources: Resources<'a>,
+    pub(crate) checks_foreign_keys: bool,
+    /// The temporary tables of the session, as the statement leaves them.
+    pub(crate) temporary: Tables,
+    /// The columns of a new table that its query is to fill.
+    pub(crate) filled: Option<Vec<String>>,
     pub(crate) warnings: Vec<Error>,
 }
 
@@ -47,35 +57,18 @@ impl Ddl<'_> {
             Definition::DropDatabase { name, is_optional } => {
                 self.drop_database(name, *is_optional)
             }
-            Definition::CreateTable { name, like, changes, is_optional } => {
-                self.create_table(name, like.as_ref(), changes, *is_optional)
+            Definition::AlterDatabase(name, collation) => {
+                self.alter_database(name.as_deref(), *collation)
             }
+            Definition::CreateTable { .. } => self.create_table(definition),
             Definition::AlterTable(name, changes) => self.alter(name, changes),
             Definition::Rename(pairs) => self.rename(pairs),
             Definition::Truncate(name) => self.truncate(name),
-            Definition::CreateView { name, columns, query, or_replace } => {
-                self.create_view(name, columns, query, *or_replace)
-            }
-            Definition::Drop { names, is_view, is_optional } => {
-                self.drop(names, *is_view, *is_optional)
+            Definition::CreateView(clauses) => self.create_view(clauses),
+            Definition::Drop { names, is_view, is_temporary, is_optional } => {
+                self.drop(names, (*is_view, *is_temporary), *is_optional)
             }
         }
-    }
-
-    /// Fixes the meaning of the views of version 0.1.0, before a change of their tables can alter it.
-    fn pin_old_views(&self) -> Result<()> {
-        let pinned = |catalog: &Catalog| -> Vec<View> {
-            let old = catalog.views.values().filter(|it| it.sources.is_none());
-            // One that cannot be planned returns no rows at all, so it can wait.
-            old.filter_map(|it| Planner::pin(Environment { catalog, ..self.environment }, it).ok())
-                .collect()
-        };
-        if pinned(self.environment.catalog).is_empty() {
-            return Ok(());
-        }
-        self.editor.change(|catalog, edit| {
-            pinned(catalog).into_iter().try_for_each(|it| edit.add(&Object::View(it)))
-        })
     }
 
     /// Resolves a name on which the user needs a privilege.
@@ -125,15 +118,20 @@ impl Ddl<'_> {
 
     fn drop_database(&mut self, name: &str, is_optional: bool) -> Result<()> {
         self.environment.user.require(Privilege::Drop, &Level::Database(name.to_owned()))?;
+        let is_checked = self.checks_foreign_keys;
         self.change(is_optional, |catalog, edit| {
             let Ok(collation) = catalog.database(name) else {
                 bail!(DropUnknownDatabase, "Can't drop database '{name}'; database doesn't exist");
             };
-            catalog
-                .tables
-                .values()
-                .filter(|it| it.name.database == name)
-                .try_for_each(|it| edit.drop_table(it))?;
+            for table in catalog.tables.values().filter(|it| it.name.database == name) {
+                require_childless(
+                    catalog,
+                    &table.name,
+                    |it| is_checked && it.database != name,
+                    cannot_drop,
+                )?;
+                edit.drop_table(table)?;
+            }
             catalog
                 .views
                 .values()
@@ -143,71 +141,15 @@ impl Ddl<'_> {
         })
     }
 
-    fn create_table(
-        &mut self,
-        name: &TableName,
-        like: Option<&TableName>,
-        changes: &[Change],
-        is_optional: bool,
-    ) -> Result<()> {
-        let (name, catalog) = (self.authorize(Privilege::Create, name)?, self.environment.catalog);
-        let mut base = match like {
-            Some(like) => blank(catalog.table(&self.authorize(Privilege::Select, like)?)?),
-            None => Table { collation: catalog.database(&name.database)?, ..Table::default() },
-        };
-        base.collation = base.collation.upgraded();
-        for Column { ty, .. } in &mut base.columns {
-            *ty = ty.clone().with_collation(ty.collation().upgraded());
-        }
-        let Draft { table, next_id, .. } = self.draft(&Table { name, ..base }, changes)?;
-        self.change(is_optional, |catalog, edit| {
-            check_free(catalog, &table.name)?;
-            let id = edit.new_id();
-            edit.txn.set(catalog::counter_key(id), next_id.map(|it| it.to_string().into()))?;
-            edit.add(&Object::Table(Arc::new(Table { id, counter_id: id, ..table.clone() })))
+    fn alter_database(&mut self, name: Option<&str>, collation: Option<Collation>) -> Result<()> {
+        let name = name
+            .or(self.environment.database)
+            .ok_or_else(|| error!(NoDatabase, "No database selected"))?;
+        self.environment.user.require(Privilege::Alter, &Level::Database(name.to_owned()))?;
+        self.change(false, |catalog, edit| {
+            let old = catalog.database(name)?;
+            edit.replace(&Object::Database(name.to_owned(), collation.unwrap_or(old)))
         })
-    }
-
-    /// Applies changes to a definition, and checks its expressions.
-    fn draft(&mut self, base: &Table, changes: &[Change]) -> Result<Draft> {
-        let (last_id, mut planner) = (base.last_id, Planner::new(self.environment));
-        let checked: Vec<_> = base.checks.iter().map(|it| self.columns_of(base, it)).collect();
-        let mut draft = Draft::new(base, &checked, changes)?;
-        // A column that stays as it is was checked by the rules of its time.
-        for column in draft.table.columns.iter_mut().filter(|it| !base.columns.contains(it)) {
-            let initial = match &column.default {
-                Some(text) => {
-                    let default = planner.stored(text, Vec::new())?;
-                    draft.needs_rebuild |= column.id > last_id && default.is_volatile();
-                    match column.convert(Executor::new(self.resources, None, 0).eval(&default)?) {
-                        (value, None) if !(value.is_null() && column.is_not_null) => value,
-                        _ => bail!(InvalidDefault, "Invalid default value for '{}'", column.name),
-                    }
-                }
-                // Existing rows would need a zero date, so copying them fails.
-                None if column.is_not_null && column.ty.is_moment() => {
-                    draft.needs_rebuild |= column.id > last_id;
-                    Value::Null
-                }
-                None => (column.is_not_null && !column.is_auto_increment)
-                    .then(|| column.ty.zero())
-                    .into(),
-            };
-            if column.id > last_id && !initial.is_null() {
-                column.initial = Some(initial.to_bytes().into_owned());
-            }
-        }
-        let source = planner.table_ref(&Arc::new(draft.table.clone()), "");
-        planner.target(source, false).map(|_| draft)
-    }
-
-    /// Returns the positions of the columns that a check reads. One that is no longer valid has none, so that it can
-    /// be dropped.
-    fn columns_of(&self, table: &Table, check: &Check) -> Vec<usize> {
-        let mut planner = Planner::new(self.environment);
-        // The slots of a planner's first table are the positions of its columns.
-        let source = planner.table_ref(&Arc::new(table.clone()), &table.name.table);
-        planner.check(&source, check).map(|it| it.slots()).unwrap_or_default()
     }
 
     fn rename(&mut self, pairs: &[(TableName, TableName)]) -> Result<()> {
@@ -219,25 +161,41 @@ impl Ddl<'_> {
                 self.authorize(Privilege::Create, to)?,
             ));
         }
+        let is_checked = self.checks_foreign_keys;
         self.change(false, |catalog, edit| {
             // Each pair sees the ones before it, so tables can be swapped.
             let mut catalog = catalog.clone();
             for (from, to) in &names {
-                let table =
-                    Arc::new(Table { name: to.clone(), ..Table::clone(catalog.table(from)?) });
                 check_free(&catalog, to)?;
+                if let Some(mut view) = catalog.views.remove(from) {
+                    edit.remove(&Object::View(view.clone()))?;
+                    view.name = to.clone();
+                    edit.add(&Object::View(view.clone()))?;
+                    catalog.views.insert(to.clone(), view);
+                    continue;
+                }
+                let old = catalog.table(from)?.clone();
+                let mut new = Table { name: to.clone(), ..Table::clone(&old) };
+                let children = Transition { old: Some(&old), added: &[], is_checked }
+                    .follow(&catalog, &mut new)?;
                 catalog.tables.remove(from);
-                catalog.tables.insert(to.clone(), table.clone());
-                edit.replace(&Object::Table(table))?;
+                for table in children.into_iter().chain([new]).map(Arc::new) {
+                    catalog.tables.insert(table.name.clone(), table.clone());
+                    edit.replace(&Object::Table(table))?;
+                }
             }
             Ok(())
         })
     }
 
     fn truncate(&mut self, name: &TableName) -> Result<()> {
-        let name = self.authorize(Privilege::Drop, name)?;
+        let (name, is_checked) = (self.authorize(Privilege::Drop, name)?, self.checks_foreign_keys);
+        if let Some(old) = self.drop_temporary(&name) {
+            return self.create_temporary(self.draft(&old, &[])?);
+        }
         self.change(false, |catalog, edit| {
             let (old, id) = (catalog.table(&name)?, edit.new_id());
+            require_childless(catalog, &name, |_| is_checked, cannot_truncate)?;
             edit.drop_table(old)?;
             edit.add(&Object::Table(Arc::new(Table {
                 id,
@@ -248,52 +206,30 @@ impl Ddl<'_> {
         })
     }
 
-    fn create_view(
+    fn drop(
         &mut self,
-        name: &TableName,
-        columns: &[String],
-        query: &str,
-        or_replace: bool,
+        names: &[TableName],
+        (is_view, is_temporary): (bool, bool),
+        is_optional: bool,
     ) -> Result<()> {
-        let name = self.authorize(Privilege::Create, name)?;
-        let fields = Planner::view_fields(self.environment, query)?;
-        let fields = crate::planner::renamed(&fields, &name.table, columns)?;
-        let columns = fields
-            .iter()
-            .map(|it| Column { name: it.name.clone(), ty: it.ty.clone(), ..Column::default() })
-            .collect();
-        let default_database = self.environment.database.map(str::to_owned);
-        let user = self.environment.user;
-        let view = View {
-            name: name.clone(),
-            columns,
-            query: query.to_owned(),
-            definer: user.name.clone(),
-            definer_id: user.id,
-            default_database,
-            collation: self.environment.collation,
-            sources: None,
-        };
-        let view = Object::View(Planner::pin(self.environment, &view)?);
-        self.change(false, |catalog, edit| {
-            if or_replace && catalog.views.contains_key(&name) {
-                user.require_on(Privilege::Drop, &name)?;
-                return edit.replace(&view);
-            }
-            check_free(catalog, &name)?;
-            edit.add(&view)
-        })
-    }
-
-    fn drop(&mut self, names: &[TableName], is_view: bool, is_optional: bool) -> Result<()> {
         let names: Vec<Name> =
             names.iter().map(|it| self.authorize(Privilege::Drop, it)).collect::<Result<_>>()?;
-        let mut missing = BTreeMap::new();
+        let (own, names): (Vec<Name>, _) =
+            names.into_iter().partition(|it| !is_view && self.temporary.contains_key(it));
+        let (mut missing, is_checked) = (BTreeMap::new(), self.checks_foreign_keys);
         self.change(false, |catalog, edit| {
             for name in &names {
                 let unknown = error!(BadTable, "Unknown table '{name}'");
                 match (catalog.tables.get(name), catalog.views.get(name)) {
-                    (Some(table), _) if !is_view => edit.drop_table(table)?,
+                    (Some(table), _) if !is_view && !is_temporary => {
+                        require_childless(
+                            catalog,
+                            name,
+                            |it| is_checked && !names.contains(it),
+                            cannot_drop,
+                        )?;
+                        edit.drop_table(table)?
+                    }
                     (_, Some(view)) if is_view => edit.remove(&Object::View(view.clone()))?,
                     _ if is_optional => drop(missing.insert(name, unknown)),
                     _ => return Err(unknown),
@@ -301,6 +237,7 @@ impl Ddl<'_> {
             }
             Ok(())
         })?;
+        own.iter().for_each(|it| drop(self.drop_temporary(it)));
         self.warnings.extend(missing.into_values());
         Ok(())
     }
@@ -308,7 +245,8 @@ impl Ddl<'_> {
 
 /// Returns the definition of a table without its unfinished changes.
 fn blank(table: &Table) -> Table {
-    let mut blank = Table { is_frozen: false, copy_id: None, ..table.clone() };
+    let mut blank =
+        Table { is_frozen: false, copy_id: None, future_parents: Vec::new(), ..table.clone() };
     blank.indexes.retain(Index::is_public);
     blank
 }

@@ -1,25 +1,65 @@
 //! Errors as MySQL's clients know them: [`Error`].
 
 use client::KeyError;
+pub(crate) use expr::Cause;
 pub use expr::Kind;
 
 /// Result of a statement or of a part of it.
-pub type Result<T, E = Error> = std::result::Result<T, E>;
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Reason why a statement failed.
+/// Reason why a statement failed, with the exact number that clients are told.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Error {
-    /// The kind, for programs.
-    pub kind: Kind,
-    /// The description, for people.
-    pub message: String,
+pub(crate) struct Error {
+    pub(crate) kind: Kind,
+    pub(crate) cause: Cause,
+    pub(crate) message: String,
 }
 
-/// Creates an [`Error`] of a kind, with a formatted message.
+/// Errors as the library's users see them. They construct these and match on them, so no field can be added.
+pub(crate) mod public {
+    /// Result of a statement or of a part of it.
+    pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+    /// Reason why a statement failed. `SHOW WARNINGS` has its exact number, where [`Kind`](super::Kind) lacks that.
+    #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+    #[error("{message}")]
+    pub struct Error {
+        /// The kind, for programs.
+        pub kind: super::Kind,
+        /// The description, for people.
+        pub message: String,
+    }
+
+    impl From<super::Error> for Error {
+        fn from(super::Error { kind, message, .. }: super::Error) -> Error {
+            Error { kind, message }
+        }
+    }
+
+    impl From<expr::Error> for Error {
+        fn from(error: expr::Error) -> Error {
+            super::Error::from(error).into()
+        }
+    }
+
+    impl From<client::Error> for Error {
+        fn from(error: client::Error) -> Error {
+            super::Error::from(error).into()
+        }
+    }
+
+    impl From<std::io::Error> for Error {
+        fn from(error: std::io::Error) -> Error {
+            super::Error::from(error).into()
+        }
+    }
+}
+
+/// Creates an [`Error`] with a [`Cause`] and a formatted message.
 macro_rules! error {
-    ($kind:ident, $($message:tt)+) => {
-        $crate::error::Error { kind: $crate::error::Kind::$kind, message: format!($($message)+) }
+    ($cause:ident, $($message:tt)+) => {
+        $crate::error::Error::new($crate::error::Cause::$cause, format!($($message)+))
     };
 }
 
@@ -33,6 +73,10 @@ macro_rules! bail {
 pub(crate) use {bail, error};
 
 impl Error {
+    pub(crate) fn new(cause: Cause, message: String) -> Error {
+        Error { kind: cause.kind(), cause, message }
+    }
+
     /// Creates the error for a feature of MySQL that is left out.
     pub(crate) fn unsupported(feature: &str) -> Error {
         expr::Error::unsupported(feature).into()
@@ -50,8 +94,14 @@ impl Error {
 }
 
 impl From<expr::Error> for Error {
-    fn from(expr::Error { kind, message, .. }: expr::Error) -> Error {
-        Error { kind, message }
+    fn from(expr::Error { cause, message, .. }: expr::Error) -> Error {
+        Error::new(cause, message)
+    }
+}
+
+impl From<public::Error> for Error {
+    fn from(public::Error { kind, message }: public::Error) -> Error {
+        Error::new(kind.into(), message)
     }
 }
 

@@ -8,8 +8,12 @@ mod memory;
 mod profile;
 mod sorter;
 
+mod convert;
+mod effects;
 mod eval;
 mod explain;
+mod file;
+mod foreign_keys;
 mod group;
 mod hash;
 mod insert;
@@ -20,18 +24,20 @@ mod sort;
 mod window;
 mod write;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::rc::Rc;
 
 pub(crate) use expr::Evaluator;
 
+use crate::catalog::References;
 use crate::codec::key;
-use crate::datum::Value;
+use crate::datum::{Value, Zone};
 use crate::error::{Error, Result, error};
 use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Plan, Slot, SortKey};
-use crate::store::{Interrupt, Store, Txn};
+use crate::store::{Interrupt, NamedLocks, Store, Txn};
+pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
 
 pub(crate) use write::Changes;
@@ -54,6 +60,8 @@ pub(crate) struct Resources<'a> {
     /// Limit of the result of `GROUP_CONCAT` in bytes.
     pub(crate) concat_bytes_max: usize,
     pub(crate) mode: SqlMode,
+    pub(crate) zone: Zone,
+    pub(crate) locks: &'a NamedLocks,
     /// Whether scans are sent with programs.
     pub(crate) pushes_down: bool,
 }
@@ -83,6 +91,18 @@ pub(crate) struct Executor<'a> {
     is_strict: bool,
     /// Whether the statement has `IGNORE`, which also turns violated constraints into warnings.
     ignores: bool,
+    /// Whether it inserts a single row, for which a null in a `NOT NULL` column is an error in every mode.
+    is_single_insert: bool,
+    /// The foreign keys that it enforces; `None` under `foreign_key_checks = 0`.
+    references: Option<&'a References>,
+    /// The ids of the tables that it has reached through foreign keys.
+    related: HashSet<u64>,
+    /// Whether a foreign key has changed rows, which the statement may have found before.
+    has_cascaded: bool,
+    /// The argument of the last `LAST_INSERT_ID(expr)`.
+    pub(crate) insert_id: Option<u64>,
+    /// The count of `SQL_CALC_FOUND_ROWS`.
+    pub(crate) found_rows: Option<u64>,
     pub(crate) warnings: Vec<Error>,
 }
 
@@ -106,6 +126,12 @@ impl<'a> Executor<'a> {
             steps: 0,
             is_strict: false,
             ignores: false,
+            is_single_insert: false,
+            references: None,
+            related: HashSet::new(),
+            has_cascaded: false,
+            insert_id: None,
+            found_rows: None,
             warnings: Vec::new(),
         }
     }
@@ -113,6 +139,10 @@ impl<'a> Executor<'a> {
     /// Sets the values of the plan's parameters, and which slots it [reads](crate::plan::Query::read_slots).
     pub(crate) fn with(self, parameters: &'a [Value], read_slots: &'a [bool]) -> Executor<'a> {
         Executor { parameters, read_slots, ..self }
+    }
+
+    pub(crate) fn enforcing(self, references: Option<&'a References>) -> Executor<'a> {
+        Executor { references, ..self }
     }
 
     /// Passes each row of a plan on.
@@ -196,9 +226,13 @@ impl<'a> Executor<'a> {
         if self.is_strict {
             return Err(warning);
         }
+        self.note(warning);
+        Ok(())
+    }
+
+    fn note(&mut self, warning: Error) {
         self.warnings.push(warning);
         self.warnings.truncate(WARNINGS_MAX);
-        Ok(())
     }
 
     fn save(&self, slots: &[Slot]) -> Vec<Value> {

@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 
 use crate::catalog::{Password, ROOT, User};
 use crate::ddl::{Editor, cleanup};
-use crate::error::Result;
+use crate::error::public::Result;
 use crate::store::{Interrupt, Isolation, Store, TxnOptions};
 
 pub(crate) use metrics::Metrics;
@@ -124,7 +124,7 @@ impl Instance {
     /// # Errors
     /// The cluster cannot be reached. It can be repeated at any time.
     pub fn clean_up(&self) -> Result<()> {
-        cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))
+        Ok(cleanup::run(&self.editor(Duration::from_millis(100), &self.stopping))?)
     }
 
     /// Reads the statistics that other servers have gathered, and analyzes the tables whose statistics the planner needs,
@@ -133,7 +133,9 @@ impl Instance {
     /// # Errors
     /// The cluster cannot be reached. It can be repeated at any time.
     pub fn refresh_statistics(&self) -> Result<()> {
-        self.store.refresh_statistics(&self.editor(Duration::from_secs(1), &self.stopping).options)
+        Ok(self
+            .store
+            .refresh_statistics(&self.editor(Duration::from_secs(1), &self.stopping).options)?)
     }
 
     /// Sets the folder and the total size of temporary files. The default is 16 GiB in the system's temporary folder.
@@ -165,6 +167,7 @@ impl Instance {
             lock_wait,
             bytes_max,
             interrupt: interrupt.clone(),
+            local: None,
         };
         Editor { store: &self.store, options }
     }

@@ -51,7 +51,8 @@ mod session;
 mod mysql;
 mod server;
 
-pub use error::{Error, Kind, Result};
+pub use error::Kind;
+pub use error::public::{Error, Result};
 pub use fiber::Fiber;
 pub use instance::{Instance, Options};
 pub use mysql::{Transport, serve};

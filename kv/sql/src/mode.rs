@@ -47,6 +47,10 @@ pub(crate) struct SqlMode {
     pub(crate) reports_division_by_zero: bool,
     /// Whether 0 is stored in an `AUTO_INCREMENT` column as it is.
     pub(crate) keeps_zero_ids: bool,
+    /// Whether the date `0000-00-00` counts as invalid.
+    pub(crate) rejects_zero_dates: bool,
+    /// Whether a date such as `2024-00-00` counts as invalid. Otherwise it is refused.
+    pub(crate) rejects_zero_parts: bool,
     /// Whether a query fails if it shows a column that has several values in a group.
     pub(crate) checks_grouping: bool,
 }
@@ -57,6 +61,8 @@ impl SqlMode {
         SqlMode {
             is_strict: modes.contains("STRICT_"),
             reports_division_by_zero: modes.contains("ERROR_FOR_DIVISION_BY_ZERO"),
+            rejects_zero_dates: modes.contains("NO_ZERO_DATE"),
+            rejects_zero_parts: modes.contains("NO_ZERO_IN_DATE"),
             checks_grouping: modes.contains("ONLY_FULL_GROUP_BY"),
             keeps_zero_ids: modes.contains("NO_AUTO_VALUE_ON_ZERO"),
         }

@@ -9,7 +9,7 @@
 //!  connection  commands, prepared statements, results
 //! ```
 //!
-//! Left out: compression, `LOAD DATA LOCAL`, replication, and cursors. A client that asks for a cursor gets all rows.
+//! Left out: compression, replication, and cursors. A client that asks for a cursor gets all rows.
 //!
 //! [protocol]: https://dev.mysql.com/doc/dev/mysql-server/latest/PAGE_PROTOCOL.html
 

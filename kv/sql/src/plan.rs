@@ -16,7 +16,7 @@ use std::sync::Arc;
 use crate::catalog::Table;
 use crate::datum::Type;
 use crate::function::aggregate::Aggregate;
-use crate::syntax::ast::{Frame, SetOperator};
+use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 
 pub(crate) use self::bounds::Bounds;
 pub(crate) use self::expr::{Expr, Field, Subquery, Test};
@@ -37,6 +37,12 @@ pub(crate) enum Plan {
     Values {
         rows: Vec<Vec<Expr>>,
         slots: Vec<Slot>,
+    },
+    /// The lines of the file that is the statement's parameter. The fields that a line lacks get `defaults`.
+    File {
+        format: FileFormat,
+        slots: Vec<Slot>,
+        defaults: Vec<Expr>,
     },
     Scan(Scan),
     /// The rows of several scans of one table, each once.
@@ -96,6 +102,25 @@ pub(crate) enum Operator {
     },
     /// Locks the rows whose keys are in the slots.
     Lock(Vec<Slot>),
+    /// The same without waiting: a row that another transaction has locked is left out.
+    SkipLocked(Vec<Slot>),
+    /// A limit that reads all of its input, and counts it for `FOUND_ROWS()`.
+    CountAndLimit {
+        offset: usize,
+        count: usize,
+    },
+    /// Produces each row once for each level of `WITH ROLLUP`.
+    Rollup(Vec<RollupKey>),
+}
+
+/// An expression of `GROUP BY ... WITH ROLLUP`.
+#[derive(Clone, Debug)]
+pub(crate) struct RollupKey {
+    pub(crate) expr: Expr,
+    /// Its value, or null in a row for a total.
+    pub(crate) value: Arc<Field>,
+    /// Whether the row is for a total over all its values.
+    pub(crate) is_total: Arc<Field>,
 }
 
 /// Reads its input once into a hash table, and produces the rows whose `build` keys equal `probe`.

@@ -11,23 +11,27 @@ mod operand;
 mod order;
 mod reuse;
 mod scope;
+mod system;
 
 mod call;
 mod expression;
+mod load;
 mod query;
+mod rollup;
 mod select;
 mod source;
 mod view;
 mod write;
+mod zone;
 
 use std::sync::Arc;
 
 use chrono::NaiveDateTime;
 use client::Timestamp;
 
-use crate::catalog::{AllStatistics, Catalog, User, View};
-use crate::datum::{Collation, Type, Value};
-use crate::error::{Result, bail};
+use crate::catalog::{AllStatistics, Catalog, Name, Table, Tables, User, View};
+use crate::datum::{Collation, Type, Value, Zone};
+use crate::error::{Error, Result, bail};
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
 use crate::syntax::ast::Strength;
@@ -35,19 +39,19 @@ use scope::{CteEntry, Scope};
 
 pub(crate) use reuse::{Dependencies, Guard};
 pub(crate) use scope::renamed;
+pub(crate) use system::{Subjects, SystemTable};
 
 /// Limits of a plan, in which views and common table expressions are expanded.
 const DEPTH_MAX: usize = 1200;
 const NODES_MAX: usize = 2 << 20;
 const QUERIES_MAX: usize = 2048;
 
-/// The columns and rows of a table of `information_schema`.
-pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
-
 /// The context in which the names of a statement are resolved.
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) catalog: &'a Catalog,
+    /// The tables of the session, which hide those of the catalog.
+    pub(crate) temporary: &'a Tables,
     /// The user whose privileges are checked: within a view, its definer.
     pub(crate) user: &'a User,
     pub(crate) database: Option<&'a str>,
@@ -55,8 +59,10 @@ pub(crate) struct Environment<'a> {
     pub(crate) parameters: &'a [Value],
     /// Looks up a variable, or a function of the session such as `user()`.
     pub(crate) variable: &'a dyn Fn(&str) -> Option<Value>,
-    pub(crate) system_table: &'a dyn Fn(&str) -> Result<Option<SystemTable>>,
+    pub(crate) system_table: &'a dyn Fn(&str, &Subjects) -> Result<Option<SystemTable>>,
+    /// In UTC.
     pub(crate) now: NaiveDateTime,
+    pub(crate) zone: Zone,
     /// The collation of literals: `collation_connection`.
     pub(crate) collation: Collation,
     pub(crate) mode: SqlMode,
@@ -66,6 +72,12 @@ pub(crate) struct Environment<'a> {
     pub(crate) can_reverse: bool,
     pub(crate) statistics: &'a AllStatistics,
     pub(crate) dependencies: &'a Dependencies,
+}
+
+impl<'a> Environment<'a> {
+    pub(crate) fn table(&self, name: &Name) -> Result<&'a Arc<Table>> {
+        self.temporary.get(name).map_or_else(|| self.catalog.table(name), Ok)
+    }
 }
 
 /// Plans one statement.
@@ -80,8 +92,15 @@ pub(crate) struct Planner<'a> {
     references: Vec<Slot>,
     /// The row that `VALUES(column)` reads.
     inserted: Option<TableRef>,
+    /// The fields of a file that are named as variables.
+    loaded: Vec<Arc<Field>>,
+    /// The columns that the `WHERE` of the innermost query equates with text.
+    equalities: system::Equalities,
+    pub(crate) warnings: Vec<Error>,
     /// The innermost view whose query is being planned.
     view: Option<&'a View>,
+    /// Whether an expression of a table's definition is being planned.
+    is_in_catalog: bool,
     /// Collects the meaning of names while a view is created.
     expansion: Option<view::Expansion>,
     depth: usize,
@@ -101,7 +120,11 @@ impl<'a> Planner<'a> {
             ctes,
             references,
             inserted: None,
+            loaded: Vec::new(),
+            equalities: Vec::new(),
+            warnings: Vec::new(),
             view: None,
+            is_in_catalog: false,
             expansion: None,
             depth: 0,
             nodes: 0,

@@ -1,7 +1,7 @@
 //! Results of statements: rows go to a [`Sink`] as they are found, and [`Done`] follows.
 
 use crate::datum;
-use crate::error::Result;
+use crate::error::public::Result;
 use crate::plan::Field;
 use crate::value::{Type, Value};
 
@@ -87,9 +87,9 @@ impl Rows {
         Rows { columns: columns.collect(), rows: rows.iter().map(|it| public_row(it)).collect() }
     }
 
-    pub(crate) fn send(self, sink: &mut dyn Sink) -> Result<()> {
+    pub(crate) fn send(self, sink: &mut dyn Sink) -> crate::error::Result<()> {
         sink.columns(self.columns)?;
-        self.rows.iter().try_for_each(|row| sink.row(row))
+        Ok(self.rows.iter().try_for_each(|row| sink.row(row))?)
     }
 }
 
@@ -114,6 +114,6 @@ impl ResultColumn {
 }
 
 /// Returns a row as a [`Sink`] takes it.
-pub(crate) fn public_row(row: &[datum::Value]) -> Vec<Value> {
+fn public_row(row: &[datum::Value]) -> Vec<Value> {
     row.iter().map(datum::Value::to_public).collect()
 }

@@ -6,6 +6,7 @@ mod plans;
 mod variables;
 
 mod data;
+mod define;
 mod encoding;
 mod information_schema;
 mod maintenance;
@@ -19,18 +20,15 @@ use std::net::{IpAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, User};
+use crate::catalog::{Catalog, INFORMATION_SCHEMA, Level, Privilege, Tables, User};
 use crate::datum::{Collation, Value};
-use crate::ddl::Ddl;
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Result, bail, error, public};
 use crate::instance::{Instance, Process};
-use crate::planner::Dependencies;
 use crate::result::{Done, Sink};
-use crate::store::Txn;
+use crate::store::{LocalRows, NamedLocks, Txn};
 use crate::syntax::Parsed;
-use crate::syntax::ast::{self, Data, Definition, Show, Statement};
+use crate::syntax::ast::{self, Data, Show, Statement};
 use data::Request;
-use plans::Snapshot;
 use variables::Variables;
 
 pub(crate) use variables::VERSION;
@@ -50,6 +48,12 @@ pub struct Session {
     txn: Option<Txn>,
     /// Whether the open transaction may not write.
     is_read_only: bool,
+    /// Whether the open transaction stands for `LOCK TABLES ... READ`.
+    has_table_locks: bool,
+    locks: NamedLocks,
+    /// The temporary tables, and their rows once there has been one.
+    temporary: Tables,
+    local_rows: Option<Arc<LocalRows>>,
     /// Names, and marks of the open transaction.
     savepoints: Vec<(String, usize)>,
     /// Settings of `SET TRANSACTION` for the next one.
@@ -61,6 +65,8 @@ pub struct Session {
     last_insert_id: u64,
     /// Of the last statement.
     affected_rows: u64,
+    /// The result of `FOUND_ROWS()`.
+    found_rows: u64,
     pub(crate) warnings: Vec<Error>,
     /// The error of the last statement, which `SHOW WARNINGS` lists, too.
     failure: Option<Error>,
@@ -75,13 +81,20 @@ impl Session {
     ///
     /// # Errors
     /// There are too many sessions.
-    pub fn open(instance: &Arc<Instance>, socket: Option<Arc<TcpStream>>) -> Result<Session> {
+    pub fn open(
+        instance: &Arc<Instance>,
+        socket: Option<Arc<TcpStream>>,
+    ) -> public::Result<Session> {
         let process = instance.processes.add(socket, instance.options.connections_max)?;
         instance.metrics.connections.inc();
         Ok(Session {
             instance: instance.clone(),
             peer: process.peer.map(|it| it.ip()),
+            locks: NamedLocks::new(instance.store.clone(), process.interrupt.clone()),
             process,
+            has_table_locks: false,
+            temporary: Tables::new(),
+            local_rows: None,
             user: String::new(),
             user_id: 0,
             database: None,
@@ -95,6 +108,7 @@ impl Session {
             templates: Default::default(),
             last_insert_id: 0,
             affected_rows: 0,
+            found_rows: 0,
             warnings: Vec::new(),
             failure: None,
         })
@@ -110,8 +124,8 @@ impl Session {
     ///
     /// # Errors
     /// Access is denied, or the cluster cannot be reached.
-    pub fn log_in(&mut self, name: &str, nonce: &[u8], response: &[u8]) -> Result<()> {
-        self.log_in_to(name, nonce, response, None)
+    pub fn log_in(&mut self, name: &str, nonce: &[u8], response: &[u8]) -> public::Result<()> {
+        Ok(self.log_in_to(name, nonce, response, None)?)
     }
 
     /// Logs in, and selects a database. If either fails, the session keeps its user.
@@ -160,12 +174,12 @@ impl Session {
         parsed: &Parsed,
         parameters: &[crate::value::Value],
         sink: &mut dyn Sink,
-    ) -> Result<Done> {
-        self.execute_as(parsed, &parsed.summary, parameters, sink)
+    ) -> public::Result<Done> {
+        Ok(self.execute_as(parsed, &parsed.summary, parameters, sink)?)
     }
 
     /// The same for a statement that the process list and the log show as `summary`.
-    fn execute_as(
+    pub(crate) fn execute_as(
         &mut self,
         parsed: &Parsed,
         summary: &str,
@@ -220,11 +234,20 @@ impl Session {
         result
     }
 
+    /// Records an error for `SHOW WARNINGS`, also if it came before its statement could run.
+    pub(crate) fn note_failure(&mut self, error: &Error) {
+        if self.failure.as_ref() != Some(error) {
+            (self.warnings, self.failure) = (Vec::new(), Some(error.clone()));
+        }
+    }
+
     /// Rolls back, and forgets everything but the user and the database.
     pub(crate) fn reset(&mut self) {
         self.take_transaction();
         self.variables = Variables::with_idle_seconds(self.instance.idle_seconds());
         (self.next_transaction, self.last_insert_id) = Default::default();
+        self.locks.release_all();
+        self.drop_temporary_tables();
         self.named.clear();
         self.warnings.clear();
         self.failure = None;
@@ -271,13 +294,8 @@ impl Session {
             Statement::Explain(data) => self.explain(data, request, false)?.send(sink)?,
             Statement::ExplainAnalyze(data) => self.explain(data, request, true)?.send(sink)?,
             Statement::AnalyzeTables(names) => self.analyze_tables(names)?.send(sink)?,
-            Statement::Define(definition) => {
-                self.ddl(|ddl| ddl.define(definition))?;
-                if let Definition::DropDatabase { name, .. } = &**definition {
-                    self.database.take_if(|it| it == name);
-                }
-            }
-            Statement::Account(account) => self.ddl(|ddl| ddl.manage(account))?,
+            Statement::Define(definition) => return self.define(definition, request),
+            Statement::Account(account) => self.manage(account)?,
             Statement::Control(control) => self.control(control)?,
             Statement::Set(settings) => self.set(settings, request)?,
             Statement::Show(show) => self.show(show)?.send(sink)?,
@@ -287,49 +305,20 @@ impl Session {
                 self.kill(id, *is_query_only)?;
             }
             Statement::CheckTables(names) => self.check_tables(names)?.send(sink)?,
-            // Dumps switch the checks off, and lock tables only to be loaded faster.
-            Statement::LockTables if !self.variables.is_on("foreign_key_checks") => {
-                self.warnings.push(Error::unsupported("LOCK TABLES; it was skipped"));
+            Statement::LockTables { names, is_read_only } => {
+                self.lock_tables(names, *is_read_only)?
             }
-            Statement::LockTables => {
-                return Err(Error::unsupported(
-                    "LOCK TABLES; use a transaction, or mysqldump --single-transaction",
-                ));
+            Statement::UnlockTables if self.has_table_locks => drop(self.take_transaction()),
+            Statement::Do(exprs) => {
+                drop(self.query(ast::Body::Values(vec![exprs.clone()]).into(), request)?)
             }
             Statement::Prepare(name, text) => self.prepare_named(name, text.as_ref(), request)?,
             Statement::Execute(name, values) => {
                 return self.execute_named(name, values, request, sink);
             }
-            Statement::Nothing => {}
+            Statement::UnlockTables | Statement::Nothing => {}
         }
         Ok(Done::default())
-    }
-
-    /// Changes the catalog. As in MySQL, an open transaction is committed first.
-    fn ddl(&mut self, change: impl FnOnce(&mut Ddl<'_>) -> Result<()>) -> Result<()> {
-        self.check_writable()?;
-        self.commit()?;
-        let catalog = self.instance.store.current_catalog()?;
-        self.warnings = self.with_environment(
-            &catalog,
-            &[],
-            Snapshot::ANY,
-            &Dependencies::new(false),
-            |environment| {
-                let mut ddl = Ddl {
-                    editor: self.instance.editor(
-                        self.variables.seconds("lock_wait_timeout"),
-                        &self.process.interrupt,
-                    ),
-                    environment,
-                    resources: self.resources(),
-
-                    warnings: Vec::new(),
-                };
-                change(&mut ddl).map(|()| ddl.warnings)
-            },
-        )?;
-        Ok(())
     }
 
     fn set(&mut self, settings: &[ast::Setting], request: Request<'_>) -> Result<()> {
@@ -372,6 +361,7 @@ impl Session {
             "version()" => VERSION.into(),
             "connection_id()" => self.process.id.into(),
             "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),
+            "found_rows()" => self.found_rows.into(),
             "row_count()" => self.affected_rows.into(),
             "collation_database" => self.database_collation().name().into(),
             "character_set_database" => self.database_collation().charset().name().into(),
@@ -423,6 +413,8 @@ fn check_database(catalog: &Catalog, user: &User, name: &str) -> Result<()> {
 impl Drop for Session {
     fn drop(&mut self) {
         self.take_transaction();
+        self.locks.release_all();
+        self.drop_temporary_tables();
         self.instance.metrics.connections.dec();
         self.instance.processes.remove(self.process.id);
     }
@@ -433,7 +425,7 @@ fn kind_of(statement: &Statement) -> &'static str {
     match statement {
         Statement::Data(data) => match **data {
             Data::Query(_) => "select",
-            Data::Insert(_) => "insert",
+            Data::Insert(_) | Data::Load(_) => "insert",
             Data::Update { .. } => "update",
             Data::Delete { .. } => "delete",
         },

@@ -16,7 +16,10 @@ mod buffer;
 mod commit;
 mod counter;
 mod cursor;
+mod guard;
 mod interrupt;
+mod local;
+mod named_locks;
 pub(crate) mod rows;
 mod statistics;
 mod txn;
@@ -37,6 +40,8 @@ use crate::spill::TempSpace;
 pub(crate) use commit::Outcome;
 pub(crate) use cursor::Cursor;
 pub(crate) use interrupt::Interrupt;
+pub(crate) use local::LocalRows;
+pub(crate) use named_locks::NamedLocks;
 pub(crate) use txn::{Isolation, Txn, TxnOptions};
 
 /// Duration of the schema lease in milliseconds. All servers of a cluster must have the same.
@@ -57,6 +62,7 @@ pub(crate) struct Store {
     /// A time on the cluster's clock before which `schema` has missed no change.
     confirmed: Mutex<Option<Duration>>,
     counters: counter::Batches,
+    stripes: Arc<guard::Stripes>,
     pub(crate) statistics: statistics::Known,
     pub(crate) temp: Arc<TempSpace>,
 }
@@ -72,6 +78,7 @@ impl Store {
             renewal: Mutex::default(),
             confirmed: Mutex::default(),
             counters: Mutex::default(),
+            stripes: Arc::default(),
             statistics: statistics::Known::default(),
             temp: Arc::default(),
         }
@@ -166,11 +173,9 @@ impl Store {
         let mut catalog = self.cached_catalog();
         if catalog.version != version {
             let KeyRange { start, end } = KeyRange::with_prefix(catalog::OBJECT_PREFIX.into());
-            let mut loaded = Catalog { version, ..Catalog::default() };
-            for (_, object) in self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))? {
-                loaded.add(object)?;
-            }
-            catalog = Arc::new(loaded);
+            let pairs = self.block_on(snapshot.scan(start, Some(end.into()), usize::MAX))?;
+            catalog =
+                Arc::new(Catalog::decode(version, pairs.into_iter().map(|it| it.1), &catalog)?);
         }
         let mut schema = self.schema.lock();
         if schema.1 < ts {

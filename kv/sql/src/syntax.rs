@@ -13,11 +13,15 @@ mod charset;
 mod data_type;
 mod definition;
 mod expression;
+mod key;
+mod load;
+mod normal;
 mod query;
 mod statement;
 mod template;
 
-use crate::error::Result;
+use crate::error::{Result, public};
+pub(crate) use normal::{is_enclosed, normal_form};
 use parser::Parser;
 pub(crate) use template::Template;
 
@@ -41,6 +45,17 @@ pub struct Parsed {
     pub(crate) shape: String,
 }
 
+impl Parsed {
+    /// Returns the name of the file of `LOAD DATA LOCAL`. Its content is the statement's only parameter.
+    #[must_use]
+    pub fn local_file(&self) -> Option<&str> {
+        match &self.statement {
+            ast::Statement::Data(data) if let ast::Data::Load(load) = &**data => Some(&load.file),
+            _ => None,
+        }
+    }
+}
+
 /// The statements of a text, which are separated by semicolons.
 #[derive(Debug)]
 pub struct Script<'a>(Parser<'a>);
@@ -50,23 +65,31 @@ impl<'a> Script<'a> {
     ///
     /// # Errors
     /// A string or a comment does not end.
-    pub fn new(text: &'a [u8]) -> Result<Script<'a>> {
-        Parser::new(text).map(Script)
+    pub fn new(text: &'a [u8]) -> public::Result<Script<'a>> {
+        Ok(Script(Parser::new(text)?))
     }
 
     /// Parses the next statement.
     ///
     /// # Errors
     /// It is not valid, or not supported.
-    pub fn next_statement(&mut self) -> Result<Parsed> {
-        self.0.parsed()
+    pub fn next_statement(&mut self) -> public::Result<Parsed> {
+        Ok(self.next()?)
     }
 
     /// Parses the only statement.
     ///
     /// # Errors
     /// As [`Script::next_statement`]; or more statements follow.
-    pub fn only_statement(self) -> Result<Parsed> {
+    pub fn only_statement(self) -> public::Result<Parsed> {
+        Ok(self.only()?)
+    }
+
+    pub(crate) fn next(&mut self) -> Result<Parsed> {
+        self.0.parsed()
+    }
+
+    pub(crate) fn only(self) -> Result<Parsed> {
         self.0.whole(Parser::parsed)
     }
 

@@ -27,15 +27,17 @@ impl Type {
             Type::Null => (value, None),
             Type::Text(length, collation) => to_text(value, *length, *collation),
             Type::Bytes(length) => to_bytes(&value, *length),
-            Type::Enum(words) => or_fail(
-                position(words, &value)
-                    .map(|at| Value::Text(words[at].as_str().into(), words.collation)),
-                Kind::Truncated,
-            ),
-            Type::Set(words) => or_fail(
-                to_set(words, &value).map(|it| it.with_collation(words.collation)),
-                Kind::Truncated,
-            ),
+            Type::Enum(words) => {
+                let word = position(words, &value).map(|at| words[at].as_str());
+                (
+                    Value::Text(word.unwrap_or("").into(), words.collation),
+                    word.is_none().then_some(Kind::Truncated),
+                )
+            }
+            Type::Set(words) => to_set(words, &value),
+            Type::Date | Type::DateTime(_) | Type::Timestamp(_) if value.is_zero_date() => {
+                (self.zero(), None)
+            }
             Type::Json => or_fail(to_json(value), Kind::InvalidJson),
             _ if let Value::Json(document) = &value
                 && self.is_number() =>
@@ -61,7 +63,10 @@ impl Type {
         self.cast(match self {
             Type::Enum(_) => 1.into(),
             Type::Json => "null".into(),
-            Type::Date | Type::DateTime(_) | Type::Timestamp(_) => "1970-01-01".into(),
+            Type::Date => return Value::Date(time::ZERO.date()),
+            Type::DateTime(digits) | Type::Timestamp(digits) => {
+                return Value::DateTime(time::ZERO, *digits);
+            }
             _ if self.is_string() => "".into(),
             _ => 0.into(),
         })
@@ -82,7 +87,10 @@ impl Type {
         }
         let micros = time::round(time::to_micros(read.value), digits);
         let fits = matches!(self, Type::DateTime(_)) || time::TIMESTAMPS.contains(&micros);
-        Some((Value::DateTime(time::from_micros(micros)?, digits), read.is_truncated || !fits))
+        Some((
+            Value::DateTime(time::from_micros(micros).filter(|_| fits)?, digits),
+            read.is_truncated,
+        ))
     }
 
     fn to_number(&self, value: &Value) -> Converted {
@@ -111,17 +119,17 @@ impl Type {
             }
             (Type::Decimal(precision, scale), _) => to_decimal(value, *precision, *scale),
             (Type::Float, _) => {
-                // The double with the same shortest notation, so that 0.1 is still shown as 0.1.
                 let single = value.to_double() as f32;
-                (
-                    number::parse_double(&single.clamp(f32::MIN, f32::MAX).to_string()).into(),
-                    single.is_finite(),
-                )
+                (f64::from(single.clamp(f32::MIN, f32::MAX)).into(), single.is_finite())
             }
             _ => (value.to_double().into(), true),
         };
         let loss = match is_string.then(|| value.to_text()) {
+            _ if !fits && matches!(self, Type::Bit(_)) => Some(Kind::TooLong),
             _ if !fits => Some(Kind::OutOfRange),
+            Some(text) if number::prefix(&text).is_empty() && self.widened() == Type::Double => {
+                Some(Kind::Truncated)
+            }
             Some(text) if number::prefix(&text).is_empty() => Some(Kind::InvalidValue),
             Some(text) if number::prefix(&text) != text.trim() => Some(Kind::Truncated),
             _ => None,
@@ -198,16 +206,25 @@ fn find(words: &Words, text: &str) -> Option<usize> {
     find(Collation::Binary).or_else(|| find(words.collation))
 }
 
-fn to_set(words: &Words, value: &Value) -> Option<Value> {
+/// Keeps the members that a value names, by their words or by their bits.
+fn to_set(words: &Words, value: &Value) -> Converted {
     let text = value.to_text();
-    let named = text
-        .split_terminator(',')
-        .map(|word| find(words, word))
-        .collect::<Option<BTreeSet<usize>>>();
-    let chosen = named.filter(|_| !value.is_number()).or_else(|| {
-        let mask =
-            text.parse::<u64>().ok().filter(|it| it.unbounded_shr(words.len() as u32) == 0)?;
-        Some((0..words.len().min(64)).filter(|at| mask >> at & 1 == 1).collect())
-    })?;
-    Some(chosen.iter().map(|at| words[*at].as_str()).collect::<Vec<_>>().join(",").into())
+    let named: Vec<Option<usize>> =
+        text.split_terminator(',').map(|word| find(words, word)).collect();
+    let mask = match value.is_number() {
+        true => Some(Value::from(value.to_decimal().with_scale(0)).to_int() as u64),
+        false => text.parse::<u64>().ok().filter(|_| named.contains(&None)),
+    };
+    let (chosen, is_lossy): (BTreeSet<usize>, _) = match mask {
+        Some(mask) if mask.unbounded_shr(words.len() as u32) != 0 && !value.is_number() => {
+            (BTreeSet::new(), true)
+        }
+        Some(mask) => (
+            (0..words.len().min(64)).filter(|at| mask >> at & 1 == 1).collect(),
+            mask.unbounded_shr(words.len() as u32) != 0,
+        ),
+        None => (named.iter().flatten().copied().collect(), named.contains(&None)),
+    };
+    let text = chosen.iter().map(|at| words[*at].as_str()).collect::<Vec<_>>().join(",");
+    (Value::Text(text.into(), words.collation), is_lossy.then_some(Kind::Truncated))
 }

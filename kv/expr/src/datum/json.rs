@@ -13,7 +13,7 @@ use super::{Collation, Value};
 use crate::error::{Result, bail, error};
 
 pub use document::Document;
-pub use path::{Step, follow, path};
+pub use path::{Position, Step, follow, path, pattern, search};
 
 /// A parsed document, or a part of one.
 #[derive(Clone, Debug, Default)]
@@ -48,6 +48,7 @@ impl Json {
             Value::Null => Json::Null,
             Value::Json(document) => document.tree()?,
             Value::Text(text, _) => Json::string(text),
+            _ if value.is_zero_date() => Json::string(&value.to_text()),
             Value::DateTime(moment, _) => Json::Scalar(Value::DateTime(*moment, 6)),
             Value::Time(micros, _) => Json::Scalar(Value::Time(*micros, 6)),
             other => Json::Scalar(other.clone()),
@@ -107,7 +108,7 @@ impl Json {
             Json::Bool(_) => "BOOLEAN",
             Json::Array(_) => "ARRAY",
             Json::Object(_) => "OBJECT",
-            Json::Scalar(Value::Int(int)) if *int > i64::MAX.into() => "UNSIGNED INTEGER",
+            Json::Scalar(Value::Int(int)) if *int > u32::MAX.into() => "UNSIGNED INTEGER",
             Json::Scalar(Value::Int(_)) => "INTEGER",
             Json::Scalar(Value::Decimal(_)) => "DECIMAL",
             Json::Scalar(Value::Double(_)) => "DOUBLE",

@@ -17,12 +17,14 @@ pub struct Reading<T> {
     pub digits: u8,
     /// Whether other text follows.
     pub is_truncated: bool,
+    /// Whether an offset from UTC was given, which makes the value UTC.
+    pub has_offset: bool,
 }
 
 impl<T> Reading<T> {
     pub(super) fn map<U>(self, convert: impl FnOnce(T) -> U) -> Reading<U> {
-        let Reading { value, has_time, digits, is_truncated } = self;
-        Reading { value: convert(value), has_time, digits, is_truncated }
+        let Reading { value, has_time, digits, is_truncated, has_offset } = self;
+        Reading { value: convert(value), has_time, digits, is_truncated, has_offset }
     }
 }
 
@@ -91,6 +93,7 @@ pub fn datetime(text: &str) -> Option<Reading<NaiveDateTime>> {
         }
     }
     let (micros, digits) = rest.fraction();
+    let has_offset = matches!(rest.0, [b'+' | b'-', ..]);
     let offset = match rest.0 {
         [b'+' | b'-', ..] => {
             zone_offset(str::from_utf8(std::mem::take(&mut rest.0)).ok()?.trim_end())?
@@ -105,7 +108,19 @@ pub fn datetime(text: &str) -> Option<Reading<NaiveDateTime>> {
     let moment =
         date.and_hms_opt(hour, minute, second).filter(|_| (year, month, day) != (0, 2, 29))?;
     let value = from_micros(to_micros(moment) + micros - offset)?;
-    Some(Reading { value, has_time: count > 3, digits, is_truncated: rest.has_more() })
+    Some(Reading { value, has_time: count > 3, digits, is_truncated: rest.has_more(), has_offset })
+}
+
+/// Whether a text is a date of nothing but zeros.
+pub(super) fn is_zero_date(text: &str) -> bool {
+    text.matches('0').count() >= 3 && text.chars().all(|it| "0-/:. T".contains(it))
+}
+
+/// Whether a text is a date whose month or day is zero, such as `2024-00-00`.
+pub fn has_zero_part(text: &str) -> bool {
+    let parts: Vec<_> =
+        text.trim().split(|it: char| !it.is_ascii_digit()).map(str::parse::<u16>).collect();
+    matches!(parts[..], [Ok(..=9999), Ok(month @ ..=12), Ok(day @ ..=31), ..] if month == 0 || day == 0)
 }
 
 /// Reads the digits of a number as `[YY]YYMMDD[hhmmss]`, whose leading zeros are missing.
@@ -149,13 +164,19 @@ pub fn time(text: &str) -> Option<Reading<i64>> {
     }
     let value =
         days.min(999) * DAY + hours.min(9999) * HOUR + minutes * MINUTE + seconds * SECOND + micros;
-    Some(Reading { value: sign * value, has_time: true, digits, is_truncated: rest.has_more() })
+    Some(Reading {
+        value: sign * value,
+        has_time: true,
+        digits,
+        is_truncated: rest.has_more(),
+        has_offset: false,
+    })
 }
 
 /// Reads a moment where a time alone could stand as well: `10:11:12` is no date there.
 pub fn moment_with_time(text: &str) -> Option<Reading<NaiveDateTime>> {
     let is_packed = text.bytes().take_while(u8::is_ascii_digit).count() >= 12;
-    let is_long = text.trim().len() >= 12 && (is_packed || text.trim().contains([' ', 'T']));
+    let is_long = text.trim().len() >= 12 && (is_packed || text.trim().contains(' '));
     is_long.then(|| datetime(text)).flatten().filter(|it| it.has_time)
 }
 

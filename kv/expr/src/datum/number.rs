@@ -68,3 +68,13 @@ pub fn parse_decimal(text: &str) -> BigDecimal {
 pub fn magnitude(decimal: &BigDecimal) -> i64 {
     decimal.digits() as i64 - decimal.fractional_digit_count()
 }
+
+/// Returns the double with the shortest notation that is the same `FLOAT`: 0.1 for 0.10000000149.
+pub fn shortest_float(float: f64) -> f64 {
+    parse_double(&(float as f32).to_string())
+}
+
+/// Returns a `FLOAT` with the six digits that MySQL prints.
+pub fn printed_float(float: f64) -> f64 {
+    parse_double(&format!("{:.5e}", f64::from(float as f32)))
+}

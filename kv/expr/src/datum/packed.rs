@@ -66,7 +66,7 @@ impl TryFrom<Packed> for Value {
     type Error = &'static str;
 
     fn try_from(packed: Packed) -> Result<Value, &'static str> {
-        let moment = |micros| time::from_micros(micros).ok_or("a date is out of range");
+        let moment = |micros| time::from_stored(micros).ok_or("a date is out of range");
         Ok(match packed {
             Packed::Null => Value::Null,
             Packed::Int(int) => int.into(),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use chrono::{DateTime, Datelike, NaiveDateTime};
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime, NaiveTime};
 
 pub const SECOND: i64 = 1_000_000;
 pub const MINUTE: i64 = 60 * SECOND;
@@ -15,6 +15,15 @@ pub const TIME_MAX: i64 = 839 * HOUR - SECOND;
 
 /// The values of `TIMESTAMP`, in microseconds since 1970.
 pub(super) const TIMESTAMPS: Range<i64> = SECOND..(1 << 31) * SECOND;
+
+/// The moment that stands for the zero date `0000-00-00`, in values, rows and keys. It sorts before all others.
+pub const ZERO: NaiveDateTime =
+    NaiveDate::from_ymd_opt(-1, 1, 1).expect("it is a date").and_time(NaiveTime::MIN);
+
+/// Like [`from_micros`], but also returns [`ZERO`].
+pub fn from_stored(micros: i64) -> Option<NaiveDateTime> {
+    from_micros(micros).or_else(|| (micros == to_micros(ZERO)).then_some(ZERO))
+}
 
 /// Returns the microseconds since 1970.
 pub fn to_micros(moment: NaiveDateTime) -> i64 {

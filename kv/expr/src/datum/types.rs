@@ -45,7 +45,7 @@ pub enum Type {
     Date,
     /// A day and a time, with the number of fractional digits.
     DateTime(u8),
-    /// The same as `DateTime`, since all sessions are in UTC.
+    /// A moment that is stored in UTC, and shown in the time zone of the session.
     Timestamp(u8),
     /// A duration, with the number of fractional digits.
     Time(u8),

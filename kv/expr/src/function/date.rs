@@ -10,7 +10,7 @@ use super::Class::Strict;
 use super::text::check_size;
 use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
-use crate::datum::{Type, Value, notation};
+use crate::datum::{Type, Value, Zone, notation};
 use crate::error::{Error, Result};
 
 const DATE: Returns = |_| Type::Date;
@@ -67,10 +67,10 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("date", 1..=1, DATE, |a| ok(a[0].clone())),
     Strict.of("time", 1..=1, TIME, |a| ok(a[0].clone())),
     Strict.of("timestamp", 1..=1, DATETIME, |a| ok(a[0].clone())),
-    Strict.of("year", 1..=1, INT, |a| part(a, |it| it.year())),
-    Strict.of("quarter", 1..=1, INT, |a| part(a, |it| it.month0() / 3 + 1)),
-    Strict.of("month", 1..=1, INT, |a| part(a, |it| it.month())),
-    Strict.of("day dayofmonth", 1..=1, INT, |a| part(a, |it| it.day())),
+    Strict.of("year", 1..=1, INT, |a| field(a, |it| it.year())),
+    Strict.of("quarter", 1..=1, INT, |a| field(a, |it| it.month0() / 3 + 1)),
+    Strict.of("month", 1..=1, INT, |a| field(a, |it| it.month())),
+    Strict.of("day dayofmonth", 1..=1, INT, |a| field(a, |it| it.day())),
     Strict.of("dayofyear", 1..=1, INT, |a| part(a, |it| it.ordinal())),
     Strict.of("dayofweek", 1..=1, INT, |a| part(a, |it| it.weekday().number_from_sunday())),
     Strict.of("weekday", 1..=1, INT, |a| part(a, |it| it.weekday().num_days_from_monday())),
@@ -79,7 +79,7 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("last_day", 1..=1, DATE, |a| {
         part(a, |it| it.date().with_day(it.num_days_in_month().into()).map(Value::Date))
     }),
-    Strict.of("year_month", 1..=1, INT, |a| part(a, |it| it.year() * 100 + it.month() as i32)),
+    Strict.of("year_month", 1..=1, INT, |a| field(a, |it| it.year() * 100 + it.month() as i32)),
     Strict.of("week", 1..=2, INT, |a| {
         part(a, |it| week(it.date(), a.get(1).map_or(0, Value::to_i64)).1)
     }),
@@ -125,11 +125,16 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("time_to_sec", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it / SECOND))),
     Strict.of("sec_to_time", 1..=1, TIME, |a| ok(duration(seconds(&a[0])))),
     Strict.of("unix_timestamp", 1..=1, SECONDS, |a| {
-        part(a, |it| BigDecimal::new(to_micros(it).max(0).into(), 6))
+        field(a, |it| {
+            BigDecimal::new(
+                Some(to_micros(it)).filter(|it| UNIX_TIMES.contains(it)).unwrap_or(0).into(),
+                6,
+            )
+        })
     }),
     Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
         ok(from_micros(seconds(&a[0]))
-            .filter(|it| to_micros(*it) >= 0)
+            .filter(|it| UNIX_TIMES.contains(&to_micros(*it)))
             .map(|it| Value::DateTime(it, 6)))
     }),
     Strict
@@ -152,19 +157,36 @@ pub(super) static ALL: &[Function] = &[
         })
     }),
     Strict.of("convert_tz", 3..=3, DATETIME, |a| {
-        // Named zones give null, as in a MySQL without time zone tables.
-        let offset = |zone: &Value| match zone.to_text() {
-            name if name.eq_ignore_ascii_case("system") => Some(0),
-            text => notation::zone_offset(&text),
-        };
-        let offsets = offset(&a[1]).zip(offset(&a[2]));
-        part(a, |it| {
-            offsets
-                .and_then(|(from, to)| from_micros(to_micros(it) - from + to))
-                .map(|it| Value::DateTime(it, 6))
-        })
+        let (Some(from), Some(to)) = (zone(&a[1]), zone(&a[2])) else { return ok(Value::Null) };
+        // Outside of the range of Unix times, MySQL converts nothing.
+        let converted =
+            |it| from.utc(it).filter(|it| (SECOND..UNIX_TIMES.end).contains(&to_micros(*it)));
+        part(a, |it| Value::DateTime(converted(it).and_then(|it| to.local(it)).unwrap_or(it), 6))
     }),
+    // The planner converts between the zone of the session and UTC with these two.
+    Strict.of("from_utc", 2..=2, DATETIME, |a| in_zone(a, Zone::local)),
+    Strict.of("to_utc", 2..=2, DATETIME, |a| in_zone(a, Zone::utc)),
 ];
+
+/// The moments that have a Unix time in MySQL, in microseconds: up to 3001-01-18.
+const UNIX_TIMES: std::ops::Range<i64> = 0..32_536_771_200 * SECOND;
+
+fn zone(name: &Value) -> Option<Zone> {
+    Zone::named(&name.to_text())
+}
+
+fn in_zone(
+    a: &[Value],
+    convert: fn(Zone, NaiveDateTime) -> Option<NaiveDateTime>,
+) -> Result<Value> {
+    let converted = zone(&a[1]).zip(a[0].to_datetime()).and_then(|(zone, it)| convert(zone, it));
+    ok(converted.map_or_else(|| a[0].clone(), |it| Value::DateTime(it, 6)))
+}
+
+/// Like [`part`], for a part that is 0 in the zero date.
+fn field<T: Into<Value>>(a: &[Value], extract: impl Fn(NaiveDateTime) -> T) -> Result<Value> {
+    if a[0].is_zero_date() { ok(0) } else { part(a, extract) }
+}
 
 #[derive(Clone, Copy)]
 enum Unit {
@@ -374,10 +396,16 @@ impl Piece {
 }
 
 fn format(value: &Value, pattern: &str) -> Result<Value> {
-    let Some(moment) = value.to_datetime() else { return ok(Value::Null) };
+    let is_zero = value.is_zero_date() && !has_any(pattern, "abDjMUuVvWwXx");
+    let Some(moment) = value.to_datetime().or(is_zero.then_some(time::ZERO)) else {
+        return ok(Value::Null);
+    };
     let mut text = String::new();
     for piece in pieces(pattern) {
         match piece {
+            Piece::Specifier('Y') if is_zero => write!(text, "0000"),
+            Piece::Specifier('y' | 'm' | 'd') if is_zero => write!(text, "00"),
+            Piece::Specifier('c' | 'e') if is_zero => write!(text, "0"),
             Piece::Specifier('u') => write!(text, "{:02}", week(moment.date(), 1).1),
             Piece::Specifier('V') => write!(text, "{:02}", week(moment.date(), WEEK_FROM_ONE).1),
             Piece::Specifier('X') => write!(text, "{:04}", week(moment.date(), WEEK_FROM_ONE).0),

@@ -5,7 +5,7 @@
 use super::Class::{Strict, Total};
 use super::text::check_size;
 use super::{EXACT_TEXT, Function, INT, MANY, Returns, ok};
-use crate::datum::json::{Json, Key, Step, follow, path};
+use crate::datum::json::{Json, Key, Position, Step, follow, path, pattern, search};
 use crate::datum::{Type, Value};
 use crate::error::{Result, bail};
 
@@ -32,7 +32,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("json_valid", 1..=1, INT, |a| ok(Json::read(&a[0]).is_ok())),
     Strict.of("json_type", 1..=1, EXACT_TEXT, |a| ok(Json::read(&a[0])?.type_name())),
-    Strict.of("json_extract", 2..=2, JSON, |a| at_path(&a[0], a.get(1), Json::to_value)),
+    Strict.of("json_extract", 2..=MANY, JSON, extract),
     Strict.of("json_length", 1..=2, INT, |a| {
         at_path(&a[0], a.get(1), |json| match json {
             Json::Array(items) => ok(items.len()),
@@ -53,7 +53,8 @@ pub(super) static ALL: &[Function] = &[
         at_path(&a[0], a.get(2), |json| ok(contains(json, &part)))
     }),
     Strict.of("json_contains_path", 3..=MANY, INT, |a| {
-        let found = a[2..].iter().map(|it| Ok(!at_path(&a[0], Some(it), |_| ok(true))?.is_null()));
+        let json = Json::read(&a[0])?;
+        let found = a[2..].iter().map(|it| Ok(!search(&json, &pattern(&it.to_text())?).is_empty()));
         let found = found.collect::<Result<Vec<bool>>>()?;
         match &*a[1].to_text().to_lowercase() {
             "one" => ok(found.contains(&true)),
@@ -110,6 +111,27 @@ pub(super) fn merge<'a>(parts: impl Iterator<Item = &'a Value>) -> Result<Value>
         }
     }
     value_of(&whole)
+}
+
+/// Returns the part that a path names; for wildcards or several paths, an array of all parts.
+fn extract(a: &[Value]) -> Result<Value> {
+    let (json, mut parts, mut is_list) = (Json::read(&a[0])?, Vec::new(), a.len() > 2);
+    for text in &a[1..] {
+        let steps = pattern(&text.to_text())?;
+        is_list |= steps.iter().any(Step::is_wildcard);
+        parts.extend(search(&json, &steps));
+    }
+    match parts[..] {
+        [] => ok(Value::Null),
+        [only] if !is_list => only.to_value(),
+        _ => {
+            parts.iter().try_fold(0, |bytes, it| {
+                let bytes = bytes + it.to_string().len();
+                check_size(bytes).map(|()| bytes)
+            })?;
+            Json::Array(parts.into_iter().cloned().collect()).to_value()
+        }
+    }
 }
 
 fn array(items: &[Value]) -> Result<Value> {
@@ -179,6 +201,12 @@ fn insert(json: &mut Json, path: &[Step], new: Json) {
     let Some((last, parent)) = path.split_last().filter(|_| is_missing) else { return };
     match (follow(json, parent), last) {
         (Some(Json::Object(members)), Step::Key(key)) => drop(members.insert(key.clone(), new)),
+        (Some(parent), Step::Index(Position::FromLast(_))) => {
+            append(parent, new);
+            if let Json::Array(items) = parent {
+                items.rotate_right(1);
+            }
+        }
         (Some(parent), Step::Index(_)) => append(parent, new),
         _ => {}
     }
@@ -200,8 +228,10 @@ fn remove(a: &[Value]) -> Result<Value> {
         };
         match (follow(&mut json, parent), last) {
             (Some(Json::Object(members)), Step::Key(key)) => drop(members.remove(key)),
-            (Some(Json::Array(items)), Step::Index(at)) if *at < items.len() => {
-                drop(items.remove(*at))
+            (Some(Json::Array(items)), Step::Index(at))
+                if let Some(at) = at.index(items.len()).filter(|at| *at < items.len()) =>
+            {
+                drop(items.remove(at))
             }
             _ => {}
         }

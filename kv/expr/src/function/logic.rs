@@ -27,6 +27,10 @@ pub(super) static ALL: &[Function] = &[
     ),
     Strict.of("least", 2..=MANY, COMMON, |a| ok(a.iter().min_by(order).cloned())),
     Strict.of("greatest", 2..=MANY, COMMON, |a| ok(a.iter().max_by(order).cloned())),
+    // The number of an ENUM value, given all members of its type. That of the empty value is 0.
+    Strict.of("enum_number", 2..=MANY, INT, |a| {
+        ok((1..a.len()).find(|at| a[0].to_text() == a[*at].to_text()).unwrap_or(0))
+    }),
     Total.of("field", 2..=MANY, INT, |a| {
         ok((1..a.len()).find(|at| is_equal(&a[0], &a[*at])).unwrap_or(0))
     }),

@@ -5,7 +5,7 @@ use bigdecimal::num_bigint::BigInt;
 
 use super::Class::{Strict, Volatile};
 use super::{DOUBLE, Function, INT, IS_NULL, Returns, TEXT, UNSIGNED, ok};
-use crate::datum::{Type, Value};
+use crate::datum::{Type, Value, number};
 use crate::error::{Result, bail};
 
 const SIGNED: Returns = |a| match a[0].0.numeric() {
@@ -17,7 +17,9 @@ const SIGNED: Returns = |a| match a[0].0.numeric() {
 /// A decimal gets the number of digits that the second argument asks for.
 const ROUNDED: Returns = |a| match (a[0].0.numeric(), a.get(1)) {
     (Type::Decimal(..), None) => Type::decimal(0),
-    (Type::Decimal(..), Some((_, Some(digits)))) => Type::decimal(digits.to_i64()),
+    (Type::Decimal(_, scale), Some((_, Some(digits)))) => {
+        Type::decimal(digits.to_i64().min(scale.into()))
+    }
     (ty, _) => ty,
 };
 
@@ -38,6 +40,8 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("floor", 1..=1, ROUNDED, |a| round(a, RoundingMode::Floor)),
     Strict.of("ceil ceiling", 1..=1, ROUNDED, |a| round(a, RoundingMode::Ceiling)),
     Strict.of("format", 2..=2, TEXT, |a| ok(with_commas(&a[0], a[1].to_i64().clamp(0, 30)))),
+    // The planner applies it where a FLOAT becomes text.
+    Strict.of("float_text", 1..=1, TEXT, |a| ok(number::printed_float(a[0].to_double()))),
     Strict.of("conv", 3..=3, TEXT, |a| ok(convert(&a[0].to_text(), a[1].to_i64(), a[2].to_i64()))),
     Strict
         .of("pow power", 2..=2, DOUBLE, |a| finite("pow", a[0].to_double().powf(a[1].to_double()))),
@@ -103,8 +107,13 @@ fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
 
 /// Rounds a number to `scale` digits, and separates its thousands.
 fn with_commas(value: &Value, scale: i64) -> String {
-    let mut text =
-        value.to_decimal().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string();
+    let mut text = match value {
+        Value::Double(double) => {
+            let digits = value.to_decimal().abs().with_scale_round(scale, RoundingMode::HalfEven);
+            format!("{}{}", if *double < 0.0 { "-" } else { "" }, digits.to_plain_string())
+        }
+        exact => exact.to_decimal().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string(),
+    };
     let (start, end) = (usize::from(text.starts_with('-')), text.find('.').unwrap_or(text.len()));
     (start + 1..=end).rev().step_by(3).skip(1).for_each(|at| text.insert(at, ','));
     text

@@ -18,12 +18,19 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         "lpad" | "rpad" => &[Any, Integer, Any],
         "insert" => &[Any, Integer, Integer, Any],
         "elt" => &[Integer, Any],
+        "last_insert_id" => &[Integer],
+        "get_lock" => &[Any, Real],
+        "regexp_substr" => &[Any, Any, Integer, Integer, Any],
+        "regexp_instr" => &[Any, Any, Integer, Integer, Integer, Any],
+        "regexp_replace" => &[Any, Any, Any, Integer, Integer, Any],
         "maketime" => &[Integer, Integer, Real],
         "date" | "timestamp" | "year" | "quarter" | "month" | "day" | "dayofyear" | "dayofweek"
         | "weekday" | "weekofyear" | "to_days" | "last_day" | "year_month" | "dayname"
         | "monthname" | "unix_timestamp" | "datediff" => &[Moment],
         "week" | "yearweek" => &[Moment, Integer],
-        "date_format" | "date_add" | "date_sub" | "convert_tz" => &[Moment, Any],
+        "date_format" | "date_add" | "date_sub" | "convert_tz" | "from_utc" | "to_utc" => {
+            &[Moment, Any]
+        }
         "timestampdiff" => &[Moment, Moment, Any],
         "time" | "hour" | "minute" | "second" | "microsecond" | "time_to_sec" => &[Time],
         "time_format" => &[Time, Any],
@@ -81,4 +88,29 @@ pub(super) fn compares_text(function: &str) -> bool {
                 | "least"
                 | "greatest"
         )
+}
+
+pub(super) fn reads_text(function: &str) -> bool {
+    function.starts_with("regexp_")
+        || matches!(
+            function,
+            "length"
+                | "char_length"
+                | "bit_length"
+                | "like"
+                | "strcmp"
+                | "locate"
+                | "instr"
+                | "find_in_set"
+                | "crc32"
+        )
+}
+
+pub(super) fn subject(function: &str) -> Option<usize> {
+    match function {
+        "replace" | "instr" | "trim" | "ltrim" | "rtrim" | "lpad" | "rpad" | "insert"
+        | "substring_index" => Some(0),
+        "locate" => Some(1),
+        _ => None,
+    }
 }

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::math::bits;
 use super::{Function, INT, IS_NULL, MANY, Returns, STRING, TEXT, UNSIGNED, ok};
-use crate::datum::{Collation, PACKET_BYTES_MAX, Type, Value};
+use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail};
 
 const BYTES: Returns = |_| Type::BYTES;
@@ -69,6 +69,18 @@ pub(super) static ALL: &[Function] = &[
         let bits =
             all.split(',').zip(0..64).filter(|(word, _)| chosen.split(',').any(|it| it == *word));
         ok(bits.fold(0_u64, |mask, (_, bit)| mask | 1 << bit))
+    }),
+    // Passes text on if it fits a character set.
+    Strict.of("within_charset", 2..=2, TEXT, |a| match Charset::named(&a[1].to_text()) {
+        Some(charset) if charset.restrict(&a[0].to_text()) != a[0].to_text() => {
+            bail!(
+                CannotConvert,
+                "Cannot convert string '{:.32}' to {}",
+                a[0].to_text(),
+                charset.name()
+            )
+        }
+        _ => ok(a[0].clone()),
     }),
     Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
     Characters.of("like", 2..=3, INT, |a| {

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use client::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Name;
+use super::{ForeignKey, Name};
 use crate::codec::{key, row};
 use crate::datum::{Collation, Type, Value};
 use crate::error::{Error, Kind, Result, error};
@@ -22,6 +22,14 @@ pub(crate) struct Table {
     pub(crate) primary_key: Vec<usize>,
     pub(crate) indexes: Vec<Index>,
     pub(crate) checks: Vec<Check>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) foreign_keys: Vec<ForeignKey>,
+    /// While it is frozen: the tables to which it is about to refer. Their keys must not go away meanwhile.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) future_parents: Vec<Name>,
+    /// Raised when another table begins to refer to it, so that transactions which have missed that cannot commit.
+    #[serde(default)]
+    pub(crate) revision: u64,
     /// Default for new columns.
     pub(crate) collation: Collation,
     pub(crate) comment: String,
@@ -55,6 +63,18 @@ pub(crate) struct Column {
     /// Its value in rows that were written before it was added, as text; `None` means null.
     pub(crate) initial: Option<Vec<u8>>,
     pub(crate) comment: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) generated: Option<Generated>,
+}
+
+/// The expression from which a column is computed. Its values are stored in the rows, however it was declared.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Generated {
+    pub(crate) expression: String,
+    /// Whether it was declared `STORED`.
+    pub(crate) is_stored: bool,
+    /// Whether the column exists only as a part of an index on an expression.
+    pub(crate) is_hidden: bool,
 }
 
 /// Attributes of a `DECIMAL`, `FLOAT` or `DOUBLE` column that restrict its values, but not the type of expressions.
@@ -74,6 +94,22 @@ pub(crate) struct Index {
     pub(crate) columns: Vec<usize>,
     pub(crate) is_unique: bool,
     pub(crate) state: IndexState,
+    /// Whether it was added for a foreign key. It is dropped once another index can serve that.
+    #[serde(default)]
+    pub(crate) is_implicit: bool,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) styles: Vec<PartStyle>,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(crate) comment: String,
+}
+
+/// How a column of an index was declared. That is only shown: keys hold whole values, and are read in either direction.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct PartStyle {
+    /// The id of the column.
+    pub(crate) column: u32,
+    pub(crate) prefix: Option<u32>,
+    pub(crate) is_descending: bool,
 }
 
 /// The states through which an index is added and dropped (Rae et al., "Online, Asynchronous Schema Change in F1").
@@ -109,14 +145,60 @@ impl Table {
         self.columns.iter().position(|it| it.is_auto_increment)
     }
 
-    /// Returns the name, the columns and the uniqueness of the primary key and of each public index.
+    /// Returns the positions of the columns with some ids.
+    pub(crate) fn positions(&self, ids: &[u32]) -> Vec<usize> {
+        ids.iter().filter_map(|id| self.columns.iter().position(|it| it.id == *id)).collect()
+    }
+
+    /// Returns the positions of the columns that were declared.
+    pub(crate) fn visible(&self) -> impl Iterator<Item = usize> {
+        (0..self.columns.len()).filter(|at| !self.columns[*at].is_hidden())
+    }
+
+    /// Returns the name, the columns and the uniqueness of the primary key and of each public index, in MySQL's order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&str, &[usize], bool)> {
         let primary =
             (!self.primary_key.is_empty()).then_some(("PRIMARY", &self.primary_key[..], true));
-        let indexes = self.indexes.iter().filter(|it| it.is_public());
+        let mut indexes: Vec<&Index> = self.indexes.iter().filter(|it| it.is_public()).collect();
+        let has_nulls =
+            |index: &Index| index.columns.iter().any(|at| !self.columns[*at].is_not_null);
+        indexes.sort_by_key(|it| (!it.is_unique, it.is_unique && has_nulls(it)));
         primary
             .into_iter()
-            .chain(indexes.map(|it| (it.name.as_str(), &it.columns[..], it.is_unique)))
+            .chain(indexes.into_iter().map(|it| (it.name.as_str(), &it.columns[..], it.is_unique)))
+    }
+
+    /// Finds a key that begins with some columns: the position of an index, or `None` for the primary key.
+    pub(crate) fn key_with(&self, columns: &[usize]) -> Option<Option<usize>> {
+        let index =
+            || self.indexes.iter().position(|it| it.is_public() && it.columns.starts_with(columns));
+        if self.primary_key.starts_with(columns) { Some(None) } else { index().map(Some) }
+    }
+
+    /// Returns the prefix of the stored keys of the primary key or of an index that begin with some values.
+    pub(crate) fn key_prefix<'a>(
+        &self,
+        index: Option<usize>,
+        values: impl Iterator<Item = &'a Value>,
+    ) -> Bytes {
+        let mut prefix = match index {
+            Some(at) => key::index_prefix(self.id, self.indexes[at].id),
+            None => key::row_key(self.id, &[]),
+        };
+        let columns = index.map_or(&self.primary_key, |at| &self.indexes[at].columns);
+        columns.iter().zip(values).for_each(|(at, it)| self.append_cell(&mut prefix, *at, it));
+        prefix.into()
+    }
+
+    pub(crate) fn foreign_key_clause(&self, key: &ForeignKey) -> String {
+        key.clause(
+            self.positions(&key.columns).into_iter().map(|at| self.columns[at].name.as_str()),
+        )
+    }
+
+    /// Whether it belongs to one session.
+    pub(crate) fn is_temporary(&self) -> bool {
+        self.id >= key::TEMPORARY_IDS
     }
 
     /// Whether a schema change has begun and not ended.
@@ -127,18 +209,22 @@ impl Table {
     /// Returns the key of a row; `None` without a primary key.
     pub(crate) fn row_key(&self, row: &[Value]) -> Option<Bytes> {
         let mut handle = Vec::new();
-        self.primary_key.iter().for_each(|at| key::append_cell(&mut handle, &row[*at]));
+        self.primary_key.iter().for_each(|at| self.append_cell(&mut handle, *at, &row[*at]));
         (!handle.is_empty()).then(|| key::row_key(self.id, &handle).into())
     }
 
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
-        index.columns.iter().for_each(|at| key::append_cell(&mut entry, &row[*at]));
+        index.columns.iter().for_each(|at| self.append_cell(&mut entry, *at, &row[*at]));
         if !index.constrains(row) {
             entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
         }
         entry.into()
+    }
+
+    fn append_cell(&self, key: &mut Vec<u8>, column: usize, cell: &Value) {
+        key::append(key, &key::stored(cell, &self.columns[column].ty));
     }
 
     pub(crate) fn encode_row(&self, values: &[Value]) -> Bytes {
@@ -194,6 +280,10 @@ impl Table {
 }
 
 impl Column {
+    pub(crate) fn is_hidden(&self) -> bool {
+        self.generated.as_ref().is_some_and(|it| it.is_hidden)
+    }
+
     /// Returns its type as it was declared.
     pub(crate) fn type_name(&self) -> String {
         let digits = self.limits.digits.map(|(precision, scale)| format!("({precision},{scale})"));
@@ -226,13 +316,22 @@ impl Column {
 
     /// Returns its value in rows that are older than the column.
     pub(crate) fn initial_value(&self) -> Value {
-        self.ty.widened().cast(self.initial.clone().into())
+        match Value::from(self.initial.clone()) {
+            text if self.ty.is_moment() && text.means_zero_date() => self.ty.zero(),
+            text if self.ty == Type::Float => self.ty.cast(text),
+            text => self.ty.widened().cast(text),
+        }
     }
 }
 
 impl Index {
     pub(crate) fn is_public(&self) -> bool {
         matches!(self.state, IndexState::Public(_))
+    }
+
+    /// Returns how a column of it was declared.
+    pub(crate) fn style(&self, column: &Column) -> PartStyle {
+        self.styles.iter().find(|it| it.column == column.id).copied().unwrap_or_default()
     }
 
     /// Whether no other row may have the same values. Nulls are never the same.

@@ -32,6 +32,10 @@ const SIGN_BIT: u64 = 1 << 63;
 /// Length of the prefix of a row's key, which the handle follows.
 pub(crate) const ROW_PREFIX_BYTES: usize = 11;
 
+/// The least id of a temporary table. Their keys sort after all others, and never reach the cluster.
+pub(crate) const TEMPORARY_IDS: u64 = 1 << 62;
+pub(crate) const TEMPORARY_KEYS: &[u8] = b"t\xc0";
+
 /// Returns the prefix of all keys of a table.
 #[must_use]
 pub fn table_prefix(table: u64) -> Vec<u8> {
@@ -45,6 +49,20 @@ pub fn table_prefix(table: u64) -> Vec<u8> {
 pub fn row_key(table: u64, handle: &[u8]) -> Vec<u8> {
     // stage 4d
     [&table_prefix(table)[..], b"_r", handle].concat()
+}
+
+pub(crate) fn is_temporary(key: &[u8]) -> bool {
+    key.starts_with(TEMPORARY_KEYS)
+}
+
+/// Returns one of the guards of a row key or of a unique entry.
+pub(crate) fn guard(key: &[u8], stripe: u8) -> Vec<u8> {
+    let (table, rest) = key.split_at(ROW_PREFIX_BYTES - 2);
+    [table, b"_g", rest, &[stripe]].concat()
+}
+
+pub(crate) fn is_guard(key: &[u8]) -> bool {
+    key.starts_with(b"t") && key.get(..ROW_PREFIX_BYTES).is_some_and(|it| it.ends_with(b"_g"))
 }
 
 pub(crate) fn is_row_key(key: &[u8]) -> bool {
@@ -154,11 +172,12 @@ pub(crate) fn transient<'a>(data: impl IntoIterator<Item = &'a datum::Value>) ->
     key
 }
 
-/// Appends a cell to the stored key of a row or an index entry.
-pub(crate) fn append_cell(key: &mut Vec<u8>, cell: &datum::Value) {
-    match cell {
-        datum::Value::Json(_) => append(key, &cell.to_public()),
-        other => append(key, &comparable(other)),
+/// Returns the value that stands for a cell in stored keys. That of a `FLOAT` has its shortest notation.
+pub(crate) fn stored(cell: &datum::Value, ty: &datum::Type) -> Value {
+    match (cell, ty) {
+        (datum::Value::Json(_), _) => cell.to_public(),
+        (datum::Value::Double(float), datum::Type::Float) => number::shortest_float(*float).into(),
+        _ => comparable(cell),
     }
 }
 
@@ -222,4 +241,15 @@ fn ordered_decimal(decimal: &BigDecimal) -> Vec<u8> {
         bytes[0] = 0;
     }
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_float_has_the_key_that_version_0_1_0_gave_it() {
+        let float = datum::Type::Float;
+        assert_eq!(stored(&float.cast("0.1".into()), &float), Value::Double(0.1));
+    }
 }

@@ -6,6 +6,8 @@
 //!  anything else   frozen -> (copy the rows, if need be) -> new and frozen -> new     writers wait
 //! ```
 //!
+//! A new foreign key is checked while its table is frozen. Meanwhile, statements that remove a key of its parent wait.
+//!
 //! One step makes the whole statement visible. If it fails, or its server dies, [`settle`] clears what is left.
 
 use std::sync::Arc;
@@ -14,10 +16,12 @@ use super::batch::{backfill, in_batches};
 use super::cleanup::settle;
 use super::draft::Draft;
 use super::edit::Editor;
+use super::references::{Transition, announce, check_rows};
 use super::{Ddl, check_free};
-use crate::catalog::{self, Index, IndexState, Object, Privilege, Table};
+use crate::catalog::{self, Index, IndexState, Link, Object, Privilege, Table};
 use crate::codec::key;
-use crate::error::Result;
+use crate::datum::Zone;
+use crate::error::{Cause, Result, bail, error};
 use crate::executor::Executor;
 use crate::plan::{Expr, Insert, Plan};
 use crate::planner::Planner;
@@ -28,11 +32,14 @@ use crate::syntax::ast::{Change, TableName};
 impl Ddl<'_> {
     pub(super) fn alter(&mut self, written: &TableName, changes: &[Change]) -> Result<()> {
         let is_online = changes.iter().all(|it| {
-            matches!(it, Change::Index { .. } | Change::DropIndex(_) | Change::RenameIndex(..))
+            matches!(it, Change::Index(_) | Change::DropIndex(_) | Change::RenameIndex(..))
         });
         let name = self.authorize(Privilege::Alter, written).or_else(|denied| {
             if is_online { self.authorize(Privilege::Index, written) } else { Err(denied) }
         })?;
+        if let Some(old) = self.temporary.get(&name).cloned() {
+            return self.alter_temporary(&old, changes);
+        }
         let (old, _ownership) = loop {
             let id = self.editor.store.current_catalog()?.table(&name)?.id;
             let ownership = self.editor.own(id)?;
@@ -41,23 +48,38 @@ impl Ddl<'_> {
                 break (table, ownership);
             }
         };
-        let mut draft = self.draft(&old, changes)?;
-        for change in changes {
-            if let Change::Rename(new) = change {
-                self.authorize(Privilege::Drop, written)?;
-                draft.table.name = self.authorize(Privilege::Create, new)?;
-            }
-        }
+        let draft = self.altered(&old, changes)?;
+        let transition = Transition {
+            old: Some(&old),
+            added: &draft.added_keys,
+            is_checked: self.checks_foreign_keys,
+        };
+        self.authorize_parents(transition, &draft.table)?;
+        transition.follow(&*self.editor.store.current_catalog()?, &mut draft.table.clone())?;
         let altered = match changes {
             [] => return Ok(()),
-            _ if is_online => self.change_indexes(&old, &draft.table),
-            _ => self.change_frozen(&old, draft),
+            _ if is_online && draft.table.columns == old.columns => {
+                self.change_indexes(&old, &draft.table)
+            }
+            _ => self.change_frozen(&old, &draft, transition),
         };
         // A killed statement cleans up, too. If that fails, the periodic cleanup takes over.
         let options = TxnOptions { interrupt: Interrupt::default(), ..self.editor.options.clone() };
         let settled = settle(&Editor { store: self.editor.store, options }, old.id);
         self.warnings.extend(settled.err());
         altered
+    }
+
+    /// Returns the new definition of a table, with its new name.
+    pub(super) fn altered(&self, old: &Table, changes: &[Change]) -> Result<Draft> {
+        let mut draft = self.draft(old, changes)?;
+        for change in changes {
+            if let Change::Rename(new) = change {
+                self.environment.user.require_on(Privilege::Drop, &old.name)?;
+                draft.table.name = self.authorize(Privilege::Create, new)?;
+            }
+        }
+        Ok(draft)
     }
 
     fn change_indexes(&self, old: &Arc<Table>, new: &Table) -> Result<()> {
@@ -93,28 +115,56 @@ impl Ddl<'_> {
     fn change_frozen(
         &self,
         old: &Arc<Table>,
-        Draft { table: mut new, next_id, needs_rebuild }: Draft,
+        draft: &Draft,
+        transition: Transition<'_>,
     ) -> Result<()> {
-        let frozen = self.editor.step(old, |table, _, edit| {
-            (table.is_frozen, table.copy_id) = (true, needs_rebuild.then(|| edit.new_id()));
-            if let Some((id, next)) = table.copy_id.zip(next_id) {
+        let (mut new, mut parents) = (draft.table.clone(), Vec::new());
+        let frozen = self.editor.step(old, |table, catalog, edit| {
+            (table.is_frozen, table.copy_id) = (true, draft.needs_rebuild.then(|| edit.new_id()));
+            if let Some((id, next)) = table.copy_id.zip(draft.next_id) {
                 new.counter_id = id;
                 edit.txn.set(catalog::counter_key(id), Some(next.to_string().into()))?;
             }
-            Ok(())
+            let found = transition.new_parents(catalog, &new);
+            table.future_parents = found.iter().map(|it| it.name.clone()).collect();
+            parents = found.iter().map(|it| Arc::clone(it)).collect();
+            announce(&found, edit)
         })?;
         let _ownership = frozen.copy_id.map(|id| self.editor.own(id)).transpose()?;
-        if let Some(id) = frozen.copy_id {
-            new.id = id;
-            self.copy_rows(&frozen, &Arc::new(new.clone()))?;
+        new.id = frozen.copy_id.unwrap_or(new.id);
+        let new = Arc::new(new);
+        if draft.needs_rebuild {
+            self.copy_rows(&frozen, &new)?;
+        }
+        for key in new
+            .foreign_keys
+            .iter()
+            .filter(|it| transition.is_checked && transition.added.contains(&it.name))
+        {
+            let name = key.parent(&old.name);
+            let parent = if name == old.name || name == new.name {
+                Some(&new)
+            } else {
+                parents.iter().find(|it| it.name == name)
+            };
+            check_rows(&self.editor, &Link::new(&new, key, parent))?;
         }
         // It stays frozen while servers may still read by the old definition.
         self.editor.step(&frozen, |table, catalog, edit| {
             if new.name != old.name {
                 check_free(catalog, &new.name)?;
             }
-            *table = Table { is_frozen: true, ..new.clone() };
-            if needs_rebuild {
+            if !transition
+                .new_parents(catalog, &new)
+                .iter()
+                .map(|it| it.id)
+                .eq(parents.iter().map(|it| it.id))
+            {
+                bail!(TableRebuilt, "A table to which '{}' refers was changed meanwhile", old.name);
+            }
+            *table = Table { is_frozen: true, ..Table::clone(&new) };
+            transition.apply(catalog, table, edit)?;
+            if draft.needs_rebuild {
                 table.readable_since = edit.txn.read_ts;
                 edit.discard(old.id)?;
                 edit.remove(&Object::Table(old.clone()))?;
@@ -125,7 +175,7 @@ impl Ddl<'_> {
     }
 
     /// Inserts the rows of one table into another one, which converts and checks them.
-    fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
+    pub(super) fn copy_rows(&self, old: &Arc<Table>, new: &Arc<Table>) -> Result<()> {
         let mut planner = Planner::new(self.environment);
         let old_source = planner.table_ref(old, "");
         let cells: Vec<Expr> =
@@ -134,12 +184,14 @@ impl Ddl<'_> {
         let insert = Insert {
             target: planner.target(source.clone(), false)?,
             rows: Plan::unit(),
+            order: (0..new.columns.len()).collect(),
             new: source,
             replace: false,
         };
         let mut resources = self.resources;
         // No mode lets a change of the schema truncate stored values.
-        resources.mode.is_strict = true;
+        resources.mode.rejects_zero_dates &= resources.mode.is_strict;
+        (resources.mode.is_strict, resources.zone) = (true, Zone::UTC);
         resources.mode.keeps_zero_ids |= old.auto_increment().is_some();
         in_batches(&self.editor, key::row_key(old.id, &[]), |txn, pairs| {
             txn.depend_on(old)?;
@@ -148,7 +200,12 @@ impl Ddl<'_> {
             for pair in pairs {
                 rows.push(executor.eval_on(&old_source, Row::decode(old, pair)?, &cells)?);
             }
-            executor.insert_rows(&insert, rows, &mut Default::default())
+            executor.insert_rows(&insert, rows, &mut Default::default()).map_err(
+                |error| match error.cause {
+                    Cause::NotNull => error!(InvalidNull, "Invalid use of NULL value: {error}"),
+                    _ => error,
+                },
+            )
         })
     }
 }

@@ -53,6 +53,10 @@ impl Pass<'_> {
         let eager =
             TxnOptions { is_optimistic: true, lock_wait: Duration::ZERO, ..options.clone() };
         while rest.start < rest.end {
+            if key::is_temporary(&rest.start) {
+                rest = store.transact(options, |txn| self.step(txn, &rest))?;
+                continue;
+            }
             let mut txn = Txn::begin(store, eager.clone())?;
             let Ok(after) = txn.write(|txn| self.step(txn, &rest)) else {
                 drop(txn);

@@ -50,7 +50,7 @@ pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>>
                 .iter_mut()
                 .filter(|it| !it.is_public())
                 .for_each(|it| it.state = IndexState::DeleteOnly);
-            table.is_frozen = false;
+            (table.is_frozen, table.future_parents) = (false, Vec::new());
             table.copy_id.take().map_or(Ok(()), |copy| edit.discard(copy))
         })?;
     }

@@ -3,11 +3,11 @@
 //! As in MySQL, the clauses apply at once. One that changes or drops something names it as the old table does, and
 //! each old column or key can be named once. Positions, new keys and new checks name the new columns.
 
+mod keys;
+
 use std::collections::{BTreeMap, HashSet};
 
-use client::Timestamp;
-
-use crate::catalog::{Check, Column, Index, IndexState, Table};
+use crate::catalog::{Check, Column, Table};
 use crate::datum::{Collation, Length, Type};
 use crate::error::{Error, Result, bail, error};
 use crate::syntax::ast::{Change, ColumnCollation, Position};
@@ -24,12 +24,19 @@ pub(super) struct Draft {
     pub(super) next_id: Option<u64>,
     /// Whether existing rows have to be rewritten, checked or indexed.
     pub(super) needs_rebuild: bool,
+    /// The names of the foreign keys that it adds.
+    pub(super) added_keys: Vec<String>,
 }
 
 impl Draft {
     /// `checked` has the positions of the columns that each check of `old` reads.
     pub(super) fn new(old: &Table, checked: &[Vec<usize>], changes: &[Change]) -> Result<Draft> {
-        let mut draft = Draft { table: old.clone(), next_id: None, needs_rebuild: false };
+        let mut draft = Draft {
+            table: old.clone(),
+            next_id: None,
+            needs_rebuild: false,
+            added_keys: Vec::new(),
+        };
         for change in changes {
             match change {
                 Change::AutoIncrement(next) => {
@@ -48,9 +55,11 @@ impl Draft {
         }
         draft.drop_constraints(changes)?;
         draft.rename_indexes(changes)?;
+        draft.drop_hidden_columns(old);
         draft.carry_keys(old);
         draft.carry_checks(old, checked)?;
         changes.iter().try_for_each(|it| draft.add_constraint(it))?;
+        draft.drop_implicit_indexes();
         draft.validate().map(|()| draft)
     }
 
@@ -110,13 +119,14 @@ impl Draft {
                 (column.id, column.initial) = (old.id, old.initial.clone());
                 !is_widening(&old.ty, &column.ty)
                     || old.limits != column.limits
+                    || (column.generated.is_some() && column.generated != old.generated)
                     || (column.is_not_null && !old.is_not_null)
                     || (column.is_auto_increment && !old.is_auto_increment)
             }
             None => {
                 self.table.last_id += 1;
                 column.id = self.table.last_id;
-                column.is_auto_increment
+                column.is_auto_increment || column.generated.is_some()
             }
         };
         column
@@ -153,14 +163,31 @@ impl Draft {
                     table.checks.retain(|it| !it.name.eq_ignore_ascii_case(name));
                     continue;
                 }
-                Change::DropCheck(name) | Change::DropForeignKey(name) => {
-                    return Err(cannot_drop(name));
+                Change::DropForeignKey(name) | Change::DropConstraint(name)
+                    if let Some(at) = table
+                        .foreign_keys
+                        .iter()
+                        .position(|it| it.name.eq_ignore_ascii_case(name)) =>
+                {
+                    table.foreign_keys.remove(at);
+                    continue;
+                }
+                Change::DropForeignKey(name) => return Err(cannot_drop(name)),
+                Change::DropCheck(name) => {
+                    bail!(UnknownCheck, "Check constraint '{name}' is not found in the table.")
+                }
+                Change::DropConstraint(name)
+                    if !index(table, name).is_ok_and(|at| table.indexes[at].is_unique) =>
+                {
+                    bail!(UnknownConstraint, "Constraint '{name}' does not exist.")
+                }
+                Change::DropIndex(name)
+                    if name.eq_ignore_ascii_case("PRIMARY") && !table.primary_key.is_empty() =>
+                {
+                    table.primary_key.clear()
                 }
                 Change::DropIndex(name) | Change::DropConstraint(name) => {
-                    let is_constraint = matches!(change, Change::DropConstraint(_));
-                    if !table.indexes.remove(index(table, name)?).is_unique && is_constraint {
-                        return Err(cannot_drop(name));
-                    }
+                    table.indexes.remove(index(table, name)?);
                 }
                 Change::DropPrimaryKey if table.primary_key.is_empty() => {
                     return Err(cannot_drop("PRIMARY"));
@@ -216,7 +243,7 @@ impl Draft {
                         checks.retain(|it| it != check)
                     }
                     _ => bail!(
-                        UnknownColumn,
+                        CheckDependency,
                         "Check constraint '{}' uses column '{name}', hence column cannot be dropped or renamed",
                         check.name
                     ),
@@ -233,9 +260,8 @@ impl Draft {
                 bail!(MultiplePrimaryKeys, "Multiple primary key defined")
             }
             Change::PrimaryKey(names) => table.primary_key = key_columns(table, names)?,
-            Change::Index { name, columns, is_unique } => {
-                add_index(table, name.clone(), columns, *is_unique)?
-            }
+            Change::Index(clause) => keys::add_index(table, clause, false)?,
+            Change::ForeignKey(clause) => return self.add_foreign_key(clause),
             Change::Check(check) => add_check(table, check),
             _ => return Ok(()),
         }
@@ -264,9 +290,24 @@ impl Draft {
                     "There can be only one auto column; it must be an integer without a default, and part of a key"
                 );
             }
+            if column.generated.is_some()
+                && (column.is_auto_increment
+                    || column.default.is_some()
+                    || column.on_update.is_some())
+            {
+                bail!(
+                    WrongArguments,
+                    "The generated column '{}' can have no default, ON UPDATE or AUTO_INCREMENT",
+                    column.name
+                );
+            }
             column.is_not_null |= column.is_auto_increment || table.primary_key.contains(&at);
         }
-        if table.columns.is_empty() { Err(no_columns()) } else { Ok(()) }
+        if table.visible().next().is_none() {
+            Err(no_columns())
+        } else {
+            self.validate_foreign_keys()
+        }
     }
 }
 
@@ -309,23 +350,6 @@ fn is_widening(old: &Type, new: &Type) -> bool {
         (Type::Enum(a), Type::Enum(b), _) => b.starts_with(a) && a.collation == b.collation,
         _ => old == new,
     }
-}
-
-fn add_index(
-    table: &mut Table,
-    name: Option<String>,
-    columns: &[String],
-    is_unique: bool,
-) -> Result<()> {
-    let mut names = [columns[0].clone()]
-        .into_iter()
-        .chain((2..).map(|number| format!("{}_{number}", columns[0])));
-    let name =
-        name.clone().or_else(|| names.find(|it| index(table, it).is_err())).unwrap_or_default();
-    let (columns, state) = (key_columns(table, columns)?, IndexState::Public(Timestamp::default()));
-    table.last_id += 1;
-    table.indexes.push(Index { id: table.last_id, name, columns, is_unique, state });
-    Ok(())
 }
 
 fn add_check(table: &mut Table, check: &Check) {

@@ -38,6 +38,9 @@ impl Evaluator<Field, Subquery> for Executor<'_> {
         ty: &Type,
     ) -> Result<(Value, Option<expr::Error>)> {
         let arguments = self.eval_all(arguments)?;
+        if function.needs_session() {
+            return Ok((self.call_in_session(function.name(), &arguments)?, None));
+        }
         let bytes: usize = arguments.iter().map(Value::memory_bytes).sum();
         let result = if bytes < LARGE_ARGUMENT_BYTES {
             function.apply(&arguments, ty)?

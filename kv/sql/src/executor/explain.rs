@@ -47,6 +47,7 @@ impl Executor<'_> {
     fn plain_lines(&mut self, plan: &Plan, profile: Option<&Profile>) -> Result<Vec<String>> {
         let (title, left, right) = match plan {
             Plan::Values { rows, .. } => return Ok(vec![format!("Values: {} rows", rows.len())]),
+            Plan::File { .. } => return Ok(vec!["Lines of a file".to_owned()]),
             Plan::Scan(scan) => return self.scan_lines(scan),
             Plan::Merge(scans) => {
                 let lines =
@@ -98,6 +99,9 @@ impl Executor<'_> {
                 (&format!("Limit {count} offset {offset}"), Vec::new())
             }
             Operator::Lock(_) => ("Lock", Vec::new()),
+            Operator::SkipLocked(_) => ("Lock, or skip", Vec::new()),
+            Operator::CountAndLimit { .. } => ("Count and limit", Vec::new()),
+            Operator::Rollup(keys) => ("Rollup", keys.iter().map(|it| &it.expr).collect()),
         };
         let (mut below, mut parts) = (self.lines(input, profile)?, Vec::new());
         exprs.iter().for_each(|it| it.walk(&mut |part| parts.push(part)));

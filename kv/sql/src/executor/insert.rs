@@ -7,7 +7,7 @@ use super::write::{BATCH_ROWS, Changes};
 use crate::catalog::{Table, floor_key};
 use crate::datum::Value;
 use crate::error::{Result, bail, error};
-use crate::plan::{Insert, Plan};
+use crate::plan::{Insert, Plan, Target};
 use crate::store::rows::{Duplicate, Row, checked};
 
 /// The number of rows that are taken from a temporary file at once. They get consecutive ids.
@@ -21,6 +21,7 @@ impl Executor<'_> {
         // Drivers compute the ids of a list of rows from the first one.
         if matches!(&insert.rows, Plan::Unary(input, _) if matches!(**input, Plan::Values { .. })) {
             let rows = self.collect(&insert.rows, &slots)?;
+            self.is_single_insert = rows.len() == 1;
             return self.insert_rows(insert, rows, &mut changes).map(|()| changes);
         }
         let mut found = self.sorter(None);
@@ -44,17 +45,42 @@ impl Executor<'_> {
         mut rows: Vec<Vec<Value>>,
         changes: &mut Changes,
     ) -> Result<()> {
-        let (table, before) = (&insert.new.table, changes.rows);
+        let before = changes.rows;
         self.start_writing(insert.target.ignore);
-        for (row, number) in rows.iter_mut().zip(before + 1..) {
-            for (value, column) in row
-                .iter_mut()
-                .zip(&table.columns)
-                .filter(|(value, it)| !(it.is_auto_increment && value.is_null()))
-            {
-                *value = self.convert(value, column, number)?;
+        let mut numbered = rows.iter_mut().zip(before + 1..).enumerate();
+        let invalid = numbered
+            .find_map(|(at, (row, number))| Some((at, self.complete(insert, row, number).err()?)));
+        if let Some((at, error)) = invalid {
+            // The error of an earlier row comes first.
+            rows.truncate(at);
+            return self.insert_valid_rows(insert, rows, changes).and(Err(error));
+        }
+        self.insert_valid_rows(insert, rows, changes)
+    }
+
+    /// Converts the values of a new row, and computes its generated columns.
+    fn complete(&mut self, insert: &Insert, row: &mut [Value], number: u64) -> Result<()> {
+        let Target { source, generated, .. } = &insert.target;
+        for (at, column) in insert.order.iter().map(|at| (*at, &source.table.columns[*at])) {
+            if !(column.is_auto_increment && row[at].is_null()) && column.generated.is_none() {
+                row[at] = self.convert(&row[at], column, number)?;
             }
         }
+        if !generated.is_empty() {
+            self.slots[source.columns()].swap_with_slice(row);
+            self.assign(source, generated, number)?;
+            self.slots[source.columns()].swap_with_slice(row);
+        }
+        Ok(())
+    }
+
+    fn insert_valid_rows(
+        &mut self,
+        insert: &Insert,
+        rows: Vec<Vec<Value>>,
+        changes: &mut Changes,
+    ) -> Result<()> {
+        let (table, before) = (&insert.new.table, changes.rows);
         let keeps_zero = self.resources.mode.keeps_zero_ids;
         let is_missing = |id: &Value| id.is_null() || (*id == Value::Int(0) && !keeps_zero);
         let auto = table.auto_increment();
@@ -66,12 +92,13 @@ impl Executor<'_> {
             if changes.rows > before {
                 self.prefetch_claims(table, rows, None)?;
             }
+            self.prefetch_parents(table, rows.iter().map(|it| (None, it)))?;
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
                 if self.passes_checks(&insert.target, row)?
                     && self.make_room(insert, row, changes)?
+                    && self.write_row(table, None, Some(row))?
                 {
-                    self.txn()?.write_row(table, None, Some(row))?;
                     changes.affected += 1;
                     changes.last_id = id_of(table, row);
                     changes.generated_id =
@@ -174,8 +201,13 @@ impl Executor<'_> {
                 }
                 return Ok(false);
             }
-            self.txn()?.write_row(table, Some(&old), None)?;
-            changes.affected += 1;
+            if !self.write_row(table, Some(&old), None)? {
+                return Ok(false);
+            }
+            // MySQL updates the row instead if that can violate no further key, and counts only a change.
+            let is_update = table.keys().filter(|it| it.2).count() == 1
+                && self.references.is_none_or(|it| it.to(table).is_empty());
+            changes.affected += u64::from(!is_update || old.values != row.values);
         }
         Ok(true)
     }

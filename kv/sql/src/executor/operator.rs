@@ -6,7 +6,7 @@ use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::plan::{Expr, Operator, Plan, Slot};
+use crate::plan::{Expr, Operator, Plan, RollupKey, Slot};
 use crate::syntax::ast::SetOperator;
 
 impl<'a> Executor<'a> {
@@ -25,6 +25,9 @@ impl<'a> Executor<'a> {
                 executor.restore(slots, &row);
                 consume(executor)
             }),
+            Plan::File { format, slots, defaults } => {
+                self.read_file(format, slots, defaults, consume)
+            }
             Plan::Scan(scan) => self.scan(scan, consume),
             Plan::Merge(scans) => self.merge(scans, consume),
             Plan::Join { left, right } => {
@@ -94,6 +97,20 @@ impl<'a> Executor<'a> {
                 }
                 consume(executor)
             }),
+            Operator::SkipLocked(slots) => self.run(input, &mut |executor| {
+                let is_locked =
+                    executor.each(executor.save(slots), |executor, value| match value {
+                        Value::Bytes(key) => executor.txn()?.try_lock(key),
+                        _ => Ok(true),
+                    })?;
+                Ok(!is_locked || consume(executor)?)
+            }),
+            Operator::CountAndLimit { offset, count } => {
+                self.count_and_limit(input, *offset, *count, consume)
+            }
+            Operator::Rollup(keys) => {
+                self.run(input, &mut |executor| executor.roll_up(keys, consume))
+            }
             Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),
             Operator::Hash(hash) => self.probe(input, hash, consume),
             Operator::Group { keys, aggregates, kept } => {
@@ -101,6 +118,34 @@ impl<'a> Executor<'a> {
             }
             Operator::Window { call, kept } => self.window(input, call, kept, consume),
         }
+    }
+
+    fn count_and_limit(
+        &mut self,
+        input: &Plan,
+        offset: usize,
+        count: usize,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let mut seen = 0;
+        let wants_more = self.run(input, &mut |executor| {
+            seen += 1;
+            Ok(seen <= offset || seen - offset > count || consume(executor)?)
+        })?;
+        self.found_rows = Some(seen as u64);
+        Ok(wants_more)
+    }
+
+    /// Produces the row in the slots with its keys, and again for each total, with one more key replaced by null.
+    fn roll_up(&mut self, keys: &[RollupKey], consume: Consumer<'_, 'a>) -> Result<bool> {
+        let values = self.eval_all(keys.iter().map(|it| &it.expr))?;
+        self.each(0..=keys.len(), |executor, level| {
+            for (at, (key, value)) in keys.iter().zip(&values).enumerate() {
+                executor.slots[key.value.slot] = (at < level).then(|| value.clone()).into();
+                executor.slots[key.is_total.slot] = (at >= level).into();
+            }
+            consume(executor)
+        })
     }
 
     /// Pairs rows of `left` with equal ones of `right`, and produces either those with a partner or those without.

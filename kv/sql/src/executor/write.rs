@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use super::sorter::{Sorted, Sorter};
 use super::{Evaluator, Executor};
-use crate::catalog::{Column, Table};
-use crate::datum::{Type, Value};
-use crate::error::{Error, Kind, Result, bail, error};
+use crate::catalog::Table;
+use crate::datum::Value;
+use crate::error::{Result, bail, error};
 use crate::plan::{Expr, Selection, TableRef, Target};
 use crate::store::rows::{Row, checked};
 
@@ -62,10 +62,30 @@ impl Executor<'_> {
                 .iter()
                 .flat_map(|(at, [old, new])| new.claims(&sources[*at].table, Some(old)));
             self.txn()?.prefetch(claims.map(|(key, _)| checked(key)).collect::<Result<_>>()?)?;
-            for (at, [old, new]) in &updates {
-                changes.affected += u64::from(self.replace(&targets[*at], old, new)?);
+            for (at, source) in sources.iter().enumerate() {
+                let own = updates.iter().filter(|it| it.0 == at);
+                self.prefetch_parents(&source.table, own.map(|(_, [old, new])| (Some(old), new)))?;
+            }
+            for (at, versions) in updates {
+                if let Some([old, new]) = self.rebased(&targets[at].source.table, versions)? {
+                    changes.affected += u64::from(self.replace(&targets[at], &old, &new)?);
+                }
             }
         }
+    }
+
+    /// Applies the change between two versions of a row to the one that cascades have left.
+    fn rebased(&mut self, table: &Table, [old, new]: [Row; 2]) -> Result<Option<[Row; 2]>> {
+        if !self.has_cascaded {
+            return Ok(Some([old, new]));
+        }
+        let Some(current) = self.refreshed(table, old.clone())? else { return Ok(None) };
+        let cells = old.values.iter().zip(new.values).zip(&current.values);
+        let values: Vec<Value> = cells
+            .map(|((old, new), current)| if *old == new { current.clone() } else { new })
+            .collect();
+        let key = table.row_key(&values).unwrap_or(old.key);
+        Ok(Some([current, Row { key, values }]))
     }
 
     pub(crate) fn delete(
@@ -81,10 +101,21 @@ impl Executor<'_> {
         {
             self.step()?;
             let (at, [row]) = unpack(found?.1);
-            self.txn()?.write_row(&targets[at].table, Some(&row), None)?;
-            changes.affected += 1;
+            let table = &targets[at].table;
+            if let Some(current) = self.refreshed(table, row.clone())?
+                && (current.values == row.values
+                    || self.is_selected(rows, &targets[at], &current)?)
+            {
+                changes.affected += u64::from(self.write_row(table, Some(&current), None)?);
+            }
         }
         Ok(changes)
+    }
+
+    /// Whether a row that a cascade has changed still satisfies the condition of a statement on one table.
+    fn is_selected(&mut self, rows: &Selection, source: &TableRef, row: &Row) -> Result<bool> {
+        self.slots[source.columns()].clone_from_slice(&row.values);
+        self.each(&rows.conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))
     }
 
     /// Passes each selected row of some tables to `keep` once, with the position of its table, and returns what that keeps.
@@ -137,19 +168,29 @@ impl Executor<'_> {
     /// Returns a row after the assignments. The slots are left with the old one.
     pub(super) fn assigned(&mut self, target: &Target, old: &Row, number: u64) -> Result<Row> {
         let (source, mut values) = (&target.source, old.values.clone());
-        let assign = |executor: &mut Self, (at, expr): &(usize, Expr)| -> Result<()> {
-            let value = executor.eval(expr)?;
-            executor.slots[source.first + at] =
-                executor.convert(&value, &source.table.columns[*at], number)?;
-            Ok(())
-        };
         self.slots[source.columns()].clone_from_slice(&old.values);
-        target.assignments.iter().try_for_each(|it| assign(self, it))?;
+        self.assign(source, &target.assignments, number)?;
         if self.slots[source.columns()] != old.values {
-            target.on_update.iter().try_for_each(|it| assign(self, it))?;
+            self.assign(source, &target.on_update, number)?;
+            self.assign(source, &target.generated, number)?;
         }
         self.slots[source.columns()].swap_with_slice(&mut values);
         Ok(Row { key: source.table.row_key(&values).unwrap_or_else(|| old.key.clone()), values })
+    }
+
+    /// Sets columns of the row in the slots, one after the other.
+    pub(super) fn assign(
+        &mut self,
+        source: &TableRef,
+        assignments: &[(usize, Expr)],
+        number: u64,
+    ) -> Result<()> {
+        for (at, expr) in assignments {
+            let value = self.eval(expr)?;
+            self.slots[source.first + at] =
+                self.convert(&value, &source.table.columns[*at], number)?;
+        }
+        Ok(())
     }
 
     /// Locks a row and replaces it. Returns whether it was changed.
@@ -170,7 +211,7 @@ impl Executor<'_> {
                 &[new.values[at].to_int()],
             )?;
         }
-        self.txn()?.write_row(table, Some(old), Some(new)).map(|()| true)
+        self.write_row(table, Some(old), Some(new))
     }
 
     pub(super) fn passes_checks(&mut self, target: &Target, row: &Row) -> Result<bool> {
@@ -185,35 +226,6 @@ impl Executor<'_> {
                 _ => Ok(true),
             },
         )
-    }
-
-    /// Converts a value for a column of the row with a number.
-    pub(super) fn convert(&mut self, value: &Value, column: &Column, number: u64) -> Result<Value> {
-        let Column { name, ty, is_not_null, .. } = column;
-        let (converted, loss) = column.convert(value.clone());
-        if let Some(kind) = loss {
-            let problem = match kind {
-                Kind::OutOfRange => "Out of range value",
-                Kind::TooLong => "Data too long",
-                Kind::Truncated => "Data truncated",
-                _ => &format!("Incorrect {ty} value: '{:.64}'", value.to_text()),
-            };
-            let error =
-                Error { kind, message: format!("{problem} for column '{name}' at row {number}") };
-            // Where no value is near, MySQL stores a zero date or an empty enum. Neither exists here.
-            if converted.is_null() || matches!(ty, Type::Timestamp(_)) {
-                return Err(error);
-            }
-            self.warn(error)?;
-        }
-        if converted.is_null() && *is_not_null {
-            let error = error!(NotNull, "Column '{name}' cannot be null");
-            return match ty {
-                Type::Date | Type::DateTime(_) | Type::Timestamp(_) | Type::Enum(_) => Err(error),
-                _ => self.reject(error).map(|()| ty.zero()),
-            };
-        }
-        Ok(converted)
     }
 }
 

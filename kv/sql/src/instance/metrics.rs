@@ -34,7 +34,7 @@ impl Metrics {
     }
 
     pub(crate) fn count_error(&self, error: &Error) {
-        self.errors.get_or_create(&[("code", error.kind.code().0)]).inc();
+        self.errors.get_or_create(&[("code", error.cause.code().0)]).inc();
     }
 
     /// Returns all metrics in the text format of OpenMetrics.

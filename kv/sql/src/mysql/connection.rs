@@ -10,7 +10,7 @@ use super::request::{self, Command};
 use super::response::{self, Status};
 use super::wire::{capability, put_length};
 use crate::catalog::quote_name;
-use crate::error::{Error, Kind, Result, bail, error};
+use crate::error::{Error, Kind, Result, bail, error, public};
 use crate::result::{Done, ResultColumn, Sink};
 use crate::session::Session;
 use crate::syntax::{Parsed, Script};
@@ -145,7 +145,7 @@ impl Connection<'_> {
             Command::ListFields(table) => {
                 let query =
                     Script::new(format!("SELECT * FROM {}", quote_name(&table)).as_bytes())?
-                        .only_statement()?;
+                        .only()?;
                 for column in self.session.prepare(&query)? {
                     self.packets
                         .send(&[response::column(&column), vec![response::NULL]].concat())?;
@@ -169,18 +169,47 @@ impl Connection<'_> {
         }
         let mut script = Script::new(text)?;
         if self.capabilities & capability::MULTI_STATEMENTS == 0 {
-            return self.execute(&script.only_statement()?, &[], response::text_row, false);
+            return self.execute_text(&script.only()?, false);
         }
         loop {
-            self.execute(
-                &script.next_statement()?,
-                &[],
-                response::text_row,
-                !script.is_finished(),
-            )?;
+            self.execute_text(&script.next()?, !script.is_finished())?;
             if script.is_finished() {
                 return Ok(());
             }
+        }
+    }
+
+    fn execute_text(&mut self, parsed: &Parsed, has_more_results: bool) -> Result<()> {
+        let file = parsed.local_file().map(|name| self.receive_file(name)).transpose()?;
+        self.execute(parsed, file.as_slice(), response::text_row, has_more_results)
+    }
+
+    /// Fetches the file of `LOAD DATA LOCAL` from the client. It is kept whole, since the statement may be repeated.
+    fn receive_file(&mut self, name: &str) -> Result<Value> {
+        if self.capabilities & capability::LOCAL_FILES == 0 {
+            bail!(LocalFilesDisabled, "Loading local data is disabled; enable it in the client");
+        }
+        self.packets.send(&[&[response::NULL], name.as_bytes()].concat())?;
+        let (mut file, limit) = (Some(Vec::new()), self.session.instance.options.query_bytes_max);
+        loop {
+            let variables = &self.session.variables;
+            self.packets.transport.set_timeouts(
+                variables.seconds("net_read_timeout"),
+                variables.seconds("net_write_timeout"),
+            );
+            let part = self.packets.receive(PACKET_BYTES_MAX)?;
+            if part.is_empty() {
+                let too_large = || {
+                    error!(
+                        OutOfMemory,
+                        "The file has more than {limit} bytes; split it, or raise --query-memory"
+                    )
+                };
+                return file.map(Value::from).ok_or_else(too_large);
+            }
+            // The client reads no answer before it has sent everything.
+            file.take_if(|it| it.len() + part.len() > limit);
+            file.iter_mut().for_each(|it| it.extend_from_slice(&part));
         }
     }
 
@@ -192,7 +221,7 @@ impl Connection<'_> {
         has_more_results: bool,
     ) -> Result<()> {
         self.respond(encode, has_more_results, |session, sink| {
-            session.execute(parsed, parameters, sink).map(Some)
+            session.execute_as(parsed, &parsed.summary, parameters, sink).map(Some)
         })
         .map(drop)
     }
@@ -231,8 +260,8 @@ impl Connection<'_> {
         if self.statements.len() == STATEMENTS_MAX || bytes > STATEMENT_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let parsed = Rc::new(Script::new(text)?.only_statement()?);
-        let columns = self.session.prepare(&parsed)?;
+        let parsed = Rc::new(Script::new(text)?.only()?);
+        let columns = self.session.describe(&parsed)?;
         let count = |count: usize| {
             u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))
         };
@@ -298,23 +327,24 @@ impl Connection<'_> {
 
     fn fail(&mut self, error: &Error) -> Result<()> {
         self.session.instance.metrics.count_error(error);
+        self.session.note_failure(error);
         self.packets.send(&response::error(error))
     }
 }
 
 impl Sink for ResultWriter<'_, '_> {
-    fn columns(&mut self, columns: Vec<ResultColumn>) -> Result<()> {
+    fn columns(&mut self, columns: Vec<ResultColumn>) -> public::Result<()> {
         let mut count = Vec::new();
         put_length(&mut count, columns.len() as u64);
         self.packets.send(&count)?;
         self.columns = columns;
-        send_columns(self.packets, &self.columns, self.status)
+        Ok(send_columns(self.packets, &self.columns, self.status)?)
     }
 
-    fn row(&mut self, row: &[Value]) -> Result<()> {
+    fn row(&mut self, row: &[Value]) -> public::Result<()> {
         self.row.clear();
         (self.encode)(&self.columns, row, &mut self.row);
-        self.packets.send(&self.row)
+        Ok(self.packets.send(&self.row)?)
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) fn authenticate(
     if response.len() == 32 {
         packets.send(response::FAST_AUTH_SUCCESS)?;
     }
-    session.set_client_collation(collation)
+    Ok(session.set_client_collation(collation)?)
 }
 
 fn new_nonce() -> [u8; 20] {

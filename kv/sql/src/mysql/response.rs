@@ -5,7 +5,7 @@ use chrono::Datelike;
 
 use super::wire::{NATIVE_PASSWORD, field, put_length, put_string};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND};
-use crate::datum::{Length, Type, Value};
+use crate::datum::{Length, Type, Value, number};
 use crate::error::Error;
 use crate::result::{Done, ResultColumn};
 use crate::session::VERSION;
@@ -72,8 +72,8 @@ pub(super) fn eof(status: Status) -> Vec<u8> {
     [&[0xfe][..], &status.warnings.to_le_bytes(), &status.flags().to_le_bytes()].concat()
 }
 
-pub(super) fn error(Error { kind, message }: &Error) -> Vec<u8> {
-    let ((number, state), end) = (kind.code(), message.floor_char_boundary(MESSAGE_BYTES_MAX));
+pub(super) fn error(Error { cause, message, .. }: &Error) -> Vec<u8> {
+    let ((number, state), end) = (cause.code(), message.floor_char_boundary(MESSAGE_BYTES_MAX));
     [&[0xff][..], &number.to_le_bytes(), b"#", state.as_bytes(), &message.as_bytes()[..end]]
         .concat()
 }
@@ -128,6 +128,7 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value], out: &m
             (_, Some(bytes)) => out.put_uint_le(value.to_int() as u64, bytes),
             (field::FLOAT, _) => out.put_f32_le(value.to_double() as f32),
             (field::DOUBLE, _) => out.put_f64_le(value.to_double()),
+            _ if value.is_zero_date() => out.push(0),
             (field::DATE | field::DATETIME | field::TIMESTAMP, _) => {
                 let moment = value.to_datetime().unwrap_or_default();
                 let clock =
@@ -163,6 +164,9 @@ pub(super) fn binary_row(columns: &[ResultColumn], row: &[value::Value], out: &m
 fn put_text(out: &mut Vec<u8>, ty: &Type, value: &Value) {
     match (ty, value) {
         (_, Value::Null) => out.push(NULL),
+        (Type::Float, Value::Double(float)) => {
+            put_text(out, &Type::Double, &number::printed_float(*float).into())
+        }
         (Type::Year, Value::Int(0)) => put_string(out, b"0000"),
         (Type::Bit(bits), Value::Int(int)) => {
             put_string(out, &int.to_be_bytes()[16 - usize::from(bits.div_ceil(8))..])

@@ -94,12 +94,13 @@ impl Bounds {
 /// Returns the values of a column that satisfy a comparison with a value, which may be of another type.
 fn compared(comparison: Comparison, value: &Value, ty: &Type) -> Option<KeyRange> {
     let nearest = match (ty.widened(), value) {
+        _ if *ty == Type::Float => ty.cast(value.clone()),
         (Type::Text(..), Value::Bytes(_)) => value.clone(),
         (Type::DateTime(_), _) => Type::DateTime(6).cast(value.clone()),
         (ty, _) => ty.cast(value.clone()),
     };
     // No value of the column lies between the two, so only the nearest one is in doubt: `id < 2.5` is `id < 3`.
-    let key = key::comparable(&nearest);
+    let key = key::stored(&nearest, ty);
     let bound =
         if comparison.holds(nearest.compare(value)?) { Included(&key) } else { Excluded(&key) };
     let side = |ordering| if comparison.holds(ordering) { Unbounded } else { bound };

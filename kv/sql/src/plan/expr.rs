@@ -20,6 +20,8 @@ pub(crate) struct Field {
     pub(crate) qualifier: String,
     /// Whether only its qualified name finds it, as after `USING`.
     pub(crate) is_hidden: bool,
+    /// Whether a result shows its name as it is defined, and not as the query spells it.
+    pub(crate) keeps_name: bool,
     pub(crate) is_not_null: bool,
     pub(crate) strength: Strength,
     /// The stored column that it shows.

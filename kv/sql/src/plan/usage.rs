@@ -29,6 +29,7 @@ impl Usage {
     fn plan(&mut self, plan: &Plan) {
         match plan {
             Plan::Values { rows, slots: _ } => self.exprs(rows.iter().flatten()),
+            Plan::File { defaults, .. } => self.exprs(defaults),
             Plan::Scan(scan) => self.scan(scan),
             Plan::Merge(scans) => {
                 for scan in scans {
@@ -58,8 +59,11 @@ impl Usage {
         match operator {
             Operator::Filter(conditions) => self.exprs(conditions),
             Operator::Project(columns) => self.exprs(columns.iter().map(|it| &it.1)),
-            Operator::OrNulls(_) | Operator::Limit { .. } => {}
-            Operator::Distinct { slots, .. } | Operator::Lock(slots) => self.slots(slots),
+            Operator::OrNulls(_) | Operator::Limit { .. } | Operator::CountAndLimit { .. } => {}
+            Operator::Rollup(keys) => self.exprs(keys.iter().map(|it| &it.expr)),
+            Operator::Distinct { slots, .. }
+            | Operator::Lock(slots)
+            | Operator::SkipLocked(slots) => self.slots(slots),
             Operator::Sort { keys, .. } => self.keys(keys),
             Operator::Hash(hash) => {
                 self.exprs(hash.build.iter().chain(&hash.probe));

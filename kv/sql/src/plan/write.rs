@@ -17,6 +17,8 @@ pub(crate) struct Selection {
     pub(crate) plan: Plan,
     /// Whether a stored row can come more than once.
     pub(crate) is_join: bool,
+    /// The conditions of a statement on one table, if they can be checked again.
+    pub(crate) conditions: Vec<Expr>,
 }
 
 impl Statement {
@@ -40,6 +42,8 @@ pub(crate) struct Insert {
     pub(crate) target: Target,
     /// Fills the slots of `new`.
     pub(crate) rows: Plan,
+    /// The positions of all columns, in the order in which their values are converted.
+    pub(crate) order: Vec<usize>,
     pub(crate) new: TableRef,
     pub(crate) replace: bool,
 }
@@ -52,6 +56,8 @@ pub(crate) struct Target {
     pub(crate) assignments: Vec<(usize, Expr)>,
     /// Further assignments, made if the others have changed the row.
     pub(crate) on_update: Vec<(usize, Expr)>,
+    /// The generated columns, each of which may read those before it.
+    pub(crate) generated: Vec<(usize, Expr)>,
     /// The conditions of the table's checks, in their order.
     pub(crate) checks: Vec<Expr>,
     /// Whether bad values and rows cause warnings instead of errors.

@@ -5,9 +5,11 @@ use std::mem::replace;
 use super::Planner;
 use super::collation::{self, constant, has_collation};
 
+use super::expression::operand_columns;
 use super::operand::{self, argument_count, as_json, as_number, comparable, compare, read};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
+use super::zone::stored_timestamp;
 use crate::datum::{Context, Type, Value, time};
 use crate::error::{Error, Result, bail, error};
 use crate::function::Function;
@@ -36,7 +38,22 @@ impl Planner<'_> {
             (name, &call.arguments[..], &self.inserted)
         {
             let field = table_fields(row).swap_remove(row.table.column(&path[path.len() - 1])?);
-            return self.copy(&Expr::Field(field));
+            return self.copy(&self.shown(Expr::Field(field))?);
+        }
+        if let ("<=>", [left @ ast::Expr::Row(_), right]) = (name, &call.arguments[..]) {
+            let (left, right) = (self.row(left)?, self.row(right)?);
+            if left.len() != right.len() {
+                return Err(operand_columns(left.len()));
+            }
+            return left
+                .into_iter()
+                .zip(right)
+                .map(|(a, b)| self.scalar(name, vec![a, b]))
+                .collect::<Result<_>>()
+                .map(Expr::And);
+        }
+        if name == "grouping" {
+            return self.grouping(&call.arguments);
         }
         let mut arguments = match name {
             "-" | "~" | "&" | "|" | "^" | "<<" | ">>" | "round" | "truncate" | "floor" | "ceil"
@@ -84,6 +101,20 @@ impl Planner<'_> {
                 let name =
                     if has_collation(operand) { operand.ty().collation().name() } else { "binary" };
                 Ok(constant(name.into(), Strength::System))
+            }
+            ("unix_timestamp", [local]) => operand::call(name, vec![self.in_utc(local.clone())?]),
+            ("from_unixtime", [_]) => self.in_local_time(operand::call(name, arguments)?),
+            ("json_valid", [value])
+                if !(value.ty().is_string() || matches!(value.ty(), Type::Json | Type::Null)) =>
+            {
+                Ok(Expr::Boolean(false))
+            }
+            ("timediff", [a, b])
+                if a.ty().is_moment()
+                    && b.ty().is_moment()
+                    && (a.ty() == Type::Date) != (b.ty() == Type::Date) =>
+            {
+                Ok(Expr::Constant(Value::Null).cast(&Type::Time(0)))
             }
             ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
@@ -152,7 +183,8 @@ impl Planner<'_> {
             [Expr::Constant(Value::Int(digits @ 0..=6))] => *digits as u8,
             _ => return None,
         };
-        let micros = time::to_micros(self.environment.now);
+        let is_utc = name.starts_with("utc_") || name == "unix_timestamp";
+        let micros = time::to_micros(if is_utc { self.environment.now } else { self.local_now() });
         let now = time::from_micros(micros - micros % time::resolution(digits))?;
         match name {
             "now" | "current_timestamp" | "localtime" | "localtimestamp" | "sysdate"
@@ -191,6 +223,7 @@ impl Planner<'_> {
             }
             (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
+            (Aggregate::Concat(_), [argument]) => vec![operand::as_text(self.expr(argument)?)],
             (_, [argument]) => vec![read(self.expr(argument)?, function.context())],
             _ => return Err(argument_count(&call.name)),
         };
@@ -221,6 +254,17 @@ impl Planner<'_> {
         aggregate: Option<Aggregate>,
     ) -> Result<Expr> {
         let window = complete(window, &self.host(&call.name, &[Clause::Output])?.named_windows)?;
+        if window
+            .partition
+            .iter()
+            .chain(window.order.iter().map(|it| &it.expr))
+            .any(|it| matches!(it, ast::Expr::Literal(Value::Int(_))))
+        {
+            bail!(
+                WindowByPosition,
+                "The ORDER BY or PARTITION BY of a window cannot name a position; use an expression"
+            );
+        }
         let context = aggregate.as_ref().map_or(Context::Any, Aggregate::context);
         let arguments: Vec<Expr> =
             self.arguments(call)?.into_iter().map(|it| read(it, context)).collect();
@@ -268,8 +312,11 @@ impl Planner<'_> {
 
 /// Returns the key that sorts by an expression. An enum or a set is sorted in the order of its definition.
 pub(super) fn sort_key(expr: Expr, is_descending: bool) -> SortKey {
-    let expr =
-        if matches!(expr.ty(), Type::Enum(_) | Type::Set(_)) { as_number(expr) } else { expr };
+    let expr = if matches!(expr.ty(), Type::Enum(_) | Type::Set(_)) {
+        as_number(expr)
+    } else {
+        stored_timestamp(&expr).cloned().unwrap_or(expr)
+    };
     SortKey { expr, is_descending }
 }
 

@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 
 use crate::datum::{Collation, Length, Type, Value};
 use crate::error::{Result, bail};
+use crate::function::Function;
 use crate::plan::{Expr, Test};
 use crate::syntax::ast::Strength;
 
@@ -43,8 +44,8 @@ pub(super) fn common<'a>(
     operands: impl IntoIterator<Item = &'a Expr>,
     is_compared: bool,
 ) -> Result<Option<(Collation, Strength)>> {
-    let texts = operands.into_iter().filter(|it| has_collation(it));
-    let mut texts: Vec<_> = texts.map(|it| (it.ty().collation(), strength(it))).collect();
+    let operands: Vec<&Expr> = operands.into_iter().filter(|it| has_collation(it)).collect();
+    let mut texts: Vec<_> = operands.iter().map(|it| (it.ty().collation(), strength(it))).collect();
     // A larger character set wins a tie, and then a binary collation. The order of version 0.1.0 stood for any name.
     let rank = |&(it, strength): &(Collation, Strength)| {
         (strength, it.charset(), it.is_binary(), it != Collation::Legacy)
@@ -56,9 +57,13 @@ pub(super) fn common<'a>(
         Strength::Column => is_compared && !collation.is_binary() && rank(other) == rank(best),
         Strength::System | Strength::Literal => false,
     };
-    if let Some((other, _)) = texts.iter().find(|it| it.0 != collation && is_rival(it)) {
+    let is_foreign = |it: &&&Expr| matches!(it.as_constant(), Some(Value::Text(text, _)) if collation.charset().restrict(text) != **text);
+    let foreign = operands.iter().find(is_foreign).map(|it| it.ty().collation());
+    if let Some(other) =
+        texts.iter().find(|it| it.0 != collation && is_rival(it)).map(|it| it.0).or(foreign)
+    {
         bail!(
-            WrongArguments,
+            MixedCollations,
             "Illegal mix of collations ({}) and ({}); choose one with COLLATE",
             collation.name(),
             other.name()
@@ -90,6 +95,63 @@ pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
         } else if operand.ty().is_text() && operand.ty().collation() != collation {
             *operand = collate(operand.clone(), collation, strength(operand));
         }
+    }
+    Ok(())
+}
+
+/// Converts the text among some operands to the collation of one of them.
+pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) -> Result<()> {
+    if !has_collation(&operands[subject]) {
+        return Ok(());
+    }
+    let collation = operands[subject].ty().collation();
+    for operand in
+        operands.iter_mut().filter(|it| has_collation(it) && it.ty().collation() != collation)
+    {
+        let (mut converted, charset) = (operand.clone(), collation.charset());
+        if operand.ty().collation().charset() > charset {
+            let check = Function::named("within_charset").expect("it is a function");
+            converted = Expr::Call(
+                check,
+                vec![converted, Expr::Constant(charset.name().into())],
+                Type::TEXT,
+            );
+        }
+        *operand = collate(converted, collation, Strength::Literal);
+    }
+    Ok(())
+}
+
+/// Fails if only one of a subject and its regular expression is binary.
+pub(super) fn check_pattern(function: &str, subject: &Expr, pattern: &Expr) -> Result<()> {
+    let is_binary = |it: &Expr| matches!(it.ty(), Type::Bytes(_));
+    if (is_binary(subject) && pattern.ty().is_text())
+        || (is_binary(pattern) && subject.ty().is_text())
+    {
+        bail!(
+            BinaryPattern,
+            "Character set 'binary' cannot be used in conjunction with text in call to {function}."
+        );
+    }
+    Ok(())
+}
+
+/// Fails unless an operand of `COLLATE` has the character set of the collation. In MySQL, that of the catalog and of
+/// variables differs from ours, so they pass.
+pub(super) fn check_charset(operand: &Expr, collation: Collation) -> Result<()> {
+    let own = match operand.ty() {
+        Type::Bytes(_) => "binary",
+        ty if ty.is_text() && strength(operand) != Strength::System => {
+            ty.collation().charset().name()
+        }
+        _ => return Ok(()),
+    };
+    if own != collation.charset().name() {
+        bail!(
+            CollationOfOtherCharset,
+            "COLLATION '{}' is not valid for CHARACTER SET '{own}'",
+            collation.name()
+        );
     }
     Ok(())
 }

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use super::Planner;
 use super::collation::{self, collate, constant, strength};
 use super::operand::{
-    as_json, as_number, bounded, call, check_dates, check_kinds, comparable, compare, read,
-    without_json,
+    as_json, as_number, as_text, bounded, call, check_dates, check_kinds, comparable, compare,
+    read, without_json,
 };
+use super::scope::Scope;
 use crate::datum::{Collation, Context, Type, Value};
 use crate::error::{Error, Result, bail, error};
 use crate::function::arithmetic;
@@ -53,7 +54,11 @@ impl Planner<'_> {
 
     /// Plans an operand of arithmetic, which keeps the extra digits of a quotient.
     pub(super) fn operand(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        self.descend(|planner| planner.node(expr))
+        let planned = self.descend(|planner| planner.node(expr))?;
+        Ok(match self.scopes.last() {
+            Some(scope) => scope.rolled_up(planned),
+            None => planned,
+        })
     }
 
     fn node(&mut self, expr: &ast::Expr) -> Result<Expr> {
@@ -64,6 +69,11 @@ impl Planner<'_> {
                 self.environment.dependencies.note_value(*at);
                 self.literal(self.environment.parameters.get(*at).cloned().into())
             }
+            ast::Expr::Variable(name)
+                if let Some(field) = self.loaded.iter().find(|it| it.name == *name) =>
+            {
+                Ok(Expr::Field(field.clone()))
+            }
             ast::Expr::Variable(name) => match (self.environment.variable)(name) {
                 Some(value) => {
                     self.environment.dependencies.note_transient();
@@ -72,12 +82,10 @@ impl Planner<'_> {
                 None => bail!(UnknownVariable, "Unknown system variable '{name}'"),
             },
             ast::Expr::Introduced(value) => Ok(constant(value.clone(), Strength::Literal)),
-            ast::Expr::Collate(operand, collation) => {
-                Ok(collate(self.expr(operand)?, *collation, Strength::Explicit))
-            }
+            ast::Expr::Collate(operand, collation) => self.collated(operand, *collation),
             ast::Expr::CastText(operand, length, collation) => {
                 let ty = Type::Text(*length, collation.unwrap_or(self.environment.collation));
-                Ok(Expr::Cast(Box::new(self.expr(operand)?), ty))
+                Ok(Expr::Cast(Box::new(as_text(self.expr(operand)?)), ty))
             }
             ast::Expr::Column(path) => self.column(path),
             ast::Expr::Default => {
@@ -88,7 +96,10 @@ impl Planner<'_> {
             ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
             ast::Expr::Compare(comparison, pair) => {
                 let (left, right) = (self.row(&pair[0])?, self.row(&pair[1])?);
-                left.iter().zip(&right).try_for_each(|(left, right)| check_dates(left, right))?;
+                let is_zero = |it: &Expr| self.is_zero_date(it);
+                let mut pairs =
+                    left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
+                pairs.try_for_each(|(left, right)| check_dates(left, right))?;
                 let mut planned = self.compare_rows(*comparison, &left, &right)?;
                 self.refer_compared([&pair[0], &pair[1]], &mut planned);
                 Ok(planned)
@@ -118,6 +129,15 @@ impl Planner<'_> {
         }
     }
 
+    fn collated(&mut self, operand: &ast::Expr, collation: Collation) -> Result<Expr> {
+        let operand = self.expr(operand)?;
+        // Stored views and checks were accepted by the rules of their time.
+        if self.view.is_none() && !self.is_in_catalog {
+            collation::check_charset(&operand, collation)?;
+        }
+        Ok(collate(operand, collation, Strength::Explicit))
+    }
+
     /// Plans a literal or a parameter. Text is in the character set and the collation of the connection.
     fn literal(&self, value: Value) -> Result<Expr> {
         let collation = self.environment.collation;
@@ -139,7 +159,7 @@ impl Planner<'_> {
             Type::INT => call("signed", vec![self.operand(operand)?]),
             Type::UNSIGNED => call("unsigned", vec![self.operand(operand)?]),
             Type::Json => call("cast_as_json", vec![as_json(self.expr(operand)?)?]),
-            Type::Bytes(_) => Ok(Expr::Cast(Box::new(self.expr(operand)?), ty.clone())),
+            Type::Bytes(_) => Ok(Expr::Cast(Box::new(as_text(self.expr(operand)?)), ty.clone())),
             _ if ty.is_number() => {
                 Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
             }
@@ -150,27 +170,44 @@ impl Planner<'_> {
         }
     }
 
-    /// Puts a time on the current day, if it is used as a value of a type that has one.
+    /// Whether an expression is a string for the zero date, and the mode allows that.
+    fn is_zero_date(&self, expr: &Expr) -> bool {
+        !self.environment.mode.rejects_zero_dates
+            && expr.as_constant().is_some_and(|it| it.is_string() && it.means_zero_date())
+    }
+
+    /// Completes a value that is used as one of a type with a day: a time gets the current day, and zeros the zero date.
     pub(super) fn dated(&self, expr: Expr, used_as: &Type) -> Result<Expr> {
+        if used_as.is_moment() && self.is_zero_date(&expr) {
+            return Ok(Expr::Constant(used_as.zero()));
+        }
         if !expr.ty().is_time() || !used_as.is_moment() {
             return Ok(expr);
         }
         self.environment.dependencies.note_transient();
         call(
             "addtime",
-            vec![Expr::Constant(Value::DateTime(self.environment.now.date().into(), 0)), expr],
+            vec![Expr::Constant(Value::DateTime(self.local_now().date().into(), 0)), expr],
         )
     }
 
     fn column(&mut self, path: &[String]) -> Result<Expr> {
-        match self.scopes.iter().rev().find_map(|scope| scope.resolve(path).transpose()) {
+        let resolve = |scope: &Scope| {
+            Some(
+                scope
+                    .resolve(path)
+                    .transpose()?
+                    .and_then(|it| Ok(scope.rolled_up(self.shown(it)?))),
+            )
+        };
+        match self.scopes.iter().rev().find_map(resolve) {
             Some(found) => self.copy(&found?),
             None => bail!(UnknownColumn, "Unknown column '{}'", path.join(".")),
         }
     }
 
     /// Plans a row; a scalar is a row of one column.
-    fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+    pub(super) fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
         self.exprs(if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) })
     }
 
@@ -197,7 +234,11 @@ impl Planner<'_> {
         let mut pair = |comparison, at: usize| {
             let (left, right) = (self.copy(&left[at])?, self.copy(&right[at])?);
             let types = (left.ty(), right.ty());
-            compare(comparison, self.dated(left, &types.1)?, self.dated(right, &types.0)?)
+            self.compared_in_utc(compare(
+                comparison,
+                self.dated(left, &types.1)?,
+                self.dated(right, &types.0)?,
+            )?)
         };
         let mut rest = pair(comparison, left.len() - 1)?;
         for at in (0..left.len() - 1).rev() {
@@ -303,6 +344,12 @@ impl Planner<'_> {
         }
         parts.push(otherwise);
         let (ty, _) = collation::derived(ty, &parts, false)?;
+        let is_result = |at: usize| at % 2 == 1 || at == 2 * branches.len();
+        let parts = parts
+            .into_iter()
+            .enumerate()
+            .map(|(at, it)| if is_result(at) && ty.is_string() { as_text(it) } else { it })
+            .collect();
         Ok(Expr::Case(parts, ty))
     }
 
@@ -345,6 +392,6 @@ impl Planner<'_> {
     }
 }
 
-fn operand_columns(count: usize) -> Error {
+pub(super) fn operand_columns(count: usize) -> Error {
     error!(OperandColumns, "Operand should contain {count} column(s)")
 }

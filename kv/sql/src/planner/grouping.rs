@@ -49,7 +49,7 @@ impl Grouping {
                 row.iter().try_for_each(|it| self.check(it))
             }
             Expr::Field(_) | Expr::Subquery(..) => bail!(
-                MisplacedAggregate,
+                NotGrouped,
                 "'{expr}' is neither grouped nor aggregated; this is incompatible with sql_mode=only_full_group_by"
             ),
             _ => expr.children().iter().try_for_each(|it| self.check(it)),

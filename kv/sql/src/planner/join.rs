@@ -77,13 +77,12 @@ impl Join {
         is_repeated: bool,
     ) -> (Plan, bool) {
         let slots: Vec<Vec<Slot>> = self.relations.iter().map(Relation::slots).collect();
-        let read_by = |expr: &Expr| -> Set {
-            let owners = expr
-                .slots()
-                .into_iter()
-                .filter_map(|slot| slots.iter().position(|it| it.contains(&slot)));
+        let owners = |read: Vec<Slot>| -> Set {
+            let owners =
+                read.into_iter().filter_map(|slot| slots.iter().position(|it| it.contains(&slot)));
             owners.fold(0, |set, at| set | 1 << at)
         };
+        let read_by = |expr: &Expr| owners(expr.slots());
         let all = (0..slots.len()).fold(0, |set: Set, at| set | 1 << at);
         let mut conditions: Vec<(Set, Expr)> = self
             .conditions
@@ -92,16 +91,13 @@ impl Join {
             .collect();
         let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
         for (at, relation) in self.relations.into_iter().enumerate() {
-            let needs = match &relation {
-                Relation::Optional(join) => {
-                    join.conditions.iter().fold(0, |set, it| set | read_by(it))
-                }
-                _ => 0,
-            };
-            pending.push((1 << at, needs, relation));
+            pending.push((1 << at, owners(relation.needs()), relation));
         }
-        let members: Vec<Member<'_>> =
-            pending.iter().filter_map(|(own, _, it)| it.member(*own)).collect();
+        let members: Vec<Member<'_>> = pending
+            .iter()
+            .filter(|it| it.1 == 0)
+            .filter_map(|(own, _, it)| it.member(*own))
+            .collect();
         let mut cheapest =
             order::cheapest(environment, &members, &conditions).unwrap_or_default().into_iter();
         let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
@@ -147,6 +143,20 @@ impl Relation {
             Relation::Table(table) => (table.first..=table.key_slot()).collect(),
             Relation::Derived { slots, .. } => slots.clone(),
             Relation::Optional(join) => join.slots(),
+        }
+    }
+
+    /// Returns the slots that it reads, which must be filled before it runs.
+    fn needs(&self) -> Vec<Slot> {
+        match self {
+            Relation::Table(_) => Vec::new(),
+            Relation::Derived { outer, .. } => outer.clone(),
+            Relation::Optional(join) => join
+                .conditions
+                .iter()
+                .flat_map(Expr::slots)
+                .chain(join.relations.iter().flat_map(Relation::needs))
+                .collect(),
         }
     }
 

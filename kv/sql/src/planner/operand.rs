@@ -20,12 +20,28 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     let arguments: Vec<Expr> = numbered
         .map(|(at, it)| if context(at).is_numeric() { as_number(it) } else { it })
         .collect();
+    let is_text = |at| context(at) == Context::Any && function.reads_text();
+    let arguments: Vec<Expr> = arguments
+        .into_iter()
+        .enumerate()
+        .map(|(at, it)| if is_text(at) { as_text(it) } else { it })
+        .collect();
     // The notation of a constant decides whether it is a date, and how many digits its seconds have.
     let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
     let ty = (function.returns)(&known);
-    let mut arguments: Vec<Expr> =
-        arguments.into_iter().enumerate().map(|(at, it)| read(it, context(at))).collect();
-    if function.compares_text() {
+    let convert = |(at, it)| {
+        read(
+            if ty.is_string() && context(at) == Context::Any { as_text(it) } else { it },
+            context(at),
+        )
+    };
+    let mut arguments: Vec<Expr> = arguments.into_iter().enumerate().map(convert).collect();
+    if function.name().starts_with("regexp_") {
+        collation::check_pattern(name, &arguments[0], &arguments[1])?;
+    }
+    if let Some(subject) = function.subject() {
+        collation::convert_to(subject, &mut arguments)?;
+    } else if function.compares_text() {
         collation::align(&mut arguments)?;
     }
     let ty = if function.inherits_collation() {
@@ -232,14 +248,31 @@ pub(super) fn without_json(operands: &mut [&mut Expr]) {
     }
 }
 
+/// Converts an operand that becomes text: a `FLOAT` has fewer digits there.
+pub(super) fn as_text(expr: Expr) -> Expr {
+    if expr.ty() == Type::Float { Expr::Call(float_text(), vec![expr], Type::TEXT) } else { expr }
+}
+
+fn float_text() -> &'static Function {
+    Function::named("float_text").expect("it is a function")
+}
+
+/// Converts a value for a column, or for the common type of several values.
+pub(super) fn as_value_of(expr: Expr, ty: &Type) -> Expr {
+    match ty {
+        _ if ty.is_number() => as_number(expr),
+        _ if ty.is_string() => as_text(expr),
+        _ => expr,
+    }
+}
+
 /// Converts the strings that have a number of their own: a hexadecimal literal, an enum, and a set.
 pub(super) fn as_number(expr: Expr) -> Expr {
     match (expr.ty(), expr) {
         (_, Expr::Constant(bytes @ Value::Bytes(_))) => Expr::Constant(Type::Bit(64).cast(bytes)),
         (Type::Enum(words), expr) => {
             let words = words.iter().map(|it| Expr::Constant(it.as_str().into()));
-            call("field", [expr].into_iter().chain(words).collect())
-                .and_then(|position| call("nullif", vec![position, Expr::Constant(0.into())]))
+            call("enum_number", [expr].into_iter().chain(words).collect())
                 .expect("an enum has a word")
         }
         (Type::Set(words), expr) => {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::Planner;
 use super::call::sort_key;
 use super::collation::derived;
+use super::operand::as_text;
 use super::scope::{CteEntry, Scope, renamed};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail};
@@ -22,6 +23,11 @@ impl Slice {
     /// Returns the number of rows that are needed.
     pub(super) fn end(self) -> Option<usize> {
         self.count.map(|count| count.saturating_add(self.offset))
+    }
+
+    /// Returns the operator that takes the slice of all rows, and counts them.
+    pub(super) fn counting(self) -> Operator {
+        Operator::CountAndLimit { offset: self.offset, count: self.count.unwrap_or(usize::MAX) }
     }
 
     /// Sorts rows, and takes the slice of them.
@@ -47,9 +53,9 @@ impl Planner<'_> {
         let slice = self.slice(query.limit.as_ref())?;
         let planned = match &query.body {
             Body::Select(select) => {
-                self.descend(|it| it.select(select, &query.order, slice, query.is_locking))?
+                self.descend(|it| it.select(select, &query.order, slice, query.lock.as_ref()))?
             }
-            _ if query.is_locking => {
+            _ if query.lock.is_some() => {
                 return Err(Error::unsupported(
                     "FOR UPDATE here; put it into the parentheses of a SELECT",
                 ));
@@ -112,7 +118,7 @@ impl Planner<'_> {
 
     fn body(&mut self, body: &Body) -> Result<Query> {
         self.descend(|planner| match body {
-            Body::Select(select) => planner.select(select, &[], Slice::default(), false),
+            Body::Select(select) => planner.select(select, &[], Slice::default(), None),
             Body::Nested(query) => planner.query(query),
             Body::Values(rows) => {
                 let names: Vec<String> =
@@ -243,7 +249,8 @@ impl Planner<'_> {
 
 /// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
 pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
-    let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
+    // MySQL takes a larger number for a constant.
+    let ast::Expr::Literal(Value::Int(number @ ..=0x7fff_ffff)) = expr else { return Ok(None) };
     match usize::try_from(number - 1) {
         Ok(at) if at < columns => Ok(Some(at)),
         _ => bail!(UnknownColumn, "Unknown column '{number}'"),
@@ -251,7 +258,10 @@ pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>>
 }
 
 fn converted(from: &[Arc<Field>], to: &[Arc<Field>]) -> Vec<Expr> {
-    from.iter().zip(to).map(|(from, to)| Expr::Field(from.clone()).cast(&to.ty)).collect()
+    let value = |from: &Arc<Field>, ty: &Type| {
+        if ty.is_string() { as_text(Expr::Field(from.clone())) } else { Expr::Field(from.clone()) }
+    };
+    from.iter().zip(to).map(|(from, to)| value(from, &to.ty).cast(&to.ty)).collect()
 }
 
 /// Returns a plan that puts the rows of a query into other fields.

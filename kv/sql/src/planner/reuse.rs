@@ -6,7 +6,7 @@
 //! parameters stay part of the plan.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::Timestamp;
 
@@ -24,6 +24,8 @@ pub(crate) struct Dependencies {
     is_transient: Cell<bool>,
     /// For each parameter, the number of constants with its value.
     constants: RefCell<Vec<usize>>,
+    /// The parameters that are compared with a column of a narrower character set, in which they must fit.
+    charsets: RefCell<BTreeMap<usize, Charset>>,
     /// The first snapshot in which all its tables and indexes are complete.
     complete_since: Cell<Timestamp>,
     /// The ids of the tables for which it has asked for statistics.
@@ -34,6 +36,7 @@ pub(crate) struct Dependencies {
 #[derive(Debug)]
 pub(crate) enum Guard {
     Type(Type),
+    Text(Charset),
     Value(Value),
 }
 
@@ -79,6 +82,7 @@ impl Dependencies {
         let constants = self.constants.borrow();
         let guard = |(at, value): (usize, &Value)| match constants.get(at) {
             Some(1..) => Guard::Value(value.clone()),
+            _ if let Some(charset) = self.charsets.borrow().get(&at) => Guard::Text(*charset),
             _ => Guard::Type(Type::of(value)),
         };
         parameters.iter().enumerate().map(guard).collect()
@@ -89,6 +93,9 @@ impl Guard {
     pub(crate) fn admits(&self, value: &Value) -> bool {
         match self {
             Guard::Type(ty) => Type::of(value) == *ty,
+            Guard::Text(charset) => {
+                matches!(value, Value::Text(text, _) if charset.restrict(text) == **text)
+            }
             // Equal decimals may have different scales, and equal doubles different signs.
             Guard::Value(Value::Double(own)) => {
                 matches!(value, Value::Double(it) if it.to_bits() == own.to_bits())
@@ -131,6 +138,10 @@ impl Planner<'_> {
                 None => false,
             };
             if is_of_kind {
+                let charset = column.ty.collation().charset();
+                if charset != Charset::Utf8mb4 {
+                    self.environment.dependencies.charsets.borrow_mut().insert(*at, charset);
+                }
                 self.refer(sources[own], &mut pair[own]);
             }
         }

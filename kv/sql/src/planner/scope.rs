@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::error::{Result, bail};
-use crate::plan::{AggregateCall, Expr, Field, Slot, WindowCall};
+use crate::plan::{AggregateCall, Expr, Field, RollupKey, Slot, WindowCall};
 use crate::syntax::ast;
 
 /// The names of one query, and the aggregates and windows that its expressions have asked for.
@@ -14,6 +14,8 @@ pub(super) struct Scope {
     pub(super) items: Vec<(String, Expr)>,
     /// The slots of the columns of `GROUP BY`.
     pub(super) grouped: Vec<Slot>,
+    /// The keys of `WITH ROLLUP`.
+    pub(super) rollup: Option<Vec<RollupKey>>,
     pub(super) named_windows: Vec<(String, ast::Window)>,
     pub(super) clause: Clause,
     pub(super) aggregates: Vec<AggregateCall>,
@@ -61,6 +63,16 @@ impl Scope {
             Ok(field) => Ok(field.cloned().map(Expr::Field).or_else(item)),
             Err(ambiguous) => item().map(Some).ok_or(ambiguous),
         }
+    }
+
+    /// Replaces an expression by the key of `WITH ROLLUP` that stands for it after grouping, if there is one.
+    pub(super) fn rolled_up(&self, expr: Expr) -> Expr {
+        let Some(keys) = self.rollup.as_ref().filter(|_| self.clause != Clause::Row) else {
+            return expr;
+        };
+        let (text, is_variable) = (expr.to_string(), !expr.slots().is_empty());
+        let key = keys.iter().find(|it| is_variable && it.value.name == text);
+        key.map_or(expr, |it| Expr::Field(it.value.clone()))
     }
 
     /// Returns the position of an alias in the select list.
@@ -111,6 +123,7 @@ pub(crate) fn renamed(
             name,
             qualifier: alias.to_owned(),
             is_hidden: false,
+            keeps_name: field.keeps_name && names.is_empty(),
             ..Field::clone(field)
         }));
     }

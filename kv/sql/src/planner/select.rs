@@ -14,12 +14,12 @@ use super::grouping::Grouping;
 use super::join::Join;
 use super::operand::call;
 use super::query::{Slice, ordinal};
+use super::rollup::group_fields;
 use super::scope::{Clause, Scope};
 use crate::error::{Result, bail};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{
-    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, TableRef, WindowCall,
-    slots_of,
+    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, WindowCall, slots_of,
 };
 use crate::syntax::ast;
 
@@ -79,31 +79,39 @@ impl Planner<'_> {
         select: &ast::Select,
         order: &[ast::Order],
         slice: Slice,
-        is_locking: bool,
+        lock: Option<&ast::Lock>,
     ) -> Result<Query> {
         let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
-        let scope = Scope { named_windows: select.windows.clone(), ..Scope::of(fields) };
-        let (clauses, Scope { aggregates, windows, .. }) =
+        let rollup = select.has_rollup.then(Vec::new);
+        let scope = Scope { named_windows: select.windows.clone(), rollup, ..Scope::of(fields) };
+        let (clauses, Scope { aggregates, windows, rollup, .. }) =
             self.within(scope, |planner| planner.clauses(select, order))?;
         let is_grouped = !clauses.group.is_empty() || !aggregates.is_empty();
         if self.environment.mode.checks_grouping {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
         }
-        let Clauses { outputs, computed, group, having, mut order } = clauses;
+        let Clauses { outputs, computed, mut group, having, mut order } = clauses;
         let mut kept = join.slots();
-        let mut locked: Vec<Slot> = if is_locking {
-            join.lock().iter().map(TableRef::key_slot).collect()
-        } else {
-            Vec::new()
-        };
+        let mut locked = lock.map_or(Ok(Vec::new()), |it| locked_slots(&mut join, it))?;
+        let skips_locked = lock.is_some_and(|it| it.skips_locked);
+        let locking = if skips_locked { Operator::SkipLocked } else { Operator::Lock };
         let mut plan = if is_grouped || !windows.is_empty() {
-            self.group_input(join, if group.is_empty() { &aggregates } else { &[] })?
+            self.group_input(
+                join,
+                if group.is_empty() && !skips_locked { &aggregates } else { &[] },
+            )?
         } else {
             self.sorted_input(join, &mut order, slice)
         };
         // A row of the result may depend on many stored rows.
-        if is_locking && (is_grouped || !windows.is_empty() || select.is_distinct) {
-            plan = plan.then(Operator::Lock(std::mem::take(&mut locked)));
+        if lock.is_some() && (is_grouped || !windows.is_empty() || select.is_distinct) {
+            plan = plan.then(locking(std::mem::take(&mut locked)));
+        }
+        if let Some(keys) = rollup {
+            let fields = group_fields(&keys);
+            kept.extend(slots_of(&fields));
+            group = fields.into_iter().map(Expr::Field).collect();
+            plan = plan.then(Operator::Rollup(keys));
         }
         if is_grouped {
             let results: Vec<Slot> = aggregates.iter().map(|it| it.result.slot).collect();
@@ -125,11 +133,18 @@ impl Planner<'_> {
             kept.extend(slots_of(&outputs));
             plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
         }
-        plan = slice.of(plan, order, [slots_of(&outputs), locked.clone()].concat());
-        Ok(Query {
-            plan: if locked.is_empty() { plan } else { plan.then(Operator::Lock(locked)) },
-            fields: outputs,
-        })
+        let kept = [slots_of(&outputs), locked.clone()].concat();
+        let plan = match skips_locked {
+            _ if locked.is_empty() => slice.of(plan, order, kept),
+            // A row that is skipped does not count towards the limit.
+            true => slice.of(
+                Slice::default().of(plan, order, kept).then(locking(locked)),
+                Vec::new(),
+                Vec::new(),
+            ),
+            false => slice.of(plan, order, kept).then(locking(locked)),
+        };
+        Ok(Query { plan, fields: outputs })
     }
 
     /// Plans a join, and clears `order` if its rows are sorted already.
@@ -183,7 +198,34 @@ impl Planner<'_> {
     }
 
     fn clauses(&mut self, select: &ast::Select, order: &[ast::Order]) -> Result<Clauses> {
-        let (items, mut clauses) = (self.items(&select.items)?, Clauses::default());
+        let (mut items, mut clauses) = (self.items(&select.items)?, Clauses::default());
+        self.enter(Clause::Row).items.clone_from(&items);
+        for key in &select.group {
+            clauses.group.push(match ordinal(key, items.len())? {
+                Some(at)
+                    if self
+                        .enter(Clause::Row)
+                        .aggregates
+                        .iter()
+                        .any(|it| reads(std::slice::from_ref(&items[at].1), &it.result)) =>
+                {
+                    bail!(CannotGroup, "Can't group on '{}'", items[at].0)
+                }
+                Some(at) => self.copy(&items[at].1)?,
+                None => self.expr(key)?,
+            });
+        }
+        if select.has_rollup {
+            let keys = clauses.group.iter().map(|it| self.rollup_key(it)).collect();
+            let scope = self.enter(Clause::Output);
+            if scope.aggregates.iter().any(|it| reads(&clauses.group, &it.result)) {
+                bail!(MisplacedAggregate, "Invalid use of group function");
+            }
+            (scope.rollup, scope.items, scope.aggregates, scope.windows) =
+                (Some(keys), Vec::new(), Vec::new(), Vec::new());
+            items = self.items(&select.items)?;
+            self.enter(Clause::Output).items.clone_from(&items);
+        }
         for (name, expr) in &items {
             let is_own = |slot, scope: &Scope| scope.fields.iter().any(|it| it.slot == slot);
             clauses.outputs.push(match expr {
@@ -197,20 +239,11 @@ impl Planner<'_> {
                 }
             });
         }
-        self.enter(Clause::Row).items.clone_from(&items);
-        for key in &select.group {
-            clauses.group.push(match ordinal(key, items.len())? {
-                Some(at) => self.copy(&items[at].1)?,
-                None => self.expr(key)?,
-            });
-        }
         self.enter(Clause::Having).grouped =
             clauses.group.iter().filter_map(Expr::as_slot).collect();
         clauses.having = self.conditions(select.having.as_slice())?;
         // An alias may stand for what is computed only later.
         let scope = self.enter(Clause::Output);
-        let reads =
-            |exprs: &[Expr], field: &Field| exprs.iter().any(|it| it.slots().contains(&field.slot));
         if scope.aggregates.iter().any(|it| reads(&clauses.group, &it.result))
             || scope
                 .windows
@@ -229,16 +262,28 @@ impl Planner<'_> {
         for item in items {
             let (scope, before) = (self.enter(Clause::Output), planned.len());
             match item {
-                ast::Item::Named(expr, name) => planned.push((name.clone(), self.expr(expr)?)),
+                ast::Item::Named(expr, name, is_alias) => planned.push(match self.expr(expr)? {
+                    Expr::Field(field) if field.keeps_name && !is_alias => {
+                        (field.name.clone(), Expr::Field(field))
+                    }
+                    expr => (name.clone(), expr),
+                }),
                 ast::Item::All(table, span) => {
                     let fields = scope.fields.iter().filter(|it| {
                         table.as_ref().map_or(!it.is_hidden, |table| *table == it.qualifier)
                     });
-                    let fields: Vec<Arc<Field>> = fields.cloned().collect();
+                    let is_declared = |it: &&Arc<Field>| {
+                        it.origin.as_ref().is_none_or(|(table, at)| !table.columns[*at].is_hidden())
+                    };
+                    let fields: Vec<Arc<Field>> = fields.filter(is_declared).cloned().collect();
                     if let Some(expansion) = &mut self.expansion {
                         expansion.star(span, &fields);
                     }
-                    planned.extend(fields.into_iter().map(|it| (it.name.clone(), Expr::Field(it))));
+                    for field in fields {
+                        let expr = self.shown(Expr::Field(field.clone()))?;
+                        planned
+                            .push((field.name.clone(), self.enter(Clause::Output).rolled_up(expr)));
+                    }
                     match table {
                         _ if planned.len() > before => {}
                         Some(table) => bail!(BadTable, "Unknown table '{table}'"),
@@ -252,4 +297,24 @@ impl Planner<'_> {
         }
         Ok(planned)
     }
+}
+
+fn reads(exprs: &[Expr], field: &Field) -> bool {
+    exprs.iter().any(|it| it.slots().contains(&field.slot))
+}
+
+/// Marks the tables of a locking clause, and returns the slots of their keys.
+fn locked_slots(join: &mut Join, lock: &ast::Lock) -> Result<Vec<Slot>> {
+    let mut tables = join.tables();
+    if let Some(name) =
+        lock.tables.iter().find(|name| tables.iter().all(|it| it.alias != name.table))
+    {
+        bail!(UnknownLockedTable, "Unresolved table name `{}` in locking clause.", name.table);
+    }
+    tables.retain(|it| {
+        lock.tables.is_empty() || lock.tables.iter().any(|name| name.table == it.alias)
+    });
+    // A scan of a marked table waits for the locks of the keys that it names.
+    tables.iter_mut().for_each(|it| it.is_locking = !lock.skips_locked);
+    Ok(tables.iter().map(|it| it.key_slot()).collect())
 }

@@ -8,6 +8,7 @@ use super::operand::compare;
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
+use crate::datum::Zone;
 use crate::error::{Result, bail, error};
 use crate::plan::{Expr, Field, Query, TableRef, slots_of};
 use crate::syntax::ast;
@@ -22,7 +23,10 @@ impl Planner<'_> {
         filter: Option<&ast::Expr>,
     ) -> Result<Rows> {
         self.queries += 1;
+        let equalities = filter.map(|it| self.equalities_of(it)).unwrap_or_default();
+        let outer = std::mem::replace(&mut self.equalities, equalities);
         let (mut join, fields) = from.map_or(Ok(Rows::default()), |it| self.source(it))?;
+        self.equalities = outer;
         if let Some(filter) = filter {
             join.conditions.extend(self.conjuncts(filter, &fields)?);
         }
@@ -41,12 +45,18 @@ impl Planner<'_> {
             ast::Source::Table { name, alias } => {
                 planner.named(name, alias.as_ref().unwrap_or(&name.table))
             }
-            ast::Source::Derived { query, alias, columns } => {
+            ast::Source::Derived { query, alias, columns, .. } => {
                 planner.derived(query, alias, columns)
             }
             ast::Source::Join { kind, left, right, condition } => {
                 planner.queries += 1;
-                let (left, right) = (planner.source(left)?, planner.source(right)?);
+                let left = planner.source(left)?;
+                let right = match **right {
+                    ast::Source::Derived { is_lateral: true, .. } if *kind != ast::Join::Right => {
+                        planner.within(Scope::of(left.1.clone()), |it| it.source(right))?.0
+                    }
+                    _ => planner.source(right)?,
+                };
                 planner.join(*kind, left, right, condition)
             }
         })
@@ -58,24 +68,20 @@ impl Planner<'_> {
         {
             return self.opaque(alias, &[], |planner| planner.cte(at));
         }
-        let Environment { catalog, user, database, system_table, read_ts, .. } = self.environment;
+        let Environment { catalog, temporary, user, database, read_ts, .. } = self.environment;
         let name = name.resolve(database)?;
         if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
-            && let Some((columns, rows)) = system_table(&name.table)?
+            && let Some(query) = self.system_table(&name.table, alias)?
         {
-            self.environment.dependencies.note_transient();
-            let rows =
-                rows.into_iter().map(|row| row.into_iter().map(Expr::Constant).collect()).collect();
-            let (join, mut fields) =
-                self.opaque(alias, &[], |planner| planner.values(&columns, rows))?;
-            fields.iter_mut().for_each(|it| Arc::make_mut(it).strength = ast::Strength::System);
-            return Ok((join, fields));
+            return self.opaque(alias, &[], |_| Ok(query));
         }
         user.require_on(Privilege::Select, &name)?;
-        let (join, mut fields) = if let Some(view) = catalog.views.get(&name) {
+        let (join, mut fields) = if let Some(view) =
+            catalog.views.get(&name).filter(|_| !temporary.contains_key(&name))
+        {
             self.view(view, alias)?
         } else {
-            let table = catalog.table(&name)?;
+            let table = self.environment.table(&name)?;
             if read_ts < table.readable_since {
                 bail!(TableRebuilt, "Table definition has changed, please retry transaction");
             }
@@ -109,15 +115,10 @@ impl Planner<'_> {
         columns: &[String],
     ) -> Result<Rows> {
         let is_column = |item: &ast::Item| {
-            matches!(item, ast::Item::All(..) | ast::Item::Named(ast::Expr::Column(_), _))
+            matches!(item, ast::Item::All(..) | ast::Item::Named(ast::Expr::Column(_), ..))
         };
-        if let ast::Query {
-            with,
-            body: ast::Body::Select(select),
-            order,
-            limit: None,
-            is_locking: false,
-        } = query
+        if let ast::Query { with, body: ast::Body::Select(select), order, limit: None, lock: None } =
+            query
             && let ast::Select {
                 is_distinct: false, items, from, filter, group, having: None, ..
             } = &**select
@@ -128,7 +129,10 @@ impl Planner<'_> {
             && items.iter().all(is_column)
         {
             let (mut join, fields) = self.filtered(from.as_ref(), filter.as_ref())?;
+            // The columns stay as they are stored, and are converted where they are used.
+            let zone = std::mem::replace(&mut self.environment.zone, Zone::UTC);
             let (items, _) = self.within(Scope::of(fields), |planner| planner.items(items))?;
+            self.environment.zone = zone;
             let field = |(name, expr)| match expr {
                 Expr::Field(field) => Some(Arc::new(Field { name, ..Field::clone(&field) })),
                 _ => None,
@@ -182,7 +186,7 @@ impl Planner<'_> {
                     if kind == ast::Join::Right { [inner, outer] } else { [outer, inner] }.concat();
                 (self.conjuncts(condition, &fields)?, fields)
             }
-            ast::JoinCondition::Using(names) => using(names, outer, inner)?,
+            ast::JoinCondition::Using(names) => using(self, names, outer, inner)?,
             ast::JoinCondition::Natural(keyword, end) => {
                 let names = outer.iter().filter(|it| !it.is_hidden).map(|it| it.name.clone());
                 let names: Vec<String> = names
@@ -191,7 +195,7 @@ impl Planner<'_> {
                 if let Some(expansion) = &mut self.expansion {
                     expansion.natural_join(keyword, *end, &names);
                 }
-                using(&names, outer, inner)?
+                using(self, &names, outer, inner)?
             }
         };
         other.conditions.extend(conditions);
@@ -209,6 +213,7 @@ impl Planner<'_> {
 
 /// Returns the conditions and the fields of a join on columns with the same names. These come first, and once.
 fn using(
+    planner: &Planner<'_>,
     names: &[String],
     mut outer: Vec<Arc<Field>>,
     mut inner: Vec<Arc<Field>>,
@@ -221,7 +226,8 @@ fn using(
                 .map(Expr::Field)
                 .ok_or_else(|| error!(UnknownColumn, "Unknown column '{name}' in 'from clause'"))
         };
-        conditions.push(compare(ast::Comparison::Eq, column(&outer)?, column(&inner)?)?);
+        let (left, right) = (planner.shown(column(&outer)?)?, planner.shown(column(&inner)?)?);
+        conditions.push(planner.compared_in_utc(compare(ast::Comparison::Eq, left, right)?)?);
     }
     let is_shared = |field: &Field| {
         !field.is_hidden && names.iter().any(|it| it.eq_ignore_ascii_case(&field.name))
@@ -244,6 +250,7 @@ pub(super) fn table_fields(source: &TableRef) -> Vec<Arc<Field>> {
         name: column.name.clone(),
         qualifier: source.alias.clone(),
         is_hidden: false,
+        keeps_name: false,
         is_not_null: column.is_not_null,
         strength: ast::Strength::Column,
         origin: Some((source.table.clone(), at)),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::source::Rows;
 use super::{Environment, Planner};
-use crate::catalog::{Name, View, quote_name};
+use crate::catalog::{Name, Tables, View, quote_name};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::plan::Field;
 use crate::syntax;
@@ -87,7 +87,7 @@ impl<'a> Planner<'a> {
         (self.environment, self.view, self.expansion, self.scopes, self.ctes) = saved;
         rows.map_err(|cause| match cause.kind {
             Kind::UnknownColumn => {
-                error!(UnknownColumn, "View '{}' is invalid: {cause}", view.name)
+                error!(InvalidView, "View '{}' is invalid: {cause}", view.name)
             }
             _ => cause,
         })
@@ -113,7 +113,9 @@ impl<'a> Planner<'a> {
 impl<'a> Environment<'a> {
     /// Returns the environment of a view's query.
     fn within(self, view: &'a View) -> Result<Environment<'a>> {
-        let Some(user) = self.catalog.same_user(&view.definer, view.definer_id) else {
+        static NO_TABLES: Tables = Tables::new();
+        let definer = self.catalog.same_user(&view.definer, view.definer_id);
+        let Some(user) = (if view.is_invoker { Some(self.user) } else { definer }) else {
             bail!(
                 UserOperation,
                 "The definer '{}' of view '{}' was dropped; create the view again",
@@ -123,6 +125,7 @@ impl<'a> Environment<'a> {
         };
         Ok(Environment {
             user,
+            temporary: &NO_TABLES,
             database: view.default_database.as_deref(),
             collation: view.collation,
             ..self

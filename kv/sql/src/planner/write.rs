@@ -1,24 +1,31 @@
 //! `INSERT`, `UPDATE` and `DELETE`.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 
 use super::Planner;
-use super::operand::{as_number, read};
+use super::operand::{as_value_of, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
-use crate::catalog::{Check, Column, Name, Privilege};
-use crate::datum::{Context, Type, Value};
+use crate::catalog::{Check, Column, Name, Privilege, Table};
+use crate::datum::{Context, Type, Value, Zone};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{
-    Expr, Field, Insert, Operator, Plan, Selection, Slot, Statement, TableRef, Target,
+    Expr, Field, Insert, Operator, Plan, Query, Selection, Slot, Statement, TableRef, Target,
 };
 use crate::syntax::{self, ast};
 
 impl Planner<'_> {
     pub(crate) fn statement(&mut self, data: &ast::Data) -> Result<Statement> {
         match data {
+            ast::Data::Query(query) if query.body.counts_rows() => {
+                let slice = self.slice(query.limit.as_ref())?;
+                let Query { plan, fields } =
+                    self.query(&ast::Query { limit: None, ..query.clone() })?;
+                Ok(Statement::Query(Query { plan: plan.then(slice.counting()), fields }))
+            }
             ast::Data::Query(query) => self.query(query).map(Statement::Query),
+            ast::Data::Load(load) => self.load(load).map(|it| Statement::Insert(Box::new(it))),
             ast::Data::Insert(insert) => {
                 self.insert(insert).map(|it| Statement::Insert(Box::new(it)))
             }
@@ -45,7 +52,7 @@ impl Planner<'_> {
         }
     }
 
-    fn require(&self, privilege: Privilege, table: &Name) -> Result<()> {
+    pub(super) fn require(&self, privilege: Privilege, table: &Name) -> Result<()> {
         self.environment.user.require_on(privilege, table)
     }
 
@@ -61,8 +68,10 @@ impl Planner<'_> {
             (self.slice(selection.limit.as_ref())?, join.lock(), join.slots());
         tables.retain(|it| !it.alias.is_empty());
         let is_join = join.relations.len() > 1;
+        let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
+        let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
         let plan = slice.of(self.sorted_input(join, &mut order, slice), order, kept);
-        Ok((Selection { plan, is_join }, tables, scope.fields))
+        Ok((Selection { plan, is_join, conditions }, tables, scope.fields))
     }
 
     /// Plans assignments, and returns the tables that they change.
@@ -85,9 +94,16 @@ impl Planner<'_> {
                 .ok_or_else(not_updatable)?;
             let (table, at) = (&target.source.table, field.slot - target.source.first);
             self.require(Privilege::Update, &table.name)?;
+            require_writable(table, at, value)?;
             let (value, _) = self.within(Scope::of(fields.clone()), |planner| {
                 planner.column_value(value, &table.columns[at], ignore)
             })?;
+            // A generated column is computed anyway.
+            let value = if table.columns[at].generated.is_some() {
+                Expr::Field(field.clone())
+            } else {
+                value
+            };
             target.assignments.push((at, value));
             target.on_update.retain(|(column, _)| *column != at);
         }
@@ -102,31 +118,45 @@ impl Planner<'_> {
 
     /// Plans the rules that the definition of a table has for writes.
     pub(crate) fn target(&mut self, source: TableRef, ignore: bool) -> Result<Target> {
-        let (mut on_update, mut checks) = (Vec::new(), Vec::new());
+        let (mut on_update, mut generated, mut checks) = (Vec::new(), Vec::new(), Vec::new());
         for (at, column) in source.table.columns.iter().enumerate() {
             if let Some(text) = &column.on_update {
                 on_update.push((at, self.stored(text, Vec::new())?));
+            }
+            if let Some(it) = &column.generated {
+                let expr = self.of_row(&source, &it.expression)?;
+                generated.push((at, as_value_of(expr, &column.ty)));
             }
         }
         for check in &source.table.checks {
             checks.push(self.check(&source, check)?);
         }
-        Ok(Target { source, assignments: Vec::new(), on_update, checks, ignore })
+        Ok(Target { source, assignments: Vec::new(), on_update, generated, checks, ignore })
     }
 
     pub(crate) fn check(&mut self, source: &TableRef, check: &Check) -> Result<Expr> {
+        Ok(read(self.of_row(source, &check.condition)?, Context::Truth))
+    }
+
+    /// Plans an expression of the catalog over the columns of a row, which it sees in UTC.
+    pub(crate) fn of_row(&mut self, source: &TableRef, text: &str) -> Result<Expr> {
         let own = TableRef { alias: source.table.name.table.clone(), ..source.clone() };
-        Ok(read(self.stored(&check.condition, table_fields(&own))?, Context::Truth))
+        let zone = replace(&mut self.environment.zone, Zone::UTC);
+        let expr = self.stored(text, table_fields(&own));
+        self.environment.zone = zone;
+        expr
     }
 
     /// Plans an expression of the catalog, which sees nothing but `fields`.
     pub(crate) fn stored(&mut self, text: &str, fields: Vec<Arc<Field>>) -> Result<Expr> {
         let (scopes, queries) = (take(&mut self.scopes), self.queries);
         // It means the same in every session.
-        let collation = take(&mut self.environment.collation);
+        let (collation, was_in_catalog) =
+            (take(&mut self.environment.collation), replace(&mut self.is_in_catalog, true));
         let (expr, _) =
             self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?))?;
-        (self.scopes, self.environment.collation) = (scopes, collation);
+        (self.scopes, self.environment.collation, self.is_in_catalog) =
+            (scopes, collation, was_in_catalog);
         if self.queries > queries {
             Err(Error::unsupported("subqueries in the definition of a table"))
         } else {
@@ -134,28 +164,54 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans the value that a column of an altered table gets from a row of the old table.
+    /// Plans the value that a column of an altered table gets from a row of the old table. A `TIMESTAMP` gets UTC.
     pub(crate) fn copied(&mut self, old: &TableRef, column: &Column) -> Result<Expr> {
-        match (old.table.columns.iter().position(|it| it.id == column.id), &column.default) {
-            (Some(at), _) => Ok(assignable(table_fields(old).swap_remove(at), column)),
-            (None, Some(text)) => self.stored(text, Vec::new()),
-            (None, None) => Ok(Expr::Constant(column.initial_value())),
-        }
+        let local =
+            match (old.table.columns.iter().position(|it| it.id == column.id), &column.default) {
+                (Some(at), _) => {
+                    self.shown(assignable(table_fields(old).swap_remove(at), column))?
+                }
+                (None, Some(text)) => self.default_of(column, text)?,
+                (None, None) => return Ok(Expr::Constant(column.initial_value())),
+            };
+        if matches!(column.ty, Type::Timestamp(_)) { self.in_utc(local) } else { Ok(local) }
     }
 
-    fn column_value(&mut self, value: &ast::Expr, column: &Column, ignore: bool) -> Result<Expr> {
-        match (value, &column.default) {
-            (ast::Expr::Default, Some(text)) => Ok(match self.stored(text, Vec::new())? {
-                // Version 0.1.0 accepted defaults with text after the date, such as a final `Z`.
-                Expr::Constant(value) if column.ty.is_moment() && value.to_datetime().is_some() => {
-                    Expr::Constant(column.ty.cast(value))
+    /// Plans an expression of the catalog that gives a column its value.
+    pub(crate) fn constant_for(&mut self, column: &Column, text: &str) -> Result<Expr> {
+        Ok(as_value_of(self.stored(text, Vec::new())?, &column.ty))
+    }
+
+    /// Plans the default of a column. A constant one of a `TIMESTAMP` is stored in UTC.
+    fn default_of(&mut self, column: &Column, text: &str) -> Result<Expr> {
+        Ok(match self.constant_for(column, text)? {
+            // Version 0.1.0 accepted defaults with text after the date, such as a final `Z`.
+            Expr::Constant(value)
+                if column.ty.is_moment() && value.is_string() && value.to_datetime().is_some() =>
+            {
+                let value = Expr::Constant(column.ty.cast(value));
+                if matches!(column.ty, Type::Timestamp(_)) {
+                    self.in_local_time(value)?
+                } else {
+                    value
                 }
-                other => other,
-            }),
+            }
+            other => other,
+        })
+    }
+
+    pub(super) fn column_value(
+        &mut self,
+        value: &ast::Expr,
+        column: &Column,
+        ignore: bool,
+    ) -> Result<Expr> {
+        match (value, &column.default) {
+            (ast::Expr::Default, Some(text)) => self.default_of(column, text),
             (ast::Expr::Default, None)
                 if !column.is_not_null
                     || column.is_auto_increment
-                    || (ignore && !matches!(column.ty, Type::Enum(_))) =>
+                    || column.generated.is_some() =>
             {
                 Ok(Expr::Constant(Value::Null))
             }
@@ -163,13 +219,20 @@ impl Planner<'_> {
                 Ok(Expr::Constant(column.ty.zero()))
             }
             (ast::Expr::Default, None) => {
-                bail!(NoDefault, "Field '{}' doesn't have a default value", column.name)
+                let missing =
+                    error!(NoDefault, "Field '{}' doesn't have a default value", column.name);
+                if self.environment.mode.is_strict && !ignore {
+                    return Err(missing);
+                }
+                self.warnings.push(missing);
+                Ok(Expr::Constant(column.ty.zero()))
             }
             _ => {
                 let mut planned = match column.ty.is_number() {
-                    true => as_number(self.operand(value)?),
+                    true => self.operand(value)?,
                     false => self.expr(value).and_then(|it| self.dated(it, &column.ty))?,
                 };
+                planned = as_value_of(planned, &column.ty);
                 self.refer(value, &mut planned);
                 Ok(planned)
             }
@@ -182,12 +245,12 @@ impl Planner<'_> {
         if insert.replace {
             self.require(Privilege::Delete, &name)?;
         }
-        let table = self.environment.catalog.table(&name)?;
+        let table = self.environment.table(&name)?;
         let (source, new) = (
             self.table_ref(table, &name.table),
             self.table_ref(table, insert.alias.as_deref().unwrap_or("")),
         );
-        let rows = self.new_rows(insert, &new)?;
+        let (rows, order) = self.new_rows(insert, &new)?;
         let target = if insert.on_duplicate.is_empty() {
             self.target(source, insert.ignore)?
         } else {
@@ -198,11 +261,11 @@ impl Planner<'_> {
             self.inserted = Some(new.clone());
             self.assignments(&insert.on_duplicate, &[source], fields, insert.ignore)?.remove(0)
         };
-        Ok(Insert { target, rows, new, replace: insert.replace })
+        Ok(Insert { target, rows, order, new, replace: insert.replace })
     }
 
-    /// Returns a plan that fills all columns of `new`.
-    fn new_rows(&mut self, insert: &ast::Insert, new: &TableRef) -> Result<Plan> {
+    /// Returns a plan that fills all columns of `new`, and their positions in the order of the statement.
+    fn new_rows(&mut self, insert: &ast::Insert, new: &TableRef) -> Result<(Plan, Vec<usize>)> {
         let (columns, mut given) = (&new.table.columns, Vec::new());
         for name in &insert.columns {
             match new.table.column(name)? {
@@ -213,7 +276,7 @@ impl Planner<'_> {
         if given.is_empty()
             && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
         {
-            given.extend(0..columns.len());
+            given.extend(new.table.visible());
         }
         let check_width = |width: usize, number: usize| match width == given.len() {
             true => Ok(()),
@@ -227,6 +290,9 @@ impl Planner<'_> {
             let mut rows = Vec::new();
             for row in values {
                 check_width(row.len(), rows.len() + 1)?;
+                row.iter()
+                    .zip(&given)
+                    .try_for_each(|(value, at)| require_writable(&new.table, *at, value))?;
                 let cells = row
                     .iter()
                     .zip(&given)
@@ -237,24 +303,40 @@ impl Planner<'_> {
         } else {
             let query = self.query(&insert.rows)?;
             check_width(query.fields.len(), 1)?;
+            given
+                .iter()
+                .try_for_each(|at| require_writable(&new.table, *at, &ast::Expr::Boolean(true)))?;
             let cells =
                 query.fields.into_iter().zip(&given).map(|(it, at)| assignable(it, &columns[*at]));
             computed.extend(slots.into_iter().zip(cells));
             query.plan
         };
-        for at in (0..columns.len()).filter(|at| !given.contains(at)) {
+        let others: Vec<usize> = (0..columns.len()).filter(|at| !given.contains(at)).collect();
+        for at in others.iter().copied() {
             computed.push((
                 new.first + at,
                 self.column_value(&ast::Expr::Default, &columns[at], insert.ignore)?,
             ));
         }
-        Ok(plan.then(Operator::Project(computed)))
+        Ok((plan.then(Operator::Project(computed)), [given, others].concat()))
     }
+}
+
+/// Fails if a generated column is given another value than `DEFAULT`.
+pub(super) fn require_writable(table: &Table, at: usize, value: &ast::Expr) -> Result<()> {
+    let (Column { name, generated, .. }, table) = (&table.columns[at], &table.name.table);
+    if generated.is_some() && *value != ast::Expr::Default {
+        bail!(
+            ValueForGenerated,
+            "The value specified for generated column '{name}' in table '{table}' is not allowed."
+        );
+    }
+    Ok(())
 }
 
 /// Returns a field as the value for a column.
 fn assignable(field: Arc<Field>, column: &Column) -> Expr {
-    if column.ty.is_number() { as_number(Expr::Field(field)) } else { Expr::Field(field) }
+    as_value_of(Expr::Field(field), &column.ty)
 }
 
 fn not_updatable() -> Error {

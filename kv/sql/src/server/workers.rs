@@ -81,7 +81,7 @@ async fn serve(instance: Arc<Instance>, (stream, tls): Accepted) -> Result<()> {
         let stream = Arc::new(stream);
         let mut socket = Socket::new(stream.clone(), tls)?;
         let session = Session::open(&instance, Some(stream))
-            .inspect_err(|it| drop(mysql::refuse(&mut socket, it)))?;
+            .inspect_err(|it| drop(mysql::refuse(&mut socket, &it.clone().into())))?;
         mysql::serve(&mut socket, session);
         Ok(())
     };

@@ -6,10 +6,10 @@ use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
 use super::{Session, maintenance};
 use crate::datum::{Collation, Value};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Kind, Result, public};
 use crate::executor::{Changes, Executor, Resources};
 use crate::plan::Statement;
-use crate::result::{Done, ResultColumn, Rows, Sink, public_row};
+use crate::result::{Done, ResultColumn, Rows, Sink};
 use crate::store::Txn;
 use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Locking};
@@ -32,6 +32,10 @@ struct Outcome {
     changes: Changes,
     /// The rows of a query that may have to run again. They are sent once they stand.
     rows: Option<Rows>,
+    /// The result of `FOUND_ROWS()` after a query.
+    found_rows: u64,
+    /// The argument of `LAST_INSERT_ID(expr)`.
+    insert_id: Option<u64>,
     warnings: Vec<Error>,
 }
 
@@ -40,7 +44,11 @@ impl Session {
     ///
     /// # Errors
     /// A name is unknown, or a privilege is missing.
-    pub fn prepare(&mut self, parsed: &Parsed) -> Result<Vec<ResultColumn>> {
+    pub fn prepare(&mut self, parsed: &Parsed) -> public::Result<Vec<ResultColumn>> {
+        Ok(self.describe(parsed)?)
+    }
+
+    pub(crate) fn describe(&mut self, parsed: &Parsed) -> Result<Vec<ResultColumn>> {
         self.process.interrupt.reset(None);
         Ok(match &parsed.statement {
             ast::Statement::Data(data) => {
@@ -83,7 +91,7 @@ impl Session {
         } else {
             None
         };
-        let Outcome { changes, rows, warnings } = match single {
+        let Outcome { changes, rows, found_rows, insert_id, warnings } = match single {
             Some(outcome) => outcome,
             None if request.has_tables => {
                 self.in_transaction(access, |session, txn| run(session, Some(txn)))?
@@ -96,12 +104,16 @@ impl Session {
             Data::Update { .. } => {
                 format!("Rows matched: {rows}  Changed: {affected}  Warnings: {}", warnings.len())
             }
-            Data::Insert(_) if rows != 1 => {
+            Data::Insert(_) | Data::Load(_) if rows != 1 => {
                 format!("Records: {rows}  Duplicates: {duplicates}  Warnings: {}", warnings.len())
             }
             _ => String::new(),
         };
         self.warnings = warnings;
+        let generated_id = generated_id.or(insert_id);
+        if request.id.is_some() && matches!(data, Data::Query(_)) {
+            self.found_rows = found_rows;
+        }
         self.last_insert_id = generated_id.unwrap_or(self.last_insert_id);
         Ok(Done {
             affected_rows: affected,
@@ -151,6 +163,8 @@ impl Session {
             recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
             concat_bytes_max: self.variables.number("group_concat_max_len").max(4) as usize,
             mode: self.variables.mode(),
+            zone: self.variables.zone(),
+            locks: &self.locks,
             pushes_down: self.variables.is_on("tinysql_pushdown"),
         }
     }
@@ -215,6 +229,12 @@ impl Session {
     ) -> Executor<'a> {
         Executor::new(self.resources(), txn, planned.slots)
             .with(request.parameters, &planned.read_slots)
+            .enforcing(
+                planned
+                    .references
+                    .as_deref()
+                    .filter(|_| self.variables.is_on("foreign_key_checks")),
+            )
     }
 
     /// Runs a plan. The rows of a query go to `sink` as they are found, or else into the outcome.
@@ -232,17 +252,19 @@ impl Session {
                 let rows = executor
                     .collect(&query.plan, &planned.outputs)?
                     .iter()
-                    .map(|it| public_row(it))
+                    .map(|it| as_public(it, &planned.columns).collect())
                     .collect();
-                outcome.rows = Some(Rows { columns: planned.columns.clone(), rows });
+                let rows = Rows { columns: planned.columns.clone(), rows };
+                (outcome.found_rows, outcome.rows) = (rows.rows.len() as u64, Some(rows));
             }
             (Statement::Query(query), Some(sink)) => {
                 sink.columns(planned.columns.clone())?;
                 let mut public = Vec::new();
                 executor.stream(&query.plan, &planned.outputs, |row| {
                     public.clear();
-                    public.extend(row.iter().map(Value::to_public));
-                    sink.row(&public)
+                    public.extend(as_public(row, &planned.columns));
+                    outcome.found_rows += 1;
+                    Ok(sink.row(&public)?)
                 })?;
             }
             (Statement::Insert(insert), _) => outcome.changes = executor.insert(insert)?,
@@ -253,6 +275,17 @@ impl Session {
                 outcome.changes = executor.delete(rows, targets, *ignore)?
             }
         }
-        Ok(Outcome { warnings: executor.warnings, ..outcome })
+        let (found_rows, insert_id) =
+            (executor.found_rows.unwrap_or(outcome.found_rows), executor.insert_id);
+        Ok(Outcome {
+            warnings: [planned.warnings.clone(), executor.warnings].concat(),
+            found_rows,
+            insert_id,
+            ..outcome
+        })
     }
+}
+
+fn as_public(row: &[Value], columns: &[ResultColumn]) -> impl Iterator<Item = crate::value::Value> {
+    row.iter().zip(columns).map(|(value, it)| value.to_public_as(&it.ty))
 }

@@ -1,48 +1,76 @@
 //! Objects of the catalog as statements, in the exact layout of MySQL, which tools parse.
 
-use crate::catalog::{Column, Level, Privilege, Table, User, View, quote_name};
-use crate::datum::{Type, Value, quote};
+use crate::catalog::{Catalog, Column, Level, Privilege, Table, User, View, quote_name};
+use crate::datum::{Collation, Length, Type, Value, Zone, number, quote};
 use crate::syntax::{self, ast};
 
-pub(super) fn create_table(table: &Table) -> String {
-    let mut lines: Vec<String> = table.columns.iter().map(|it| column(table, it)).collect();
-    for (name, columns, is_unique) in table.keys() {
-        let columns = names(columns.iter().map(|at| &table.columns[*at]));
-        lines.push(match name {
-            "PRIMARY" => format!("PRIMARY KEY ({columns})"),
-            _ => format!(
-                "{}KEY {} ({columns})",
-                if is_unique { "UNIQUE " } else { "" },
-                quote_name(name)
-            ),
-        });
-    }
-    lines.extend(
-        table
-            .checks
-            .iter()
-            .map(|it| format!("CONSTRAINT {} CHECK ({})", quote_name(&it.name), it.condition)),
-    );
-    let comment = if table.comment.is_empty() {
-        String::new()
-    } else {
-        format!(" COMMENT={}", quote(&table.comment))
-    };
-    let charset = table.collation.charset().name();
+pub(super) fn create_table(table: &Table, zone: Zone) -> String {
+    let mut lines: Vec<String> =
+        table.visible().map(|at| column(table, &table.columns[at], zone)).collect();
+    lines.extend(table.keys().map(|(name, columns, _)| key(table, name, columns)));
+    lines.extend(table.foreign_keys.iter().map(|it| table.foreign_key_clause(it)));
+    let mut checks: Vec<_> = table.checks.iter().collect();
+    checks.sort_by_key(|it| it.name.to_lowercase());
+    lines.extend(checks.iter().map(|it| {
+        format!("CONSTRAINT {} CHECK ({})", quote_name(&it.name), expression(table, &it.condition))
+    }));
     let (name, lines, collation) =
-        (quote_name(&table.name.table), lines.join(",\n  "), table.collation.name());
+        (quote_name(&table.name.table), lines.join(",\n  "), table.collation);
+    let kind = if table.is_temporary() { "TEMPORARY TABLE" } else { "TABLE" };
+    let mut text = format!(
+        "CREATE {kind} {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={}",
+        collation.charset().name()
+    );
+    if ![Collation::AsciiGeneral, Collation::Mb3General].contains(&collation) {
+        text += &format!(" COLLATE={}", collation.name());
+    }
+    if !table.comment.is_empty() {
+        text += &format!(" COMMENT={}", quote(&table.comment));
+    }
+    text
+}
+
+pub(super) fn create_view(view: &View, catalog: &Catalog) -> String {
+    let (user, host) = definer(view, catalog);
+    let columns = view.columns.iter().map(|it| quote_name(&it.name)).collect::<Vec<_>>().join(",");
     format!(
-        "CREATE TABLE {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={charset} COLLATE={collation}{comment}"
+        "CREATE ALGORITHM=UNDEFINED DEFINER={}@`{host}` SQL SECURITY {} VIEW {} ({columns}) AS {}",
+        quote_name(user),
+        security(view),
+        quote_name(&view.name.table),
+        view.query
     )
 }
 
-pub(super) fn create_view(view: &View) -> String {
-    format!(
-        "CREATE VIEW {} ({}) AS {}",
-        quote_name(&view.name.table),
-        names(view.columns.iter()),
-        view.query
-    )
+/// Returns the name and the host of a view's definer.
+pub(super) fn definer<'a>(view: &'a View, catalog: &Catalog) -> (&'a str, &'static str) {
+    let host = catalog.users.get(&view.definer).map_or("%", User::host);
+    (&view.definer, if view.has_local_definer { "localhost" } else { host })
+}
+
+pub(super) fn security(view: &View) -> &'static str {
+    if view.is_invoker { "INVOKER" } else { "DEFINER" }
+}
+
+/// Returns a check or the expression of a generated column. One with an operator is in parentheses.
+pub(super) fn expression(table: &Table, text: &str) -> String {
+    enclosed(text, |word| table.column(word).is_ok())
+}
+
+fn enclosed(text: &str, is_column: impl Fn(&str) -> bool) -> String {
+    let normal = syntax::normal_form(text, is_column);
+    let is_call = |it: &ast::Call| normal.starts_with(&format!("{}(", it.name));
+    match syntax::expression(text) {
+        Ok(
+            ast::Expr::Column(_)
+            | ast::Expr::Literal(_)
+            | ast::Expr::Cast(..)
+            | ast::Expr::CastText(..),
+        ) => normal,
+        Ok(ast::Expr::Call(call)) if is_call(&call) => normal,
+        _ if syntax::is_enclosed(&normal) => normal,
+        _ => format!("({normal})"),
+    }
 }
 
 pub(super) fn grants(user: &User) -> Vec<String> {
@@ -67,44 +95,133 @@ pub(super) fn grants(user: &User) -> Vec<String> {
     usage.into_iter().chain(lines).collect()
 }
 
-/// Returns the default of a column if it is a constant; null if there is none.
-pub(super) fn constant_default(column: &Column) -> Option<Value> {
-    let Some(text) = &column.default else { return Some(Value::Null) };
-    match syntax::expression(text.trim_start_matches('-')) {
-        Ok(ast::Expr::Literal(value)) if text.starts_with('-') => {
-            Some(column.ty.cast(format!("-{value}").into()))
+/// The default of a column, or its value on an update.
+pub(super) enum Preset {
+    /// Null if there is none.
+    Constant(Value),
+    /// `CURRENT_TIMESTAMP`, with its digits.
+    Now(String),
+    Expression(String),
+}
+
+impl Preset {
+    pub(super) fn of(column: &Column, text: Option<&str>, zone: Zone) -> Preset {
+        const NOW: [&str; 4] = ["now", "current_timestamp", "localtime", "localtimestamp"];
+        let Some(text) = text else { return Preset::Constant(Value::Null) };
+        if syntax::is_enclosed(text) {
+            return Preset::Expression(enclosed(&text[1..text.len() - 1], |_| false));
         }
-        Ok(ast::Expr::Boolean(truth)) if !text.starts_with('-') => {
-            Some(column.ty.cast(truth.into()))
+        let value = match syntax::expression(text.trim_start_matches('-')) {
+            Ok(ast::Expr::Literal(value)) if text.starts_with('-') => format!("-{value}").into(),
+            Ok(ast::Expr::Boolean(truth)) if !text.starts_with('-') => truth.into(),
+            Ok(ast::Expr::Literal(bytes @ Value::Bytes(_))) if column.ty.is_number() => {
+                Type::Bit(64).cast(bytes)
+            }
+            Ok(ast::Expr::Literal(value) | ast::Expr::Introduced(value)) => value,
+            Ok(ast::Expr::Call(call)) if NOW.contains(&call.name.as_str()) => {
+                return Preset::Now(match &call.arguments[..] {
+                    [ast::Expr::Literal(Value::Int(digits @ 1..))] => {
+                        format!("CURRENT_TIMESTAMP({digits})")
+                    }
+                    _ => "CURRENT_TIMESTAMP".to_owned(),
+                });
+            }
+            _ => return Preset::Expression(syntax::normal_form(text, |_| false)),
+        };
+        Preset::Constant(match (&column.ty, column.ty.cast(value.clone())) {
+            (ty, _) if ty.is_moment() && value.means_zero_date() => ty.zero(),
+            (Type::Timestamp(digits), Value::DateTime(utc, _)) => {
+                Value::DateTime(zone.local(utc).unwrap_or(utc), *digits)
+            }
+            (Type::Float, Value::Double(float)) => number::printed_float(float).into(),
+            (_, value) => value,
+        })
+    }
+
+    /// Returns it as `information_schema` shows it.
+    pub(super) fn text(self, ty: &Type) -> Option<String> {
+        match self {
+            Preset::Constant(Value::Null) => None,
+            Preset::Constant(Value::Int(bits)) if matches!(ty, Type::Bit(_)) => {
+                Some(format!("b'{bits:b}'"))
+            }
+            Preset::Constant(Value::Bytes(bytes)) if !bytes.is_empty() => {
+                Some(format!("0x{}", hex::encode_upper(bytes)))
+            }
+            Preset::Constant(Value::Int(0)) if *ty == Type::Year => Some("0000".to_owned()),
+            Preset::Constant(value) => Some(value.to_string()),
+            Preset::Now(text) | Preset::Expression(text) => Some(text),
         }
-        Ok(ast::Expr::Literal(value) | ast::Expr::Introduced(value)) => Some(column.ty.cast(value)),
-        _ => None,
+    }
+
+    /// Returns it as it is written in a statement.
+    fn clause(self, ty: &Type) -> Option<String> {
+        match self {
+            Preset::Expression(text) => Some(format!("({text})")),
+            Preset::Constant(Value::Bytes(bytes)) if bytes.is_ascii() => {
+                Some(quote(&String::from_utf8_lossy(&bytes)))
+            }
+            Preset::Constant(Value::Bytes(_)) => self.text(ty),
+            Preset::Constant(_) if !matches!(ty, Type::Bit(_)) => {
+                self.text(ty).map(|it| quote(&it))
+            }
+            _ => self.text(ty),
+        }
     }
 }
 
-fn column(table: &Table, column: &Column) -> String {
-    let default = match constant_default(column) {
-        None => column.default.clone(),
-        Some(Value::Null) => (!column.is_not_null).then(|| "NULL".to_owned()),
-        Some(Value::Int(bits)) if matches!(column.ty, Type::Bit(_)) => Some(format!("b'{bits:b}'")),
-        Some(value) => {
-            Some(if column.ty.is_number() { quote(&value.to_text()) } else { value.to_literal() })
-        }
-    };
-    let has_collation =
-        column.ty.is_text() && column.ty.collation().name() != table.collation.name();
+fn column(table: &Table, column: &Column, zone: Zone) -> String {
+    let (ty, collation) = (&column.ty, column.ty.collation());
+    let clause = |text: &Option<String>| Preset::of(column, text.as_deref(), zone).clause(ty);
+    let is_large = matches!(ty, Type::Text(Length::Large(_), _) | Type::Bytes(Length::Large(_)));
+    let shows_null = !column.is_not_null && !is_large && column.generated.is_none();
+    let is_other = ty.is_text() && collation.name() != table.collation.name();
+    let is_usual = collation.name() == Collation::default_of(collation.charset()).name();
     let parts = [
         Some(format!("{} {}", quote_name(&column.name), column.type_name())),
-        has_collation.then(|| format!("COLLATE {}", column.ty.collation().name())),
-        column.is_not_null.then(|| "NOT NULL".to_owned()),
-        default.map(|it| format!("DEFAULT {it}")),
-        column.on_update.as_ref().map(|it| format!("ON UPDATE {it}")),
+        is_other.then(|| format!("CHARACTER SET {}", collation.charset().name())),
+        (is_other || (ty.is_text() && !is_usual)).then(|| format!("COLLATE {}", collation.name())),
+        column.generated.as_ref().map(|it| {
+            let kind = if it.is_stored { "STORED" } else { "VIRTUAL" };
+            format!("GENERATED ALWAYS AS ({}) {kind}", expression(table, &it.expression))
+        }),
+        if column.is_not_null {
+            Some("NOT NULL")
+        } else {
+            matches!(ty, Type::Timestamp(_)).then_some("NULL")
+        }
+        .map(str::to_owned),
+        clause(&column.default)
+            .or(shows_null.then(|| "NULL".to_owned()))
+            .map(|it| format!("DEFAULT {it}")),
+        clause(&column.on_update).map(|it| format!("ON UPDATE {it}")),
         column.is_auto_increment.then(|| "AUTO_INCREMENT".to_owned()),
         (!column.comment.is_empty()).then(|| format!("COMMENT {}", quote(&column.comment))),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
-fn names<'a>(columns: impl Iterator<Item = &'a Column>) -> String {
-    columns.map(|it| quote_name(&it.name)).collect::<Vec<_>>().join(",")
+fn key(table: &Table, name: &str, columns: &[usize]) -> String {
+    let index = table.indexes.iter().find(|it| it.name == name && it.is_public());
+    let part = |column: &Column| {
+        let style = index.map(|it| it.style(column)).unwrap_or_default();
+        let text = match column.generated.as_ref().filter(|it| it.is_hidden) {
+            Some(it) => format!("({})", expression(table, &it.expression)),
+            None => quote_name(&column.name),
+        };
+        let prefix = style.prefix.map(|it| format!("({it})")).unwrap_or_default();
+        format!("{text}{prefix}{}", if style.is_descending { " DESC" } else { "" })
+    };
+    let parts = columns.iter().map(|at| part(&table.columns[*at])).collect::<Vec<_>>().join(",");
+    let Some(index) = index else { return format!("PRIMARY KEY ({parts})") };
+    let comment = if index.comment.is_empty() {
+        String::new()
+    } else {
+        format!(" COMMENT {}", quote(&index.comment))
+    };
+    format!(
+        "{}KEY {} ({parts}){comment}",
+        if index.is_unique { "UNIQUE " } else { "" },
+        quote_name(name)
+    )
 }

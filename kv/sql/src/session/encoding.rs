@@ -8,7 +8,7 @@ use super::Session;
 use super::names::{LATIN1, LATIN1_COLLATIONS, charset_of};
 use crate::datum::charset::to_latin1;
 use crate::datum::{Charset, Collation};
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, public};
 use crate::result::{ResultColumn, Sink};
 use crate::syntax::Parsed;
 use crate::value::Value;
@@ -26,7 +26,7 @@ impl Session {
     ///
     /// # Errors
     /// The collation is not implemented.
-    pub fn set_client_collation(&mut self, id: u16) -> Result<()> {
+    pub fn set_client_collation(&mut self, id: u16) -> public::Result<()> {
         // Some clients send no choice at all.
         let id = if id == 0 { Collation::NAMED[0].2 } else { id };
         let found = Collation::NAMED.iter().chain(&LATIN1_COLLATIONS).find(|it| it.2 == id);
@@ -35,7 +35,7 @@ impl Session {
         })?;
         self.variables.set("collation_connection", Some((*name).into()))?;
         self.variables.set("character_set_client", Some(charset_of(name).into()))?;
-        self.variables.set("character_set_results", Some(charset_of(name).into()))
+        Ok(self.variables.set("character_set_results", Some(charset_of(name).into()))?)
     }
 
     /// Fails if a statement would mean something else in the character set of the client.
@@ -66,11 +66,11 @@ impl Session {
 }
 
 impl Sink for Encoder<'_> {
-    fn columns(&mut self, columns: Vec<ResultColumn>) -> Result<()> {
+    fn columns(&mut self, columns: Vec<ResultColumn>) -> public::Result<()> {
         self.sink.columns(columns)
     }
 
-    fn row(&mut self, row: &[Value]) -> Result<()> {
+    fn row(&mut self, row: &[Value]) -> public::Result<()> {
         let is_ascii = |value: &Value| !matches!(value, Value::Text(text, _) if !text.is_ascii());
         if self.charset == Some(Charset::Utf8mb4) || row.iter().all(is_ascii) {
             return self.sink.row(row);

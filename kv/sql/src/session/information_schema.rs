@@ -1,16 +1,19 @@
 //! The tables of `information_schema`. They are computed for each statement, and show what the user may see.
 
+mod objects;
+
 use super::Session;
-use super::describe::constant_default;
 use super::variables::Variables;
-use crate::catalog::{Column, INFORMATION_SCHEMA, Level, Name, Privilege, Table, View};
-use crate::datum::{Charset, Collation, Type, Value};
+use crate::catalog::{INFORMATION_SCHEMA, Level, Name, Privilege};
+use crate::datum::{Charset, Collation, Value};
 use crate::error::Result;
-use crate::planner::SystemTable;
+use crate::planner::{Subjects, SystemTable};
+use objects::Visible;
 
 macro_rules! row {
-    ($($cell:expr),*) => { vec![$(Value::from($cell)),*] };
+    ($($cell:expr),* $(,)?) => { vec![$($crate::datum::Value::from($cell)),*] };
 }
+use row;
 
 /// Rows may be shorter than their table: the other columns are null.
 type Rows = Vec<Vec<Value>>;
@@ -19,108 +22,111 @@ enum Source {
     /// It can be read while the cluster is down.
     Server(fn(&Session) -> Rows),
     Catalog(fn(&Visible<'_>) -> Rows),
-    EachTable(fn(&Table) -> Rows),
     Empty,
 }
 
-/// The objects on which the user has a privilege.
-struct Visible<'a> {
-    databases: Vec<(&'a str, Collation)>,
-    tables: Vec<&'a Table>,
-    views: Vec<&'a View>,
-}
+/// The prefix by which `SHOW` asks for a table's rows about the temporary tables, which it otherwise lacks.
+const TEMPORARY: &str = "TEMPORARY_";
 
 const TABLES: &[(&str, &str, Source)] = &[
     (
         "SCHEMATA",
-        "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH",
-        Source::Catalog(|it| {
-            it.databases
-                .iter()
-                .map(|(name, it)| row!["def", exact(name), it.charset().name(), it.name()])
-                .collect()
-        }),
+        "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH DEFAULT_ENCRYPTION",
+        Source::Catalog(objects::schemata),
     ),
     (
         "TABLES",
-        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE TABLE_COMMENT ENGINE TABLE_COLLATION TABLE_ID VERSION \
-         ROW_FORMAT TABLE_ROWS AVG_ROW_LENGTH DATA_LENGTH MAX_DATA_LENGTH INDEX_LENGTH DATA_FREE AUTO_INCREMENT \
-         CREATE_TIME UPDATE_TIME CHECK_TIME CHECKSUM CREATE_OPTIONS",
+        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE VERSION ROW_FORMAT TABLE_ROWS AVG_ROW_LENGTH \
+         DATA_LENGTH MAX_DATA_LENGTH INDEX_LENGTH DATA_FREE AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \
+         TABLE_COLLATION CHECKSUM CREATE_OPTIONS TABLE_COMMENT TABLE_ID",
         Source::Catalog(tables),
     ),
     (
         "VIEWS",
-        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME VIEW_DEFINITION CHECK_OPTION IS_UPDATABLE SECURITY_TYPE DEFINER",
-        Source::Catalog(|it| {
-            it.views
-                .iter()
-                .map(|it| about(&it.name, row![&*it.query, "NONE", "NO", "DEFINER", &*it.definer]))
-                .collect()
-        }),
+        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME VIEW_DEFINITION CHECK_OPTION IS_UPDATABLE DEFINER SECURITY_TYPE \
+         CHARACTER_SET_CLIENT COLLATION_CONNECTION",
+        Source::Catalog(objects::views),
     ),
     (
         "COLUMNS",
         "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME ORDINAL_POSITION COLUMN_DEFAULT IS_NULLABLE DATA_TYPE \
          CHARACTER_MAXIMUM_LENGTH CHARACTER_OCTET_LENGTH NUMERIC_PRECISION NUMERIC_SCALE DATETIME_PRECISION \
          CHARACTER_SET_NAME COLLATION_NAME COLUMN_TYPE COLUMN_KEY EXTRA PRIVILEGES COLUMN_COMMENT \
-         GENERATION_EXPRESSION",
-        Source::Catalog(columns),
+         GENERATION_EXPRESSION SRS_ID",
+        Source::Catalog(objects::columns),
     ),
     (
         "STATISTICS",
-        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME INDEX_SCHEMA INDEX_NAME SEQ_IN_INDEX COLUMN_NAME NON_UNIQUE \
-         COLLATION NULLABLE INDEX_TYPE COMMENT INDEX_COMMENT IS_VISIBLE CARDINALITY SUB_PART PACKED EXPRESSION",
-        Source::EachTable(|table| {
-            key_columns(table, |it, is_unique| {
-                Some(row![
-                    !is_unique,
-                    "A",
-                    if it.is_not_null { "" } else { "YES" },
-                    "BTREE",
-                    "",
-                    "",
-                    "YES"
-                ])
-            })
-        }),
+        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME NON_UNIQUE INDEX_SCHEMA INDEX_NAME SEQ_IN_INDEX COLUMN_NAME \
+         COLLATION CARDINALITY SUB_PART PACKED NULLABLE INDEX_TYPE COMMENT INDEX_COMMENT IS_VISIBLE EXPRESSION",
+        Source::Catalog(objects::statistics),
     ),
     (
         "KEY_COLUMN_USAGE",
-        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME CONSTRAINT_SCHEMA CONSTRAINT_NAME ORDINAL_POSITION COLUMN_NAME \
-         CONSTRAINT_CATALOG POSITION_IN_UNIQUE_CONSTRAINT REFERENCED_TABLE_SCHEMA REFERENCED_TABLE_NAME \
+        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME \
+         ORDINAL_POSITION POSITION_IN_UNIQUE_CONSTRAINT REFERENCED_TABLE_SCHEMA REFERENCED_TABLE_NAME \
          REFERENCED_COLUMN_NAME",
-        Source::EachTable(|table| {
-            key_columns(table, |_, is_unique| is_unique.then(|| row!["def"]))
-        }),
+        Source::Catalog(objects::key_columns),
     ),
     (
         "TABLE_CONSTRAINTS",
-        "CONSTRAINT_CATALOG TABLE_SCHEMA TABLE_NAME CONSTRAINT_SCHEMA CONSTRAINT_NAME CONSTRAINT_TYPE ENFORCED",
-        Source::EachTable(constraints),
+        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME TABLE_SCHEMA TABLE_NAME CONSTRAINT_TYPE ENFORCED",
+        Source::Catalog(objects::constraints),
     ),
     (
         "CHECK_CONSTRAINTS",
-        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA TABLE_NAME CONSTRAINT_NAME CHECK_CLAUSE",
-        Source::EachTable(|table| {
-            table
-                .checks
-                .iter()
-                .map(|it| about(&table.name, row![&*it.name, &*it.condition]))
-                .collect()
-        }),
+        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME CHECK_CLAUSE TABLE_NAME",
+        Source::Catalog(objects::checks),
     ),
     (
         "REFERENTIAL_CONSTRAINTS",
-        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME UNIQUE_CONSTRAINT_SCHEMA UNIQUE_CONSTRAINT_NAME \
-         UPDATE_RULE DELETE_RULE TABLE_NAME REFERENCED_TABLE_NAME",
-        Source::Empty,
+        "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME UNIQUE_CONSTRAINT_CATALOG UNIQUE_CONSTRAINT_SCHEMA \
+         UNIQUE_CONSTRAINT_NAME MATCH_OPTION UPDATE_RULE DELETE_RULE TABLE_NAME REFERENCED_TABLE_NAME",
+        Source::Catalog(objects::foreign_keys),
     ),
     (
         "TRIGGERS",
-        "TRIGGER_SCHEMA TRIGGER_NAME EVENT_OBJECT_SCHEMA EVENT_OBJECT_TABLE",
+        "TRIGGER_CATALOG TRIGGER_SCHEMA TRIGGER_NAME EVENT_MANIPULATION EVENT_OBJECT_CATALOG EVENT_OBJECT_SCHEMA \
+         EVENT_OBJECT_TABLE ACTION_ORDER ACTION_STATEMENT ACTION_TIMING CREATED DEFINER",
         Source::Empty,
     ),
-    ("ROUTINES", "ROUTINE_SCHEMA ROUTINE_NAME ROUTINE_TYPE ROUTINE_DEFINITION", Source::Empty),
+    (
+        "ROUTINES",
+        "SPECIFIC_NAME ROUTINE_CATALOG ROUTINE_SCHEMA ROUTINE_NAME ROUTINE_TYPE DATA_TYPE DTD_IDENTIFIER \
+         ROUTINE_DEFINITION ROUTINE_COMMENT DEFINER",
+        Source::Empty,
+    ),
+    (
+        "PARAMETERS",
+        "SPECIFIC_SCHEMA SPECIFIC_NAME ORDINAL_POSITION PARAMETER_MODE PARAMETER_NAME DATA_TYPE DTD_IDENTIFIER \
+         ROUTINE_TYPE",
+        Source::Empty,
+    ),
+    (
+        "EVENTS",
+        "EVENT_CATALOG EVENT_SCHEMA EVENT_NAME DEFINER EVENT_DEFINITION STATUS",
+        Source::Empty,
+    ),
+    (
+        "PARTITIONS",
+        "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PARTITION_NAME SUBPARTITION_NAME PARTITION_ORDINAL_POSITION \
+         PARTITION_METHOD PARTITION_EXPRESSION PARTITION_DESCRIPTION TABLESPACE_NAME",
+        Source::Empty,
+    ),
+    (
+        "FILES",
+        "FILE_NAME FILE_TYPE TABLESPACE_NAME LOGFILE_GROUP_NAME ENGINE TOTAL_EXTENTS EXTENT_SIZE INITIAL_SIZE \
+         EXTRA",
+        Source::Empty,
+    ),
+    ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", Source::Empty),
+    (
+        "COLLATION_CHARACTER_SET_APPLICABILITY",
+        "COLLATION_NAME CHARACTER_SET_NAME",
+        Source::Server(|_| {
+            Collation::NAMED.map(|(it, name, _)| row![name, it.charset().name()]).into()
+        }),
+    ),
     ("PROCESSLIST", "ID USER HOST DB COMMAND TIME STATE INFO", Source::Server(processes)),
     ("SESSION_VARIABLES", "VARIABLE_NAME VARIABLE_VALUE", Source::Server(variables)),
     ("SESSION_STATUS", "VARIABLE_NAME VARIABLE_VALUE", Source::Server(status)),
@@ -133,7 +139,7 @@ const TABLES: &[(&str, &str, Source)] = &[
     ),
     (
         "COLLATIONS",
-        "COLLATION_NAME CHARACTER_SET_NAME ID IS_DEFAULT PAD_ATTRIBUTE",
+        "COLLATION_NAME CHARACTER_SET_NAME ID IS_DEFAULT IS_COMPILED SORTLEN PAD_ATTRIBUTE",
         Source::Server(|_| {
             let describe = |(it, name, id): (Collation, &str, u16)| {
                 let is_default = if it == Collation::default_of(it.charset()) { "Yes" } else { "" };
@@ -142,6 +148,8 @@ const TABLES: &[(&str, &str, Source)] = &[
                     it.charset().name(),
                     id,
                     is_default,
+                    "Yes",
+                    0,
                     if it.is_padded() { "PAD SPACE" } else { "NO PAD" }
                 ]
             };
@@ -162,144 +170,62 @@ const TABLES: &[(&str, &str, Source)] = &[
 ];
 
 impl Session {
-    pub(super) fn system_table(&self, name: &str) -> Result<Option<SystemTable>> {
+    pub(super) fn system_table(
+        &self,
+        name: &str,
+        subjects: &Subjects,
+    ) -> Result<Option<SystemTable>> {
+        let (name, is_temporary) =
+            name.strip_prefix(TEMPORARY).map_or((name, false), |it| (it, true));
         let Some((_, columns, source)) = TABLES.iter().find(|it| it.0.eq_ignore_ascii_case(name))
         else {
             return Ok(None);
         };
+        let columns: Vec<&str> = columns.split(' ').collect();
+        let admits =
+            |column, text: &str| !columns.contains(&column) || subjects.admit(column, text);
+        let is_wanted = |name: &Name| {
+            admits("TABLE_SCHEMA", &name.database) && admits("TABLE_NAME", &name.table)
+        };
         let mut rows = match source {
             Source::Server(rows) => rows(self),
-            Source::Catalog(rows) => self.with_visible(rows)?,
-            Source::EachTable(rows) => {
-                self.with_visible(|it| it.tables.iter().flat_map(|table| rows(table)).collect())?
-            }
+            Source::Catalog(rows) => self.with_visible(is_temporary, is_wanted, rows)?,
             Source::Empty => Vec::new(),
         };
-        let columns: Vec<&str> = columns.split(' ').collect();
         rows.iter_mut().for_each(|row| row.resize(columns.len(), Value::Null));
         Ok(Some((columns, rows)))
     }
 
-    fn with_visible(&self, rows: impl FnOnce(&Visible<'_>) -> Rows) -> Result<Rows> {
+    fn with_visible(
+        &self,
+        is_temporary: bool,
+        is_wanted: impl Fn(&Name) -> bool,
+        rows: impl FnOnce(&Visible<'_>) -> Rows,
+    ) -> Result<Rows> {
         let catalog = self.instance.store.current_catalog()?;
         let user = self.account(&catalog)?;
         let databases = catalog
             .databases
             .iter()
             .filter(|(name, _)| user.sees(&Level::Database((*name).clone())));
-        let sees = |name: &Name| user.sees(&Level::Table(name.clone()));
+        let sees = |name: &Name| is_wanted(name) && user.sees(&Level::Table(name.clone()));
+        let tables = if is_temporary { &self.temporary } else { &catalog.tables };
         Ok(rows(&Visible {
+            catalog: &catalog,
+            zone: self.variables.zone(),
             databases: databases
                 .map(|(name, it)| (name.as_str(), *it))
                 .chain([(INFORMATION_SCHEMA, Collation::default())])
                 .collect(),
-            tables: catalog.tables.values().map(|it| &**it).filter(|it| sees(&it.name)).collect(),
-            views: catalog.views.values().filter(|it| sees(&it.name)).collect(),
+            tables: tables.values().map(|it| &**it).filter(|it| sees(&it.name)).collect(),
+            views: catalog.views.values().filter(|it| !is_temporary && sees(&it.name)).collect(),
         }))
     }
 }
 
-/// Returns a name whose case matters.
-fn exact(name: &str) -> Value {
-    Value::Text(name.into(), Collation::Binary)
-}
-
-/// Returns a row that begins with the catalog, the database and the name of a table.
-fn about(name: &Name, rest: Vec<Value>) -> Vec<Value> {
-    [row!["def", exact(&name.database), exact(&name.table)], rest].concat()
-}
-
 fn tables(visible: &Visible<'_>) -> Rows {
-    let table = |it: &&Table| {
-        about(&it.name, row!["BASE TABLE", &*it.comment, "InnoDB", it.collation.name(), it.id])
-    };
-    let views = visible.views.iter().map(|it| about(&it.name, row!["VIEW", "VIEW"]));
-    let system = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW", ""]);
-    visible.tables.iter().map(table).chain(views).chain(system).collect()
-}
-
-fn columns(visible: &Visible<'_>) -> Rows {
-    let mut rows = Vec::new();
-    for table in &visible.tables {
-        let key = |at: usize| match table
-            .keys()
-            .filter(|it| it.1[0] == at)
-            .map(|(_, key, is_unique)| is_unique && key.len() == 1)
-            .max()
-        {
-            _ if table.primary_key.contains(&at) => "PRI",
-            Some(true) => "UNI",
-            Some(false) => "MUL",
-            None => "",
-        };
-        rows.extend(
-            table
-                .columns
-                .iter()
-                .enumerate()
-                .map(|(at, it)| about(&table.name, column(it, at, key(at)))),
-        );
-    }
-    for view in &visible.views {
-        rows.extend(
-            view.columns.iter().enumerate().map(|(at, it)| about(&view.name, column(it, at, ""))),
-        );
-    }
-    rows
-}
-
-fn column(column: &Column, at: usize, key: &str) -> Vec<Value> {
-    let (ty, full_type) = (&column.ty, column.type_name());
-    let default = constant_default(column)
-        .map_or_else(|| column.default.clone().into(), |it| Type::TEXT.cast(it));
-    let (length, precision) = match ty {
-        Type::Text(length, _) | Type::Bytes(length) => (Some(length.limit()), None),
-        Type::Decimal(precision, _) => (None, Some(u32::from(*precision))),
-        _ => (None, ty.range().map(|it| it.end().ilog10() + 1)),
-    };
-    let digits = matches!(ty.widened(), Type::DateTime(_) | Type::Time(_)).then(|| ty.scale());
-    let collation = ty.is_text().then(|| ty.collation());
-    let extra = match &column.on_update {
-        Some(value) => &format!("on update {value}"),
-        None if column.is_auto_increment => "auto_increment",
-        None => "",
-    };
-    let (nullable, name) =
-        (if column.is_not_null { "NO" } else { "YES" }, full_type.split(['(', ' ']).next());
-    [
-        row![&*column.name, at + 1, default, nullable, name, length, ty.bytes_max(), precision],
-        row![
-            precision.map(|_| ty.scale()),
-            digits,
-            collation.map(|it| it.charset().name()),
-            collation.map(Collation::name)
-        ],
-        row![&*full_type, key, extra, "", &*column.comment, ""],
-    ]
-    .concat()
-}
-
-/// Returns a row for each column of each key for which `rest` has the remaining cells.
-fn key_columns(table: &Table, rest: fn(&Column, bool) -> Option<Vec<Value>>) -> Rows {
-    let mut rows = Vec::new();
-    for (name, columns, is_unique) in table.keys() {
-        for (column, number) in columns.iter().map(|at| &table.columns[*at]).zip(1..) {
-            let first =
-                about(&table.name, row![exact(&table.name.database), name, number, &*column.name]);
-            rows.extend(rest(column, is_unique).map(|rest| [first, rest].concat()));
-        }
-    }
-    rows
-}
-
-fn constraints(table: &Table) -> Rows {
-    let keys = table
-        .keys()
-        .filter(|it| it.2)
-        .map(|(name, ..)| (name, if name == "PRIMARY" { "PRIMARY KEY" } else { "UNIQUE" }));
-    let all = keys.chain(table.checks.iter().map(|it| (it.name.as_str(), "CHECK")));
-    all.map(|(name, kind)| about(&table.name, row![exact(&table.name.database), name, kind, "YES"]))
-        .collect()
+    let own = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW"]);
+    objects::tables(visible).into_iter().chain(own).collect()
 }
 
 fn processes(session: &Session) -> Rows {

@@ -26,11 +26,11 @@ impl Session {
         if self.named.len() == NAMED_MAX || kept + name.len() + text.len() > PACKET_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let parsed = Script::new(&text)?.only_statement()?;
+        let parsed = Script::new(&text)?.only()?;
         if matches!(parsed.statement, Statement::Prepare(..) | Statement::Execute(..)) {
             return Err(Error::unsupported("PREPARE or EXECUTE in a prepared statement"));
         }
-        self.prepare(&parsed)?;
+        self.describe(&parsed)?;
         self.named.insert(name.to_owned(), text);
         Ok(())
     }
@@ -43,11 +43,11 @@ impl Session {
         sink: &mut dyn Sink,
     ) -> Result<Done> {
         let text = self.named.get(name).ok_or_else(|| unknown(name))?;
-        let parsed = Script::new(text)?.only_statement()?;
+        let parsed = Script::new(text)?.only()?;
         let values =
             values.iter().map(|value| self.evaluate(value, request).map(|it| it.to_public()));
         let values = values.collect::<Result<Vec<_>>>()?;
-        self.execute(&parsed, &values, sink)
+        self.execute_as(&parsed, &parsed.summary, &values, sink)
     }
 }
 

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use client::Timestamp;
 
 use super::Session;
-use crate::catalog::{AllStatistics, Catalog};
-use crate::datum::{Collation, Value};
-use crate::error::Result;
+use crate::catalog::{AllStatistics, Catalog, References};
+use crate::datum::{Collation, Value, Zone};
+use crate::error::{Error, Result};
 use crate::mode::SqlMode;
 use crate::plan::{Slot, Statement, slots_of};
 use crate::planner::{Dependencies, Environment, Guard, Planner};
@@ -33,6 +33,10 @@ pub(super) struct Planned {
     pub(super) columns: Vec<ResultColumn>,
     /// Whether it reads one key, and so needs no snapshot.
     pub(super) is_single_get: bool,
+    /// Of a write: the foreign keys of its catalog.
+    pub(super) references: Option<Arc<References>>,
+    /// Those that each run has.
+    pub(super) warnings: Vec<Error>,
 }
 
 /// The transaction for which a statement is planned.
@@ -61,7 +65,7 @@ struct Kept {
     statistics: Weak<AllStatistics>,
     user: String,
     database: Option<String>,
-    settings: (u64, Collation, SqlMode, bool),
+    settings: (u64, Collation, SqlMode, Zone, bool),
     complete_since: Timestamp,
     guards: Vec<Guard>,
     is_reused: bool,
@@ -112,8 +116,13 @@ impl Session {
         snapshot: Snapshot,
     ) -> Result<Arc<Planned>> {
         let statistics = Arc::downgrade(&self.instance.store.statistics.all());
-        let settings =
-            (self.user_id, self.variables.collation(), self.variables.mode(), snapshot.can_reverse);
+        let settings = (
+            self.user_id,
+            self.variables.collation(),
+            self.variables.mode(),
+            self.variables.zone(),
+            snapshot.can_reverse,
+        );
         if let Some(id) = id
             && let Some(kept) = self.plans.state().kept.get_mut(&id)
             && (kept.catalog.as_ptr() == Arc::as_ptr(catalog)
@@ -173,7 +182,9 @@ impl Session {
             database: self.database.as_deref(),
             parameters,
             variable: &|name| self.variable(name),
-            system_table: &|name| self.system_table(name),
+            system_table: &|name, subjects| self.system_table(name, subjects),
+            temporary: &self.temporary,
+            zone: self.variables.zone(),
             now: chrono::Utc::now().naive_utc(),
             collation: self.variables.collation(),
             mode: self.variables.mode(),
@@ -197,5 +208,20 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
         _ => Default::default(),
     };
     let is_single_get = planner.tables == 1 && statement.is_single_get();
-    Ok((Planned { statement, slots, read_slots, outputs, columns, is_single_get }, planner.size()))
+    let references = (!matches!(statement, Statement::Query(_)))
+        .then(|| environment.catalog.references().clone());
+    let (size, warnings) = (planner.size(), planner.warnings);
+    Ok((
+        Planned {
+            statement,
+            slots,
+            read_slots,
+            outputs,
+            columns,
+            is_single_get,
+            references,
+            warnings,
+        },
+        size,
+    ))
 }

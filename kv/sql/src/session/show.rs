@@ -4,11 +4,11 @@ use super::data::Request;
 use super::{Session, describe};
 use crate::catalog::{Catalog, Level, Name, Privilege, quote_name};
 use crate::datum::{Value, quote};
-use crate::error::{Result, error};
+use crate::error::{Kind, Result, error};
 use crate::result::Rows;
 use crate::syntax::{
     self,
-    ast::{Show, Subject, TableName},
+    ast::{ServerSubject, Show, Subject, TableName},
 };
 
 impl Session {
@@ -39,19 +39,27 @@ impl Session {
             Show::CreateTable(name) => {
                 let catalog = catalog()?;
                 let name = self.visible(&catalog, name)?;
-                match catalog.views.get(&name) {
+                match catalog.views.get(&name).filter(|_| !self.temporary.contains_key(&name)) {
                     Some(view) => one_row(
                         &["View", "Create View", "character_set_client", "collation_connection"],
                         &[
                             &name.table,
-                            &describe::create_view(view),
+                            &describe::create_view(view, &catalog),
                             view.collation.charset().name(),
                             view.collation.name(),
                         ],
                     ),
                     None => one_row(
                         &["Table", "Create Table"],
-                        &[&name.table, &describe::create_table(catalog.table(&name)?)],
+                        &[
+                            &name.table,
+                            &describe::create_table(
+                                self.temporary
+                                    .get(&name)
+                                    .map_or_else(|| catalog.table(&name), Ok)?,
+                                self.variables.zone(),
+                            ),
+                        ],
                     ),
                 }
             }
@@ -74,16 +82,21 @@ impl Session {
                 let rows = describe::grants(user).into_iter().map(|it| vec![it.into()]).collect();
                 Rows::new(&[&format!("Grants for {}@{}", user.name, user.host())], rows)
             }
-            Show::Warnings => {
-                let warnings = self.warnings.iter().map(|it| ("Warning", it));
-                let rows = warnings.chain(self.failure.iter().map(|it| ("Error", it))).map(
-                    |(level, it)| {
-                        vec![level.into(), it.kind.code().0.into(), it.to_string().into()]
-                    },
-                );
-                Rows::new(&["Level", "Code", "Message"], rows.collect())
-            }
+            Show::Warnings => self.show_warnings(),
         })
+    }
+
+    fn show_warnings(&self) -> Rows {
+        use Kind::{BadTable, DatabaseExists, DropUnknownDatabase, TableExists};
+        // These come from `IF EXISTS` and `IF NOT EXISTS`.
+        let is_note =
+            |kind| matches!(kind, BadTable | DatabaseExists | DropUnknownDatabase | TableExists);
+        let warnings =
+            self.warnings.iter().map(|it| (if is_note(it.kind) { "Note" } else { "Warning" }, it));
+        let all = warnings.chain(self.failure.iter().map(|it| ("Error", it)));
+        let rows = all
+            .map(|(level, it)| vec![level.into(), it.cause.code().0.into(), it.to_string().into()]);
+        Rows::new(&["Level", "Code", "Message"], rows.collect())
     }
 
     /// Returns the select list of a subject, and its table with a condition.
@@ -97,8 +110,13 @@ impl Session {
         };
         let tables = |name: &str| format!("TABLES WHERE TABLE_SCHEMA = {}", quote(name));
         let of_table = |source: &str, name| -> Result<String> {
-            let Name { database, table } =
-                self.visible(&*self.instance.store.current_catalog()?, name)?;
+            let own = self.visible(&*self.instance.store.current_catalog()?, name)?;
+            let source = if self.temporary.contains_key(&own) {
+                &format!("TEMPORARY_{source}")
+            } else {
+                source
+            };
+            let Name { database, table } = own;
             Ok(format!(
                 "{source} WHERE TABLE_SCHEMA = {} AND TABLE_NAME = {}",
                 quote(&database),
@@ -108,7 +126,8 @@ impl Session {
         let (columns, source): (&str, &str) = match subject {
             Subject::Databases => ("SCHEMA_NAME `Database`", "SCHEMATA"),
             Subject::Tables(name) => {
-                let (name, kind) = (database(name)?, if is_full { ", Table_type" } else { "" });
+                let (name, kind) =
+                    (database(name)?, if is_full { ", TABLE_TYPE Table_type" } else { "" });
                 return Ok((
                     format!("TABLE_NAME {}{kind}", quote_name(&format!("Tables_in_{name}"))),
                     tables(&name),
@@ -122,6 +141,9 @@ impl Session {
             ),
             Subject::Triggers(name) => database(name)
                 .map(|_| ("TRIGGER_NAME `Trigger`, EVENT_OBJECT_TABLE `Table`", "TRIGGERS"))?,
+            Subject::Events(name) => {
+                database(name).map(|_| ("EVENT_SCHEMA Db, EVENT_NAME Name", "EVENTS"))?
+            }
             Subject::Columns(name) if is_full => (
                 "COLUMN_NAME Field, COLUMN_TYPE Type, COLLATION_NAME Collation, IS_NULLABLE `Null`, COLUMN_KEY `Key`, \
                  COLUMN_DEFAULT `Default`, Extra, Privileges, COLUMN_COMMENT Comment",
@@ -138,28 +160,52 @@ impl Session {
                  IS_VISIBLE Visible, Expression",
                 &of_table("STATISTICS", name)?,
             ),
-            Subject::Variables => ("Variable_name, VARIABLE_VALUE Value", "SESSION_VARIABLES"),
-            Subject::Status => ("Variable_name, VARIABLE_VALUE Value", "SESSION_STATUS"),
-            Subject::Processes => ("Id, User, Host, db, Command, Time, State, Info", "PROCESSLIST"),
-            Subject::Engines => {
-                ("Engine, Support, Comment, Transactions, XA, Savepoints", "ENGINES")
-            }
-            Subject::Collations => (
-                "COLLATION_NAME Collation, CHARACTER_SET_NAME Charset, Id, IS_DEFAULT `Default`",
-                "COLLATIONS",
-            ),
-            Subject::CharacterSets => (
-                "CHARACTER_SET_NAME Charset, Description, DEFAULT_COLLATE_NAME `Default collation`, Maxlen",
-                "CHARACTER_SETS",
-            ),
+            Subject::Server(subject) => of_server(*subject),
         };
-        Ok((columns.to_owned(), source.to_owned()))
+        Ok((with_aliases(columns), source.to_owned()))
     }
 
     /// Resolves the name of an existing table or view on which the user has a privilege.
-    fn visible(&self, catalog: &Catalog, name: &TableName) -> Result<Name> {
+    pub(super) fn visible(&self, catalog: &Catalog, name: &TableName) -> Result<Name> {
         let name = name.resolve(self.database.as_deref())?;
         self.account(catalog)?.require_any(&Level::Table(name.clone()))?;
-        if catalog.contains(&name) { Ok(name) } else { catalog.table(&name).map(|_| name) }
+        if catalog.contains(&name) || self.temporary.contains_key(&name) {
+            Ok(name)
+        } else {
+            catalog.table(&name).map(|_| name)
+        }
+    }
+}
+
+/// Gives each bare column of a select list an alias, which keeps its spelling in the result.
+fn with_aliases(columns: &str) -> String {
+    let items = columns
+        .split(", ")
+        .map(|it| if it.contains([' ', '`']) { it.to_owned() } else { format!("{it} {it}") });
+    items.collect::<Vec<_>>().join(", ")
+}
+
+/// Returns the select list and the table of a subject that names no database.
+fn of_server(subject: ServerSubject) -> (&'static str, &'static str) {
+    match subject {
+        ServerSubject::Variables => ("Variable_name, VARIABLE_VALUE Value", "SESSION_VARIABLES"),
+        ServerSubject::Status => ("Variable_name, VARIABLE_VALUE Value", "SESSION_STATUS"),
+        ServerSubject::Processes => {
+            ("Id, User, Host, db, Command, Time, State, Info", "PROCESSLIST")
+        }
+        ServerSubject::Engines => {
+            ("Engine, Support, Comment, Transactions, XA, Savepoints", "ENGINES")
+        }
+        ServerSubject::Collations => (
+            "COLLATION_NAME Collation, CHARACTER_SET_NAME Charset, Id, IS_DEFAULT `Default`, IS_COMPILED Compiled, Sortlen, Pad_attribute",
+            "COLLATIONS",
+        ),
+        ServerSubject::CharacterSets => (
+            "CHARACTER_SET_NAME Charset, Description, DEFAULT_COLLATE_NAME `Default collation`, Maxlen",
+            "CHARACTER_SETS",
+        ),
+        ServerSubject::Routines => {
+            ("ROUTINE_SCHEMA Db, ROUTINE_NAME Name, ROUTINE_TYPE Type", "ROUTINES")
+        }
     }
 }

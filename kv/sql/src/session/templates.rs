@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::Session;
-use crate::error::Result;
+use crate::error::{Result, public};
 use crate::result::{Done, Sink};
 use crate::syntax::{Parsed, Script, Template};
 
@@ -39,10 +39,13 @@ impl Session {
     ///
     /// # Errors
     /// As [`Script::only_statement`] and [`Session::execute`].
-    pub fn execute_text(&mut self, text: &[u8], sink: &mut dyn Sink) -> Result<Done> {
+    pub fn execute_text(&mut self, text: &[u8], sink: &mut dyn Sink) -> public::Result<Done> {
         match self.execute_by_template(text, sink) {
-            Some(result) => result,
-            None => self.execute(&Script::new(text)?.only_statement()?, &[], sink),
+            Some(result) => Ok(result?),
+            None => {
+                let parsed = Script::new(text)?.only().inspect_err(|it| self.note_failure(it))?;
+                self.execute(&parsed, &[], sink)
+            }
         }
     }
 

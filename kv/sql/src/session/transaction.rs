@@ -3,9 +3,9 @@
 use std::time::{Duration, Instant};
 
 use super::Session;
-use crate::error::{Kind, Result, bail, error};
-use crate::store::{Txn, TxnOptions};
-use crate::syntax::ast::{Control, Locking};
+use crate::error::{Error, Kind, Result, bail, error};
+use crate::store::{Isolation, Txn, TxnOptions};
+use crate::syntax::ast::{Control, Locking, TableName};
 
 /// Pause between attempts to write a table that is being altered.
 const FROZEN_PAUSE: Duration = Duration::from_millis(20);
@@ -28,6 +28,7 @@ impl Session {
                 self.commit()?;
                 self.begin(*is_optimistic, *is_read_only)?;
             }
+            Control::Commit | Control::Rollback if self.has_table_locks => {}
             Control::Commit => self.commit()?,
             Control::Rollback => drop(self.take_transaction()),
             Control::Savepoint(name) => {
@@ -50,14 +51,37 @@ impl Session {
         Ok(())
     }
 
+    /// Tables that are locked for reading do not change for the session, which a snapshot achieves without making
+    /// writers wait.
+    pub(super) fn lock_tables(&mut self, names: &[TableName], is_read_only: bool) -> Result<()> {
+        if !is_read_only {
+            // Dumps switch the checks off, and lock tables only to be loaded faster.
+            if self.variables.is_on("foreign_key_checks") {
+                return Err(Error::unsupported("LOCK TABLES ... WRITE; use a transaction"));
+            }
+            self.warnings.push(Error::unsupported("LOCK TABLES ... WRITE; it was skipped"));
+            return Ok(());
+        }
+        let catalog = self.instance.store.current_catalog()?;
+        names.iter().try_for_each(|it| self.visible(&catalog, it).map(drop))?;
+        self.commit()?;
+        let options =
+            TxnOptions { isolation: Isolation::RepeatableRead, ..self.take_options(true) };
+        self.txn.insert(Txn::begin(&self.instance.store, options)?).is_fresh = false;
+        (self.is_read_only, self.has_table_locks) = (true, true);
+        Ok(())
+    }
+
     pub(super) fn commit(&mut self) -> Result<()> {
         let Some(mut txn) = self.take_transaction() else { return Ok(()) };
         txn.options.lock_wait = self.variables.lock_wait();
+        txn.options.local.clone_from(&self.local_rows);
         txn.commit()
     }
 
     pub(super) fn take_transaction(&mut self) -> Option<Txn> {
         self.savepoints.clear();
+        self.has_table_locks = false;
         self.txn.take()
     }
 
@@ -124,6 +148,7 @@ impl Session {
             };
         };
         txn.options.lock_wait = options.lock_wait;
+        txn.options.local.clone_from(&options.local);
         let result = if access == Access::Read { txn.read(body) } else { txn.write(body) };
         self.txn = Some(txn);
         if result.as_ref().is_err_and(|it| it.is_conflict()) {
@@ -161,6 +186,7 @@ impl Session {
             lock_wait: self.variables.lock_wait(),
             bytes_max: self.instance.options.txn_bytes_max,
             interrupt: self.process.interrupt.clone(),
+            local: self.local_rows.clone(),
         }
     }
 

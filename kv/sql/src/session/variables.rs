@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::names::{charset_of, connection_collation, default_collation};
-use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
+use crate::datum::{Collation, PACKET_BYTES_MAX, Value, Zone};
 use crate::error::{Result, bail, error};
 use crate::mode::{self, SqlMode};
 use crate::store::Isolation;
 
 /// The version that clients are told. They choose their dialect by its first part.
-pub(crate) const VERSION: &str = concat!("8.0.11-tinysql-", env!("CARGO_PKG_VERSION"));
+pub(crate) const VERSION: &str = concat!("8.4.0-tinysql-", env!("CARGO_PKG_VERSION"));
 
 const CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1"];
 const RESULT_CHARSETS: &[&str] = &["utf8mb4", "utf8mb3", "ascii", "latin1", "binary", "NULL"];
@@ -53,11 +53,32 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("character_set_connection", OneOf(CHARSETS)),
     ("character_set_results", OneOf(RESULT_CHARSETS)),
     ("collation_connection", Text(COLLATION)),
+    ("time_zone", Text("+00:00")),
+    ("net_read_timeout", Number(30)),
     // Clients read or set the others, which change nothing.
-    ("time_zone", OneOf(&["+00:00", "UTC", "SYSTEM"])),
+    ("default_tmp_storage_engine", Text("InnoDB")),
+    ("information_schema_stats_expiry", Number(0)),
+    ("innodb_strict_mode", Switch(true)),
+    ("optimizer_switch", Text("")),
+    ("sort_buffer_size", Number(262_144)),
+    ("sql_big_selects", Switch(true)),
+    ("sql_log_bin", Switch(true)),
+    ("sql_warnings", Switch(false)),
+    ("terminology_use_previous", OneOf(&["NONE", "BEFORE_8_0_26", "BEFORE_8_2_0"])),
+    ("character_set_filesystem", FixedText("binary")),
+    ("character_set_system", FixedText("utf8mb3")),
+    ("default_collation_for_utf8mb4", FixedText(COLLATION)),
+    ("default_week_format", FixedNumber(0)),
+    ("div_precision_increment", FixedNumber(4)),
+    ("explicit_defaults_for_timestamp", FixedNumber(1)),
+    ("gtid_mode", FixedText("OFF")),
+    ("lc_time_names", FixedText("en_US")),
+    ("local_infile", FixedNumber(1)),
+    ("log_bin", FixedNumber(0)),
+    ("sql_generate_invisible_primary_key", FixedNumber(0)),
+    ("sql_require_primary_key", FixedNumber(0)),
     ("default_storage_engine", Text("InnoDB")),
     ("interactive_timeout", Number(28_800)),
-    ("net_read_timeout", Number(30)),
     ("sql_notes", Switch(true)),
     ("sql_quote_show_create", Switch(true)),
     ("unique_checks", Switch(true)),
@@ -186,6 +207,10 @@ impl Variables {
         set.unwrap_or_default().0
     }
 
+    pub(super) fn zone(&self) -> Zone {
+        self.0.get("time_zone").and_then(|it| Zone::named(&it.to_text())).unwrap_or(Zone::UTC)
+    }
+
     pub(super) fn mode(&self) -> SqlMode {
         SqlMode::new(&self.text("sql_mode"))
     }
@@ -253,6 +278,15 @@ impl Domain {
             Text(_) if name == "collation_connection" => connection_collation(&text)
                 .map(|it| it.1.into())
                 .ok_or_else(|| invalid("a name from SHOW COLLATION")),
+            Text(_) if name == "time_zone" => match Zone::named(&text) {
+                Some(_) if ["UTC", "SYSTEM"].contains(&&*text) => Ok(text.into()),
+                Some(zone) => Ok(zone.to_string().into()),
+                None => bail!(
+                    UnknownTimeZone,
+                    "Unknown or incorrect time zone: '{:.64}'",
+                    value.to_text()
+                ),
+            },
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
             Text(_) => mode::normalize(&text).map(Value::from),
             FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),

@@ -213,9 +213,9 @@ fn outcome_of<T>(result: client::Result<T>) -> Result<()> {
     }
 }
 
-/// Returns a range with all keys of tables and of the catalog.
+/// Returns a range with all keys of the catalog, and of the tables that are not temporary.
 pub(super) fn all_keys() -> Range<Bytes> {
-    Bytes::new()..Bytes::from_static(&[0xff])
+    Bytes::new()..Bytes::from_static(key::TEMPORARY_KEYS)
 }
 
 pub(super) fn schema_changed(table: &Table) -> Error {

@@ -11,8 +11,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::Store;
 use super::txn::{Isolation, Txn, TxnOptions};
 use crate::catalog::{counter_key, decode_counter, floor_key};
+use crate::codec::key::TEMPORARY_IDS;
 use crate::datum::Type;
 use crate::error::{Error, Kind, Result, error};
 
@@ -37,6 +39,19 @@ pub(super) struct Batch {
     end: i128,
     /// The stored floor is at least this.
     floor: i128,
+}
+
+impl Store {
+    /// Sets the next value of a temporary table's counter, which only this server has.
+    pub(crate) fn start_counter(&self, counter: u64, next: u64) {
+        let batch = Batch { next: next.into(), ..Batch::default() };
+        self.counters.lock().insert(counter, Arc::new(batch.into()));
+    }
+
+    /// Forgets a temporary table's counter, and its batch of handles.
+    pub(crate) fn forget_counter(&self, counter: u64, table: u64) {
+        self.counters.lock().retain(|id, _| ![counter, !table].contains(id));
+    }
 }
 
 impl Txn {
@@ -93,6 +108,9 @@ impl Txn {
 
     /// Stores the floor of a batch, and returns the batch with room for `count` values.
     fn reserve(&self, counter: u64, ty: &Type, old: Batch, count: i128) -> Result<Batch> {
+        if counter >= TEMPORARY_IDS {
+            return Ok(Batch { end: u64::MAX.into(), ..old });
+        }
         // A restart loses the rest of a batch, which must not exhaust a narrow type.
         let spare = ty.range().map_or(0, |it| it.end() / 1000).min(BATCH_MAX - 1);
         let options = TxnOptions {

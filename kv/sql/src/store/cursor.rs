@@ -15,6 +15,7 @@ use client::{Page, Pending, Timestamp};
 use super::Store;
 use super::buffer::ENTRY_BYTES;
 use super::txn::{BATCH_KEYS, Txn};
+use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::Result;
 
@@ -89,7 +90,17 @@ impl Cursor {
         if !self.has_more() {
             return Ok(None);
         }
-        if txn.is_serializable() {
+        if let Some(local) =
+            txn.options.local.as_ref().filter(|_| key::is_temporary(&self.lanes[0].rest.end))
+        {
+            let lane = &mut self.lanes[0];
+            if lane.pages.is_empty() {
+                lane.add(
+                    local.page(lane.rest.clone(), self.is_reverse, self.page_size),
+                    self.is_reverse,
+                );
+            }
+        } else if txn.is_serializable() {
             self.fetch_recorded(txn)?;
         } else {
             let ts = txn.snapshot()?;

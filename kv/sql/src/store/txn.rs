@@ -26,11 +26,12 @@ use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
 use super::commit::{Commit, Outcome, all_keys, schema_changed};
-use super::{Interrupt, Store};
+use super::guard::{STRIPES, Stripe};
+use super::{Interrupt, LocalRows, Store};
 use crate::catalog::{Catalog, IndexState, Name, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Kind, Result, bail, error};
 
 /// Maximum number of locks that the client's transaction remembers, and that one call takes beyond them.
 const LOCKS_MAX: usize = 4096;
@@ -64,6 +65,8 @@ pub(crate) struct TxnOptions {
     /// Limit of its memory in bytes. Writes and locks move to temporary files before they reach it.
     pub(crate) bytes_max: usize,
     pub(crate) interrupt: Interrupt,
+    /// The rows of the session's temporary tables, if it has any.
+    pub(crate) local: Option<Arc<LocalRows>>,
 }
 
 /// A transaction. Dropping it rolls it back.
@@ -85,6 +88,10 @@ pub(crate) struct Txn {
     recorded_bytes: usize,
     /// The keys that the running statement will lock; `None` if it only reads.
     wanted: Option<Buffer>,
+    /// Whether the running statement has locked a row that is newer than its snapshot.
+    is_outrun: bool,
+    /// Its choice among the [guards](super::guard) of a key.
+    stripe: Option<Stripe>,
     /// The number of locks that `inner` was asked to remember, and the keys of all others.
     remembered_locks: usize,
     further_locks: Buffer,
@@ -102,6 +109,13 @@ pub(crate) struct Txn {
 
 impl Txn {
     pub(crate) fn begin(store: &Arc<Store>, options: TxnOptions) -> Result<Txn> {
+        let mut txn = Txn::begin_durably(store, options)?;
+        txn.inner.iter_mut().for_each(client::Transaction::allow_memory_locks);
+        Ok(txn)
+    }
+
+    /// Begins a transaction that cannot lose a lock when a leader fails.
+    pub(super) fn begin_durably(store: &Arc<Store>, options: TxnOptions) -> Result<Txn> {
         let isolation = match options.isolation {
             Isolation::Serializable => client::Isolation::Serializable,
             _ => client::Isolation::Snapshot,
@@ -109,8 +123,7 @@ impl Txn {
         let begin = store
             .txns
             .begin_with(client::TxnOptions { isolation, ..client::TxnOptions::default() });
-        let mut inner = options.interrupt.block_on(&store.runtime, begin)??;
-        inner.allow_memory_locks();
+        let inner = options.interrupt.block_on(&store.runtime, begin)??;
         Ok(Txn::new(store, options, inner.start_ts(), Some(inner)))
     }
 
@@ -141,6 +154,8 @@ impl Txn {
             buffer: buffer(),
             recorded_bytes: 0,
             wanted: None,
+            is_outrun: false,
+            stripe: None,
             remembered_locks: 0,
             further_locks: buffer(),
             locked: Default::default(),
@@ -175,8 +190,10 @@ impl Txn {
             let result = body(self);
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
             self.prefetched = HashMap::new();
+            let is_outrun = take(&mut self.is_outrun);
             let result = result.and_then(|value| {
-                let stands = wanted.map_or(Ok(true), |it| self.acquire(it))?
+                let stands = !is_outrun
+                    && wanted.map_or(Ok(true), |it| self.acquire(it))?
                     && catalog.map_or(Ok(true), |it| self.store.is_recent(&it))?;
                 Ok(stands.then_some(value))
             });
@@ -202,7 +219,9 @@ impl Txn {
     }
 
     pub(crate) fn commit(mut self) -> Result<()> {
+        let local = self.local_writes()?;
         self.end().map_or(Ok(()), |commit| commit.run(&self.store))?;
+        self.options.local.iter().zip([local]).for_each(|(rows, writes)| rows.apply(writes));
         self.store.statistics.note_changes(&self.changes);
         Ok(())
     }
@@ -213,10 +232,21 @@ impl Txn {
         self.commit()
     }
 
-    /// Begins to commit a transaction that consists of one statement, and does not wait for the result.
+    /// Begins to commit a transaction that consists of one statement, and does not wait for the result. It must
+    /// not have written a temporary table.
     pub(crate) fn start_commit(mut self) -> Option<Outcome> {
         self.inner.iter_mut().for_each(client::Transaction::order_by_start);
         Some(self.end()?.start(&self.store))
+    }
+
+    /// Returns its writes to temporary tables, if they fit.
+    fn local_writes(&mut self) -> Result<BTreeMap<Bytes, Entry>> {
+        let (mut writes, mut rest) = (BTreeMap::new(), all_keys().end..Bytes::from_static(&[0xff]));
+        while let Some(rows) = self.options.local.as_ref().filter(|_| !rest.is_empty()) {
+            writes.extend(self.buffer.page(&mut rest, false, usize::MAX)?);
+            rows.check_room(&writes, self.options.bytes_max)?;
+        }
+        Ok(writes)
     }
 
     /// Takes all that a commit or a rollback needs, once.
@@ -253,7 +283,9 @@ impl Txn {
     /// Fails if the transaction has written a table under another definition.
     pub(crate) fn will_read(&self, table: &Table) -> Result<()> {
         let is_outdated = |it: &&Arc<Table>| {
-            (it.id == table.id || it.name == table.name) && it.stored != table.stored
+            (it.id == table.id || it.name == table.name)
+                && it.stored != table.stored
+                && !table.is_temporary()
         };
         self.tables.values().find(is_outdated).map_or(Ok(()), |it| Err(schema_changed(it)))
     }
@@ -261,7 +293,9 @@ impl Txn {
     /// Makes the commit depend on the definition of a table.
     pub(crate) fn depend_on(&mut self, table: &Arc<Table>) -> Result<()> {
         self.will_read(table)?;
-        self.tables.insert(table.name.clone(), table.clone());
+        if !table.is_temporary() {
+            self.tables.insert(table.name.clone(), table.clone());
+        }
         Ok(())
     }
 
@@ -291,6 +325,50 @@ impl Txn {
         let values = self.get_to_lock(&keys)?;
         self.prefetched = keys.into_iter().zip(values).collect();
         Ok(())
+    }
+
+    /// Reads further keys in advance, without locking them.
+    pub(crate) fn prefetch_more(&mut self, keys: Vec<Bytes>) -> Result<()> {
+        if self.prefetched.len() > LOCKS_MAX {
+            self.prefetched.clear();
+        }
+        let values = self.get_many(&keys)?;
+        for (key, value) in keys.into_iter().zip(values) {
+            // An own write may yet be undone.
+            if self.buffer.get(&key)?.is_none() {
+                self.prefetched.insert(key, value);
+            }
+        }
+        Ok(())
+    }
+
+    /// Keeps other transactions from removing a row key or a unique entry, to which this one refers.
+    pub(crate) fn rely_on(&mut self, key: &[u8]) -> Result<()> {
+        let stripe =
+            self.stripe.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).number;
+        self.lock(key::guard(key, stripe).into())
+    }
+
+    /// Waits at the end of the statement for all transactions that [rely on](Txn::rely_on) a key, and keeps others out.
+    pub(crate) fn withdraw(&mut self, key: &[u8]) -> Result<()> {
+        (0..STRIPES).try_for_each(|stripe| self.lock(key::guard(key, stripe).into()))
+    }
+
+    /// Locks a row at once. Returns `false` if another transaction has its lock.
+    pub(crate) fn try_lock(&mut self, key: Bytes) -> Result<bool> {
+        if self.wanted.is_none() || key::is_temporary(&key) {
+            return Ok(true);
+        }
+        let (keys, wait, mark) =
+            (&[key], take(&mut self.options.lock_wait), self.further_locks.mark());
+        let locked = self.lock_now(keys);
+        self.options.lock_wait = wait;
+        if locked.as_ref().is_err_and(|it| it.kind == Kind::LockTimeout) {
+            self.further_locks.undo_to(mark);
+            return Ok(false);
+        }
+        self.is_outrun |= !(locked? || self.is_merely_touched(keys)?);
+        Ok(true)
     }
 
     /// Locks a key at the end of the statement, unless that only reads.
@@ -346,7 +424,7 @@ impl Txn {
     }
 
     /// Returns the timestamp at which the running statement reads, which it may have to take now.
-    pub(super) fn snapshot(&mut self) -> Result<Timestamp> {
+    pub(crate) fn snapshot(&mut self) -> Result<Timestamp> {
         if self.is_timeless {
             self.choose_snapshot(true)?;
         }
@@ -385,7 +463,10 @@ impl Txn {
         for key in keys {
             let locked = || self.wanted.as_ref().and(self.locked.0.get(key));
             let read = || self.prefetched.get(key).or_else(locked).cloned();
-            let known = self.buffer.get(key)?.map(|it| it.value).or_else(read);
+            let local = || {
+                self.options.local.as_ref().filter(|_| key::is_temporary(key)).map(|it| it.get(key))
+            };
+            let known = self.buffer.get(key)?.map(|it| it.value).or_else(local).or_else(read);
             missing.extend(known.is_none().then(|| key.clone()));
             values.push(known);
         }
@@ -471,7 +552,9 @@ impl Txn {
         if self.follows_commits() {
             return Ok(false);
         }
-        let is_same = self.fetch(keys)? == self.fetch_at(keys, self.store.timestamp()?)?;
+        // A guard has no value that would show the change.
+        let is_same = !keys.iter().any(|it| key::is_guard(it))
+            && self.fetch(keys)? == self.fetch_at(keys, self.store.timestamp()?)?;
         if is_same { Ok(true) } else { Err(changed()) }
     }
 

@@ -1,6 +1,6 @@
 //! Grammar of `SET`, `SHOW` and account management.
 
-use super::ast::{Account, Expr, Granted, Setting, Show, Subject, TableName};
+use super::ast::{Account, Expr, Granted, ServerSubject, Setting, Show, Subject, TableName};
 use super::charset::chosen;
 use super::parser::Parser;
 use crate::catalog::{AccountName, Password, Privilege};
@@ -102,15 +102,19 @@ impl Parser<'_> {
             "TABLES" => Subject::Tables(database(self)?),
             "TABLE" => Subject::TableStatus(self.after("STATUS", database)?),
             "TRIGGERS" => Subject::Triggers(database(self)?),
+            "EVENTS" => Subject::Events(database(self)?),
+            "FUNCTION" | "PROCEDURE" if self.eat("STATUS") => {
+                Subject::Server(ServerSubject::Routines)
+            }
             "COLUMNS" | "FIELDS" => Subject::Columns(table(self)?),
             "INDEX" | "INDEXES" | "KEYS" => Subject::Indexes(table(self)?),
-            "VARIABLES" => Subject::Variables,
-            "STATUS" => Subject::Status,
-            "PROCESSLIST" => Subject::Processes,
-            "ENGINES" => Subject::Engines,
-            "COLLATION" => Subject::Collations,
-            "CHARSET" => Subject::CharacterSets,
-            "CHARACTER" if self.eat("SET") => Subject::CharacterSets,
+            "VARIABLES" => Subject::Server(ServerSubject::Variables),
+            "STATUS" => Subject::Server(ServerSubject::Status),
+            "PROCESSLIST" => Subject::Server(ServerSubject::Processes),
+            "ENGINES" => Subject::Server(ServerSubject::Engines),
+            "COLLATION" => Subject::Server(ServerSubject::Collations),
+            "CHARSET" => Subject::Server(ServerSubject::CharacterSets),
+            "CHARACTER" if self.eat("SET") => Subject::Server(ServerSubject::CharacterSets),
             other => return Err(Error::unsupported(&format!("SHOW {other}"))),
         })
     }
@@ -174,7 +178,7 @@ impl Parser<'_> {
     }
 
     /// Returns the name of an account; `None` for the current one.
-    fn other_user(&mut self) -> Result<Option<AccountName>> {
+    pub(super) fn other_user(&mut self) -> Result<Option<AccountName>> {
         let is_current = self.eat_any(&["CURRENT_USER ( )", "CURRENT_USER", "USER ( )"]);
         Ok(if is_current { None } else { Some(self.user()?) })
     }

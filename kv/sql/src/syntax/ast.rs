@@ -2,12 +2,12 @@
 
 mod query;
 
-use crate::catalog::{AccountName, Check, Column, Name, Password, Privilege};
+use crate::catalog::{AccountName, Action, Check, Column, Name, Password, Privilege};
 use crate::datum::Collation;
 use crate::error::{Result, bail};
 
 pub(crate) use query::{
-    Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit,
+    Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit, Lock,
     Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
 };
 
@@ -28,7 +28,13 @@ pub(crate) enum Statement {
     },
     CheckTables(Vec<TableName>),
     AnalyzeTables(Vec<TableName>),
-    LockTables,
+    LockTables {
+        names: Vec<TableName>,
+        is_read_only: bool,
+    },
+    UnlockTables,
+    /// Evaluates expressions for their effects.
+    Do(Vec<Expr>),
     /// Names are in lower case. Without a text, the statement of this name is forgotten.
     Prepare(String, Option<Expr>),
     Execute(String, Vec<Expr>),
@@ -41,6 +47,7 @@ pub(crate) enum Statement {
 pub(crate) enum Data {
     Query(Query),
     Insert(Insert),
+    Load(Load),
     Update {
         rows: Selection,
         assignments: Vec<Assignment>,
@@ -65,6 +72,30 @@ pub(crate) struct Insert {
     pub(crate) on_duplicate: Vec<Assignment>,
     pub(crate) ignore: bool,
     pub(crate) replace: bool,
+}
+
+/// `LOAD DATA LOCAL`. The content of the file is the statement's only parameter.
+#[derive(Debug)]
+pub(crate) struct Load {
+    pub(crate) file: String,
+    pub(crate) table: TableName,
+    pub(crate) format: FileFormat,
+    /// The column or the `@variable` for each field; empty means all columns.
+    pub(crate) fields: Vec<String>,
+    pub(crate) assignments: Vec<Assignment>,
+    pub(crate) replace: bool,
+}
+
+/// The separators of a file of rows.
+#[derive(Clone, Debug)]
+pub(crate) struct FileFormat {
+    /// Neither end is empty.
+    pub(crate) field_end: Vec<u8>,
+    pub(crate) line_end: Vec<u8>,
+    pub(crate) line_start: Vec<u8>,
+    pub(crate) quote: Option<u8>,
+    pub(crate) escape: Option<u8>,
+    pub(crate) skipped_lines: usize,
 }
 
 /// The rows of an `UPDATE` or a `DELETE`.
@@ -112,26 +143,93 @@ pub(crate) enum Definition {
         name: TableName,
         like: Option<TableName>,
         changes: Vec<Change>,
+        /// The query that adds columns and fills it.
+        filling: Option<Box<Filling>>,
         is_optional: bool,
+        is_temporary: bool,
     },
+    /// Without a name, of the current database.
+    AlterDatabase(Option<String>, Option<Collation>),
     AlterTable(TableName, Vec<Change>),
     Rename(Vec<(TableName, TableName)>),
     Truncate(TableName),
-    CreateView {
-        name: TableName,
-        columns: Vec<String>,
-        query: String,
-        or_replace: bool,
-    },
+    CreateView(ViewClauses),
     Drop {
         names: Vec<TableName>,
         is_view: bool,
+        is_temporary: bool,
         is_optional: bool,
     },
 }
 
-/// A clause of `CREATE TABLE` or `ALTER TABLE`.
+/// The query of `CREATE TABLE ... SELECT`, and its treatment of duplicates.
 #[derive(Debug)]
+pub(crate) struct Filling {
+    pub(crate) query: Query,
+    pub(crate) ignore: bool,
+    pub(crate) replace: bool,
+}
+
+/// `CREATE VIEW` or `ALTER VIEW`.
+#[derive(Debug)]
+pub(crate) struct ViewClauses {
+    pub(crate) name: TableName,
+    pub(crate) columns: Vec<String>,
+    pub(crate) query: String,
+    /// `None` means the current user.
+    pub(crate) definer: Option<AccountName>,
+    /// `None` if it is not stated. `ALTER VIEW` then leaves it as it is.
+    pub(crate) is_invoker: Option<bool>,
+    pub(crate) may_create: bool,
+    pub(crate) may_replace: bool,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct IndexClause {
+    pub(crate) name: Option<String>,
+    pub(crate) parts: Vec<KeyPart>,
+    pub(crate) is_unique: bool,
+    pub(crate) comment: String,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct KeyPart {
+    /// The name of a column, or an expression.
+    pub(crate) text: String,
+    pub(crate) is_expression: bool,
+    pub(crate) prefix: Option<u32>,
+    pub(crate) is_descending: bool,
+}
+
+impl IndexClause {
+    /// Returns an index on whole columns.
+    pub(crate) fn of(name: Option<String>, columns: &[String], is_unique: bool) -> IndexClause {
+        let parts =
+            columns.iter().map(|it| KeyPart { text: it.clone(), ..KeyPart::default() }).collect();
+        IndexClause { name, parts, is_unique, comment: String::new() }
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct ForeignKeyClause {
+    pub(crate) name: Option<String>,
+    /// The name for its index, if it needs one and has no name itself.
+    pub(crate) index: Option<String>,
+    pub(crate) columns: Vec<String>,
+    pub(crate) reference: Reference,
+}
+
+/// `REFERENCES`.
+#[derive(Clone, Debug)]
+pub(crate) struct Reference {
+    pub(crate) table: TableName,
+    pub(crate) columns: Vec<String>,
+    pub(crate) on_delete: Action,
+    pub(crate) on_update: Action,
+}
+
+/// A clause of `CREATE TABLE` or `ALTER TABLE`.
+#[derive(Clone, Debug)]
 pub(crate) enum Change {
     Column {
         replaces: Option<String>,
@@ -144,17 +242,14 @@ pub(crate) enum Change {
     Default(String, Option<String>),
     PrimaryKey(Vec<String>),
     DropPrimaryKey,
-    Index {
-        name: Option<String>,
-        columns: Vec<String>,
-        is_unique: bool,
-    },
+    Index(IndexClause),
+    ForeignKey(ForeignKeyClause),
     DropIndex(String),
     RenameIndex(String, String),
     /// An empty name is generated.
     Check(Check),
     DropCheck(String),
-    /// A check or a unique key.
+    /// A check, a foreign key or a unique key.
     DropConstraint(String),
     DropForeignKey(String),
     Rename(TableName),
@@ -175,7 +270,7 @@ pub(crate) enum ColumnCollation {
     Own(Collation),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Position {
     First,
     After(String),
@@ -248,8 +343,16 @@ pub(crate) enum Subject {
     Tables(Option<String>),
     TableStatus(Option<String>),
     Triggers(Option<String>),
+    Events(Option<String>),
     Columns(TableName),
     Indexes(TableName),
+    Server(ServerSubject),
+}
+
+/// The subjects of `SHOW` that name no database or table.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ServerSubject {
+    Routines,
     Variables,
     Status,
     Processes,

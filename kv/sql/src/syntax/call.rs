@@ -95,14 +95,21 @@ impl Parser<'_> {
 
     /// Parses `INTERVAL amount unit`, or a number of days, as the last arguments of a function.
     pub(super) fn interval(&mut self, function: &str, date: Expr) -> Result<Expr> {
-        let (has_unit, amount) = (self.eat("INTERVAL"), self.expr()?);
+        let has_unit = self.eat("INTERVAL");
+        let [amount, unit] = self.amount(has_unit)?;
+        Ok(Expr::call(function, [date, amount, unit]))
+    }
+
+    /// Parses the length of an interval, and its unit.
+    pub(super) fn amount(&mut self, has_unit: bool) -> Result<[Expr; 2]> {
+        let amount = self.expr()?;
         let unit = match has_unit {
             true => {
                 self.choose(COMPOUND_UNITS.map(|it| (it, it))).map_or_else(|| self.unit(), Ok)?
             }
             false => "day",
         };
-        Ok(Expr::call(function, [date, amount, Expr::literal(unit)]))
+        Ok([amount, Expr::literal(unit)])
     }
 
     fn unit(&mut self) -> Result<&'static str> {

@@ -43,7 +43,7 @@ pub(super) fn chosen(
         && collation.charset() != charset
     {
         bail!(
-            WrongArguments,
+            CollationOfOtherCharset,
             "COLLATION '{}' is not valid for CHARACTER SET '{}'",
             collation.name(),
             charset.name()

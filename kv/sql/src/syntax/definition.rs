@@ -1,14 +1,30 @@
 //! Grammar of schema changes.
 
-use super::ast::{Change, ColumnCollation, Definition, Position};
+use super::ast::{
+    Change, ColumnCollation, Definition, Filling, IndexClause, Position, ViewClauses,
+};
 use super::charset::chosen;
 use super::parser::Parser;
-use crate::catalog::{Check, Column};
+use crate::catalog::{Check, Column, Generated};
 use crate::datum::{Charset, Collation, Type};
 use crate::error::{Error, Result};
 
 /// Options that have no meaning here. Each is followed by a word.
 const IGNORED_OPTIONS: &[&str] = &["ENGINE", "ROW_FORMAT", "ALGORITHM", "LOCK", "USING"];
+
+/// The same for options that are followed by a value.
+const IGNORED_SETTINGS: &[&str] = &[
+    "KEY_BLOCK_SIZE",
+    "STATS_PERSISTENT",
+    "STATS_AUTO_RECALC",
+    "STATS_SAMPLE_PAGES",
+    "MAX_ROWS",
+    "MIN_ROWS",
+    "AVG_ROW_LENGTH",
+    "PACK_KEYS",
+    "CHECKSUM",
+    "DELAY_KEY_WRITE",
+];
 
 /// The clauses of a column that choose its collation.
 #[derive(Default)]
@@ -35,19 +51,34 @@ impl Parser<'_> {
             self.create()?
         } else if self.eat_any(&["DROP DATABASE", "DROP SCHEMA"]) {
             Definition::DropDatabase { is_optional: self.eat("IF EXISTS"), name: self.name()? }
-        } else if let Some(is_view) = self.choose([("DROP TABLE", false), ("DROP VIEW", true)]) {
+        } else if self.eat_any(&["ALTER DATABASE", "ALTER SCHEMA"]) {
+            let is_unnamed = ["CHARACTER SET", "CHARSET"].iter().any(|it| self.is_at(it));
+            Definition::AlterDatabase(
+                if is_unnamed { None } else { self.optional_name()? },
+                self.default_collation()?,
+            )
+        } else if let Some((is_view, is_temporary)) = self.choose([
+            ("DROP TABLE", (false, false)),
+            ("DROP TABLES", (false, false)),
+            ("DROP TEMPORARY TABLE", (false, true)),
+            ("DROP VIEW", (true, false)),
+        ]) {
             let (is_optional, names) = (self.eat("IF EXISTS"), self.list(Self::table_name)?);
             self.eat_any(&["CASCADE", "RESTRICT"]);
-            Definition::Drop { names, is_view, is_optional }
+            Definition::Drop { names, is_view, is_temporary, is_optional }
         } else if self.eat("DROP INDEX") {
             let changes = vec![Change::DropIndex(self.name()?)];
-            Definition::AlterTable(self.after("ON", Self::table_name)?, changes)
+            let table = self.after("ON", Self::table_name)?;
+            self.options()?;
+            Definition::AlterTable(table, changes)
         } else if self.eat_any(&["TRUNCATE TABLE", "TRUNCATE"]) {
             Definition::Truncate(self.table_name()?)
         } else if self.eat("RENAME TABLE") {
             Definition::Rename(
                 self.list(|it| Ok((it.table_name()?, it.after("TO", Self::table_name)?)))?,
             )
+        } else if !self.is_at("ALTER TABLE") {
+            self.after("ALTER", |parser| parser.view(false, true))?
         } else {
             let name = self.after("ALTER TABLE", Self::table_name)?;
             Definition::AlterTable(
@@ -58,55 +89,81 @@ impl Parser<'_> {
     }
 
     fn create(&mut self) -> Result<Definition> {
-        self.refuse(&[
-            "TEMPORARY TABLE",
-            "TRIGGER",
-            "PROCEDURE",
-            "FUNCTION",
-            "EVENT",
-            "FULLTEXT",
-            "SPATIAL",
-            "ROLE",
-        ])?;
+        self.refuse(&["FULLTEXT", "SPATIAL", "ROLE"])?;
         if self.eat_any(&["DATABASE", "SCHEMA"]) {
             let (is_optional, name) = (self.eat("IF NOT EXISTS"), self.name()?);
-            let collation = match self.options()?.pop() {
-                Some(Change::Collation(collation)) => collation,
-                _ => Collation::default(),
-            };
+            let collation = self.default_collation()?.unwrap_or_default();
             return Ok(Definition::CreateDatabase { name, collation, is_optional });
         }
         if let Some(is_unique) = self.choose([("INDEX", false), ("UNIQUE INDEX", true)]) {
             let name = Some(self.name()?);
             self.options()?;
-            let (table, columns) =
-                (self.after("ON", Self::table_name)?, self.key_columns(is_unique)?);
+            let table = self.after("ON", Self::table_name)?;
             return Ok(Definition::AlterTable(
                 table,
-                vec![Change::Index { name, columns, is_unique }],
+                vec![Change::Index(self.index(name, is_unique)?)],
             ));
         }
-        if let Some(or_replace) = self.choose([("VIEW", false), ("OR REPLACE VIEW", true)]) {
-            let (name, columns) = (self.table_name()?, self.optional_tuple(Self::name)?);
-            let query = self.after("AS", |parser| parser.text_of(Self::query))?;
-            return Ok(Definition::CreateView { name, columns, query, or_replace });
+        match self.choose([("TABLE", false), ("TEMPORARY TABLE", true)]) {
+            Some(is_temporary) => self.table(is_temporary),
+            None => {
+                let may_replace = self.eat("OR REPLACE");
+                self.view(true, may_replace)
+            }
         }
-        self.expect("TABLE")?;
+    }
+
+    fn table(&mut self, is_temporary: bool) -> Result<Definition> {
         let (is_optional, name) = (self.eat("IF NOT EXISTS"), self.table_name()?);
-        let like = self.clause("LIKE", Self::table_name)?;
-        let elements = self.optional_tuple(Self::element)?;
-        let changes = self.options()?.into_iter().chain(elements.into_iter().flatten()).collect();
+        let like = |parser: &mut Self| parser.clause("LIKE", Self::table_name);
+        let like = if self.is_at("( LIKE") { self.parenthesized(like)? } else { like(self)? };
+        let elements =
+            if self.is_at_subquery() { Vec::new() } else { self.optional_tuple(Self::element)? };
+        let changes = self.list(Self::options)?.into_iter().chain(elements).flatten().collect();
         self.refuse(&["PARTITION BY"])?;
-        if self.eat_any(&["AS", "SELECT"]) {
-            return Err(Error::unsupported(
-                "CREATE TABLE ... SELECT; create the table, then INSERT ... SELECT",
-            ));
-        }
-        Ok(Definition::CreateTable { name, like, changes, is_optional })
+        let (ignore, replace) = (self.eat("IGNORE"), self.eat("REPLACE"));
+        let has_query = self.eat("AS") || ["SELECT", "WITH", "("].iter().any(|it| self.is_at(it));
+        let filling = has_query.then(|| self.query()).transpose()?;
+        let filling = filling.map(|query| Box::new(Filling { query, ignore, replace }));
+        Ok(Definition::CreateTable { name, like, changes, filling, is_optional, is_temporary })
+    }
+
+    /// Parses a view after `CREATE` or `ALTER`. Its algorithm is a hint, and its check option concerns only writes.
+    fn view(&mut self, may_create: bool, may_replace: bool) -> Result<Definition> {
+        self.clause("ALGORITHM =", Self::word)?;
+        let definer = self.clause("DEFINER =", Self::other_user)?.flatten();
+        self.refuse(&["TRIGGER", "PROCEDURE", "FUNCTION", "EVENT"])?;
+        let is_invoker =
+            self.choose([("SQL SECURITY DEFINER", false), ("SQL SECURITY INVOKER", true)]);
+        let (name, columns) =
+            (self.after("VIEW", Self::table_name)?, self.optional_tuple(Self::name)?);
+        let query = self.after("AS", |parser| parser.text_of(Self::query))?;
+        self.eat_any(&[
+            "WITH CHECK OPTION",
+            "WITH CASCADED CHECK OPTION",
+            "WITH LOCAL CHECK OPTION",
+        ]);
+        Ok(Definition::CreateView(ViewClauses {
+            name,
+            columns,
+            query,
+            definer,
+            is_invoker,
+            may_create,
+            may_replace,
+        }))
+    }
+
+    /// Parses the options of a database.
+    fn default_collation(&mut self) -> Result<Option<Collation>> {
+        Ok(match self.options()?.pop() {
+            Some(Change::Collation(collation)) => Some(collation),
+            _ => None,
+        })
     }
 
     /// Parses the options of a database, a table or an index.
-    fn options(&mut self) -> Result<Vec<Change>> {
+    pub(super) fn options(&mut self) -> Result<Vec<Change>> {
         let (mut changes, mut charset, mut collation) = (Vec::new(), None, None);
         loop {
             self.eat("DEFAULT");
@@ -121,9 +178,15 @@ impl Parser<'_> {
             } else if self.eat_any(IGNORED_OPTIONS) {
                 self.eat("=");
                 self.word()?;
-            } else if self.eat_any(&["KEY_BLOCK_SIZE =", "STATS_PERSISTENT =", "MAX_ROWS ="]) {
+            } else if self.eat_any(IGNORED_SETTINGS) {
+                self.eat("=");
                 self.primary()?;
-            } else if !self.eat_any(&["DISABLE KEYS", "ENABLE KEYS"]) {
+            } else if self.eat_any(&["ENCRYPTION =", "ENCRYPTION"]) {
+                if !self.string()?.eq_ignore_ascii_case("N") {
+                    return Err(Error::unsupported("ENCRYPTION"));
+                }
+            } else if !self.eat_any(&["DISABLE KEYS", "ENABLE KEYS", "VISIBLE"]) {
+                self.refuse(&["INVISIBLE"])?;
                 changes.extend(chosen(charset, collation)?.map(Change::Collation));
                 return Ok(changes);
             }
@@ -190,17 +253,14 @@ impl Parser<'_> {
         ];
         let change = if self.eat("PRIMARY KEY") {
             self.optional_name()?;
-            Change::PrimaryKey(self.key_columns(true)?)
+            Change::PrimaryKey(self.primary_key()?)
         } else if let Some(is_unique) = self.choose(keys) {
-            Change::Index {
-                name: self.optional_name()?.or(name),
-                columns: self.key_columns(is_unique)?,
-                is_unique,
-            }
+            let name = self.optional_name()?.or(name);
+            Change::Index(self.index(name, is_unique)?)
         } else if self.is_at("CHECK") {
             self.check(name)?
         } else if self.eat("FOREIGN KEY") {
-            return Err(foreign_key());
+            Change::ForeignKey(self.foreign_key(name)?)
         } else {
             let name = self.name()?;
             return self.column(None, name);
@@ -209,7 +269,7 @@ impl Parser<'_> {
     }
 
     fn column(&mut self, replaces: Option<String>, name: String) -> Result<Vec<Change>> {
-        let unique = || Change::Index { name: None, columns: vec![name.clone()], is_unique: true };
+        let unique = || Change::Index(IndexClause::of(None, std::slice::from_ref(&name), true));
         let is_auto_increment = self.is_at("SERIAL");
         let (ty, limits) = self.data_type()?;
         let mut column =
@@ -234,11 +294,15 @@ impl Parser<'_> {
             } else if self.eat("CONSTRAINT") || self.is_at("CHECK") {
                 let name = self.optional_name()?;
                 changes.push(self.check(name)?);
-            } else if self.eat("REFERENCES") {
-                return Err(foreign_key());
-            } else if self.eat_any(&["GENERATED", "AS"]) {
-                return Err(Error::unsupported("generated columns"));
-            } else if !self.text_clause(&mut text, &mut column.ty)? {
+            } else if self.is_at("REFERENCES") {
+                // MySQL 8.4 makes no foreign key of it either.
+                self.reference()?;
+            } else if self.eat_any(&["GENERATED ALWAYS AS", "AS"]) {
+                let expression = self.parenthesized(|parser| parser.text_of(Self::expr))?;
+                let is_stored = !self.eat("VIRTUAL") && self.eat("STORED");
+                column.generated = Some(Generated { expression, is_stored, is_hidden: false });
+            } else if !self.eat("VISIBLE") && !self.text_clause(&mut text, &mut column.ty)? {
+                self.refuse(&["INVISIBLE"])?;
                 break;
             }
         }
@@ -280,30 +344,12 @@ impl Parser<'_> {
     fn check(&mut self, name: Option<String>) -> Result<Change> {
         self.expect("CHECK")?;
         let condition = self.parenthesized(|parser| parser.text_of(Self::expr))?;
+        self.refuse(&["NOT ENFORCED"])?;
+        self.eat("ENFORCED");
         Ok(Change::Check(Check { name: name.unwrap_or_default(), condition }))
     }
 
-    /// Parses the columns of a key. Keys hold whole values, and are read in either direction.
-    fn key_columns(&mut self, is_unique: bool) -> Result<Vec<String>> {
-        self.options()?;
-        let columns = self.tuple(|parser| {
-            let name = parser.name()?;
-            if !parser.optional_tuple(Self::integer::<u32>)?.is_empty() && is_unique {
-                return Err(Error::unsupported("unique keys on the prefix of a column"));
-            }
-            parser.eat_any(&["ASC", "DESC"]);
-            Ok(name)
-        })?;
-        self.options()?;
-        Ok(columns)
-    }
-
-    fn optional_name(&mut self) -> Result<Option<String>> {
+    pub(super) fn optional_name(&mut self) -> Result<Option<String>> {
         self.is_at_name().then(|| self.name()).transpose()
     }
-}
-
-/// Returns the refusal of a foreign key. It also applies under `foreign_key_checks = 0`, which only postpones them.
-fn foreign_key() -> Error {
-    Error::unsupported("FOREIGN KEY; remove the constraint from the statement")
 }

@@ -9,6 +9,7 @@ use crate::error::{Result, error};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
 const BITWISE_OR: u8 = 1;
+const ADDITIVE: u8 = 4;
 const UNARY: u8 = 7;
 
 enum Infix {
@@ -149,8 +150,8 @@ impl Parser<'_> {
             Token::Symbol("|") => (BITWISE_OR, Infix::Function("|")),
             Token::Symbol("&") => (2, Infix::Function("&")),
             Token::Symbol(shift @ ("<<" | ">>")) => (3, Infix::Function(shift)),
-            Token::Symbol("+") => (4, Infix::Arithmetic(Arithmetic::Add)),
-            Token::Symbol("-") => (4, Infix::Arithmetic(Arithmetic::Subtract)),
+            Token::Symbol("+") => (ADDITIVE, Infix::Arithmetic(Arithmetic::Add)),
+            Token::Symbol("-") => (ADDITIVE, Infix::Arithmetic(Arithmetic::Subtract)),
             Token::Symbol("*") => (5, Infix::Arithmetic(Arithmetic::Multiply)),
             Token::Symbol("/") => (5, Infix::Arithmetic(Arithmetic::Divide)),
             Token::Symbol("^") => (6, Infix::Function("^")),
@@ -224,6 +225,14 @@ impl Parser<'_> {
             "true" | "false" => Expr::Boolean(word == "true"),
             "default" => Expr::Default,
             "case" => self.case()?,
+            "interval"
+                if is_at_literal
+                    || self.is_at("?")
+                    || self.is_at("(")
+                    || (self.is_at("-") && !self.is_stored) =>
+            {
+                self.leading_interval()?
+            }
             "exists" => Expr::Exists(Box::new(self.parenthesized(Self::query)?)),
             "date" | "time" | "timestamp" if is_at_literal => {
                 Expr::Literal(temporal_literal(word, &self.literal()?)?)
@@ -241,7 +250,9 @@ impl Parser<'_> {
             }
             _ if self.is_at("(") => self.call(word)?,
             "current_timestamp" | "current_date" | "current_time" | "current_user"
-            | "localtime" | "localtimestamp" | "utc_timestamp" => Expr::call(word, []),
+            | "localtime" | "localtimestamp" | "utc_timestamp" | "utc_date" | "utc_time" => {
+                Expr::call(word, [])
+            }
             _ => {
                 self.at -= 1;
                 Expr::Column(self.path()?)
@@ -254,6 +265,13 @@ impl Parser<'_> {
         let sigil = if self.eat("@") { "@" } else { "" };
         self.eat_any(&["@@ SESSION .", "@@ LOCAL .", "@@ GLOBAL .", "@@"]);
         Ok(format!("{sigil}{}", self.word()?.to_lowercase()))
+    }
+
+    /// Parses `amount unit + date` after `INTERVAL`.
+    fn leading_interval(&mut self) -> Result<Expr> {
+        let [amount, unit] = self.amount(true)?;
+        let date = self.after("+", |parser| parser.nested(|it| it.binary(ADDITIVE + 1)))?;
+        Ok(Expr::call("date_add", [date, amount, unit]))
     }
 
     fn case(&mut self) -> Result<Expr> {

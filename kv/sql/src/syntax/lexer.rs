@@ -5,8 +5,8 @@ use std::ops::Range;
 use crate::datum::{Value, number};
 use crate::error::{Error, Result, bail, error};
 
-/// Comments of the form `/*!80011 ... */` are executed up to this version.
-const VERSION: u32 = 80011;
+/// Comments of the form `/*!80400 ... */` are executed up to this version.
+const VERSION: u32 = 80400;
 
 /// Maximum number of tokens of a text. It bounds the memory of its trees.
 const TOKENS_MAX: usize = 2 << 20;
@@ -127,7 +127,10 @@ fn numeric(text: &str) -> Option<Value> {
 fn prefixed(kind: u8, digits: &[u8]) -> Option<Value> {
     match kind.to_ascii_lowercase() {
         b'x' => hex::decode([&b"0"[..digits.len() % 2], digits].concat()).ok().map(Value::from),
-        b'b' => u64::from_str_radix(str::from_utf8(digits).ok()?, 2).ok().map(Value::from),
+        b'b' => {
+            let byte = |bits| u8::from_str_radix(str::from_utf8(bits).ok()?, 2).ok();
+            digits.rchunks(8).rev().map(byte).collect::<Option<Vec<u8>>>().map(Value::from)
+        }
         _ => Some(Value::of_string(digits)),
     }
 }

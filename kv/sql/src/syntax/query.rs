@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::ast::{
-    Body, Cte, Expr, Item, Join, JoinCondition, Limit, Locking, Order, Query, Select, SetOperator,
-    Source,
+    Body, Cte, Expr, Item, Join, JoinCondition, Limit, Lock, Locking, Order, Query, Select,
+    SetOperator, Source,
 };
 use super::lexer::Token;
 use super::parser::Parser;
@@ -24,7 +24,7 @@ impl Parser<'_> {
                 body: parser.union()?,
                 order: parser.order_by()?,
                 limit: parser.limit()?,
-                is_locking: parser.locking_clause()?,
+                lock: parser.locking_clause()?,
             })
         })
     }
@@ -102,22 +102,38 @@ impl Parser<'_> {
     }
 
     fn select(&mut self) -> Result<Select> {
-        let is_distinct = !self.eat("ALL") && self.eat_any(&["DISTINCT", "DISTINCTROW"]);
-        while self.eat_any(&["SQL_NO_CACHE", "HIGH_PRIORITY", "STRAIGHT_JOIN", "SQL_BUFFER_RESULT"])
-        {
+        const HINTS: &[&str] = &[
+            "ALL",
+            "SQL_NO_CACHE",
+            "HIGH_PRIORITY",
+            "STRAIGHT_JOIN",
+            "SQL_BUFFER_RESULT",
+            "SQL_SMALL_RESULT",
+            "SQL_BIG_RESULT",
+        ];
+        let (mut is_distinct, mut counts_rows) = (false, false);
+        loop {
+            if self.eat_any(&["DISTINCT", "DISTINCTROW"]) {
+                is_distinct = true;
+            } else if self.eat("SQL_CALC_FOUND_ROWS") {
+                counts_rows = true;
+            } else if !self.eat_any(HINTS) {
+                break;
+            }
         }
-        self.refuse(&["SQL_CALC_FOUND_ROWS"])?;
         let select = Select {
             is_distinct,
+            counts_rows,
             items: self.list(Self::item)?,
             from: if self.eat("FROM DUAL") { None } else { self.clause("FROM", Self::sources)? },
             filter: self.clause("WHERE", Self::expr)?,
             group: self.list_clause("GROUP BY", Self::expr)?,
+            has_rollup: self.eat("WITH ROLLUP"),
             having: self.clause("HAVING", Self::expr)?,
             windows: self
                 .list_clause("WINDOW", |it| Ok((it.name()?, it.after("AS", Self::window)?)))?,
         };
-        self.refuse(&["INTO", "WITH ROLLUP"])?;
+        self.refuse(&["INTO"])?;
         Ok(select)
     }
 
@@ -131,12 +147,14 @@ impl Parser<'_> {
             Expr::Column(path) if self.eat(". *") => {
                 return Ok(Item::All(path.last().cloned(), self.span_since(start)));
             }
-            _ if self.eat("AS") || self.is_at_name() || self.is_at_string() => self.word()?,
+            _ if self.eat("AS") || self.is_at_name() || self.is_at_string() => {
+                return Ok(Item::Named(expr, self.word()?, true));
+            }
             Expr::Column(path) => path[path.len() - 1].clone(),
             Expr::Literal(Value::Text(text, _)) => text.chars().take(NAME_CHARS_MAX).collect(),
             _ => self.text_since(start).chars().take(NAME_CHARS_MAX).collect(),
         };
-        Ok(Item::Named(expr, name))
+        Ok(Item::Named(expr, name, false))
     }
 
     /// Parses the content of `FROM`.
@@ -181,11 +199,13 @@ impl Parser<'_> {
     }
 
     fn source(&mut self) -> Result<Source> {
-        self.refuse(&["LATERAL", "JSON_TABLE"])?;
+        self.refuse(&["JSON_TABLE"])?;
+        let is_lateral = self.is_at("LATERAL (") && self.eat("LATERAL");
         if self.is_at_subquery() {
             let query = Box::new(self.parenthesized(Self::query)?);
             let alias = self.alias()?.unwrap_or_default();
-            return Ok(Source::Derived { query, alias, columns: self.optional_tuple(Self::name)? });
+            let columns = self.optional_tuple(Self::name)?;
+            return Ok(Source::Derived { query, alias, columns, is_lateral });
         }
         if self.is_at("(") {
             return self.parenthesized(Self::sources);
@@ -199,12 +219,13 @@ impl Parser<'_> {
             "FORCE KEY",
             "IGNORE KEY",
         ]) {
+            self.eat_any(&["FOR JOIN", "FOR ORDER BY", "FOR GROUP BY"]);
             self.optional_tuple(Self::word)?;
         }
         Ok(table)
     }
 
-    fn alias(&mut self) -> Result<Option<String>> {
+    pub(super) fn alias(&mut self) -> Result<Option<String>> {
         self.refuse(&["FULL JOIN", "FULL OUTER JOIN"])?;
         (self.eat("AS") || self.is_at_name()).then(|| self.name()).transpose()
     }
@@ -225,14 +246,16 @@ impl Parser<'_> {
         })
     }
 
-    fn locking_clause(&mut self) -> Result<bool> {
-        let is_locking = self.eat_any(&["FOR UPDATE", "FOR SHARE", "LOCK IN SHARE MODE"]);
-        if is_locking {
-            self.list_clause("OF", Self::table_name)?;
-            self.refuse(&["SKIP LOCKED"])?;
-            self.locking = Some(if self.eat("NOWAIT") { Locking::NoWait } else { Locking::Wait });
+    fn locking_clause(&mut self) -> Result<Option<Lock>> {
+        if !self.eat_any(&["FOR UPDATE", "FOR SHARE", "LOCK IN SHARE MODE"]) {
+            return Ok(None);
         }
-        Ok(is_locking)
+        let lock = Lock {
+            tables: self.list_clause("OF", Self::table_name)?,
+            skips_locked: self.eat("SKIP LOCKED"),
+        };
+        self.locking = Some(if self.eat("NOWAIT") { Locking::NoWait } else { Locking::Wait });
+        Ok(Some(lock))
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Parsed;
 use super::ast::{
-    Assignment, Body, Control, Data, Insert, Selection, Show, Source, Statement, Subject,
+    Assignment, Body, Control, Data, Insert, Selection, Show, Source, Statement, Subject, TableName,
 };
 use super::parser::Parser;
 use crate::error::{Error, Result};
@@ -65,8 +65,16 @@ impl Parser<'_> {
         } else if self.eat_any(&["CHECK TABLE", "ADMIN CHECK TABLE"]) {
             Statement::CheckTables(self.list(Self::table_name)?)
         } else if self.eat_any(&["LOCK TABLES", "LOCK TABLE"]) {
-            self.list(|it| it.table_name().map(|_| it.eat_any(&["READ LOCAL", "READ", "WRITE"])))?;
-            Statement::LockTables
+            let locks = self.list(Self::table_lock)?;
+            let is_read_only = locks.iter().all(|it| it.1);
+            Statement::LockTables {
+                names: locks.into_iter().map(|it| it.0).collect(),
+                is_read_only,
+            }
+        } else if self.eat_any(&["UNLOCK TABLES", "UNLOCK TABLE"]) {
+            Statement::UnlockTables
+        } else if self.eat("DO") {
+            Statement::Do(self.list(Self::expr)?)
         } else if self.eat("PREPARE") {
             Statement::Prepare(self.name()?.to_lowercase(), Some(self.after("FROM", Self::expr)?))
         } else if self.eat_any(&["DEALLOCATE PREPARE", "DROP PREPARE"]) {
@@ -84,13 +92,23 @@ impl Parser<'_> {
             Statement::Nothing
         } else if self.is_finished()
             || self.is_at(";")
-            || self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "UNLOCK TABLES"])
+            || self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "FLUSH LOCAL TABLES"])
         {
             Statement::Nothing
         } else {
-            self.refuse(&["LOAD DATA", "CALL", "XA"])?;
+            self.refuse(&["CALL", "XA"])?;
             Statement::Define(Box::new(self.definition()?))
         })
+    }
+
+    /// Parses an item of `LOCK TABLES`, and returns whether it is only for reading.
+    fn table_lock(&mut self) -> Result<(TableName, bool)> {
+        let (name, modes) =
+            (self.table_name()?, [("READ LOCAL", true), ("READ", true), ("WRITE", false)]);
+        if !modes.iter().any(|it| self.is_at(it.0)) {
+            self.alias()?;
+        }
+        Ok((name, self.choose(modes).ok_or_else(|| self.error())?))
     }
 
     fn explain(&mut self) -> Result<Statement> {
@@ -123,6 +141,8 @@ impl Parser<'_> {
             let (ignore, from) = (self.modifiers(), self.sources()?);
             let assignments = self.after("SET", |parser| parser.list(Self::assignment))?;
             Data::Update { rows: self.selection(from)?, assignments, ignore }
+        } else if self.eat("LOAD DATA") {
+            Data::Load(self.load()?)
         } else if self.eat("DELETE") {
             self.delete()?
         } else {
@@ -171,7 +191,7 @@ impl Parser<'_> {
         Ok(Data::Delete { rows: self.selection(from)?, targets, ignore })
     }
 
-    fn assignment(&mut self) -> Result<Assignment> {
+    pub(super) fn assignment(&mut self) -> Result<Assignment> {
         Ok((self.path()?, self.after("=", Self::expr)?))
     }
 

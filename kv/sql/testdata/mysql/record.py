@@ -10,7 +10,7 @@ ADVICE = {1025, 1235, 1287, 1681, 1831, 3135, 3719, 3720, 3778, 3986, 4095, 4096
 
 
 def text(cell: bytes | None) -> str:
-    return "NULL" if cell is None else cell.decode(errors="replace")
+    return "NULL" if cell is None else cell.decode(errors="replace").replace("\n", "\\n")
 
 
 def answer(cursor: pymysql.cursors.Cursor, statement: str) -> list[str]:

@@ -6,35 +6,53 @@
 //!  > SQL          followed by its rows, and by "(warning)" if it has any; or by "error NUMBER"
 //! ```
 
-use sql::Session;
+use expr::datum::number::printed_float;
+use sql::{Session, Type, Value};
 
 use crate::cluster::{Stores, execute, on_thread};
 use crate::scripts::path;
 
-/// Errors that `Kind` lacks: the number that is reported instead, and MySQL's numbers.
+/// Errors that have the number of a related one: the number that is reported, and MySQL's numbers.
 const SUBSTITUTES: &[(u16, &[u16])] = &[
-    (1054, &[1356, 3959]),
-    (1091, &[1176, 3821, 3940]),
-    (1111, &[1055, 1140, 3065]),
-    (1210, &[1253, 1267, 1270, 1271, 3143]),
+    (1091, &[1176]),
+    (1055, &[1140, 3065]),
+    (1210, &[3143]),
     (1235, &[1115, 1273, 3152]),
     (1265, &[1260]),
+    (1267, &[1270, 1271]),
     (1292, &[1411, 1441, 1525, 3020]),
     (1366, &[3156]),
     (3140, &[3141, 3146, 3157, 3158]),
 ];
 
+/// Returns a cell as the text protocol has it, on one line.
+fn text(value: &Value, ty: &Type) -> String {
+    match (value, ty) {
+        (Value::Double(float), Type::Float) => Value::Double(printed_float(*float)).to_string(),
+        _ => value.to_string().replace('\n', "\\n"),
+    }
+}
+
 fn answer(session: &mut Session, statement: &str) -> Vec<String> {
-    let rows = match execute(session, statement) {
-        Ok((result, _)) => result.rows,
-        Err(error) => return vec![format!("error {}", error.kind.code().0)],
+    let result = execute(session, statement);
+    let conditions = execute(session, "SHOW WARNINGS").unwrap().0.rows;
+    let rows = match result {
+        Ok((rows, _)) => rows,
+        Err(error) => {
+            // A script of several statements is parsed outside of the session.
+            let exact = conditions.last().filter(|it| it[2].to_string() == error.message);
+            let number =
+                exact.map_or_else(|| error.kind.code().0.to_string(), |it| it[1].to_string());
+            return vec![format!("error {number}")];
+        }
     };
-    let line = |row: &Vec<sql::Value>| {
-        let cells = row.iter().map(ToString::to_string).collect::<Vec<_>>().join(" | ");
+    let line = |row: &Vec<Value>| {
+        let cells = row.iter().zip(&rows.columns).map(|(it, column)| text(it, &column.ty));
+        let cells = cells.collect::<Vec<_>>().join(" | ");
         if cells.trim_end().is_empty() { "(empty)" } else { cells.trim_end() }.to_owned()
     };
-    let warns = !execute(session, "SHOW WARNINGS").unwrap().0.rows.is_empty();
-    rows.iter().map(line).chain(warns.then(|| "(warning)".to_owned())).collect()
+    let warns = conditions.iter().any(|it| it[0].to_string() == "Warning");
+    rows.rows.iter().map(line).chain(warns.then(|| "(warning)".to_owned())).collect()
 }
 
 fn substituted(line: &str) -> String {
@@ -68,4 +86,5 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(json, alter, views, strict, dates, collations, mixed, limits);
+scripts!(json, alter, views, strict, dates, collations, mixed, limits, random);
+scripts!(foreign_keys, zones, lenient, generated, temporary, clauses, catalog);

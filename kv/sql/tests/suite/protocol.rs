@@ -205,3 +205,18 @@ fn a_stopping_server_closes_idle_connections_and_lets_transactions_end() {
     RUNTIME.block_on(running).unwrap().unwrap();
     assert_eq!(run(&mut connect(&instance), "SELECT * FROM t"), "1");
 }
+
+#[test]
+fn a_local_file_is_requested_only_from_a_client_that_offers_files() {
+    let server = server();
+    execute(&mut connect(&server), "CREATE TABLE t (s TEXT)").unwrap();
+    let load = b"\x03LOAD DATA LOCAL INFILE 'rows' INTO TABLE t";
+    assert_eq!(error_number(&answers(&server, &conversation(&[load]))[1]), Some(3948));
+
+    let mut input = conversation(&[load, b"a\nb", b"c\n", b""]);
+    // The lowest byte of the capabilities.
+    input[4] |= 0x80;
+    let answers = answers(&server, &input);
+    assert_eq!((&answers[1][..], &answers[2][..2]), (&b"\xfbrows"[..], &[0, 2][..]));
+    assert_eq!(run(&mut connect(&server), "SELECT s FROM t ORDER BY s"), "a\nbc");
+}

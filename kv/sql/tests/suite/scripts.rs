@@ -89,4 +89,15 @@ macro_rules! scripts {
     )+};
 }
 
-scripts!(expressions, types, queries, writes, schema, explain, transactions, hermitage, users);
+scripts!(
+    expressions,
+    types,
+    queries,
+    writes,
+    schema,
+    explain,
+    transactions,
+    hermitage,
+    users,
+    locks
+);

@@ -1,4 +1,4 @@
-//! Data that version 0.1.0 has written stays readable and correct. `testdata/stored` has its keys and values.
+//! Data that earlier versions have written stays readable and correct. `testdata/stored` has its keys and values.
 
 use std::sync::Arc;
 use std::task::{Context, Waker};
@@ -54,6 +54,10 @@ impl Cluster for Preloaded {
 
 /// Runs statements on the old data, and compares the result of each.
 fn check(steps: &[(&str, &str)]) {
+    check_fixture("0.1.0", steps);
+}
+
+fn check_fixture(name: &str, steps: &[(&str, &str)]) {
     let now = Mutex::new(Timestamp::of_ms(1000));
     let cluster = Arc::new(Preloaded { engine: Memory::new(), now });
     RUNTIME.block_on(async {
@@ -61,7 +65,7 @@ fn check(steps: &[(&str, &str)]) {
             .begin_with(client::TxnOptions::default())
             .await
             .unwrap();
-        for line in std::fs::read_to_string(path("stored/0.1.0")).unwrap().lines() {
+        for line in std::fs::read_to_string(path(&format!("stored/{name}"))).unwrap().lines() {
             let (key, value) = line.split_once(' ').unwrap();
             txn.put(hex::decode(key).unwrap(), hex::decode(value).unwrap());
         }
@@ -169,4 +173,22 @@ fn a_check_that_is_invalid_now_can_be_dropped() {
             "1 affected",
         ),
     ]);
+}
+
+#[test]
+fn foreign_keys_generated_columns_and_zero_dates_keep_their_meaning() {
+    let refused = "error 1062: Duplicate entry 'A' for key 'p.folded'";
+    check_fixture(
+        "0.1.1",
+        &[
+            (
+                "SELECT * FROM p ORDER BY at",
+                "0.1 | 0000-00-00 00:00:00 | a | 0.20000000298023224\n0.5 | 2024-03-05 00:00:00 | b | 1",
+            ),
+            ("INSERT INTO p (f, at, mail) VALUES (7, NOW(), 'A')", refused),
+            ("DELETE FROM p WHERE at < '2000-01-01'", "1 affected"),
+            ("SELECT id FROM c", "2"),
+            ("CHECK TABLE p, c", "test.p | check | status | OK\ntest.c | check | status | OK"),
+        ],
+    );
 }

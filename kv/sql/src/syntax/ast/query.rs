@@ -14,12 +14,20 @@ pub(crate) struct Query {
     pub(crate) body: Body,
     pub(crate) order: Vec<Order>,
     pub(crate) limit: Option<Limit>,
-    pub(crate) is_locking: bool,
+    pub(crate) lock: Option<Lock>,
+}
+
+/// `FOR UPDATE` or `FOR SHARE`.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Lock {
+    /// The tables of `OF`; empty means all.
+    pub(crate) tables: Vec<TableName>,
+    pub(crate) skips_locked: bool,
 }
 
 impl From<Body> for Query {
     fn from(body: Body) -> Query {
-        Query { with: Vec::new(), body, order: Vec::new(), limit: None, is_locking: false }
+        Query { with: Vec::new(), body, order: Vec::new(), limit: None, lock: None }
     }
 }
 
@@ -40,6 +48,18 @@ pub(crate) enum Body {
     Set { operator: SetOperator, is_all: bool, left: Box<Body>, right: Box<Body> },
 }
 
+impl Body {
+    /// Whether its first `SELECT` has `SQL_CALC_FOUND_ROWS`.
+    pub(crate) fn counts_rows(&self) -> bool {
+        match self {
+            Body::Select(select) => select.counts_rows,
+            Body::Values(_) => false,
+            Body::Nested(query) => query.body.counts_rows(),
+            Body::Set { left, .. } => left.counts_rows(),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SetOperator {
     Union,
@@ -50,10 +70,12 @@ pub(crate) enum SetOperator {
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Select {
     pub(crate) is_distinct: bool,
+    pub(crate) counts_rows: bool,
     pub(crate) items: Vec<Item>,
     pub(crate) from: Option<Source>,
     pub(crate) filter: Option<Expr>,
     pub(crate) group: Vec<Expr>,
+    pub(crate) has_rollup: bool,
     pub(crate) having: Option<Expr>,
     pub(crate) windows: Vec<(String, Window)>,
 }
@@ -62,14 +84,15 @@ pub(crate) struct Select {
 pub(crate) enum Item {
     /// All columns, of one table or of all; and the position of the item in the text.
     All(Option<String>, Range<usize>),
-    Named(Expr, String),
+    /// An expression with its name, and whether that is an alias.
+    Named(Expr, String, bool),
 }
 
 /// An element of `FROM`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Source {
     Table { name: TableName, alias: Option<String> },
-    Derived { query: Box<Query>, alias: String, columns: Vec<String> },
+    Derived { query: Box<Query>, alias: String, columns: Vec<String>, is_lateral: bool },
     Join { kind: Join, left: Box<Source>, right: Box<Source>, condition: Box<JoinCondition> },
 }
 

@@ -1,0 +1,18 @@
+//! Functions that act on the session. The SQL server carries them out, so here are only their signatures.
+
+use super::Class::Volatile;
+use super::{Function, INT, UNSIGNED};
+use crate::datum::Value;
+use crate::error::{Error, Result};
+
+pub(super) static ALL: &[Function] = &[
+    Volatile.of("last_insert_id", 1..=1, UNSIGNED, refuse),
+    Volatile.of("get_lock", 2..=2, INT, refuse),
+    Volatile.of("release_lock", 1..=1, INT, refuse),
+    Volatile.of("release_all_locks", 0..=0, INT, refuse),
+    Volatile.of("is_free_lock", 1..=1, INT, refuse),
+];
+
+fn refuse(_: &[Value]) -> Result<Value> {
+    Err(Error::unsupported("this function outside of a session"))
+}

@@ -1,0 +1,35 @@
+//! Functions that act on the session.
+
+use std::time::Duration;
+
+use super::Executor;
+use crate::datum::Value;
+use crate::error::{Result, bail};
+
+/// The wait of `GET_LOCK` with a negative timeout, which is as long as a transaction can last.
+const LOCK_WAIT_MAX: Duration = Duration::from_hours(24);
+
+impl Executor<'_> {
+    pub(super) fn call_in_session(&mut self, function: &str, arguments: &[Value]) -> Result<Value> {
+        let locks = self.resources.locks;
+        Ok(match (function, arguments) {
+            ("last_insert_id", [id]) => {
+                let number = if id.is_null() { 0 } else { id.to_int() as u64 };
+                self.insert_id = Some(number);
+                (!id.is_null()).then_some(number).into()
+            }
+            (_, [Value::Null, ..]) => {
+                bail!(InvalidLockName, "Incorrect user-level lock name 'NULL'")
+            }
+            ("get_lock", [name, seconds]) => {
+                let wait = Duration::try_from_secs_f64(seconds.to_double().round())
+                    .unwrap_or(LOCK_WAIT_MAX);
+                locks.acquire(&name.to_text(), wait.min(LOCK_WAIT_MAX))?.into()
+            }
+            ("release_lock", [name]) => locks.release(&name.to_text())?.into(),
+            ("is_free_lock", [name]) => locks.is_free(&name.to_text())?.into(),
+            ("release_all_locks", []) => locks.release_all().into(),
+            _ => bail!(DoesNotExist, "FUNCTION {function} does not exist"),
+        })
+    }
+}

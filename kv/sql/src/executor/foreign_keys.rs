@@ -1,0 +1,254 @@
+//! Foreign keys. As in InnoDB, they are checked and acted on row by row, and not at the end of the statement.
+//!
+//! A new reference shares the lock of its parent's key, and the removal of a key excludes all references to it.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::Executor;
+use crate::catalog::{Action, IndexState, Link, Parent, References, Table};
+use crate::codec::key;
+use crate::codec::range::KeyRange;
+use crate::datum::Value;
+use crate::error::{Cause, Error, Result, bail, error};
+use crate::store::Cursor;
+use crate::store::rows::{Row, checked};
+
+/// InnoDB's limit of the depth of a cascade.
+const DEPTH_MAX: usize = 15;
+
+/// The changes that have led to the present one: for each the id of its table, and whether it is an update.
+type Path = Vec<(u64, bool)>;
+
+impl Executor<'_> {
+    /// Inserts, replaces or deletes a row, with all that its foreign keys demand. Returns `false` if `IGNORE` has
+    /// skipped it.
+    pub(super) fn write_row(
+        &mut self,
+        table: &Table,
+        old: Option<&Row>,
+        new: Option<&Row>,
+    ) -> Result<bool> {
+        let is_involved = |it: &&References| {
+            !(it.from(table).is_empty() && it.to(table).is_empty() && it.pending(table).is_empty())
+        };
+        let Some(references) = self.references.filter(is_involved) else {
+            return self.txn()?.write_row(table, old, new).map(|()| true);
+        };
+        let mark = self.txn()?.mark();
+        match self.cascade(references, table, (old, new), &mut Path::new()) {
+            Err(error)
+                if matches!(error.cause, Cause::RowIsReferenced | Cause::NoReferencedRow) =>
+            {
+                self.txn()?.undo_to(mark);
+                self.reject(error).map(|()| false)
+            }
+            result => result.map(|()| true),
+        }
+    }
+
+    /// Reads at once the parents that some changes of rows are going to look up.
+    pub(super) fn prefetch_parents<'r>(
+        &mut self,
+        table: &Table,
+        rows: impl Iterator<Item = (Option<&'r Row>, &'r Row)>,
+    ) -> Result<()> {
+        let Some(links) = self.references.map(|it| it.from(table)).filter(|it| !it.is_empty())
+        else {
+            return Ok(());
+        };
+        let keys_of = |(old, new): (Option<&'r Row>, &'r Row)| {
+            let changed = links.iter().filter(move |it| is_new_reference(it, old, new));
+            changed.filter_map(move |it| parent_key(it, new))
+        };
+        let mut keys: Vec<Bytes> = rows.flat_map(keys_of).collect();
+        keys.sort_unstable();
+        keys.dedup();
+        self.txn()?.prefetch_more(keys)
+    }
+
+    /// Returns a row that the statement has found as it is now, after any cascades.
+    pub(super) fn refreshed(&mut self, table: &Table, row: Row) -> Result<Option<Row>> {
+        if self.has_cascaded { self.row_at(table, row.key) } else { Ok(Some(row)) }
+    }
+
+    fn row_at(&mut self, table: &Table, key: Bytes) -> Result<Option<Row>> {
+        self.txn()?.get(&key)?.map(|it| Row::decode(table, (key, it))).transpose()
+    }
+
+    fn cascade(
+        &mut self,
+        references: &References,
+        table: &Table,
+        (old, new): (Option<&Row>, Option<&Row>),
+        path: &mut Path,
+    ) -> Result<()> {
+        self.step()?;
+        if path.len() == DEPTH_MAX {
+            bail!(
+                CascadeTooDeep,
+                "Foreign key cascade delete/update exceeds max depth of {DEPTH_MAX}."
+            );
+        }
+        self.txn()?.write_row(table, old, new)?;
+        if let Some(old) = old {
+            let loses = |columns: &[usize]| new.is_none_or(|new| differ(old, new, columns));
+            if table.keys().any(|(_, columns, is_unique)| is_unique && loses(columns)) {
+                references.pending(table).iter().try_for_each(|it| self.will_touch(it))?;
+            }
+            path.push((table.id, new.is_some()));
+            for link in references.to(table) {
+                if let Some(parent) = link
+                    .parent
+                    .as_ref()
+                    .filter(|it| loses(&it.columns) && !has_null(old, &it.columns))
+                {
+                    self.release(references, (link, parent), (old, new), path)?;
+                }
+            }
+            path.pop();
+        }
+        let Some(new) = new else { return Ok(()) };
+        let mut links = references.from(table).iter().filter(|it| is_new_reference(it, old, new));
+        links.try_for_each(|link| self.require_parent(link, new))
+    }
+
+    fn require_parent(&mut self, link: &Link, row: &Row) -> Result<()> {
+        if let Some((parent, key)) = link.parent.as_ref().zip(parent_key(link, row)) {
+            self.will_use(&parent.table, parent.index)?;
+            if self.txn()?.get(&key)?.is_some() {
+                return self.txn()?.rely_on(&key);
+            }
+        }
+        Err(orphan(link))
+    }
+
+    /// Applies the action of a foreign key to the children of a key that goes away.
+    fn release(
+        &mut self,
+        references: &References,
+        (link, parent): (&Link, &Parent),
+        (old, new): (&Row, Option<&Row>),
+        path: &mut Path,
+    ) -> Result<()> {
+        let (child, action) =
+            (&link.child, if new.is_some() { link.key.on_update } else { link.key.on_delete });
+        let index = child
+            .key_with(&link.columns)
+            .ok_or_else(|| Error::corrupt("the index of a foreign key"))?;
+        self.will_use(child, index)?;
+        self.txn()?
+            .withdraw(&parent.table.key_prefix(parent.index, cells(old, &parent.columns)))?;
+        let prefix = child.key_prefix(index, cells(old, &parent.columns));
+        let is_child = |row: &Row| child.key_prefix(index, cells(row, &link.columns)) == prefix;
+        // InnoDB does not let a cascade update a table that it has updated before.
+        let is_update = action == Action::SetNull || new.is_some();
+        let refuses = action.refuses() || (is_update && path.contains(&(child.id, true)));
+        // InnoDB still sees the reference of a row to itself.
+        if refuses && child.id == parent.table.id && is_child(old) {
+            return Err(referenced(link));
+        }
+        let mut cursor =
+            Cursor::new(KeyRange::with_prefix(prefix.to_vec()), false, refuses.then_some(1));
+        while let Some(pairs) = cursor.next_page(self.txn()?)? {
+            let row_key = |(key, handle): (Bytes, Bytes)| {
+                index.map_or(key, |_| key::row_key(child.id, &handle).into())
+            };
+            let keys: Vec<Bytes> = pairs.into_iter().map(row_key).collect();
+            self.txn()?.prefetch_more(keys.clone())?;
+            for key in keys {
+                // The cascade from an earlier row may have changed it.
+                let Some(row) = self.row_at(child, key)?.filter(is_child) else { continue };
+                if refuses {
+                    return Err(referenced(link));
+                }
+                let source =
+                    new.filter(|_| action == Action::Cascade).map(|it| (it, &parent.columns[..]));
+                let updated = is_update.then(|| self.redirected(link, &row, source)).transpose()?;
+                self.has_cascaded = true;
+                self.cascade(references, child, (Some(&row), updated.as_ref()), path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a child with the key of a parent's new version, or with nulls.
+    fn redirected(
+        &mut self,
+        link: &Link,
+        old: &Row,
+        parent: Option<(&Row, &[usize])>,
+    ) -> Result<Row> {
+        let (table, mut values) = (&link.child, old.values.clone());
+        for (part, at) in link.columns.iter().enumerate() {
+            let column = &table.columns[*at];
+            values[*at] = match column
+                .convert(parent.map(|(row, columns)| row.values[columns[part]].clone()).into())
+            {
+                (value, None) if !(value.is_null() && column.is_not_null) => value,
+                _ => return Err(referenced(link)),
+            };
+        }
+        let new = Row { key: table.row_key(&values).unwrap_or_else(|| old.key.clone()), values };
+        match self.txn()?.find_duplicate(table, Some(old), &new)? {
+            Some(it) => bail!(
+                DuplicateInChild,
+                "Foreign key constraint '{}' would lead to: {}",
+                link.key.name,
+                it.error
+            ),
+            None => Ok(new),
+        }
+    }
+
+    /// Makes the statement depend on a table and on one of its keys, which must be complete in its snapshot.
+    fn will_use(&mut self, table: &Arc<Table>, index: Option<usize>) -> Result<()> {
+        self.will_touch(table)?;
+        match index.map(|at| table.indexes[at].state) {
+            Some(IndexState::Public(since)) if since > self.txn()?.read_ts => {
+                bail!(
+                    SchemaChanged,
+                    "An index of '{}' is newer than the snapshot; try restarting transaction",
+                    table.name
+                )
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn will_touch(&mut self, table: &Arc<Table>) -> Result<()> {
+        if self.related.insert(table.id) { self.will_write(table, self.ignores) } else { Ok(()) }
+    }
+}
+
+/// Returns the stored key of a row's parent; `None` if the row needs none, or can have none.
+pub(crate) fn parent_key(link: &Link, row: &Row) -> Option<Bytes> {
+    let parent = link.parent.as_ref().filter(|_| !has_null(row, &link.columns))?;
+    checked(parent.table.key_prefix(parent.index, cells(row, &link.columns))).ok()
+}
+
+/// Whether a row refers to a parent, and did not refer to it before.
+pub(crate) fn is_new_reference(link: &Link, old: Option<&Row>, new: &Row) -> bool {
+    !has_null(new, &link.columns) && old.is_none_or(|old| differ(old, new, &link.columns))
+}
+
+pub(crate) fn orphan(link: &Link) -> Error {
+    error!(NoReferencedRow, "Cannot add or update a child row: {}", link.violation())
+}
+
+fn referenced(link: &Link) -> Error {
+    error!(RowIsReferenced, "Cannot delete or update a parent row: {}", link.violation())
+}
+
+fn cells<'a>(row: &'a Row, columns: &'a [usize]) -> impl Iterator<Item = &'a Value> {
+    columns.iter().map(|at| &row.values[*at])
+}
+
+fn has_null(row: &Row, columns: &[usize]) -> bool {
+    cells(row, columns).any(Value::is_null)
+}
+
+fn differ(one: &Row, other: &Row, columns: &[usize]) -> bool {
+    !cells(one, columns).eq(cells(other, columns))
+}

@@ -1,0 +1,169 @@
+//! Foreign keys under concurrent transactions and schema changes. `testdata/mysql` has their behaviour in one session.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+
+use parking_lot::Mutex;
+use sql::{Options, Session};
+
+use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
+
+const ORPHANS: &str = "SELECT COUNT(*) FROM c WHERE p NOT IN (SELECT id FROM p)";
+
+/// The ways to run a statement, which stands for `{}`.
+const MODES: [&str; 4] = [
+    "{}",
+    "BEGIN; SELECT 1 FROM p; {}; COMMIT",
+    "BEGIN OPTIMISTIC; {}; COMMIT",
+    "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; BEGIN; {}; COMMIT",
+];
+
+fn family(constraint: &str) -> (Arc<Stores>, Session) {
+    let stores = Stores::new(4);
+    let mut session = stores.connect();
+    let schema = format!(
+        "CREATE TABLE p (id INT PRIMARY KEY); INSERT INTO p VALUES (1), (2); \
+         CREATE TABLE c (id INT PRIMARY KEY, p INT, KEY (p) {constraint}); INSERT INTO c VALUES (2, 2)"
+    );
+    execute(&mut session, &schema).unwrap();
+    (stores, session)
+}
+
+/// Runs `first`, and all of `second` on another server before the request of `first` with a number. Returns which of
+/// them succeeded; `None` if `first` has fewer requests.
+fn race(stores: &Arc<Stores>, first: &str, second: &str, number: i64) -> Option<[bool; 2]> {
+    let (left, outcome) = (Arc::new(AtomicI64::new(i64::MAX)), Arc::new(Mutex::new(None)));
+    let (other, second) = (Mutex::new(stores.connect()), second.to_owned());
+    execute(&mut other.lock(), "SET lock_wait_timeout = 0").unwrap();
+    let (counter, result) = (left.clone(), outcome.clone());
+    let mut session = connect(&stores.server(Options::default(), move |event| {
+        let is_request = matches!(event, Event::Send(_));
+        if is_request && counter.fetch_sub(1, Relaxed) == 0 {
+            *result.lock() = Some(on_thread(|| {
+                let is_done = execute(&mut other.lock(), &second).is_ok();
+                execute(&mut other.lock(), "ROLLBACK").map(|_| is_done).unwrap()
+            }));
+        }
+        is_request
+    }));
+    left.store(number, Relaxed);
+    let is_done = execute(&mut session, first).is_ok();
+    left.store(i64::MAX, Relaxed);
+    outcome.lock().map(|other| [is_done, other])
+}
+
+#[test]
+fn no_interleaving_of_a_new_child_and_the_removal_of_its_parent_leaves_an_orphan() {
+    let pairs = [
+        ("RESTRICT", "INSERT INTO c VALUES (1, 1)", "DELETE FROM p WHERE id = 1"),
+        ("CASCADE", "UPDATE c SET p = 1 WHERE id = 2", "UPDATE p SET id = 3 WHERE id = 1"),
+    ];
+    for (action, child, parent) in pairs {
+        let constraint =
+            format!(", FOREIGN KEY (p) REFERENCES p (id) ON DELETE {action} ON UPDATE {action}");
+        for (mode, [first, second]) in
+            MODES.iter().flat_map(|it| [(it, [child, parent]), (it, [parent, child])])
+        {
+            let (first, mut winners) = (mode.replace("{}", first), [false; 2]);
+            for number in 0.. {
+                let (stores, mut session) = family(&constraint);
+                let Some(done) = race(&stores, &first, second, number) else { break };
+                assert_eq!(
+                    run(&mut session, ORPHANS),
+                    "0",
+                    "{first}, and {second} at request {number}"
+                );
+                winners = [winners[0] || done[0], winners[1] || done[1]];
+            }
+            assert_eq!(winners, [true; 2], "{first}, and {second}");
+        }
+    }
+}
+
+#[test]
+fn the_children_of_one_parent_do_not_wait_for_each_other() {
+    let (stores, mut other) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    let server = stores.server(Options::default(), |event| matches!(event, Event::Send(_)));
+    let mut sessions: Vec<Session> = (0..8).map(|_| connect(&server)).collect();
+    for (session, id) in sessions.iter_mut().zip(10..) {
+        assert_eq!(run(session, &format!("BEGIN; INSERT INTO c VALUES ({id}, 1)")), "1 affected");
+    }
+    assert!(run(&mut other, "DELETE FROM p WHERE id = 1").starts_with("error 1205"));
+    sessions.iter_mut().for_each(|it| assert_eq!(run(it, "COMMIT"), ""));
+    assert_eq!(run(&mut other, "SELECT COUNT(*) FROM c WHERE p = 1"), "8");
+}
+
+#[test]
+fn a_key_that_is_added_while_a_parent_is_removed_holds_or_fails() {
+    let (add, delete) =
+        ("ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id)", "DELETE FROM p WHERE id = 2");
+    for [first, second] in
+        [[add, delete], [delete, add], ["BEGIN; DELETE FROM p WHERE id = 2; COMMIT", add]]
+    {
+        // A writer waits a whole second for a frozen table, so the races run side by side.
+        let outcomes: Vec<_> = std::thread::scope(|scope| {
+            let start = |number| {
+                scope.spawn(move || on_thread(|| race(&family("").0, first, second, number)))
+            };
+            (0..80)
+                .map(start)
+                .collect::<Vec<_>>()
+                .into_iter()
+                .map(|it| it.join().unwrap())
+                .collect()
+        });
+        assert!(outcomes[0].is_some() && outcomes[79].is_none(), "{first}");
+        assert!(outcomes.iter().flatten().all(|it| it[0] != it[1]), "{first}: {outcomes:?}");
+        assert!(outcomes.contains(&Some([false, true])), "{first}");
+        assert!(first != add || outcomes.contains(&Some([true, false])));
+    }
+}
+
+#[test]
+fn a_transaction_that_has_missed_a_new_child_table_cannot_remove_a_parent() {
+    let (stores, mut session) = family("");
+    let mut late = stores.connect();
+    execute(&mut late, "BEGIN OPTIMISTIC; DELETE FROM p WHERE id = 1").unwrap();
+    execute(
+        &mut session,
+        "CREATE TABLE n (p INT, FOREIGN KEY (p) REFERENCES p (id)); INSERT INTO n VALUES (1)",
+    )
+    .unwrap();
+    assert!(run(&mut late, "COMMIT").starts_with("error 1213"));
+}
+
+#[test]
+fn a_server_may_die_at_any_step_of_adding_a_key() {
+    for steps in 0.. {
+        let ((stores, mut session), left) = (family(""), Arc::new(AtomicI64::new(steps)));
+        let counter = left.clone();
+        let dying = stores.server(Options::default(), move |event| {
+            let cost = matches!(event, Event::Send(proto::Request::TxnWrite(_))).into();
+            counter.fetch_sub(cost, Relaxed) >= cost
+        });
+        drop(execute(&mut connect(&dying), "ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id)"));
+        stores.advance(LOCK_TTL_MS + 1000);
+        stores.server(Options::default(), |_| true).clean_up().unwrap();
+        let has_key = run(&mut session, "SHOW CREATE TABLE c").contains("FOREIGN KEY");
+        assert_eq!(run(&mut session, "DELETE FROM p WHERE id = 1"), "1 affected", "{steps} steps");
+        assert_eq!(execute(&mut session, "DELETE FROM p").is_err(), has_key, "{steps} steps");
+        if left.load(Relaxed) >= 0 {
+            return assert!(has_key);
+        }
+    }
+}
+
+#[test]
+fn a_user_cannot_restrict_a_table_that_is_not_theirs() {
+    let (_, mut session) = family("");
+    execute(
+        &mut session,
+        "CREATE DATABASE own; CREATE USER u; GRANT ALL ON own.* TO u; GRANT SELECT ON p TO u",
+    )
+    .unwrap();
+    session.log_in("u", &[], &[]).unwrap();
+    assert!(
+        run(&mut session, "CREATE TABLE own.c (p INT, FOREIGN KEY (p) REFERENCES test.p (id))")
+            .starts_with("error 1142")
+    );
+}
