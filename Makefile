@@ -193,7 +193,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The SQL server.
-.PHONY: test-sql test-sql-interop test-sql-programs sqllogictest faults-sql
+.PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
 .PHONY: bench-sql bench-sql-cost bench-sql-index bench-sql-large
 PYTHON ?= python3
 SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop $(PYTHON) -B
@@ -215,6 +215,9 @@ target/interop-sql/node_modules/mysql2:
 
 test-sql-programs: sql-release ## run Django, WordPress, migration tools and mysqldump on it (MYSQL_BIN=folder of MySQL 8.4, ARGS='knex django')
 	BIN=target/release $(SQL_PYTHON) kv/sql/tests/programs/run.py $(ARGS)
+
+test-sql-differential: sql-release ## compare random statements with a local MySQL 8.4 (ARGS='--mysql-port 3306 --seed 1')
+	BIN=target/release $(SQL_PYTHON) kv/sql/tests/differential/differential.py $(ARGS)
 
 sqllogictest: ## run files of SQLite's sqllogictest on it (FILES='../sqllogictest/test/select*.test')
 	$(CARGO) run --release --package tinykv-sql --example sqllogictest -- $(FILES)

@@ -309,7 +309,11 @@ impl fmt::Display for Value {
             Value::Null => f.write_str("NULL"),
             Value::Int(int) => write!(f, "{int}"),
             Value::Decimal(decimal) => decimal.write_plain_string(f),
-            Value::Double(double) if *double == 0.0 || (1e-15..1e15).contains(&double.abs()) => {
+            Value::Double(double)
+                if *double == 0.0
+                    || (1e-15..1e15).contains(&double.abs())
+                    || (double.abs() > 1.0 && double.fract() != 0.0) =>
+            {
                 write!(f, "{double}")
             }
             Value::Double(double) => write!(f, "{double:e}"),

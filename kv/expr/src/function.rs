@@ -127,9 +127,10 @@ impl Function {
         signature::inherits_collation(self.name())
     }
 
-    /// Whether it reads its arguments as text, although its result may be none.
-    pub fn reads_text(&self) -> bool {
-        signature::reads_text(self.name())
+    /// Whether it reads the arguments that have no context as strings, given the type of its result.
+    pub fn reads_text(&self, result: &Type) -> bool {
+        let reads_numbers = matches!(self.name(), "hex" | "bin" | "oct" | "conv");
+        signature::reads_text(self.name()) || (result.is_string() && !reads_numbers)
     }
 
     /// Returns the position of the argument to whose collation the others are converted, if there is one.

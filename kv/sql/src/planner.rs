@@ -31,7 +31,7 @@ use client::Timestamp;
 
 use crate::catalog::{AllStatistics, Catalog, Name, Table, Tables, User, View};
 use crate::datum::{Collation, Type, Value, Zone};
-use crate::error::{Error, Result, bail};
+use crate::error::{Result, bail};
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
 use crate::syntax::ast::Strength;
@@ -96,7 +96,6 @@ pub(crate) struct Planner<'a> {
     loaded: Vec<Arc<Field>>,
     /// The columns that the `WHERE` of the innermost query equates with text.
     equalities: system::Equalities,
-    pub(crate) warnings: Vec<Error>,
     /// The innermost view whose query is being planned.
     view: Option<&'a View>,
     /// Whether an expression of a table's definition is being planned.
@@ -122,7 +121,6 @@ impl<'a> Planner<'a> {
             inserted: None,
             loaded: Vec::new(),
             equalities: Vec::new(),
-            warnings: Vec::new(),
             view: None,
             is_in_catalog: false,
             expansion: None,

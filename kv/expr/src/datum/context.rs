@@ -47,7 +47,11 @@ impl Context {
         let (name, converted, is_lossy) = match (self, &value) {
             (Context::Any, _) | (_, Value::Null) => return (value, None),
             (_, Value::Json(document)) if self.is_numeric() => {
-                return self.read(document.to_scalar());
+                let (number, loss) = self.read(document.to_scalar());
+                return (
+                    number,
+                    loss.map(|it| error!(InvalidValue, "Invalid JSON value for a number: {it}")),
+                );
             }
             (Context::Truth | Context::Real, _) => {
                 let is_lossy = value.is_string() && !number::is_double(&value.to_text());

@@ -76,7 +76,11 @@ impl Type {
     fn to_temporal(&self, value: &Value) -> Option<(Value, bool)> {
         let digits = self.scale();
         if let Type::Time(_) = self {
-            let read = value.read_time()?;
+            let Some(read) = value.read_time() else {
+                let size = Some(value.to_double())
+                    .filter(|it| value.is_number() && it.abs() > 8_385_959.0)?;
+                return Some((Value::Time(time::TIME_MAX * size.signum() as i64, digits), true));
+            };
             let micros = read.value.signum() * time::round(read.value.abs(), digits);
             let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
             return Some((Value::Time(nearest, digits), read.is_truncated || nearest != micros));
@@ -108,7 +112,12 @@ impl Type {
         let (nearest, fits) = match (self, self.range()) {
             (Type::Year, _) => match value.to_int() {
                 // Only the number 0 and the string '0000' are the year 0.
-                0 if is_string && value.to_text().len() != 4 => (Value::Int(2000), true),
+                0 if is_string
+                    && value.to_text().len() != 4
+                    && !number::prefix(&value.to_text()).is_empty() =>
+                {
+                    (Value::Int(2000), true)
+                }
                 year @ 1..100 => (notation::full_year(year as i64).into(), true),
                 year @ 1901..=2155 => (Value::Int(year), true),
                 year => (Value::Int(0), year == 0),
@@ -125,13 +134,17 @@ impl Type {
             _ => (value.to_double().into(), true),
         };
         let loss = match is_string.then(|| value.to_text()) {
-            _ if !fits && matches!(self, Type::Bit(_)) => Some(Kind::TooLong),
+            _ if !fits && matches!(self, Type::Bit(_)) && value.to_double() > 0.0 => {
+                Some(Kind::TooLong)
+            }
             _ if !fits => Some(Kind::OutOfRange),
             Some(text) if number::prefix(&text).is_empty() && self.widened() == Type::Double => {
                 Some(Kind::Truncated)
             }
             Some(text) if number::prefix(&text).is_empty() => Some(Kind::InvalidValue),
-            Some(text) if number::prefix(&text) != text.trim() => Some(Kind::Truncated),
+            Some(text) if number::prefix(&text) == text.trim() => None,
+            Some(_) if matches!(self, Type::Decimal(..)) => Some(Kind::InvalidValue),
+            Some(_) => Some(Kind::Truncated),
             _ => None,
         };
         (nearest, loss)
@@ -196,7 +209,8 @@ fn position(words: &Words, value: &Value) -> Option<usize> {
     if value.is_number() {
         return numbered(value.to_double() as i128);
     }
-    find(words, &value.to_text()).or_else(|| numbered(value.to_text().parse::<u16>().ok()?.into()))
+    find(words, &value.to_text())
+        .or_else(|| numbered(value.to_text().trim().parse::<u16>().ok()?.into()))
 }
 
 fn find(words: &Words, text: &str) -> Option<usize> {

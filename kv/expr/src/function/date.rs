@@ -106,10 +106,9 @@ pub(super) static ALL: &[Function] = &[
         .of("subtime", 2..=2, MOVED, |a| ok(a[1].to_time().and_then(|it| add_time(&a[0], -it))))
         .warning_if(IS_NULL),
     Strict.of("time_format", 2..=2, TEXT, |a| match a[0].to_time() {
-        Some(micros @ 0..DAY) if !has_any(&a[1].to_text(), OF_DATES) => {
-            format(&from_micros(micros).map(|it| Value::DateTime(it, 6)).into(), &a[1].to_text())
+        Some(micros) if !has_any(&a[1].to_text(), OF_DATES) => {
+            format_duration(micros, &a[1].to_text())
         }
-        Some(..0 | DAY..) => Err(Error::unsupported("TIME_FORMAT of more than a time of day")),
         _ => ok(Value::Null),
     }),
     Strict.of("dayname", 1..=1, TEXT, |a| format(&a[0], "%W")),
@@ -149,6 +148,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("timediff", 2..=2, TIME, |a| {
         ok(match (moment_of(&a[0]), moment_of(&a[1])) {
+            (Some(_), Some(_)) if has_time(&a[0]) != has_time(&a[1]) => None,
             (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
             (None, None) => {
                 a[0].to_time().zip(a[1].to_time()).map(|(end, start)| duration(end - start))
@@ -260,6 +260,10 @@ fn moment_of(value: &Value) -> Option<NaiveDateTime> {
     })
 }
 
+fn has_time(value: &Value) -> bool {
+    value.read_datetime().is_some_and(|it| it.has_time)
+}
+
 fn add_time(start: &Value, micros: i64) -> Option<Value> {
     match moment_of(start) {
         Some(moment) => Some(Value::DateTime(from_micros(to_micros(moment) + micros)?, 6)),
@@ -343,7 +347,6 @@ fn shift(a: &[Value], sign: i64) -> Option<Value> {
         Value::Date(_) if matches!(Unit::named(&a[2]), Unit::Months(_) | Unit::Micros(DAY..)) => {
             Value::Date(moment.date())
         }
-        Value::DateTime(_, 1..) => Value::DateTime(moment, 6),
         _ => Value::DateTime(moment, if has_fraction { 6 } else { 0 }),
     })
 }
@@ -423,6 +426,21 @@ fn format(value: &Value, pattern: &str) -> Result<Value> {
         check_size(text.len())?;
     }
     ok(text)
+}
+
+/// Formats a time, whose hours may exceed a day.
+fn format_duration(micros: i64, pattern: &str) -> Result<Value> {
+    let (hours, mut clock) = (micros.abs() / HOUR, String::from(if micros < 0 { "-" } else { "" }));
+    for piece in pieces(pattern) {
+        clock += &match piece {
+            Piece::Specifier('H') => format!("{hours:02}"),
+            Piece::Specifier('k') => hours.to_string(),
+            Piece::Specifier('T') => format!("{hours:02}:%i:%s"),
+            Piece::Specifier(letter) | Piece::Literal(letter @ '%') => format!("%{letter}"),
+            Piece::Literal(letter) => letter.to_string(),
+        };
+    }
+    format(&from_micros(micros.abs() % DAY).map(|it| Value::DateTime(it, 6)).into(), &clock)
 }
 
 /// Parses a moment or a time of day. Missing parts of the time are zero.

@@ -29,7 +29,7 @@ pub(super) static ALL: &[Function] = &[
         "abs",
         1..=1,
         |a| a[0].0.numeric(),
-        |a| ok(if a[0].to_double() < 0.0 { negate(&a[0]) } else { a[0].clone() }),
+        |a| ok(if a[0].to_double().is_sign_negative() { negate(&a[0]) } else { a[0].clone() }),
     ),
     Strict.of("sign", 1..=1, INT, |a| ok(a[0].to_double().partial_cmp(&0.0).map(|it| it as i32))),
     Strict.of("round", 1..=2, ROUNDED, |a| match a[0] {
@@ -95,14 +95,18 @@ fn finite(function: &str, result: f64) -> Result<Value> {
 fn negate(value: &Value) -> Value {
     match value {
         Value::Int(int) => Value::Int(-int),
-        Value::Double(double) => Value::Double(0.0 - double),
+        Value::Double(double) => Value::Double(-double),
         other => (-other.to_decimal().into_owned()).into(),
     }
 }
 
 fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
     let digits = arguments.get(1).map_or(0, Value::to_i64).clamp(-400, 400);
-    ok(arguments[0].to_decimal().with_scale_round(digits, mode))
+    let rounded = Value::from(arguments[0].to_decimal().with_scale_round(digits, mode));
+    match arguments[0] {
+        Value::Double(double) if rounded.truth() == Some(false) => ok(0.0_f64.copysign(double)),
+        _ => ok(rounded),
+    }
 }
 
 /// Rounds a number to `scale` digits, and separates its thousands.

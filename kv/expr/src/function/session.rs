@@ -7,6 +7,8 @@ use crate::error::{Error, Result};
 
 pub(super) static ALL: &[Function] = &[
     Volatile.of("last_insert_id", 1..=1, UNSIGNED, refuse),
+    // Reports that the column with a name has no default, and returns the value that it gets instead.
+    Volatile.of("missing_default", 2..=2, |a| a[1].0.clone(), refuse),
     Volatile.of("get_lock", 2..=2, INT, refuse),
     Volatile.of("release_lock", 1..=1, INT, refuse),
     Volatile.of("release_all_locks", 0..=0, INT, refuse),

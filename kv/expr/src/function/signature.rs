@@ -108,7 +108,7 @@ pub(super) fn reads_text(function: &str) -> bool {
 
 pub(super) fn subject(function: &str) -> Option<usize> {
     match function {
-        "replace" | "instr" | "trim" | "ltrim" | "rtrim" | "lpad" | "rpad" | "insert"
+        "replace" | "field" | "instr" | "trim" | "ltrim" | "rtrim" | "lpad" | "rpad" | "insert"
         | "substring_index" => Some(0),
         "locate" => Some(1),
         _ => None,

@@ -72,7 +72,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     // Passes text on if it fits a character set.
     Strict.of("within_charset", 2..=2, TEXT, |a| match Charset::named(&a[1].to_text()) {
-        Some(charset) if charset.restrict(&a[0].to_text()) != a[0].to_text() => {
+        Some(charset) if charset.restrict(&a[0].to_text()).as_bytes() != &*a[0].to_bytes() => {
             bail!(
                 CannotConvert,
                 "Cannot convert string '{:.32}' to {}",
@@ -81,6 +81,10 @@ pub(super) static ALL: &[Function] = &[
             )
         }
         _ => ok(a[0].clone()),
+    }),
+    // The bytes of a BIT value, given the number of its bits.
+    Strict.of("bit_bytes", 2..=2, BYTES, |a| {
+        ok(bits(&a[0]).to_be_bytes()[8 - count(&a[1]).div_ceil(8).min(8)..].to_vec())
     }),
     Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
     Characters.of("like", 2..=3, INT, |a| {

@@ -24,6 +24,8 @@ pub(crate) struct Link {
     pub(crate) child: Arc<Table>,
     /// The positions of the child's columns.
     pub(crate) columns: Vec<usize>,
+    /// The [rank](Table::rank) of the child's key that begins with them.
+    pub(crate) rank: usize,
     /// `None` if the parent does not exist or does not fit. Then no row has a parent.
     pub(crate) parent: Option<Parent>,
 }
@@ -35,6 +37,7 @@ pub(crate) struct Parent {
     pub(crate) columns: Vec<usize>,
     /// The position of the index; `None` means the primary key.
     pub(crate) index: Option<usize>,
+    pub(crate) rank: usize,
 }
 
 impl References {
@@ -77,12 +80,9 @@ impl References {
 impl Link {
     pub(crate) fn new(child: &Arc<Table>, key: &ForeignKey, parent: Option<&Arc<Table>>) -> Link {
         let parent = parent.and_then(|it| Parent::find(child, key, it, false).ok());
-        Link {
-            key: key.clone(),
-            child: child.clone(),
-            columns: child.positions(&key.columns),
-            parent,
-        }
+        let columns = child.positions(&key.columns);
+        let rank = child.rank(child.key_with(&columns).flatten().map(|at| &child.indexes[at]));
+        Link { key: key.clone(), child: child.clone(), columns, rank, parent }
     }
 
     /// Returns the end of MySQL's message for a violation.
@@ -133,11 +133,9 @@ impl Parent {
                 "{FAILED}. Missing unique key for constraint '{name}' in the referenced table '{parent}'"
             );
         }
-        Ok(Parent {
-            table: table.clone(),
-            index: index.filter(|_| table.primary_key != columns),
-            columns,
-        })
+        let index = index.filter(|_| table.primary_key != columns);
+        let rank = table.rank(index.map(|at| &table.indexes[at]));
+        Ok(Parent { table: table.clone(), columns, index, rank })
     }
 }
 

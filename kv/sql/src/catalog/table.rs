@@ -60,6 +60,9 @@ pub(crate) struct Column {
     /// Expressions in SQL.
     pub(crate) default: Option<String>,
     pub(crate) on_update: Option<String>,
+    /// Whether `DROP DEFAULT` has taken even null as its default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) needs_value: bool,
     /// Its value in rows that were written before it was added, as text; `None` means null.
     pub(crate) initial: Option<Vec<u8>>,
     pub(crate) comment: String,
@@ -168,10 +171,19 @@ impl Table {
             .chain(indexes.into_iter().map(|it| (it.name.as_str(), &it.columns[..], it.is_unique)))
     }
 
+    /// Returns the place of an index, or of the primary key, in the order in which a write passes the keys.
+    pub(crate) fn rank(&self, index: Option<&Index>) -> usize {
+        index.map_or(0, |index| 1 + self.keys().take_while(|it| it.0 != index.name).count())
+    }
+
     /// Finds a key that begins with some columns: the position of an index, or `None` for the primary key.
     pub(crate) fn key_with(&self, columns: &[usize]) -> Option<Option<usize>> {
-        let index =
-            || self.indexes.iter().position(|it| it.is_public() && it.columns.starts_with(columns));
+        let fitting = self
+            .indexes
+            .iter()
+            .enumerate()
+            .filter(|(_, it)| it.is_public() && it.columns.starts_with(columns));
+        let index = || fitting.min_by_key(|(_, it)| !it.is_unique).map(|it| it.0);
         if self.primary_key.starts_with(columns) { Some(None) } else { index().map(Some) }
     }
 

@@ -18,7 +18,7 @@ use super::draft::Draft;
 use super::edit::Editor;
 use super::references::{Transition, announce, check_rows};
 use super::{Ddl, check_free};
-use crate::catalog::{self, Index, IndexState, Link, Object, Privilege, Table};
+use crate::catalog::{self, Column, Index, IndexState, Link, Object, Privilege, Table};
 use crate::codec::key;
 use crate::datum::Zone;
 use crate::error::{Cause, Result, bail, error};
@@ -188,6 +188,11 @@ impl Ddl<'_> {
             new: source,
             replace: false,
         };
+        // MySQL's number for a null depends on whether it could change the table in place.
+        let is_retyped =
+            |it: &Column| old.columns.iter().any(|old| old.id == it.id && old.ty != it.ty);
+        let is_converted =
+            new.columns.iter().any(is_retyped) || new.checks.len() > old.checks.len();
         let mut resources = self.resources;
         // No mode lets a change of the schema truncate stored values.
         resources.mode.rejects_zero_dates &= resources.mode.is_strict;
@@ -202,6 +207,7 @@ impl Ddl<'_> {
             }
             executor.insert_rows(&insert, rows, &mut Default::default()).map_err(
                 |error| match error.cause {
+                    Cause::NotNull if is_converted => error!(Truncated, "Data truncated: {error}"),
                     Cause::NotNull => error!(InvalidNull, "Invalid use of NULL value: {error}"),
                     _ => error,
                 },

@@ -82,9 +82,11 @@ impl Draft {
                 Change::RenameColumn(from, to) => {
                     Column { name: to.clone(), ..claim(from)?.clone() }
                 }
-                Change::Default(name, default) => {
-                    Column { default: default.clone(), ..claim(name)?.clone() }
-                }
+                Change::Default(name, default) => Column {
+                    default: default.clone(),
+                    needs_value: default.is_none(),
+                    ..claim(name)?.clone()
+                },
                 Change::Column { replaces, column, collation, position } => {
                     let replaced = replaces.as_deref().map(&mut claim).transpose()?;
                     let column = self.define_column(replaced, column.clone(), *collation);

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::Executor;
 use crate::datum::Value;
-use crate::error::{Result, bail};
+use crate::error::{Result, bail, error};
 
 /// The wait of `GET_LOCK` with a negative timeout, which is as long as a transaction can last.
 const LOCK_WAIT_MAX: Duration = Duration::from_hours(24);
@@ -18,6 +18,9 @@ impl Executor<'_> {
                 self.insert_id = Some(number);
                 (!id.is_null()).then_some(number).into()
             }
+            ("missing_default", [name, value]) => self
+                .warn(error!(NoDefault, "Field '{name}' doesn't have a default value"))
+                .map(|()| value.clone())?,
             (_, [Value::Null, ..]) => {
                 bail!(InvalidLockName, "Incorrect user-level lock name 'NULL'")
             }

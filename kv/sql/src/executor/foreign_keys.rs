@@ -13,7 +13,7 @@ use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Cause, Error, Result, bail, error};
 use crate::store::Cursor;
-use crate::store::rows::{Row, checked};
+use crate::store::rows::{Duplicate, Row, checked};
 
 /// InnoDB's limit of the depth of a cascade.
 const DEPTH_MAX: usize = 15;
@@ -21,7 +21,10 @@ const DEPTH_MAX: usize = 15;
 /// The changes that have led to the present one: for each the id of its table, and whether it is an update.
 type Path = Vec<(u64, bool)>;
 
-impl Executor<'_> {
+/// A row before and after a change.
+type Versions<'r> = (Option<&'r Row>, Option<&'r Row>);
+
+impl<'a> Executor<'a> {
     /// Inserts, replaces or deletes a row, with all that its foreign keys demand. Returns `false` if `IGNORE` has
     /// skipped it.
     pub(super) fn write_row(
@@ -30,16 +33,47 @@ impl Executor<'_> {
         old: Option<&Row>,
         new: Option<&Row>,
     ) -> Result<bool> {
-        let is_involved = |it: &&References| {
-            !(it.from(table).is_empty() && it.to(table).is_empty() && it.pending(table).is_empty())
-        };
-        let Some(references) = self.references.filter(is_involved) else {
-            return self.txn()?.write_row(table, old, new).map(|()| true);
-        };
+        match self.references_of(table) {
+            Some(references) => self.attempt(references, table, (old, new), usize::MAX),
+            None => self.txn()?.write_row(table, old, new).map(|()| true),
+        }
+    }
+
+    /// Reports a violated foreign key that InnoDB would meet before a duplicate. Returns `false` if `IGNORE` has turned
+    /// one into a warning.
+    pub(super) fn reaches(
+        &mut self,
+        duplicate: &Duplicate,
+        table: &Table,
+        versions: Versions<'_>,
+    ) -> Result<bool> {
+        let Some(references) = self.references_of(table) else { return Ok(true) };
         let mark = self.txn()?.mark();
-        match self.cascade(references, table, (old, new), &mut Path::new()) {
+        let is_reached = self.attempt(references, table, versions, duplicate.rank);
+        self.txn()?.undo_to(mark);
+        is_reached
+    }
+
+    fn references_of(&self, table: &Table) -> Option<&'a References> {
+        self.references.filter(|it| {
+            !(it.from(table).is_empty() && it.to(table).is_empty() && it.pending(table).is_empty())
+        })
+    }
+
+    fn attempt(
+        &mut self,
+        references: &References,
+        table: &Table,
+        versions: Versions<'_>,
+        rank_max: usize,
+    ) -> Result<bool> {
+        let mark = self.txn()?.mark();
+        match self.cascade(references, table, versions, rank_max, &mut Path::new()) {
             Err(error)
-                if matches!(error.cause, Cause::RowIsReferenced | Cause::NoReferencedRow) =>
+                if matches!(
+                    error.cause,
+                    Cause::RowIsReferenced | Cause::NoReferencedRow | Cause::DuplicateInChild
+                ) =>
             {
                 self.txn()?.undo_to(mark);
                 self.reject(error).map(|()| false)
@@ -77,11 +111,13 @@ impl Executor<'_> {
         self.txn()?.get(&key)?.map(|it| Row::decode(table, (key, it))).transpose()
     }
 
+    /// Writes a row, and passes its keys up to a rank: first what refers to the old value, then what the new one refers to.
     fn cascade(
         &mut self,
         references: &References,
         table: &Table,
-        (old, new): (Option<&Row>, Option<&Row>),
+        (old, new): Versions<'_>,
+        rank_max: usize,
         path: &mut Path,
     ) -> Result<()> {
         self.step()?;
@@ -92,32 +128,52 @@ impl Executor<'_> {
             );
         }
         self.txn()?.write_row(table, old, new)?;
-        if let Some(old) = old {
-            let loses = |columns: &[usize]| new.is_none_or(|new| differ(old, new, columns));
-            if table.keys().any(|(_, columns, is_unique)| is_unique && loses(columns)) {
-                references.pending(table).iter().try_for_each(|it| self.will_touch(it))?;
-            }
-            path.push((table.id, new.is_some()));
-            for link in references.to(table) {
-                if let Some(parent) = link
-                    .parent
-                    .as_ref()
-                    .filter(|it| loses(&it.columns) && !has_null(old, &it.columns))
-                {
-                    self.release(references, (link, parent), (old, new), path)?;
-                }
-            }
-            path.pop();
+        let loses = |columns: &[usize]| {
+            old.is_some_and(|old| {
+                !has_null(old, columns) && new.is_none_or(|new| differ(old, new, columns))
+            })
+        };
+        let pending = references.pending(table);
+        if !pending.is_empty()
+            && table.keys().any(|(_, columns, is_unique)| is_unique && loses(columns))
+        {
+            pending.iter().try_for_each(|it| self.will_touch(it))?;
         }
-        let Some(new) = new else { return Ok(()) };
-        let mut links = references.from(table).iter().filter(|it| is_new_reference(it, old, new));
-        links.try_for_each(|link| self.require_parent(link, new))
+        let lost = references.to(table).iter().filter_map(|link| {
+            link.parent.as_ref().filter(|it| loses(&it.columns)).map(|it| (it.rank, link, Some(it)))
+        });
+        let gained = references
+            .from(table)
+            .iter()
+            .filter(|it| new.is_some_and(|new| is_new_reference(it, old, new)));
+        let mut steps: Vec<_> = lost
+            .chain(gained.map(|it| (it.rank, it, None)))
+            .filter(|it| it.0 <= rank_max)
+            .collect();
+        steps.sort_by_key(|it| it.0);
+        path.push((table.id, new.is_some()));
+        for (_, link, parent) in steps {
+            match (parent.zip(old), new) {
+                (Some((parent, old)), _) => {
+                    self.release(references, (link, parent), (old, new), path)?
+                }
+                (None, Some(new)) => self.require_parent(link, old, new)?,
+                (None, None) => {}
+            }
+        }
+        path.pop();
+        Ok(())
     }
 
-    fn require_parent(&mut self, link: &Link, row: &Row) -> Result<()> {
+    fn require_parent(&mut self, link: &Link, old: Option<&Row>, row: &Row) -> Result<()> {
         if let Some((parent, key)) = link.parent.as_ref().zip(parent_key(link, row)) {
             self.will_use(&parent.table, parent.index)?;
-            if self.txn()?.get(&key)?.is_some() {
+            // A row is its own parent only if InnoDB has written that key by now.
+            let is_ahead = parent.table.id == link.child.id
+                && parent.rank > link.rank
+                && old.is_none_or(|old| differ(old, row, &parent.columns))
+                && parent.table.key_prefix(parent.index, cells(row, &parent.columns)) == key;
+            if !is_ahead && self.txn()?.get(&key)?.is_some() {
                 return self.txn()?.rely_on(&key);
             }
         }
@@ -167,7 +223,7 @@ impl Executor<'_> {
                     new.filter(|_| action == Action::Cascade).map(|it| (it, &parent.columns[..]));
                 let updated = is_update.then(|| self.redirected(link, &row, source)).transpose()?;
                 self.has_cascaded = true;
-                self.cascade(references, child, (Some(&row), updated.as_ref()), path)?;
+                self.cascade(references, child, (Some(&row), updated.as_ref()), usize::MAX, path)?;
             }
         }
         Ok(())

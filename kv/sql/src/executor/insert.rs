@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 
-use super::Executor;
 use super::write::{BATCH_ROWS, Changes};
-use crate::catalog::{Table, floor_key};
+use super::{Evaluator, Executor};
+use crate::catalog::{Column, Table, floor_key};
 use crate::datum::Value;
-use crate::error::{Result, bail, error};
-use crate::plan::{Insert, Plan, Target};
+use crate::error::{Kind, Result, bail, error};
+use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
 use crate::store::rows::{Duplicate, Row, checked};
 
 /// The number of rows that are taken from a temporary file at once. They get consecutive ids.
@@ -19,10 +19,16 @@ impl Executor<'_> {
         let (slots, mut changes): (Vec<_>, _) =
             (insert.new.columns().collect(), Changes::default());
         // Drivers compute the ids of a list of rows from the first one.
-        if matches!(&insert.rows, Plan::Unary(input, _) if matches!(**input, Plan::Values { .. })) {
-            let rows = self.collect(&insert.rows, &slots)?;
+        if let Plan::Unary(input, Operator::Project(others)) = &insert.rows
+            && let Plan::Values { rows, slots } = &**input
+            && slots.iter().all(|it| insert.new.columns().contains(it))
+        {
             self.is_single_insert = rows.len() == 1;
-            return self.insert_rows(insert, rows, &mut changes).map(|()| changes);
+            let complete = |executor: &mut Self, row: &Vec<Expr>, number| {
+                let cells = slots.iter().zip(row).chain(others.iter().map(|(slot, it)| (slot, it)));
+                executor.listed_row(insert, cells, number)
+            };
+            return self.insert_all(insert, rows, complete, &mut changes).map(|()| changes);
         }
         let mut found = self.sorter(None);
         self.for_each(&insert.rows, |executor| found.add(Vec::new(), executor.save(&slots)))?;
@@ -42,36 +48,83 @@ impl Executor<'_> {
     pub(crate) fn insert_rows(
         &mut self,
         insert: &Insert,
-        mut rows: Vec<Vec<Value>>,
+        rows: Vec<Vec<Value>>,
         changes: &mut Changes,
     ) -> Result<()> {
-        let before = changes.rows;
+        let complete = |executor: &mut Self, mut row: Vec<Value>, number| {
+            for at in insert.order.iter().copied() {
+                row[at] = executor.new_cell(
+                    std::mem::take(&mut row[at]),
+                    &insert.new.table.columns[at],
+                    number,
+                )?;
+            }
+            executor.with_generated(&insert.target, row, number)
+        };
         self.start_writing(insert.target.ignore);
-        let mut numbered = rows.iter_mut().zip(before + 1..).enumerate();
-        let invalid = numbered
-            .find_map(|(at, (row, number))| Some((at, self.complete(insert, row, number).err()?)));
-        if let Some((at, error)) = invalid {
-            // The error of an earlier row comes first.
-            rows.truncate(at);
-            return self.insert_valid_rows(insert, rows, changes).and(Err(error));
-        }
-        self.insert_valid_rows(insert, rows, changes)
+        self.insert_all(insert, rows, complete, changes)
     }
 
-    /// Converts the values of a new row, and computes its generated columns.
-    fn complete(&mut self, insert: &Insert, row: &mut [Value], number: u64) -> Result<()> {
-        let Target { source, generated, .. } = &insert.target;
-        for (at, column) in insert.order.iter().map(|at| (*at, &source.table.columns[*at])) {
-            if !(column.is_auto_increment && row[at].is_null()) && column.generated.is_none() {
-                row[at] = self.convert(&row[at], column, number)?;
+    /// Inserts the rows that `complete` makes, given each source and its number.
+    fn insert_all<T>(
+        &mut self,
+        insert: &Insert,
+        sources: impl IntoIterator<Item = T>,
+        complete: impl Fn(&mut Self, T, u64) -> Result<Vec<Value>>,
+        changes: &mut Changes,
+    ) -> Result<()> {
+        let mut rows = Vec::new();
+        let mut numbered = sources.into_iter().zip(changes.rows + 1..);
+        match numbered
+            .try_for_each(|(it, number)| complete(self, it, number).map(|row| rows.push(row)))
+        {
+            Err(error)
+                if rows.is_empty()
+                    || matches!(error.kind, Kind::OutOfMemory | Kind::Interrupted) =>
+            {
+                Err(error)
             }
+            // The error of an earlier row comes first.
+            completed => self.insert_valid_rows(insert, rows, changes).and(completed),
         }
-        if !generated.is_empty() {
-            self.slots[source.columns()].swap_with_slice(row);
-            self.assign(source, generated, number)?;
-            self.slots[source.columns()].swap_with_slice(row);
+    }
+
+    /// Computes a row of `VALUES`, cell by cell.
+    fn listed_row<'e>(
+        &mut self,
+        insert: &Insert,
+        cells: impl Iterator<Item = (&'e Slot, &'e Expr)>,
+        number: u64,
+    ) -> Result<Vec<Value>> {
+        let columns = &insert.new.table.columns;
+        let mut row = vec![Value::Null; columns.len()];
+        self.step()?;
+        for (at, expr) in cells.map(|(slot, it)| (slot - insert.new.first, it)) {
+            let value = self.eval(expr)?;
+            row[at] = self.new_cell(value, &columns[at], number)?;
+            self.memory.add(row[at].memory_bytes())?;
         }
-        Ok(())
+        self.with_generated(&insert.target, row, number)
+    }
+
+    /// Converts a value of a new row, unless its column gets another one later.
+    fn new_cell(&mut self, value: Value, column: &Column, number: u64) -> Result<Value> {
+        let is_open = column.generated.is_some() || (column.is_auto_increment && value.is_null());
+        if is_open { Ok(value) } else { self.convert(&value, column, number) }
+    }
+
+    fn with_generated(
+        &mut self,
+        target: &Target,
+        mut row: Vec<Value>,
+        number: u64,
+    ) -> Result<Vec<Value>> {
+        if !target.generated.is_empty() {
+            self.slots[target.source.columns()].swap_with_slice(&mut row);
+            self.assign(&target.source, &target.generated, number)?;
+            self.slots[target.source.columns()].swap_with_slice(&mut row);
+        }
+        Ok(row)
     }
 
     fn insert_valid_rows(
@@ -179,7 +232,11 @@ impl Executor<'_> {
     /// Deals with the duplicates of a new row. Returns whether it is to be inserted.
     fn make_room(&mut self, insert: &Insert, row: &Row, changes: &mut Changes) -> Result<bool> {
         let (target, table) = (&insert.target, &insert.new.table);
-        while let Some(Duplicate { key, error }) = self.txn()?.find_duplicate(table, None, row)? {
+        while let Some(duplicate) = self.txn()?.find_duplicate(table, None, row)? {
+            if !self.reaches(&duplicate, table, (None, Some(row)))? {
+                return Ok(false);
+            }
+            let Duplicate { key, error, .. } = duplicate;
             changes.duplicates += 1;
             self.txn()?.lock(key.clone())?;
             if !insert.replace && target.assignments.is_empty() {

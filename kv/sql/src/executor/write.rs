@@ -202,7 +202,10 @@ impl Executor<'_> {
         }
         if let Some(duplicate) = self.txn()?.find_duplicate(table, Some(old), new)? {
             self.txn()?.lock(old.key.clone())?;
-            return self.reject(duplicate.error).map(|()| false);
+            if self.reaches(&duplicate, table, (Some(old), Some(new)))? {
+                self.reject(duplicate.error)?;
+            }
+            return Ok(false);
         }
         if let Some(at) = table.auto_increment().filter(|at| old.values[*at] != new.values[*at]) {
             self.txn()?.exclude(

@@ -109,13 +109,6 @@ impl Planner<'_> {
             {
                 Ok(Expr::Boolean(false))
             }
-            ("timediff", [a, b])
-                if a.ty().is_moment()
-                    && b.ty().is_moment()
-                    && (a.ty() == Type::Date) != (b.ty() == Type::Date) =>
-            {
-                Ok(Expr::Constant(Value::Null).cast(&Type::Time(0)))
-            }
             ("sleep", [_]) => Ok(Expr::Sleep(Box::new(read(arguments.remove(0), Context::Real)))),
             // As a subtraction, it keeps the extra digits of a quotient.
             ("-", [operand])
@@ -223,7 +216,11 @@ impl Planner<'_> {
             }
             (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
-            (Aggregate::Concat(_), [argument]) => vec![operand::as_text(self.expr(argument)?)],
+            (Aggregate::Concat(_), [argument]) => match self.expr(argument)? {
+                // Here MySQL writes a `BIT` as a number.
+                bits if matches!(bits.ty(), Type::Bit(_)) => vec![bits],
+                other => vec![operand::as_text(other)],
+            },
             (_, [argument]) => vec![read(self.expr(argument)?, function.context())],
             _ => return Err(argument_count(&call.name)),
         };

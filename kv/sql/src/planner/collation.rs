@@ -92,7 +92,9 @@ pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
             && strongest > strength(operand)
         {
             *operand = Expr::Constant(Value::of_string(bytes).with_collation(collation));
-        } else if operand.ty().is_text() && operand.ty().collation() != collation {
+        } else if (operand.ty().is_text() && operand.ty().collation() != collation)
+            || (is_binary(operand) && strongest == Strength::Explicit)
+        {
             *operand = collate(operand.clone(), collation, strength(operand));
         }
     }
@@ -100,16 +102,17 @@ pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
 }
 
 /// Converts the text among some operands to the collation of one of them.
-pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) -> Result<()> {
+pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) {
     if !has_collation(&operands[subject]) {
-        return Ok(());
+        return;
     }
     let collation = operands[subject].ty().collation();
-    for operand in
-        operands.iter_mut().filter(|it| has_collation(it) && it.ty().collation() != collation)
+    for operand in operands
+        .iter_mut()
+        .filter(|it| is_binary(it) || (has_collation(it) && it.ty().collation() != collation))
     {
         let (mut converted, charset) = (operand.clone(), collation.charset());
-        if operand.ty().collation().charset() > charset {
+        if is_binary(operand) || operand.ty().collation().charset() > charset {
             let check = Function::named("within_charset").expect("it is a function");
             converted = Expr::Call(
                 check,
@@ -119,12 +122,49 @@ pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) -> Result<()> {
         }
         *operand = collate(converted, collation, Strength::Literal);
     }
+}
+
+fn is_binary(expr: &Expr) -> bool {
+    matches!(expr.ty(), Type::Bytes(_))
+}
+
+/// Gives the operand of `IN` or `BETWEEN` the collation that applies among it and all others, if they are strings.
+pub(super) fn align_with<'a>(
+    operand: &mut Expr,
+    others: impl Iterator<Item = &'a Expr> + Clone,
+) -> Result<()> {
+    if !operand.ty().is_text() {
+        return Ok(());
+    }
+    let all = || others.clone().map(|it| it as &Expr).chain([&*operand]);
+    let are_strings = all().all(|it| it.ty().is_string() || it.ty() == Type::Null);
+    let firmest = all().filter(|it| has_collation(it)).map(strength).max();
+    if are_strings && all().any(|it| is_binary(it) && Some(strength(it)) >= firmest) {
+        *operand = operand.clone().cast(&Type::BYTES);
+    } else if let Some((collation, strongest)) = common(all(), true)?
+        && (are_strings || strongest == Strength::Explicit)
+        && (collation, strongest) != (operand.ty().collation(), strength(operand))
+    {
+        *operand = collate(operand.clone(), collation, strongest);
+    }
     Ok(())
+}
+
+/// Makes text of the binary literals among some operands, if they meet a column of text.
+pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
+    let has_column =
+        operands.iter().any(|it| it.ty().is_text() && strength(it) >= Strength::Column);
+    let adopt = |it: Expr| match it.as_constant() {
+        Some(Value::Bytes(bytes)) if has_column && str::from_utf8(bytes).is_ok() => {
+            Expr::Constant(Value::of_string(bytes))
+        }
+        _ => it,
+    };
+    operands.into_iter().map(adopt).collect()
 }
 
 /// Fails if only one of a subject and its regular expression is binary.
 pub(super) fn check_pattern(function: &str, subject: &Expr, pattern: &Expr) -> Result<()> {
-    let is_binary = |it: &Expr| matches!(it.ty(), Type::Bytes(_));
     if (is_binary(subject) && pattern.ty().is_text())
         || (is_binary(pattern) && subject.ty().is_text())
     {

@@ -94,16 +94,7 @@ impl Planner<'_> {
             ast::Expr::Row(_) => Err(operand_columns(1)),
             ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
             ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
-            ast::Expr::Compare(comparison, pair) => {
-                let (left, right) = (self.row(&pair[0])?, self.row(&pair[1])?);
-                let is_zero = |it: &Expr| self.is_zero_date(it);
-                let mut pairs =
-                    left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
-                pairs.try_for_each(|(left, right)| check_dates(left, right))?;
-                let mut planned = self.compare_rows(*comparison, &left, &right)?;
-                self.refer_compared([&pair[0], &pair[1]], &mut planned);
-                Ok(planned)
-            }
+            ast::Expr::Compare(comparison, pair) => self.comparison(*comparison, pair.each_ref()),
             ast::Expr::Arithmetic(operator, sources) => {
                 let mut pair = [self.number(&sources[0])?, self.number(&sources[1])?];
                 sources
@@ -114,6 +105,9 @@ impl Planner<'_> {
                 Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
             }
             ast::Expr::Between(parts) => self.between(parts),
+            ast::Expr::In(operand, list) if let [only] = &list[..] => {
+                self.comparison(Comparison::Eq, [operand, only])
+            }
             ast::Expr::In(operand, list) => self.membership(operand, list),
             ast::Expr::Case { operand, branches, otherwise } => {
                 self.case(operand.as_deref(), branches, otherwise)
@@ -127,6 +121,16 @@ impl Planner<'_> {
                 self.subquery(query, Test::Any(*comparison), row)
             }
         }
+    }
+
+    fn comparison(&mut self, comparison: Comparison, pair: [&ast::Expr; 2]) -> Result<Expr> {
+        let (left, right) = (self.row(pair[0])?, self.row(pair[1])?);
+        let is_zero = |it: &Expr| self.is_zero_date(it);
+        let mut pairs = left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
+        pairs.try_for_each(|(left, right)| check_dates(left, right))?;
+        let mut planned = self.compare_rows(comparison, &left, &right)?;
+        self.refer_compared(pair, &mut planned);
+        Ok(planned)
     }
 
     fn collated(&mut self, operand: &ast::Expr, collation: Collation) -> Result<Expr> {
@@ -276,17 +280,9 @@ impl Planner<'_> {
     fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
         let mut operand = self.repeated(operand)?;
         let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
-        if let [single] = &operand[..] {
+        if let [single] = &mut operand[..] {
             check_kinds(single, items.iter().flatten())?;
-        }
-        // A COLLATE on one item applies to all of them.
-        if let [single] = &mut operand[..]
-            && single.ty().is_text()
-            && let Some((collation, Strength::Explicit)) =
-                collation::common(items.iter().flatten().chain([&*single]), true)?
-            && collation != single.ty().collation()
-        {
-            *single = collate(single.clone(), collation, Strength::Explicit);
+            collation::align_with(single, items.iter().flatten())?;
         }
         let tests: Vec<Expr> = items
             .iter()
@@ -343,13 +339,15 @@ impl Planner<'_> {
             parts.extend([condition, result]);
         }
         parts.push(otherwise);
+        let last = parts.len() - 1;
+        for (_, result) in parts.iter_mut().enumerate().filter(|(at, _)| at % 2 == 1 || *at == last)
+        {
+            if ty.is_string() {
+                *result = as_text(result.clone());
+                ty = ty.unify(&result.ty());
+            }
+        }
         let (ty, _) = collation::derived(ty, &parts, false)?;
-        let is_result = |at: usize| at % 2 == 1 || at == 2 * branches.len();
-        let parts = parts
-            .into_iter()
-            .enumerate()
-            .map(|(at, it)| if is_result(at) && ty.is_string() { as_text(it) } else { it })
-            .collect();
         Ok(Expr::Case(parts, ty))
     }
 

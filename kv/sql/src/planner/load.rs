@@ -24,7 +24,7 @@ impl Planner<'_> {
         };
         let mut values = Vec::new();
         for column in &table.columns {
-            values.push(self.column_value(&ast::Expr::Default, column, true)?);
+            values.push(self.column_value(&ast::Expr::Default, column)?);
         }
         let (mut fields, mut defaults) = (Vec::new(), Vec::new());
         for name in &names {
@@ -42,11 +42,9 @@ impl Planner<'_> {
             let at = table.column(&path[path.len() - 1])?;
             require_writable(table, at, value)?;
             (values[at], _) = self.within(Scope::of(fields.clone()), |it| {
-                it.column_value(value, &table.columns[at], true)
+                it.column_value(value, &table.columns[at])
             })?;
         }
-        // Missing defaults are reported for the lines that need them.
-        self.warnings.clear();
         let file = Plan::File { format: load.format.clone(), slots: slots_of(&fields), defaults };
         let rows = file.then(Operator::Project(new.columns().zip(values).collect()));
         Ok(Insert {

@@ -3,7 +3,7 @@
 
 use super::collation;
 use crate::datum::{Context, Type, Value};
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Kind, Result, bail, error};
 use crate::function::Function;
 use crate::plan::Expr;
 use crate::syntax::ast::Comparison;
@@ -15,33 +15,34 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
     if !function.arity.contains(&arguments.len()) {
         return Err(argument_count(name));
     }
+    if function.name().starts_with("regexp_") {
+        collation::check_pattern(name, &arguments[0], &arguments[1])?;
+    }
+    let arguments = if function.inherits_collation() {
+        collation::adopt_literals(arguments)
+    } else {
+        arguments
+    };
     let context = |at| function.context(at);
     let numbered = arguments.into_iter().enumerate();
     let arguments: Vec<Expr> = numbered
         .map(|(at, it)| if context(at).is_numeric() { as_number(it) } else { it })
         .collect();
-    let is_text = |at| context(at) == Context::Any && function.reads_text();
-    let arguments: Vec<Expr> = arguments
-        .into_iter()
-        .enumerate()
-        .map(|(at, it)| if is_text(at) { as_text(it) } else { it })
-        .collect();
     // The notation of a constant decides whether it is a date, and how many digits its seconds have.
-    let known: Vec<_> = arguments.iter().map(|it| (it.ty(), it.as_constant())).collect();
-    let ty = (function.returns)(&known);
-    let convert = |(at, it)| {
-        read(
-            if ty.is_string() && context(at) == Context::Any { as_text(it) } else { it },
-            context(at),
+    let type_for = |arguments: &[Expr]| {
+        (function.returns)(
+            &arguments.iter().map(|it| (it.ty(), it.as_constant())).collect::<Vec<_>>(),
         )
     };
-    let mut arguments: Vec<Expr> = arguments.into_iter().enumerate().map(convert).collect();
-    if function.name().starts_with("regexp_") {
-        collation::check_pattern(name, &arguments[0], &arguments[1])?;
-    }
-    if let Some(subject) = function.subject() {
-        collation::convert_to(subject, &mut arguments)?;
-    } else if function.compares_text() {
+    let reads_text = function.reads_text(&type_for(&arguments));
+    let textual =
+        |(at, it)| if reads_text && context(at) == Context::Any { as_text(it) } else { it };
+    let mut arguments: Vec<Expr> = arguments.into_iter().enumerate().map(textual).collect();
+    function.subject().into_iter().for_each(|it| collation::convert_to(it, &mut arguments));
+    let ty = type_for(&arguments);
+    let mut arguments: Vec<Expr> =
+        arguments.into_iter().enumerate().map(|(at, it)| read(it, context(at))).collect();
+    if function.compares_text() && function.subject().is_none() {
         collation::align(&mut arguments)?;
     }
     let ty = if function.inherits_collation() {
@@ -162,6 +163,7 @@ pub(super) fn ranked(arguments: Vec<Expr>) -> Result<Vec<Expr>> {
         }
         own if ty.is_moment() && own.is_string() => Ok(read(it, Context::ComparedMoment).cast(&ty)),
         own if ty.is_text() && own.is_text() => Ok(it),
+        _ if ty.is_string() => Ok(as_text(it).cast(&ty)),
         _ => Ok(it.cast(&ty)),
     };
     arguments.into_iter().map(convert).collect()
@@ -197,7 +199,14 @@ pub(super) fn bounded(mut operands: [Expr; 3]) -> Result<[Expr; 3]> {
         _ if !operands[0].ty().is_string() || has(Type::is_time) => return Ok(operands),
         _ if has(Type::is_number) => Context::Real,
         _ if has(Type::is_moment) => Context::ComparedMoment,
-        _ => return collation::align(&mut operands).map(|()| operands),
+        _ => {
+            let [operand, bounds @ ..] = &mut operands;
+            collation::align_with(operand, bounds.iter())?;
+            if operands[0].ty().is_text() {
+                collation::align(&mut operands)?;
+            }
+            return Ok(operands);
+        }
     };
     Ok(operands.map(|it| read(it, context)))
 }
@@ -207,9 +216,12 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
     let (own, ty) = (expr.ty(), other.ty());
     Ok(match expr.as_constant() {
         _ if ty == Type::Json => as_json(expr)?,
+        Some(Value::Bytes(_)) if ty == Type::Year && matches!(expr, Expr::Constant(_)) => {
+            adapt(as_number(expr), other)?
+        }
         Some(value)
             if ty == Type::Year
-                && let (year, None) = ty.convert(value.clone()) =>
+                && let (year, None | Some(Kind::Truncated)) = ty.convert(value.clone()) =>
         {
             Expr::Constant(year)
         }
@@ -248,13 +260,16 @@ pub(super) fn without_json(operands: &mut [&mut Expr]) {
     }
 }
 
-/// Converts an operand that becomes text: a `FLOAT` has fewer digits there.
+/// Converts an operand that becomes a string: a `FLOAT` has fewer digits there, and a `BIT` is its bytes.
 pub(super) fn as_text(expr: Expr) -> Expr {
-    if expr.ty() == Type::Float { Expr::Call(float_text(), vec![expr], Type::TEXT) } else { expr }
-}
-
-fn float_text() -> &'static Function {
-    Function::named("float_text").expect("it is a function")
+    let function = |name| Function::named(name).expect("it is a function");
+    match expr.ty() {
+        Type::Float => Expr::Call(function("float_text"), vec![expr], Type::TEXT),
+        Type::Bit(bits) => {
+            Expr::Call(function("bit_bytes"), vec![expr, Expr::Constant(bits.into())], Type::BYTES)
+        }
+        _ => expr,
+    }
 }
 
 /// Converts a value for a column, or for the common type of several values.

@@ -249,8 +249,7 @@ impl Planner<'_> {
 
 /// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
 pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
-    // MySQL takes a larger number for a constant.
-    let ast::Expr::Literal(Value::Int(number @ ..=0x7fff_ffff)) = expr else { return Ok(None) };
+    let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
     match usize::try_from(number - 1) {
         Ok(at) if at < columns => Ok(Some(at)),
         _ => bail!(UnknownColumn, "Unknown column '{number}'"),

@@ -4,7 +4,7 @@ use std::mem::{replace, take};
 use std::sync::Arc;
 
 use super::Planner;
-use super::operand::{as_value_of, read};
+use super::operand::{as_value_of, call, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
 use crate::catalog::{Check, Column, Name, Privilege, Table};
@@ -96,7 +96,7 @@ impl Planner<'_> {
             self.require(Privilege::Update, &table.name)?;
             require_writable(table, at, value)?;
             let (value, _) = self.within(Scope::of(fields.clone()), |planner| {
-                planner.column_value(value, &table.columns[at], ignore)
+                planner.column_value(value, &table.columns[at])
             })?;
             // A generated column is computed anyway.
             let value = if table.columns[at].generated.is_some() {
@@ -200,32 +200,30 @@ impl Planner<'_> {
         })
     }
 
-    pub(super) fn column_value(
-        &mut self,
-        value: &ast::Expr,
-        column: &Column,
-        ignore: bool,
-    ) -> Result<Expr> {
+    pub(super) fn column_value(&mut self, value: &ast::Expr, column: &Column) -> Result<Expr> {
         match (value, &column.default) {
             (ast::Expr::Default, Some(text)) => self.default_of(column, text),
             (ast::Expr::Default, None)
-                if !column.is_not_null
+                if !(column.is_not_null || column.needs_value)
                     || column.is_auto_increment
                     || column.generated.is_some() =>
             {
                 Ok(Expr::Constant(Value::Null))
             }
-            (ast::Expr::Default, None) if matches!(column.ty, Type::Enum(_)) => {
+            (ast::Expr::Default, None)
+                if column.is_not_null && matches!(column.ty, Type::Enum(_)) =>
+            {
                 Ok(Expr::Constant(column.ty.zero()))
             }
             (ast::Expr::Default, None) => {
-                let missing =
-                    error!(NoDefault, "Field '{}' doesn't have a default value", column.name);
-                if self.environment.mode.is_strict && !ignore {
-                    return Err(missing);
-                }
-                self.warnings.push(missing);
-                Ok(Expr::Constant(column.ty.zero()))
+                let implicit = column.is_not_null.then(|| column.ty.zero());
+                call(
+                    "missing_default",
+                    vec![
+                        Expr::Constant(column.name.as_str().into()),
+                        Expr::Constant(implicit.into()),
+                    ],
+                )
             }
             _ => {
                 let mut planned = match column.ty.is_number() {
@@ -296,7 +294,7 @@ impl Planner<'_> {
                 let cells = row
                     .iter()
                     .zip(&given)
-                    .map(|(value, at)| self.column_value(value, &columns[*at], insert.ignore));
+                    .map(|(value, at)| self.column_value(value, &columns[*at]));
                 rows.push(cells.collect::<Result<_>>()?);
             }
             Plan::Values { rows, slots }
@@ -313,10 +311,7 @@ impl Planner<'_> {
         };
         let others: Vec<usize> = (0..columns.len()).filter(|at| !given.contains(at)).collect();
         for at in others.iter().copied() {
-            computed.push((
-                new.first + at,
-                self.column_value(&ast::Expr::Default, &columns[at], insert.ignore)?,
-            ));
+            computed.push((new.first + at, self.column_value(&ast::Expr::Default, &columns[at])?));
         }
         Ok((plan.then(Operator::Project(computed)), [given, others].concat()))
     }

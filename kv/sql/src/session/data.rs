@@ -277,12 +277,7 @@ impl Session {
         }
         let (found_rows, insert_id) =
             (executor.found_rows.unwrap_or(outcome.found_rows), executor.insert_id);
-        Ok(Outcome {
-            warnings: [planned.warnings.clone(), executor.warnings].concat(),
-            found_rows,
-            insert_id,
-            ..outcome
-        })
+        Ok(Outcome { warnings: executor.warnings, found_rows, insert_id, ..outcome })
     }
 }
 

@@ -174,7 +174,8 @@ fn column(table: &Table, column: &Column, zone: Zone) -> String {
     let (ty, collation) = (&column.ty, column.ty.collation());
     let clause = |text: &Option<String>| Preset::of(column, text.as_deref(), zone).clause(ty);
     let is_large = matches!(ty, Type::Text(Length::Large(_), _) | Type::Bytes(Length::Large(_)));
-    let shows_null = !column.is_not_null && !is_large && column.generated.is_none();
+    let shows_null =
+        !column.is_not_null && !column.needs_value && !is_large && column.generated.is_none();
     let is_other = ty.is_text() && collation.name() != table.collation.name();
     let is_usual = collation.name() == Collation::default_of(collation.charset()).name();
     let parts = [

@@ -8,7 +8,7 @@ use client::Timestamp;
 use super::Session;
 use crate::catalog::{AllStatistics, Catalog, References};
 use crate::datum::{Collation, Value, Zone};
-use crate::error::{Error, Result};
+use crate::error::Result;
 use crate::mode::SqlMode;
 use crate::plan::{Slot, Statement, slots_of};
 use crate::planner::{Dependencies, Environment, Guard, Planner};
@@ -35,8 +35,6 @@ pub(super) struct Planned {
     pub(super) is_single_get: bool,
     /// Of a write: the foreign keys of its catalog.
     pub(super) references: Option<Arc<References>>,
-    /// Those that each run has.
-    pub(super) warnings: Vec<Error>,
 }
 
 /// The transaction for which a statement is planned.
@@ -210,18 +208,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
     let is_single_get = planner.tables == 1 && statement.is_single_get();
     let references = (!matches!(statement, Statement::Query(_)))
         .then(|| environment.catalog.references().clone());
-    let (size, warnings) = (planner.size(), planner.warnings);
-    Ok((
-        Planned {
-            statement,
-            slots,
-            read_slots,
-            outputs,
-            columns,
-            is_single_get,
-            references,
-            warnings,
-        },
-        size,
-    ))
+    let planned =
+        Planned { statement, slots, read_slots, outputs, columns, is_single_get, references };
+    Ok((planned, planner.size()))
 }

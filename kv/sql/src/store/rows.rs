@@ -24,6 +24,8 @@ pub(crate) struct Row {
 pub(crate) struct Duplicate {
     pub(crate) key: Bytes,
     pub(crate) error: Error,
+    /// The [rank](Table::rank) of that key.
+    pub(crate) rank: usize,
 }
 
 impl Row {
@@ -90,14 +92,21 @@ impl Txn {
         old: Option<&Row>,
         new: &Row,
     ) -> Result<Option<Duplicate>> {
+        let mut first: Option<Duplicate> = None;
         for (claimed, index) in new.claims(table, old) {
-            if let Some(value) = self.get(&checked(claimed.clone())?)? {
+            if let Some(value) = self.get(&checked(claimed.clone())?)?
+                && first.as_ref().is_none_or(|it| table.rank(index) < it.rank)
+            {
                 let key =
                     if index.is_some() { key::row_key(table.id, &value).into() } else { claimed };
-                return Ok(Some(Duplicate { key, error: new.duplicate_error(table, index) }));
+                first = Some(Duplicate {
+                    key,
+                    error: new.duplicate_error(table, index),
+                    rank: table.rank(index),
+                });
             }
         }
-        Ok(None)
+        Ok(first)
     }
 
     /// Inserts, replaces or deletes a row. The caller has looked for duplicates.

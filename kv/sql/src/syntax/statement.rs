@@ -113,7 +113,7 @@ impl Parser<'_> {
 
     fn explain(&mut self) -> Result<Statement> {
         let is_run = self.eat("ANALYZE");
-        self.eat("FORMAT = TREE");
+        self.eat_any(&["FORMAT = TREE", "FORMAT = TRADITIONAL"]);
         self.refuse(&["FORMAT = JSON"])?;
         match self.data()? {
             Some(data) if !is_run => return Ok(Statement::Explain(Box::new(data))),
