@@ -101,11 +101,14 @@ check-all: ## .ci/run, and the checks that take long (hours)
 	  faults rolling-update test-browser test-prometheus test-package test-install
 
 PYTHON_SOURCE = $(shell git ls-files '*.py' | grep -v /test_ | grep -vxF "$$(sed -n 's/^ *"\(.*\)",$$/\1/p' .ci/ruff.toml)")
+# Checked apart, since some of its modules have the same names as those of the SQL tests.
+REDIS_TESTS := kv/server/tests/redis
 
 python-check: ## lint new Python with ruff, and check its types with mypy
 	ruff check --no-cache --config .ci/ruff.toml
 	MYPYPATH=kv/sql/tests/interop mypy --strict --follow-imports silent --untyped-calls-exclude cluster \
-	  --cache-dir target/mypy $(PYTHON_SOURCE)
+	  --cache-dir target/mypy $(filter-out $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
+	mypy --strict --cache-dir target/mypy-redis $(filter $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
 
 released-api: ## compile the examples and public-API tests of the newest release against today's libraries
 	CARGO='$(CARGO)' .ci/released-api $(RELEASE)
@@ -191,6 +194,22 @@ grpc-check: ## see whether that code is what the files in proto/tikv say
 
 test-full-disk: ## fill disks, alone and in a cluster, and make room again (mounts small ones; needs util-linux; DISK_MIB="700 3072" for others)
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
+
+# The Redis protocol. ARGS chooses the server: --stores 5, --sync always, --port 6380 or --redis.
+.PHONY: test-redis-suite test-redis-differential test-redis-programs redis-release
+REDIS_PYTHON = BIN=target/release $(PYTHON) -B
+
+redis-release:
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+
+test-redis-suite: redis-release ## run Redis's own tests on it (REDIS_SOURCE=checkout of Redis 7.0, ARGS='--stores 5 type/hash')
+	$(REDIS_PYTHON) $(REDIS_TESTS)/suite.py --source '$(or $(REDIS_SOURCE),$(error set REDIS_SOURCE to a checkout of Redis 7.0))' $(ARGS)
+
+test-redis-differential: redis-release ## compare random commands with redis-server 7.0 (ARGS='--stores 5 --seed 1')
+	$(REDIS_PYTHON) $(REDIS_TESTS)/differential.py $(ARGS)
+
+test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other programs of Redis on it (ARGS='--stores 5 celery')
+	$(REDIS_PYTHON) $(REDIS_TESTS)/programs.py $(ARGS)
 
 # The SQL server.
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
