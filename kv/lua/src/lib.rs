@@ -1,0 +1,35 @@
+//! The Lua 5.1 scripts of Redis 7.0's `EVAL`.
+//!
+//! An [`Interpreter`] runs a [`Script`] against a [`Host`], which executes its commands and decides
+//! when it must stop. The crate has no clock and does no IO.
+//!
+//! The compiler, the virtual machine and the collector come from `rilua`, which trusts its scripts.
+//! This crate adds the libraries of Redis and the following bounds:
+//!
+//! | resource | bound | file |
+//! |---|---|---|
+//! | time | instructions and native loops poll [`Host::is_stopped`] | `run.rs` |
+//! | memory | live data is measured after each collection; large results are reserved first | `memory.rs` |
+//! | native stack | nesting is limited in sources, calls, patterns and encodings | `compile/nesting.rs` |
+//! | shared state | scripts see globals and libraries through read-only proxies | `read_only.rs` |
+//!
+//! Left out: Redis' debugger, `FUNCTION`, and replication modes other than `REPL_ALL`.
+
+mod compile;
+mod failure;
+mod host;
+mod interpreter;
+mod library;
+mod machine;
+mod memory;
+mod native;
+mod number;
+mod read_only;
+mod reply;
+mod run;
+mod script;
+mod values;
+
+pub use host::{Host, Stop};
+pub use interpreter::{Interpreter, STACK_BYTES};
+pub use script::Script;

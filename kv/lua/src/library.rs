@@ -1,0 +1,94 @@
+//! The globals of a script.
+//!
+//! Each library lists its functions, so nothing is exposed by default. A function of `rilua` is used
+//! as it is only if its time and memory are linear in its arguments and it cannot change a proxy.
+
+mod base;
+mod bit;
+mod cjson;
+mod cmsgpack;
+mod coroutine;
+mod math;
+mod redis;
+mod string;
+mod structs;
+mod table;
+
+use bytes::Bytes;
+use rilua::vm::metatable::type_tag;
+use rilua::vm::state::LuaState;
+use rilua::vm::table::Table;
+use rilua::{LuaResult, Val, runtime_error};
+
+use crate::values::{self, TableRef};
+use crate::{native, read_only};
+
+/// The parts of the libraries that differ from run to run.
+pub(crate) struct Libraries {
+    /// The real table behind `_G`.
+    globals: TableRef,
+    json_settings: Val,
+}
+
+impl Libraries {
+    /// Creates the libraries and makes them the read-only globals of `state`.
+    pub(crate) fn open(state: &mut LuaState) -> LuaResult<Libraries> {
+        let globals = base::open(state)?;
+        let json_settings = cjson::new_settings(state);
+        let libraries = [
+            ("bit", bit::open(state)?),
+            ("cjson", cjson::open(state, json_settings)?),
+            ("cmsgpack", cmsgpack::open(state)?),
+            ("coroutine", coroutine::open(state)?),
+            ("math", math::open(state)?),
+            ("redis", redis::open(state)?),
+            ("string", string::open(state)?),
+            ("struct", structs::open(state)?),
+            ("table", table::open(state)?),
+        ];
+        for (name, library) in libraries {
+            let proxy = read_only::proxy(state, library)?;
+            values::set_field(state, globals, name, Val::Table(proxy))?;
+        }
+        set_string_metatable(state, globals)?;
+
+        let metatable = native::library(state, &[("__index", undefined_global)])?;
+        values::set_metatable(state, globals, metatable);
+        state.global = read_only::proxy(state, globals)?;
+        values::set_field(state, globals, "_G", Val::Table(state.global))?;
+        Ok(Libraries { globals, json_settings })
+    }
+
+    /// Sets `KEYS` and `ARGV`, and restores the settings of `cjson` and the seed of `math.random`.
+    pub(crate) fn reset(&self, state: &mut LuaState, inputs: [&[Bytes]; 2]) -> LuaResult<()> {
+        for (name, words) in ["KEYS", "ARGV"].into_iter().zip(inputs) {
+            let table = state.gc.alloc_table(Table::with_sizes(words.len(), 0));
+            for (index, word) in (1..).zip(words) {
+                let word = values::string(state, word);
+                values::set_index(state, table, index, word)?;
+            }
+            values::set_field(state, self.globals, name, Val::Table(table))?;
+        }
+        cjson::reset_settings(state, self.json_settings);
+        state.rng_state = math::INITIAL_SEED;
+        Ok(())
+    }
+}
+
+fn set_string_metatable(state: &mut LuaState, globals: TableRef) -> LuaResult<()> {
+    let methods = values::field(state, globals, "string");
+    let (metatable, shown) = (values::new_table(state), values::new_table(state));
+    values::set_field(state, metatable, "__index", methods)?;
+    values::set_field(state, shown, "__index", methods)?;
+    let shown = read_only::proxy(state, shown)?;
+    values::set_field(state, metatable, "__metatable", Val::Table(shown))?;
+    let tag = type_tag(values::string(state, ""));
+    state.gc.type_metatables[tag] = Some(metatable);
+    Ok(())
+}
+
+fn undefined_global(state: &mut LuaState) -> LuaResult<u32> {
+    let name = native::text_argument(state, 2)?;
+    let name = String::from_utf8_lossy(&name);
+    Err(runtime_error(format!("Script attempted to access nonexistent global variable '{name}'")))
+}
