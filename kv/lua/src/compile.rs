@@ -1,7 +1,7 @@
 //! Compilation of source text into a function. Bytecode is never loaded.
 
+mod corrections;
 mod guards;
-mod loops;
 mod nesting;
 
 use std::collections::HashSet;
@@ -28,10 +28,9 @@ pub(crate) fn compile(state: &mut LuaState, source: &[u8], name: &str) -> LuaRes
     let tokens = nesting::check(&source, name)?;
     memory::reserve(state, &run, source.len() + tokens * TOKEN_BYTES)?;
 
-    let mut proto = codegen::compile(&source, name)?;
-    if let Some(corrected) = loops::scope_bodies(&source)? {
-        proto = codegen::compile(corrected.as_bytes(), name)?;
-    }
+    // The first pass reports syntax errors in terms of the original text.
+    let corrected = corrections::apply(&source, &*codegen::compile(&source, name)?)?;
+    let mut proto = codegen::compile(&corrected, name)?;
     let guards = Guards::new(state);
     link(state, ProtoRef::make_mut(&mut proto), &guards)?;
     let bytes = memory::code_bytes(&proto, &mut HashSet::new());

@@ -3,7 +3,7 @@
 //! Resuming is implemented here because a coroutine must inherit the hook and the native call depth
 //! of its resumer. Otherwise it could run forever, or overflow the native stack by nesting.
 
-use rilua::stdlib::coroutine;
+use rilua::stdlib::{base, coroutine};
 use rilua::vm::callinfo::LUA_MULTRET;
 use rilua::vm::execute::execute;
 use rilua::vm::gc::arena::GcRef;
@@ -59,11 +59,10 @@ fn resume_wrapped(state: &mut LuaState) -> LuaResult<u32> {
         Ok(yielded) => return results(state, &yielded),
         Err(error) => error,
     };
-    // A text gets the position of the caller as a further prefix.
-    match values::bytes(state, error) {
-        Some(text) => Err(rilua::runtime_error(String::from_utf8_lossy(text))),
-        None => Err(native::raise(state, error)),
-    }
+    // Like `error`, this puts the position of the caller before a text.
+    state.top = state.base;
+    state.push(error);
+    base::lua_error(state)
 }
 
 /// Runs a coroutine until it yields, returns or fails. Its arguments start at the slot `first`.

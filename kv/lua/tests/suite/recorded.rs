@@ -16,3 +16,14 @@ fn replies_equal_those_of_redis() {
         assert!(differences.is_empty(), "{}", differences.join("\n"));
     });
 }
+
+#[test]
+fn arithmetic_is_correct_after_many_constants() {
+    with_interpreter(|lua| {
+        let constants: String = (1000..1300).map(|number| format!("{number},")).collect();
+        assert_eq!(
+            eval(lua, &format!("local t = {{{constants}}} return {{7 + #t, 8 < #t, 2 * 3 - #t}}")),
+            "[307, 1, -294]"
+        );
+    });
+}
