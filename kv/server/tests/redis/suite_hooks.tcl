@@ -80,8 +80,10 @@ proc recover {clients} {
     foreach id $clients { catch {::redis::redisHandle$id close} }
     if {[catch {
         set client [redis $::host $::port]
-        catch {$client script kill}
-        wait_for_condition 50 100 {![catch {$client select 9} reply] || ![string match BUSY* $reply]} else {}
+        for {set tries 50} {$tries && [catch {$client select 9} reply] && [string match BUSY* $reply]} {incr tries -1} {
+            catch {$client script kill}
+            after 100
+        }
         catch {[srv client] close}
         lset ::servers end [dict replace [lindex $::servers end] client $client]
         $client ping

@@ -104,8 +104,13 @@ def start(options: argparse.Namespace, splits: Sequence[str], databases: Sequenc
             # The empty address connects the stores directly, without the launcher's proxy.
             with ready(pathlib.Path(folder), "tinykv", "cluster", "start", *flags, "--advertise-peer-addr=") as found:
                 cluster, ports = Cluster(f"{folder}/data", found["native"]), ports_of(found["resp"])
-                cluster.split([key for number in databases for key in cluster.stored_keys(ports[0], number, splits)])
+                cluster.split([raw_key(database, key) for database in databases for key in splits])
                 yield Target(ports, cluster)
+
+
+def raw_key(database: int, key: str) -> bytes:
+    """The key under which a database stores a name; it must follow `layout.rs` of the crate of the types."""
+    return (b"\xff\xffdb" + bytes([database]) if database else b"") + key.encode()
 
 
 def ports_of(addresses: str) -> list[int]:
@@ -177,38 +182,15 @@ class Cluster:
     def __init__(self, path: str, addresses: str) -> None:
         self._path, self._addresses = path, addresses
 
-    def stored_keys(self, port: int, database: int, keys: Sequence[str]) -> list[bytes]:
-        """Returns the raw keys under which a database stores these keys, by writing them and scanning."""
-        if database == 0:
-            return [key.encode() for key in keys]
-        found = []
-        with contextlib.closing(Connection(port)) as connection:
-            if not connection.call("SELECT", database).is_error:
-                before = self._raw_keys()
-                for key in keys:
-                    connection.call("SET", key, "")
-                found = sorted(self._raw_keys() - before)
-                connection.call("DEL", *keys)
-        if len(found) < len(keys):
-            print(f"warning: database {database} is NOT SPLIT: a raw scan does not show its keys", file=sys.stderr)
-        return found
-
     def split(self, keys: Sequence[bytes]) -> None:
-        """Splits at the raw keys, and returns once all regions have their replicas and several stores lead."""
-        self._tinykv("admin", "config", "merge_regions=false", "balance_flow=false", "transfers_per_store=1000")
+        """Splits at the raw keys, and returns once the cluster is healthy and neighbours have different leaders."""
+        rules = [f"{rule}=false" for rule in ("merge_regions", "balance_flow", "balance_leaders", "balance_regions")]
+        self._tinykv("admin", "config", *rules, "transfers_per_store=1000")
         self.wait_until_healthy()
-        # An argument of a program ends at a zero byte.
-        usable = {key.partition(b"\0")[0] for key in keys} - {b""}
-        if len(usable) < len(set(keys)):
-            print("warning: some splits are LEFT OUT: their raw keys contain zero bytes", file=sys.stderr)
-        for key in sorted(usable):
+        for key in sorted(set(keys)):
             wait_until(f"a region starts at {key!r}", functools.partial(self._try_split, key))
-        wait_until("several stores lead", lambda: not keys or len(set(self.leaders())) > 1)
+        wait_until("the stores lead the regions in turn", self._try_spread, 120)
         self.wait_until_healthy()
-
-    def leaders(self) -> list[int]:
-        """The leading store of each region that has one."""
-        return [it["leader_store"] for it in json.loads(self._tinykv("admin", "regions")) if it["leader_store"]]
 
     def leader_of(self, key: str, other_than: set[int]) -> int:
         """Waits until a store other than these leads the region of a raw key, and returns it."""
@@ -251,9 +233,22 @@ class Cluster:
             return True
         return False
 
-    def _raw_keys(self) -> set[bytes]:
-        lines = self._tinykv("raw", "scan", "--encoding=hex").splitlines()
-        return {bytes.fromhex(json.loads(line)["key"]) for line in lines}
+    def _try_spread(self) -> bool:
+        """Takes a step for each region whose leader is not in its place, and returns whether there was none."""
+        is_spread = True
+        for number, region in enumerate(json.loads(self._tinykv("admin", "regions"))):
+            store, leader = number % len(self._addresses.split(",")) + 1, region["leader_store"]
+            if leader == store:
+                continue
+            is_spread = False
+            peers = [peer["store"] for peer in region["peers"]]
+            with contextlib.suppress(Failure):
+                if store in peers:
+                    self._tinykv("admin", "transfer-leader", str(region["id"]), f"--to={store}")
+                else:
+                    follower = next(it for it in peers if it != leader)
+                    self._tinykv("admin", "move-peer", str(region["id"]), f"--from={follower}", f"--to={store}")
+        return is_spread
 
     def _tinykv(self, *arguments: str) -> str:
         command = [str(BIN / "tinykv"), f"--addr={self._addresses}", "--json", *arguments]
