@@ -117,12 +117,15 @@ STREAM = lines("""
     !XREAD BLOCK (1|-1|x) STREAMS stream (id|$)
     XSETID stream (id|newid) [ENTRIESADDED length] [MAXDELETEDID id]
     XGROUP CREATE stream group (0|$|id) [MKSTREAM] [[ENTRIESREAD count]]
-    XGROUP CREATE stream group 0
+    XGROUP CREATE stream group 0 MKSTREAM
     XGROUP (SETID stream group (0|$|id) [ENTRIESREAD count]|DESTROY stream group)
     XGROUP (CREATECONSUMER|DELCONSUMER) stream group consumer
     XREADGROUP GROUP group consumer [COUNT count] STREAMS stream >
     XREADGROUP GROUP group consumer [COUNT count] [NOACK] STREAMS (stream (>|0|id)|stream stream > (>|0))
-    XACK stream group {id}
+    XREADGROUP GROUP group consumer COUNT (1|2|5) STREAMS stream >
+    XACK stream group {id} {id}
+    XCLAIM stream group consumer 0 {id} {id} [JUSTID]
+    XPENDING stream group - + 100 [consumer]
     XPENDING stream group [[IDLE idle] (-|edge) (+|edge) count [consumer]]
     XCLAIM stream group consumer idle {id} [IDLE idle] [RETRYCOUNT count] [FORCE] [JUSTID] [[LASTID id]]
     XAUTOCLAIM stream group consumer idle (0-0|id) [COUNT count] [JUSTID]

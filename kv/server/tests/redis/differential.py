@@ -85,11 +85,12 @@ def play(pair: Pair, rng: random.Random, family: str, is_large: bool, is_traced:
     for number in itertools.count():
         if sent >= ROUND_COMMANDS:
             break
-        if is_large and number % 50 == 0:
-            growth = [words for _ in range(3 if number else 12) for words in generator.growth(family)]
-            if is_traced:
-                print("\n".join(map(quoted, growth)))
-            if not all(map(pair.plain, growth)):
+        if number % 50 == 0:
+            setup = [words for _ in range(3 if number else 12) if is_large for words in generator.growth(family)]
+            setup += generator.opening(family)
+            for words in setup if is_traced else []:
+                print(f"{home}> {quoted(words)}")
+            if not all(map(pair.plain, setup)):
                 pair.resynchronise()
         if not is_large and rng.random() < 0.02:
             home = rng.choice(DATABASES)

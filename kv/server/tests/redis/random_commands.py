@@ -55,6 +55,15 @@ class Generator:
             words[0] = words[0].lower()
         return words
 
+    def opening(self, family: str) -> list[list[bytes]]:
+        """Returns commands that create a group with pending entries, which most commands on streams need."""
+        if family != "stream":
+            return []
+        key = KEYS_OF[family][0]
+        entries = [f"XADD {key} newid member value"] * 8
+        group = [f"XGROUP CREATE {key} g1 0", f"XREADGROUP GROUP g1 consumer COUNT 6 STREAMS {key} >"]
+        return [self.expand(template) for template in entries + group]
+
     def growth(self, family: str) -> list[list[bytes]]:
         """Returns commands that add a few hundred elements."""
         if family == "stream":
@@ -83,7 +92,7 @@ class Generator:
         while tokens:
             token = tokens.pop()
             if token not in CLOSERS:
-                value = self._value(token) if token.islower() and token != "x" else token
+                value = self._value(token) if token.isalpha() and token.islower() and token != "x" else token
                 words.append(value if isinstance(value, bytes) else str(value).encode())
                 continue
             inner, depth = [], 1
