@@ -6,15 +6,24 @@
 #   kv/server/bench/redis.sh                            # needs: apt install redis-server redis-tools
 #   RUNS=9 REQUESTS=500000 CLIENTS=64 SIZE=256 PIPELINES="1 16" SYNCS="always interval" ...
 #
+# COMMANDS chooses among set, get, hset, lpush, lpop, sadd and zadd. Each run of a collection's command starts from a
+# new key, and draws its elements from ELEMENTS different ones; lpop starts from a list that it empties.
 # DIR chooses the disk; TINYKV_FLAGS adds flags. Above 1.00 tinykv-server is ahead.
 set -eu
 
 RUNS=${RUNS:-5} REQUESTS=${REQUESTS:-200000} CLIENTS=${CLIENTS:-64} SIZE=${SIZE:-256}
 PIPELINES=${PIPELINES:-1 16} SYNCS=${SYNCS:-always interval} TINYKV_FLAGS=${TINYKV_FLAGS:-}
+COMMANDS=${COMMANDS:-set get hset lpush lpop sadd zadd} ELEMENTS=${ELEMENTS:-100000}
 BIN=${BIN:-target/release/tinykv-server}
 
 for program in redis-server redis-cli redis-benchmark; do
     command -v $program >/dev/null || { echo "install redis 7: apt install redis-server redis-tools" >&2; exit 1; }
+done
+for command in $COMMANDS; do
+    case $command in
+        set | get | hset | lpush | lpop | sadd | zadd) ;;
+        *) echo "COMMANDS: unknown command $command" >&2; exit 1 ;;
+    esac
 done
 [ -x "$BIN" ] || { echo "build it first: cargo build --release -p tinykv-server" >&2; exit 1; }
 
@@ -54,23 +63,39 @@ start() {
 # CPU time of a process in ticks of 10 ms: user and system.
 cpu() { awk '{ sub(/.*\) /, ""); print $12 + $13 }' "/proc/$1/stat"; }
 
+# prepare PORT COMMAND: removes the collections of earlier runs, and writes what the command reads.
+prepare() {
+    redis-cli -p "$1" del myhash mylist myset myzset >/dev/null
+    case $2 in
+        get) redis-benchmark -h 127.0.0.1 -p "$1" -t set -c 1 -d "$SIZE" -n 1 ;;
+        lpop) redis-benchmark -h 127.0.0.1 -p "$1" -t lpush -c "$CLIENTS" -d "$SIZE" -n "$REQUESTS" -P 64 ;;
+    esac >/dev/null 2>&1 || refused "$1" "$2"
+}
+
+refused() { echo "the server on port $1 failed the benchmark of $2" >&2; exit 1; }
+
 # measure PORT PID COMMAND PIPELINE: requests a second, and CPU microseconds for one.
 measure() {
+    prepare "$1" "$3"
+    # Without -r, every SADD and ZADD after the first would change nothing, and so write nothing.
+    case $3 in hset | sadd | zadd) spread="-r $ELEMENTS" ;; *) spread='' ;; esac
     before=$(cpu "$2")
-    rate=$(redis-benchmark -h 127.0.0.1 -p "$1" -t "$3" -c "$CLIENTS" -d "$SIZE" -n "$REQUESTS" -P "$4" \
+    # shellcheck disable=SC2086
+    rate=$(redis-benchmark -h 127.0.0.1 -p "$1" -t "$3" -c "$CLIENTS" -d "$SIZE" -n "$REQUESTS" -P "$4" $spread \
         --csv 2>/dev/null | awk -F'"' 'END { print $4 }')
     after=$(cpu "$2")
+    case $rate in [0-9]*) ;; *) refused "$1" "$3" ;; esac
     echo "$rate $before $after $REQUESTS" | awk '{ printf "%d %.2f\n", $1, ($3 - $2) * 10000 / $4 }'
 }
 
 . "$(dirname "$0")/start.sh"
 
-printf '%-9s %-4s %-3s %10s %10s %7s %12s %12s\n' \
+printf '%-9s %-5s %-3s %10s %10s %7s %12s %12s\n' \
     sync cmd -P tinykv/s redis/s ratio tinykv-us-cpu redis-us-cpu
 for sync in $SYNCS; do
     start "$sync"
     for pipeline in $PIPELINES; do
-        for command in set get; do
+        for command in $COMMANDS; do
             : >"$work/ours"; : >"$work/theirs"; : >"$work/ratios"
             run=0
             while [ $run -lt "$RUNS" ]; do
@@ -86,7 +111,7 @@ for sync in $SYNCS; do
                 echo "$ours $theirs" | awk '{ print $1 / $3 }' >>"$work/ratios"
                 run=$((run + 1))
             done
-            printf '%-9s %-4s %-3s %10.0f %10.0f %7.2f %12.2f %12.2f\n' "$sync" "$command" "$pipeline" \
+            printf '%-9s %-5s %-3s %10.0f %10.0f %7.2f %12.2f %12.2f\n' "$sync" "$command" "$pipeline" \
                 "$(cut -d' ' -f1 "$work/ours" | median)" "$(cut -d' ' -f1 "$work/theirs" | median)" \
                 "$(median <"$work/ratios")" \
                 "$(cut -d' ' -f2 "$work/ours" | median)" "$(cut -d' ' -f2 "$work/theirs" | median)"
