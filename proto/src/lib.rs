@@ -26,6 +26,7 @@ pub mod admin;
 pub mod admin_answer;
 pub mod backup;
 mod credentials;
+pub mod doors;
 pub mod dynamo;
 pub mod error;
 pub mod frame;

@@ -174,6 +174,9 @@ pub enum Failure {
     /// The engine failed.
     #[error(transparent)]
     Engine(#[from] EngineFailure),
+    /// A key that a script or a transaction has read was changed before it could commit.
+    #[error("the keys were changed by others meanwhile")]
+    Conflict,
 }
 
 /// Failure of an engine, as data.

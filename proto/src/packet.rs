@@ -7,6 +7,7 @@
 //! | u8 = 5 | MessagePack of a LinkMessage                    |  only for stores that announce links
 //! | u8 = 6 | peer messages, packed one after the other       |  the same
 //! | u8 = 7 | MessagePack of a UserGossip                     |  only for stores that announce users
+//! | u8 = 8 | MessagePack of a DoorMessage                    |  only for stores that announce collections
 //! +--------+-------------------------------------------------+
 //! ```
 
@@ -14,6 +15,7 @@ mod packed;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::doors::DoorMessage;
 use crate::link::LinkMessage;
 use crate::message::read_whole;
 use crate::monitor::UserGossip;
@@ -23,6 +25,7 @@ use crate::store::{StoreMessage, StoreMessageError, put_serialized};
 const LINK: u8 = 5;
 const PACKED: u8 = 6;
 const USERS: u8 = 7;
+const DOORS: u8 = 8;
 
 /// Bytes after which a packet takes no further peer message, so that it stays far below the limit of a frame.
 const PACKED_BYTES: usize = 1 << 20;
@@ -39,6 +42,8 @@ pub enum Packet {
     Peers(Vec<PeerMessage>),
     /// A message about the users of the cluster.
     Users(UserGossip),
+    /// A message between the Redis doors.
+    Doors(DoorMessage),
 }
 
 impl Packet {
@@ -61,12 +66,12 @@ impl Packet {
         }
     }
 
-    /// Returns the store messages in it; messages about links and users are none.
+    /// Returns the store messages in it; messages about links, users and doors are none.
     #[must_use]
     pub fn unpack(self) -> Vec<StoreMessage> {
         match self {
             Packet::Store(message) => vec![message],
-            Packet::Link(_) | Packet::Users(_) => Vec::new(),
+            Packet::Link(_) | Packet::Users(_) | Packet::Doors(_) => Vec::new(),
             Packet::Peers(messages) => messages.into_iter().map(StoreMessage::Peer).collect(),
         }
     }
@@ -81,6 +86,10 @@ impl Packet {
             }
             Packet::Users(message) => {
                 out.put_u8(USERS);
+                put_serialized(message, out);
+            }
+            Packet::Doors(message) => {
+                out.put_u8(DOORS);
                 put_serialized(message, out);
             }
             Packet::Peers(messages) => {
@@ -102,6 +111,9 @@ impl Packet {
             Some((&USERS, rest)) => read_whole(rest)
                 .map(Packet::Users)
                 .map_err(|error| StoreMessageError::Damaged(error.to_string())),
+            Some((&DOORS, rest)) => read_whole(rest)
+                .map(Packet::Doors)
+                .map_err(|error| StoreMessageError::Damaged(error.to_string())),
             Some((&PACKED, _)) => packed::take_all(bytes, 1).map(Packet::Peers).ok_or_else(|| {
                 StoreMessageError::Damaged("a packed peer message is invalid".to_owned())
             }),
@@ -116,6 +128,7 @@ impl Packet {
             Packet::Store(message) => message.size_bytes(),
             Packet::Link(message) => message.size_bytes(),
             Packet::Users(message) => message.size_bytes(),
+            Packet::Doors(message) => message.size_bytes(),
             Packet::Peers(messages) => messages.iter().map(PeerMessage::size_bytes).sum(),
         }
     }

@@ -6,13 +6,16 @@
 //! - [`command`]: what can be asked, as data; [`codec`]: the same as bytes, of [`fields`].
 //! - [`read`], [`scan`], [`walk`]: reading. [`write`](mod@write), [`edit`]: writing, through an [`overlay`].
 //! - [`hold`]: atomic chunks whose keys are in several regions. [`watch`]: keys that must not be written meanwhile.
+//! - [`typed`]: the commands on the collections of Redis. [`elements`]: removing what a collection leaves behind.
+//!   [`draft`]: commands that run away from their keys, and commit if these are unchanged.
 //! - [`span`]: which keys a command touches. [`sweep`]: removing what has expired.
 //! - [`machine`]: the commands as the state machine of regions. [`measure`]: how large a region is.
 
 pub(crate) mod codec;
 pub(crate) mod command;
-pub(crate) mod decimal;
+pub(crate) mod draft;
 mod edit;
+pub(crate) mod elements;
 pub(crate) mod error;
 pub(crate) mod fields;
 pub mod format;
@@ -25,6 +28,7 @@ pub(crate) mod read;
 pub(crate) mod scan;
 pub(crate) mod span;
 pub(crate) mod sweep;
+pub(crate) mod typed;
 pub(crate) mod walk;
 pub(crate) mod watch;
 pub(crate) mod write;

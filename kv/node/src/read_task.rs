@@ -21,6 +21,7 @@ use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
 use crate::raw::scan::{Scan, scan};
+use crate::raw::typed;
 use crate::raw::write::GROUP_BYTES;
 
 /// A permitted read.
@@ -248,33 +249,36 @@ impl<R> ReadTo<R> {
 }
 
 impl Source {
-    fn run(&self, read: &Read, now: Time) -> Result<Response, Error> {
-        match self {
-            Source::Engine(engine) => read::run(&**engine, read, now),
-            Source::View(TimedView { view, time }) => read::run(&**view, read, *time),
+    fn run(&self, command: &Command, now: Time) -> Result<Response, Error> {
+        match (self, command) {
+            (Source::Engine(engine), Command::Read(read)) => read::run(&**engine, read, now),
+            (Source::Engine(engine), _) => typed::read(&*engine.view()?, command, now),
+            (Source::View(TimedView { view, time }), Command::Read(read)) => {
+                read::run(&**view, read, *time)
+            }
+            (Source::View(TimedView { view, time }), _) => typed::read(&**view, command, *time),
         }
     }
 
-    fn run_nowait(&self, read: &Read, now: Time) -> Option<Response> {
-        match (self, read) {
-            (Source::Engine(engine), _) => read::run_nowait(&**engine, read, now),
-            (Source::View(TimedView { view, .. }), Read::Txn(read)) => read::txn_nowait(view, read),
-            (Source::View(TimedView { view, time }), _) => read::run_nowait(&**view, read, *time),
+    fn run_nowait(&self, command: &Command, now: Time) -> Option<Response> {
+        match (self, command) {
+            (Source::Engine(engine), Command::Read(read)) => read::run_nowait(&**engine, read, now),
+            (Source::View(TimedView { view, .. }), Command::Read(Read::Txn(read))) => {
+                read::txn_nowait(view, read)
+            }
+            (Source::View(TimedView { view, time }), Command::Read(read)) => {
+                read::run_nowait(&**view, read, *time)
+            }
+            (Source::View(TimedView { view, time }), _) => typed::read_nowait(view, command, *time),
+            (Source::Engine(_), Command::Write(_)) => None,
         }
     }
-}
-
-fn reads(chunk: &Chunk) -> impl Iterator<Item = &Read> {
-    chunk.commands.iter().filter_map(|command| match command {
-        Command::Read(read) => Some(read),
-        Command::Write(_) => None,
-    })
 }
 
 impl CommandsTask {
     fn run<R>(self, to: ReadTo<R>, now: Time) -> ReadDone<R> {
         let CommandsTask { chunk, source, deadline } = self;
-        let run = |read: &Read| match (source.run(read, now), deadline) {
+        let run = |read: &Command| match (source.run(read, now), deadline) {
             (Err(Error::Engine(error)), Some(deadline)) if error.is_unreadable() => {
                 Err((deadline, error))
             }
@@ -297,10 +301,10 @@ fn commands_nowait(chunk: &Chunk, source: &Source, now: Time) -> Option<Vec<Resp
 /// chunk fail instead, much later. Ends with the first error of `run`.
 fn answers<E>(
     chunk: &Chunk,
-    run: impl Fn(&Read) -> Result<Response, E>,
+    run: impl Fn(&Command) -> Result<Response, E>,
 ) -> Result<Vec<Response>, E> {
     let (mut responses, mut bytes) = (Vec::with_capacity(chunk.commands.len()), 0);
-    for read in reads(chunk) {
+    for read in chunk.commands.iter().filter(|it| it.is_read()) {
         if bytes >= GROUP_BYTES && !chunk.is_atomic {
             break;
         }

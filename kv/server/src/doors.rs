@@ -6,6 +6,7 @@
 //! - [`listener`], [`worker`], [`connection`], [`tls`], [`stream`]: connections and their limits.
 //! - [`gate`], [`demands`]: the user of a connection, and the permissions that requests need. [`slow_log`].
 //! - [`console`]: the activity that the console shows, and who may see it.
+//! - [`hub`]: how the Redis clients of all stores reach each other.
 //! - [`resp`]: the protocol of Redis. [`native`]: ours. [`grpc`]: that of TiKV and PD.
 
 mod connection;
@@ -14,6 +15,7 @@ mod context;
 mod demands;
 mod gate;
 mod grpc;
+mod hub;
 mod listener;
 mod native;
 mod overflow;
@@ -22,6 +24,7 @@ mod slow_log;
 mod stream;
 mod tls;
 mod user_gossip;
+mod user_local;
 mod user_sync;
 mod worker;
 

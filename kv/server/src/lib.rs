@@ -29,7 +29,6 @@ mod doors;
 mod drive;
 mod error;
 mod events;
-mod glob;
 mod halt;
 mod histogram;
 mod history;

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use net::transport::{PeersOptions, Policy};
 use parking_lot::Mutex;
+use proto::doors::DoorMessage;
 use proto::link;
 use proto::monitor::UserGossip;
 use proto::peer_frame::PeerHello;
@@ -53,7 +54,12 @@ pub(crate) fn options(
 
 impl Policy for Stores {
     fn introduce(&self, hello: &mut PeerHello) {
-        let words = [env!("CARGO_PKG_VERSION"), link::ANNOUNCEMENT, UserGossip::ANNOUNCEMENT];
+        let words = [
+            env!("CARGO_PKG_VERSION"),
+            link::ANNOUNCEMENT,
+            UserGossip::ANNOUNCEMENT,
+            DoorMessage::ANNOUNCEMENT,
+        ];
         hello.agent = format!("tinykv-server {}", words.join(" "));
         (hello.disk, hello.layout) = (self.disks.own(), self.layout);
     }
@@ -86,6 +92,8 @@ impl Policy for Stores {
             true => self.gossip.stores.lock().insert(hello.from),
             false => self.gossip.stores.lock().remove(&hello.from),
         };
+        let has_collections = hello.agent.split(' ').any(|word| word == DoorMessage::ANNOUNCEMENT);
+        self.gossip.has_collections.lock().insert(hello.from, has_collections);
         self.disks.answered(hello.from, hello.disk, is_member)
     }
 

@@ -130,7 +130,13 @@ impl Server {
             start_scheduling(&context, options)?;
         }
         if let Some(replica) = replica {
-            let _ = context.user_sync.set(UserSync::new(replica, &context));
+            let _ = context.user_sync.set(UserSync::new(
+                replica,
+                &context.config,
+                &context.mode,
+                &context.service.clock,
+                context.scheduling.get().is_some(),
+            ));
         }
         let _ = context.addresses.set(addresses);
         warn_if_exposed(&context, addresses);

@@ -37,6 +37,18 @@ impl Command {
         Command { data, spans }
     }
 
+    /// Creates a command from its words; `None` if there are none, or they take 4 GiB.
+    #[must_use]
+    pub fn from_words(words: &[Bytes]) -> Option<Command> {
+        let (mut spans, mut end) = (Spans::new(), 0_u32);
+        for word in words {
+            let start = end;
+            end = start.checked_add(u32::try_from(word.len()).ok()?)?;
+            spans.push(Span { start, end });
+        }
+        (!words.is_empty()).then(|| Command { data: words.concat().into(), spans })
+    }
+
     /// Returns the number of words with the name: at least 1.
     #[expect(clippy::len_without_is_empty, reason = "a command is never empty")]
     #[must_use]

@@ -189,6 +189,11 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Appends a reply that is encoded already, in the same version.
+    pub fn raw(&mut self, reply: &[u8]) {
+        self.out.put_slice(reply);
+    }
+
     /// Appends a whole tree of values.
     pub fn value(&mut self, value: &Value) {
         match value {

@@ -188,6 +188,15 @@ impl Split {
             }
             // A store counts all its keys, and not those of a region.
             Command::Read(Read::Size { .. }) => Join::Refused(Failure::SeveralRegions),
+            // A collection is read where it is, so one in another region takes a draft.
+            whole if whole.typed().is_some() && !names_all_keys(whole) => {
+                let keys = span_of([whole].into_iter(), &Region::default());
+                let region = find(&keys.first)?;
+                match keys.outside(region) {
+                    None => Join::Same(self.put(region.id, whole.clone())),
+                    Some(_) => Join::Refused(Failure::SeveralRegions),
+                }
+            }
             // It is not divided.
             whole => {
                 let mut homes = Vec::new();

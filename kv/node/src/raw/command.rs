@@ -8,8 +8,10 @@ use engine::Cf;
 
 use proto::outcome::Time;
 use proto::txn;
+use types::Call;
 
-use super::hold::HoldStep;
+use super::hold::{HoldAction, HoldStep, NO_CHUNK};
+use super::typed::step::Typed;
 use super::walk::Walk;
 
 /// Commands of one client, executed in order and durable together: after a crash either all their
@@ -262,7 +264,8 @@ pub enum Write {
         /// Condition on its value.
         condition: Condition,
     },
-    /// Takes a step of an atomic chunk whose keys are in several regions, or of a [`Watch`](crate::Watch).
+    /// Takes a step of an atomic chunk whose keys are in several regions, of a [`Watch`](crate::Watch) or of a
+    /// [`Draft`](crate::Draft), or executes a [`Call`]. Some of these only read: see [`Command::is_read`].
     Hold(Box<HoldStep>),
     /// Takes a step of a transaction. Answered by `Txn`.
     Txn(Box<::txn::Command>),
@@ -355,7 +358,24 @@ impl Command {
     /// Whether it changes nothing.
     #[must_use]
     pub fn is_read(&self) -> bool {
-        matches!(self, Command::Read(_))
+        matches!(self, Command::Read(_)) || self.typed().is_some_and(Typed::is_read)
+    }
+
+    /// Returns it as a command on collections or a step of a draft, if it is one.
+    pub(crate) fn typed(&self) -> Option<&Typed> {
+        match self {
+            Command::Write(Write::Hold(step)) => step.typed(),
+            _ => None,
+        }
+    }
+
+    /// Returns it as a command on collections, if it is one.
+    #[must_use]
+    pub fn call(&self) -> Option<&Call> {
+        match self.typed()? {
+            Typed::Call(call) => Some(call),
+            _ => None,
+        }
     }
 
     /// Returns it as the read of a transaction, if it is one.
@@ -398,7 +418,7 @@ impl Read {
 
 impl Write {
     /// Returns the expiry that it sets, if any.
-    fn expiry_mut(&mut self) -> Option<&mut Expiry> {
+    pub(super) fn expiry_mut(&mut self) -> Option<&mut Expiry> {
         match self {
             Write::Put { expiry, .. }
             | Write::PutMany { expiry, .. }
@@ -478,6 +498,20 @@ impl From<Write> for Command {
 impl From<HoldStep> for Command {
     fn from(step: HoldStep) -> Command {
         Write::Hold(Box::new(step)).into()
+    }
+}
+
+impl From<Typed> for Command {
+    fn from(typed: Typed) -> Command {
+        HoldStep { id: NO_CHUNK, action: HoldAction::Typed(typed) }.into()
+    }
+}
+
+/// Answered by what [`Called::of`](crate::Called::of) decodes, or by `SeveralRegions`: then run it in a
+/// [`Draft`](crate::Draft).
+impl From<Call> for Command {
+    fn from(call: Call) -> Command {
+        Typed::Call(call).into()
     }
 }
 

@@ -4,9 +4,9 @@ use bytes::{Bytes, BytesMut};
 use engine::Cf;
 
 use proto::outcome::{Failure, Response};
+use types::decimal;
 
 use super::command::Expiry;
-use super::decimal;
 use super::error::Result;
 use super::write::Writer;
 

@@ -16,8 +16,8 @@ pub use proto::keys::{decode_bounds, decode_key, encode_key};
 /// Version of everything that a node stores: keys and values of all APIs, and the commands in raft entries. It
 /// is raised by any change that an older program would misread.
 ///
-/// Format 2 adds joint membership changes.
-pub const VERSION: u32 = 2;
+/// Format 2 adds joint membership changes, and format 3 the collections and databases of Redis.
+pub const VERSION: u32 = 3;
 
 /// The column families that the raw API may use.
 pub const RAW_CFS: [Cf; 3] = [Cf::Default, Cf::Lock, Cf::Write];

@@ -20,8 +20,9 @@ use engine::Cf;
 use proto::outcome::Time;
 use proto::peer::StoreId;
 
-use super::fields::{put_bytes, put_count, take_bytes};
+use super::fields::{put_bytes, put_count, put_key, take_bytes, take_key};
 use super::format::{absent_value, decode_key, encode_key, split_held};
+use super::typed::step::Typed;
 
 /// A user's key with its column family.
 pub(crate) type Key = (Cf, Bytes);
@@ -32,6 +33,9 @@ pub(crate) struct HoldId {
     pub(crate) store: StoreId,
     pub(crate) job: u64,
 }
+
+/// The id in steps that belong to no atomic chunk.
+pub(super) const NO_CHUNK: HoldId = HoldId { store: StoreId(0), job: 0 };
 
 /// Why a key may not be changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +57,7 @@ pub(crate) struct Change {
     pub(crate) value: Option<Bytes>,
 }
 
-/// A step of an atomic chunk in one region.
+/// A step in one region: of an atomic chunk, a watch or a draft, or a command on collections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HoldStep {
     pub(crate) id: HoldId,
@@ -76,6 +80,8 @@ pub(crate) enum HoldAction {
     Watch { key: Key },
     /// Ends an atomic chunk if a watched key was written. Answered by `Changed`: whether the chunk goes on.
     Unwritten { key: Key, stamp: Stamp },
+    /// Executes a command on collections, or a step of a draft.
+    Typed(Typed),
 }
 
 /// Proof that a key is being watched: the store that watches it, and a number that this store uses once.
@@ -87,6 +93,7 @@ impl HoldStep {
         let (keys, changes, first) = match &self.action {
             HoldAction::Take { keys, .. } => (&keys[..], &[][..], None),
             HoldAction::Settle { changes } => (&[][..], &changes[..], None),
+            HoldAction::Typed(typed) => (typed.keys(), &[][..], None),
             HoldAction::Decide { first: key, .. }
             | HoldAction::Resolve { first: key }
             | HoldAction::Watch { key }
@@ -95,11 +102,19 @@ impl HoldStep {
         keys.iter().chain(changes.iter().map(|it| &it.key)).chain(first)
     }
 
+    /// Returns it as a command on collections or a step of a draft, if it is one.
+    pub(crate) fn typed(&self) -> Option<&Typed> {
+        match &self.action {
+            HoldAction::Typed(typed) => Some(typed),
+            _ => None,
+        }
+    }
+
     /// Whether it gives a key a new value; ending a hold or removing a key does not count.
     pub(crate) fn adds_data(&self) -> bool {
         let (HoldAction::Decide { changes, .. } | HoldAction::Settle { changes }) = &self.action
         else {
-            return false;
+            return self.typed().is_some_and(Typed::grows);
         };
         changes.iter().filter_map(|change| change.value.as_ref()).any(|it| *it != absent_value())
     }
@@ -111,6 +126,7 @@ impl HoldStep {
             HoldAction::Settle { changes } => {
                 changes.iter().filter_map(|it| it.value.as_ref()).map(Bytes::len).sum()
             }
+            HoldAction::Typed(typed) => return typed.bytes(),
             _ => 0,
         };
         self.keys().map(|(_, key)| key.len()).sum::<usize>() + changes
@@ -220,6 +236,10 @@ pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
             put_key(out, key);
             put_id(out, *stamp);
         }
+        HoldAction::Typed(typed) => {
+            out.put_u8(7);
+            typed.encode(out);
+        }
     }
 }
 
@@ -238,6 +258,7 @@ pub(super) fn take_step(rest: &mut Bytes) -> Option<HoldStep> {
         3 => HoldAction::Resolve { first: take_key(rest)? },
         4 => HoldAction::Watch { key: take_key(rest)? },
         5 => HoldAction::Unwritten { key: take_key(rest)?, stamp: take_id(rest)? },
+        7 => HoldAction::Typed(Typed::decode(rest)?),
         _ => return None,
     };
     Some(HoldStep { id, action })
@@ -262,15 +283,6 @@ pub(super) fn put_id(out: &mut BytesMut, id: HoldId) {
 pub(super) fn take_id(rest: &mut Bytes) -> Option<HoldId> {
     let store = StoreId(rest.try_get_u64().ok()?);
     Some(HoldId { store, job: rest.try_get_u64().ok()? })
-}
-
-fn put_key(out: &mut BytesMut, (cf, key): &Key) {
-    out.put_u8(*cf as u8);
-    put_bytes(out, key);
-}
-
-fn take_key(rest: &mut Bytes) -> Option<Key> {
-    Some((Cf::from_number(rest.try_get_u8().ok()?)?, take_bytes(rest)?))
 }
 
 fn put_changes(out: &mut BytesMut, changes: &[Change]) {

@@ -15,12 +15,14 @@ use proto::outcome::{Response, Time};
 use proto::peer::{Region, RegionError};
 use proto::txn::Timestamp;
 use raftstore::{Executed, StateMachine, Timed};
+use types::layout::generation;
 
 use super::codec::{Logged, decode};
 use super::command::{Chunk, Command};
 use super::error::Error;
 use super::format::{
-    CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_expiry, decode_value, index_entry, split_held,
+    CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_expiry, decode_key, decode_value, index_entry,
+    split_held,
 };
 use super::hold::steps::count_held;
 use super::read::Source;
@@ -54,6 +56,7 @@ impl StateMachine for RawMachine {
         let mut writer = Writer::new(engine, now, self.may_expire, limit);
         writer.safe_point = Timestamp(horizon);
         writer.held = self.held;
+        writer.end = region.end.clone();
         let mut responses = Vec::with_capacity(commands.len());
         let mut commands = commands.into_iter();
         let (mut rest, mut batch_bytes) = (Vec::new(), 0);
@@ -166,7 +169,7 @@ fn execute(
             Ok(Error::Engine(error).into_response())
         }
         // A failure of this replica's engine: as an outcome it would make replicas differ.
-        (Err(Error::Engine(error)), Command::Write(_)) => Err(error),
+        (Err(Error::Engine(error)), _) if !command.is_read() => Err(error),
         (Err(error), _) => Ok(error.into_response()),
     };
     writer.execute_chunk(chunk, run).map(Ok)
@@ -185,7 +188,10 @@ fn sweep(writer: &mut Writer<'_>, region: &Region, entries: Vec<Bytes>) -> engin
         let stored = writer.overlay.get(cf, &key)?;
         let stored = stored.filter(|stored| split_held(stored).is_none());
         let value = stored.and_then(|stored| decode_value(&stored).ok());
-        if value.is_some_and(|value| !value.is_alive(writer.now)) {
+        if let Some(value) = value.filter(|value| !value.is_alive(writer.now)) {
+            if let Some(generation) = generation(&value.data) {
+                writer.drop_elements(&decode_key(&key), generation)?;
+            }
             writer.overlay.batch.delete(cf, key);
         }
         writer.overlay.batch.delete(Cf::Expiry, entry);

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use engine::{Cf, Range, Sizes, View};
 use proto::peer::{Epoch, RegionId};
 use proto::txn;
+use types::layout::find_separator;
 
 use super::format::RAW_CFS;
 
@@ -100,8 +101,8 @@ impl MeasureTask {
             let own = weight(sample.bytes, sample.keys);
             // More than half of it is behind the place of the next cut. So a large value at the end is cut off.
             let is_due = (2 * before + own) * parts >= 2 * total * (cuts.len() as u128 + 1);
-            // All versions of a key stay in one region.
-            let cut = txn::keys::split_key(&sample.first);
+            // All versions of a key stay in one region, and so do all elements of a collection.
+            let cut = before_elements(txn::keys::split_key(&sample.first));
             if is_due && cut > self.range.start && cuts.last() != Some(&cut) {
                 cuts.push(cut.clone());
             }
@@ -110,6 +111,15 @@ impl MeasureTask {
         cuts.truncate(parts as usize - 1);
         cuts
     }
+}
+
+/// Returns the nearest key, up to this one, that lies between no collection and its elements.
+fn before_elements(mut key: Bytes) -> Bytes {
+    if proto::keys::is_raw(&key) {
+        key.truncate(find_separator(&key).unwrap_or(key.len()));
+        key.truncate(key.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
+    }
+    key
 }
 
 /// Divides keys into samples of the same number of keys.

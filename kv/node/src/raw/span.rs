@@ -7,9 +7,11 @@ use engine::Cf;
 use proto::peer::Region;
 use proto::txn::{self, Target};
 use raftstore::KeySpan;
+use types::layout;
 
 use super::command::{Command, Read, Write};
 use super::format::{encode_key, encode_range};
+use super::typed::step::Typed;
 use super::walk::Walk;
 
 /// Returns the span of the engine's keys that commands touch; an empty span of the region if they
@@ -35,6 +37,14 @@ pub(crate) fn span_of<'a>(
 }
 
 impl Command {
+    /// Returns the raw keys that it names.
+    #[must_use]
+    pub fn keys(&self) -> Vec<(Cf, Bytes)> {
+        let mut keys = Vec::new();
+        for_keys(self, &mut |cf, key| keys.push((cf, key.clone())));
+        keys
+    }
+
     /// Returns the first key that it touches, as the engine has it.
     #[must_use]
     pub fn first_engine_key(&self) -> Option<Bytes> {
@@ -44,7 +54,7 @@ impl Command {
     }
 }
 
-/// Returns the span of a command that touches a range of raw keys, or keys of transactions.
+/// Returns the span of a command that touches a range of raw keys, collections, or keys of transactions.
 fn span_apart(command: &Command) -> Option<KeySpan> {
     let range = match command {
         Command::Write(Write::DeleteRange { start, end, .. })
@@ -56,9 +66,16 @@ fn span_apart(command: &Command) -> Option<KeySpan> {
         Command::Read(Read::Size { .. }) => encode_range(b"", None),
         Command::Read(Read::Txn(read)) => return txn_span(&read.target()),
         Command::Write(Write::Txn(command)) => return txn_span(&command.write.target()),
-        _ => return None,
+        _ => return typed_span(command.typed()?),
     };
     Some(KeySpan { first: range.start, last: range.end.map_or(Bound::Unbounded, Bound::Excluded) })
+}
+
+/// Returns the span of the keys of a step with their elements, if it may touch any.
+fn typed_span(typed: &Typed) -> Option<KeySpan> {
+    let keys = || typed.keys().iter().map(|(_, key)| key).filter(|_| typed.has_elements());
+    let end = keys().map(|key| layout::end_of_elements(key)).max()?;
+    Some(KeySpan { first: encode_key(keys().min()?), last: Bound::Excluded(encode_key(&end)) })
 }
 
 /// Returns the span of keys of transactions.

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use engine::{Batch, Cf, Direction, View};
 use proto::outcome::Time;
 use proto::peer::RegionId;
+use types::layout::{ELEMENTS, generation};
 
+use super::elements::removal::removal;
 use super::format::{
-    RAW_CFS, decode_expiry, decode_key, decode_value, entry_cf, expiry_range, expiry_range_all,
-    holds_range, index_entry,
+    RAW_CFS, decode_expiry, decode_key, decode_value, encode_range, entry_cf, expiry_range,
+    expiry_range_all, holds_range, index_entry,
 };
 use super::hold::{Hold, Key, hold_of};
 use super::read::Source;
@@ -148,7 +150,10 @@ pub(crate) fn sweep(view: &dyn View, now: Time) -> engine::Result<Slice> {
                     stored => stored?,
                 };
                 let value = stored.and_then(|stored| decode_value(&stored).ok());
-                if value.is_some_and(|value| !value.is_alive(now)) {
+                if let Some(value) = value.filter(|value| !value.is_alive(now)) {
+                    if let Some(generation) = generation(&value.data) {
+                        slice.batch.append(removal(view, &decode_key(&key), generation, b"")?);
+                    }
                     slice.batch.delete(cf, key);
                 }
             }
@@ -158,13 +163,15 @@ pub(crate) fn sweep(view: &dyn View, now: Time) -> engine::Result<Slice> {
     Ok(slice)
 }
 
-/// Returns which column families hold a key that may expire, by [`Cf::index`].
+/// Returns which column families hold a key that may expire, by [`Cf::index`]. That of elements counts if it has any key.
 pub(crate) fn expiring(view: &dyn View) -> engine::Result<[bool; Cf::ALL.len()]> {
     let mut expiring = [false; Cf::ALL.len()];
     for cf in RAW_CFS {
         let first = view.keys(Cf::Expiry, expiry_range_all(cf), Direction::Forward).next();
         expiring[cf.index()] = first.transpose()?.is_some();
     }
+    let first = view.keys(ELEMENTS, encode_range(b"", None), Direction::Forward).next();
+    expiring[ELEMENTS.index()] |= first.transpose()?.is_some();
     Ok(expiring)
 }
 

@@ -12,19 +12,17 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use engine::Cf;
 use proto::outcome::Response;
-use proto::peer::StoreId;
 
 use super::command::{Chunk, Command, Condition, Read, Write};
-use super::hold::{HoldAction, HoldId, HoldStep, Key, Stamp, put_id, take_id};
+use super::hold::{HoldAction, HoldStep, Key, NO_CHUNK, Stamp, put_id, take_id};
+use super::typed::Called;
+use super::typed::step::Typed;
 
 /// Bytes of a table, beyond which its oldest keys are forgotten.
 const TABLE_BYTES_MAX: usize = 32 << 20;
 
 /// Bytes that a key takes in a table beside its own.
 const ENTRY_BYTES: usize = 160;
-
-/// The id in steps that belong to no atomic chunk.
-const NO_CHUNK: HoldId = HoldId { store: StoreId(0), job: 0 };
 
 /// A key that a client watches.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,6 +99,10 @@ impl<T: Copy + PartialEq> Watches<T> {
                     let mut encoded = BytesMut::new();
                     put_id(&mut encoded, stamp);
                     *response = Response::Value(Some(encoded.freeze()));
+                }
+                Some(HoldAction::Typed(Typed::Call(call))) => {
+                    let called = Called::of(response);
+                    called.iter().flat_map(|it| it.changed(call)).for_each(|key| self.forget(key));
                 }
                 _ if has_written(command, response) => {
                     written_keys(command, &mut |key| self.forget(&key))
@@ -194,6 +196,9 @@ pub(crate) fn written_keys(command: &Command, f: &mut impl FnMut(Key)) {
             let (changes, only) = match &step.action {
                 HoldAction::Decide { first, changes } => (&changes[..], Some(first)),
                 HoldAction::Settle { changes } => (&changes[..], None),
+                HoldAction::Typed(Typed::Call(call)) if !call.is_read() => {
+                    return call.keys().iter().cloned().for_each(f);
+                }
                 _ => return,
             };
             let here = changes.iter().filter(|it| only.is_none_or(|first| *first == it.key));
@@ -227,7 +232,7 @@ mod tests {
     fn a_full_table_forgets_its_oldest_keys() {
         let mut table = Watches::default();
         let key = |number: u64| (Cf::Default, Bytes::from(format!("{number:60000}")));
-        let stamp = |job| HoldId { store: StoreId(1), job };
+        let stamp = |job| Stamp { store: proto::peer::StoreId(1), job };
         for number in 0..600 {
             table.watch(&key(number), (), || stamp(number));
         }

@@ -19,6 +19,7 @@ use super::format::{Value, encode_expiry, encode_range, encode_value};
 use super::integer;
 use super::overlay::Overlay;
 use super::read::{self, Source, alive, decode_alive, key_of};
+use super::typed::step::Typed;
 
 /// Bytes written and returned after which a group ends, and the rest of a chunk is left for later. The
 /// command that reaches it is the last.
@@ -35,7 +36,7 @@ pub(crate) struct Writer<'a> {
     /// The time of the group.
     pub(crate) now: Time,
     /// Which column families may hold a key that expires, by [`Cf::index`]. Where none does, a
-    /// key is overwritten without a look at what was there.
+    /// key is overwritten without a look at what was there. For that of elements it also tells whether there may be any.
     pub(crate) may_expire: [bool; Cf::ALL.len()],
     /// Number of keys that are held for atomic chunks over several regions, or a few more. Where there are none,
     /// none is looked for.
@@ -47,6 +48,8 @@ pub(crate) struct Writer<'a> {
     pub(crate) bytes: usize,
     /// Up to where garbage was collected in the region: transactions that began earlier are refused.
     pub(crate) safe_point: Timestamp,
+    /// The engine's key at which the region ends; empty if it has no end.
+    pub(crate) end: Bytes,
 }
 
 impl<'a> Writer<'a> {
@@ -59,7 +62,16 @@ impl<'a> Writer<'a> {
     ) -> Writer<'a> {
         let (overlay, safe_point) = (Overlay::new(engine), Timestamp::default());
         let (bytes, held) = (0, 0);
-        Writer { overlay, now, may_expire, held, value_bytes_max, bytes, safe_point }
+        Writer {
+            overlay,
+            now,
+            may_expire,
+            held,
+            value_bytes_max,
+            bytes,
+            safe_point,
+            end: Bytes::new(),
+        }
     }
 }
 
@@ -104,8 +116,9 @@ impl Writer<'_> {
             }
             let response = run(self, command)?;
             *(if is_read { &mut read_bytes } else { &mut self.bytes }) += response_bytes(&response);
-            let ends = matches!(command, Command::Write(Write::Expect { .. }))
-                && response != Response::Changed(true);
+            let is_condition = matches!(command, Command::Write(Write::Expect { .. }))
+                || matches!(command.typed(), Some(Typed::Unchanged { .. }));
+            let ends = is_condition && response != Response::Changed(true);
             responses.push(response);
             if ends {
                 break;
@@ -118,7 +131,13 @@ impl Writer<'_> {
     pub(crate) fn execute(&mut self, command: &Command) -> Result<Response> {
         match command {
             Command::Read(read) => read::run(&self.overlay, read, self.now),
-            Command::Write(write) => self.run(write),
+            Command::Write(write) if command.typed().is_some() => self.run(write),
+            Command::Write(write) => {
+                let replaced = self.collections_of(command)?;
+                let response = self.run(write);
+                self.drop_replaced(command, replaced)?;
+                response
+            }
         }
     }
 

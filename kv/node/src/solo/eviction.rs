@@ -10,11 +10,15 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Range, View};
 use proto::outcome::{Failure, Response};
+use types::layout::Header;
 
 use super::Solo;
 use crate::memory::{EvictionPolicy, KEY_OVERHEAD_BYTES, MemoryLimit, Order, USES_MAX, hash};
 use crate::raw::command::{Chunk, Command, Write};
-use crate::raw::format::{decode_expiry, decode_key, encode_range, expiry_range_all, index_entry};
+use crate::raw::elements::removal::removal;
+use crate::raw::format::{
+    decode_expiry, decode_key, decode_value, encode_range, expiry_range_all, index_entry,
+};
 
 /// Maximum number of keys in a window, and their maximum size in bytes. Writes wait while it is ranked.
 const WINDOW_KEYS_MAX: usize = 1 << 15;
@@ -22,6 +26,9 @@ const WINDOW_BYTES_MAX: usize = 16 << 20;
 
 /// One key in this many of a window becomes a victim.
 const VICTIM_SHARE: usize = 8;
+
+/// Bytes that an element of a collection is taken to free.
+const ELEMENT_BYTES: u64 = 4096;
 
 /// State of the eviction.
 #[derive(Debug, Default)]
@@ -127,6 +134,13 @@ impl Eviction {
             if let Some(value) = value.filter(|_| !is_stale) {
                 bytes = bytes.saturating_sub((key.len() + value.len()) as u64 + KEY_OVERHEAD_BYTES);
                 self.limit.evicted.fetch_add(1, Relaxed);
+                let header = decode_value(&value).ok().and_then(|it| Header::decode(&it.data));
+                let elements =
+                    header.and_then(|it| removal(view, &decode_key(&key), it.generation, b"").ok());
+                // A guess that is too low would evict more than is needed, and one too high only takes another round.
+                bytes = bytes
+                    .saturating_sub(header.map_or(0, |it| it.len.saturating_mul(ELEMENT_BYTES)));
+                batch.append(elements.unwrap_or_default());
                 batch.delete(Cf::Default, key);
             }
         }
@@ -196,6 +210,9 @@ impl Eviction {
 /// Whether a command may add data: those with the flag `denyoom` in Redis.
 fn grows(command: &Command) -> bool {
     let Command::Write(write) = command else { return false };
+    if let Some(call) = command.call() {
+        return call.grows();
+    }
     !matches!(
         write,
         Write::Delete { .. }

@@ -13,21 +13,12 @@ pub(crate) const CATEGORIES: [&str; 21] = [
 /// Commands of Redis 7.0 that this server lacks. Rules may name them, so that an ACL file of Redis loads;
 /// any other unknown name is refused, since a misspelled `-flushall` would forbid nothing.
 const ABSENT: &str = "\
-    asking bgrewriteaof bgsave bitcount bitfield bitfield_ro bitop bitpos blmove blmpop blpop brpop \
-    brpoplpush bzmpop bzpopmax bzpopmin client|pause client|unpause cluster command|getkeysandflags \
-    debug dump eval eval_ro evalsha evalsha_ro failover fcall fcall_ro function geoadd geodist geohash \
-    geopos georadius georadius_ro georadiusbymember georadiusbymember_ro geosearch geosearchstore \
-    hexists hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hsetnx hstrlen hvals lastsave latency \
-    lcs lindex linsert llen lmove lmpop lolwut lpop lpos lpush lpushx lrange lrem lset ltrim memory \
-    migrate module monitor move object pfadd pfcount pfdebug pfmerge pfselftest psubscribe psync publish \
-    pubsub punsubscribe readonly readwrite replconf replicaof restore restore-asking role rpop rpoplpush \
-    rpush rpushx save script sdiff sdiffstore shutdown sinter sintercard sinterstore slaveof smismember \
-    smove sort sort_ro spop spublish srandmember sscan ssubscribe subscribe sunion sunionstore \
-    sunsubscribe swapdb sync unsubscribe wait xack xadd xautoclaim xclaim xdel xgroup xinfo xlen \
-    xpending xrange xread xreadgroup xrevrange xsetid xtrim zadd zcard zcount zdiff zdiffstore zincrby \
-    zinter zintercard zinterstore zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex \
-    zrangebyscore zrangestore zrank zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange \
-    zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore";
+    asking bgrewriteaof bgsave client|pause client|unpause cluster command|getkeysandflags debug dump \
+    failover fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
+    georadiusbymember georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut memory \
+    migrate module monitor object pfadd pfcount pfdebug pfmerge pfselftest psync readonly readwrite \
+    replconf replicaof restore restore-asking role save script|debug shutdown slaveof sort sort_ro \
+    swapdb sync wait";
 
 /// A command or subcommand.
 #[derive(Clone, Debug, PartialEq, Eq)]

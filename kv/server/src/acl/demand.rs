@@ -11,18 +11,24 @@ pub(crate) struct Demand<'a> {
     pub(crate) targets: Vec<(Target<'a>, KeyAccess)>,
 }
 
-/// Keys that a command touches.
+/// Keys or channels that a command touches.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Target<'a> {
     Key(&'a [u8]),
     /// The first key and the key after the last; `None` means no bound.
     Range(&'a [u8], Option<&'a [u8]>),
+    Channel(&'a [u8]),
+    /// A pattern of channels.
+    Channels(&'a [u8]),
 }
 
 impl<'a> Target<'a> {
     /// Returns the key, or the start of the range.
     pub(crate) fn first_key(self) -> &'a [u8] {
-        let (Target::Key(key) | Target::Range(key, _)) = self;
+        let (Target::Key(key)
+        | Target::Range(key, _)
+        | Target::Channel(key)
+        | Target::Channels(key)) = self;
         key
     }
 }
@@ -67,6 +73,9 @@ pub(crate) enum Denial {
     /// Holds the start of the range.
     #[error("this user has no permissions to access all keys of the range: narrow it to a prefix")]
     Range(Vec<u8>),
+    /// Holds the channel.
+    #[error("this user has no permissions to access one of the channels used as arguments")]
+    Channel(Vec<u8>),
     #[error("max number of clients reached for this user")]
     Connections,
     #[error("this user is over its quota of {unit} per second, try again in {after_ms} ms")]

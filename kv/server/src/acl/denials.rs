@@ -13,17 +13,18 @@ const GROUPING_ENTRIES: usize = 10;
 /// Maximum bytes that are kept of a name or a key, both of which the client chooses.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Whether a command stood alone or in a transaction.
+/// Whether a command stood alone, in a transaction or in a script.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     TopLevel,
     Multi,
+    Script,
 }
 
 /// An attempt that was denied.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct DeniedAttempt {
-    /// `auth`, `command` or `key`.
+    /// `auth`, `command`, `key` or `channel`.
     pub(crate) reason: &'static str,
     pub(crate) scope: Scope,
     /// The command or the key.

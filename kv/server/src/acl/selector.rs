@@ -6,7 +6,8 @@ use node::end_of_prefix;
 
 use super::catalog::{CATEGORIES, Operation, is_absent};
 use super::demand::{Demand, KeyAccess, Target};
-use crate::glob;
+use types::glob;
+use types::layout::find_separator;
 
 /// Reason why a rule is invalid, in the words of Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -46,7 +47,7 @@ pub(crate) struct Selector {
     /// Rules that allow (`true`) or forbid commands; the last match wins.
     commands: Vec<(bool, Subject)>,
     keys: Vec<(String, KeyAccess)>,
-    /// Patterns of channels. They are only kept and shown: there is no publish and subscribe.
+    /// Patterns of channels.
     channels: Vec<String>,
 }
 
@@ -69,9 +70,12 @@ impl Selector {
         }
     }
 
-    /// Whether it allows every command on every key.
+    /// Whether it allows every command on every key and channel.
     pub(super) fn allows_all(&self) -> bool {
-        self.all_commands && self.commands.is_empty() && self.has_all_keys()
+        self.all_commands
+            && self.commands.is_empty()
+            && self.has_all_keys()
+            && self.channels == ["*"]
     }
 
     /// Whether it allows the command of a demand, whatever the keys.
@@ -82,12 +86,19 @@ impl Selector {
 
     /// Whether one pattern grants an access to all keys of a target.
     pub(super) fn allows_keys(&self, target: Target<'_>, access: KeyAccess) -> bool {
-        let mut sufficient =
-            self.keys.iter().filter(|(_, granted)| granted.union(access) == *granted);
-        sufficient.any(|(pattern, _)| match target {
-            Target::Key(key) => glob::matches(pattern.as_bytes(), key),
-            Target::Range(start, end) => covers(pattern, start, end),
-        })
+        let sufficient = self.keys.iter().filter(|(_, granted)| granted.union(access) == *granted);
+        let (mut keys, mut channels) =
+            (sufficient.map(|(pattern, _)| pattern), self.channels.iter());
+        match target {
+            // An element of a collection, as the native protocol names it.
+            Target::Key(key) if let Some(at) = find_separator(key) => {
+                keys.any(|it| glob::matches(it.as_bytes(), &key[..at]))
+            }
+            Target::Key(key) => keys.any(|it| glob::matches(it.as_bytes(), key)),
+            Target::Range(start, end) => keys.any(|it| covers(it, start, end)),
+            Target::Channel(name) => channels.any(|it| glob::matches(it.as_bytes(), name)),
+            Target::Channels(pattern) => channels.any(|it| it == "*" || it.as_bytes() == pattern),
+        }
     }
 
     /// Applies a rule on commands, keys or channels.

@@ -86,6 +86,9 @@ impl User {
             None => Ok(()),
             Some((Target::Key(key), _)) => Err(Denial::Key(key.to_vec())),
             Some((Target::Range(start, _), _)) => Err(Denial::Range(start.to_vec())),
+            Some((Target::Channel(name) | Target::Channels(name), _)) => {
+                Err(Denial::Channel(name.to_vec()))
+            }
         }
     }
 

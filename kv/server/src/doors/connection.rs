@@ -79,6 +79,10 @@ pub(crate) struct Names {
     pub(crate) resp: u8,
     /// The last command of its last input, or `NULL`.
     pub(crate) command: &'static str,
+    pub(crate) database: u8,
+    /// Numbers of its channels, patterns and shard channels.
+    pub(crate) subscriptions: [usize; 3],
+    pub(crate) is_blocked: bool,
 }
 
 impl Connection {
@@ -103,6 +107,11 @@ impl Connection {
         self.busy.load(Ordering::Relaxed)
     }
 
+    /// Whether it waits for publications.
+    pub(crate) fn is_subscribed(&self) -> bool {
+        self.names.lock().subscriptions != [0; 3]
+    }
+
     /// Returns the milliseconds since its last answer; 0 while a request is in flight.
     pub(crate) fn idle_ms(&self, now: Time) -> u64 {
         match self.is_busy() {
@@ -123,12 +132,32 @@ impl Connection {
     /// the name and the size of the command that is being executed, if that is known.
     pub(crate) fn describe(&self, now: Time, running: Option<(String, usize)>) -> String {
         let Connection { id, peer, local, .. } = self;
-        let Names { name, user, library, library_version, resp, command } = &*self.names.lock();
+        let is_subscribed = self.is_subscribed();
+        let Names {
+            name,
+            user,
+            library,
+            library_version,
+            resp,
+            command,
+            database,
+            subscriptions,
+            is_blocked,
+        } = &*self.names.lock();
+        let [channels, patterns, shards] = subscriptions;
+        let flags = if *is_blocked {
+            'b'
+        } else if is_subscribed {
+            'P'
+        } else {
+            'N'
+        };
         let (age, idle) = (now.since_ms(self.since) / 1000, self.idle_ms(now) / 1000);
         let (command, input_bytes) = running.unwrap_or_else(|| ((*command).to_owned(), 0));
         format!(
-            "id={id} addr={peer} laddr={local} fd={id} name={name} age={age} idle={idle} flags=N db=0 \
-             sub=0 psub=0 ssub=0 multi=-1 qbuf={input_bytes} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 \
+            "id={id} addr={peer} laddr={local} fd={id} name={name} age={age} idle={idle} flags={flags} \
+             db={database} sub={channels} psub={patterns} ssub={shards} multi=-1 \
+             qbuf={input_bytes} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 \
              rbp=0 obl=0 oll=0 omem=0 tot-mem=0 events=r cmd={command} user={user} redir=-1 resp={resp} \
              lib-name={library} lib-ver={library_version}"
         )

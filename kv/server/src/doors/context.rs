@@ -10,8 +10,10 @@ use node::Time;
 use parking_lot::Mutex;
 
 use super::connection::Connections;
+use super::hub::Hub;
 use super::slow_log::SlowLog;
-use super::user_sync::{Local, UserSync};
+use super::user_local::Local;
+use super::user_sync::UserSync;
 use crate::acl::Users;
 use crate::addresses::Addresses;
 use crate::config::Config;
@@ -33,6 +35,7 @@ pub(crate) struct Context {
     pub(crate) users: Users,
     /// The replication of the users, in a cluster.
     pub(crate) user_sync: OnceLock<UserSync>,
+    pub(crate) hub: Hub,
     pub(crate) slow_log: SlowLog,
     pub(crate) history: Mutex<History>,
     pub(crate) started: Instant,
@@ -72,6 +75,7 @@ impl Context {
             metrics: Arc::clone(&service.metrics),
             users,
             user_sync: OnceLock::new(),
+            hub: Hub::new(&mode, config.store_id, &service.clock),
             slow_log: SlowLog::new(&config),
             config,
             service,

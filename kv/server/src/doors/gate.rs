@@ -66,6 +66,11 @@ impl Gate {
         login.check(demand).inspect_err(|denial| self.record(denial, login.name(), scope))
     }
 
+    /// Whether the user has permissions. A lack is not logged.
+    pub(super) fn allows(&self, demand: &Demand<'_>) -> bool {
+        self.login.as_ref().is_some_and(|login| login.check(demand).is_ok())
+    }
+
     /// Counts a request of `bytes` against the user's quota.
     pub(super) fn count(&self, bytes: usize) -> Result<(), Denial> {
         let login = self.login.as_ref().ok_or(Denial::Unauthenticated)?;
@@ -138,6 +143,7 @@ impl Gate {
             Denial::Key(key) | Denial::Range(key) => {
                 (&rejected.permission, Some(("key", key.clone())))
             }
+            Denial::Channel(name) => (&rejected.permission, Some(("channel", name.clone()))),
             Denial::Connections | Denial::Rate { .. } => (&rejected.quota, None),
         };
         counter.inc();

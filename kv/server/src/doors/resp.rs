@@ -5,7 +5,8 @@
 //!      replied         its function has written the answer
 //!      read            answered at once if that is allowed and no command waits in the chunk
 //!      write           joins the chunk, as do reads after it
-//!      scan, object    an operation of its own
+//!      scan, object    an operation of its own, as are commands that block or name several collections
+//!      script          attempts in a draft
 //!  at the end of the input: the chunk is executed, and all answers leave in one write
 //! ```
 //!
@@ -13,22 +14,33 @@
 
 mod acl;
 mod args;
+mod attempt;
+mod attempts;
 mod bits;
+mod blocking;
 mod client;
+mod collections;
 mod command_info;
 mod connection;
+mod database;
 mod dispatch;
+mod exec;
 mod expiry;
 mod info;
 mod integers;
+mod keyless;
 mod keys;
 mod object_render;
 mod objects;
 mod permissions;
 mod problem;
+mod publish;
 mod queued;
 mod random_key;
 pub(super) mod render;
+mod scan;
+mod script;
+mod script_cache;
 mod session;
 mod set;
 mod settings;
@@ -36,8 +48,10 @@ mod slowlog;
 mod spec;
 mod strings;
 mod subcommands;
+mod subscribe;
 mod table;
 mod transaction;
+mod wakes;
 
 use std::io;
 use std::sync::Arc;
@@ -46,6 +60,7 @@ use bytes::BytesMut;
 use proto::resp::{Limits, RequestDecoder, Writer};
 
 pub(crate) use permissions::OPERATIONS;
+pub(crate) use script::interpreter::STACK_BYTES as SCRIPT_STACK_BYTES;
 use session::Session;
 pub(crate) use table::COMMANDS;
 
@@ -107,6 +122,10 @@ pub(crate) async fn serve(
         }
         session.complete(&mut output).await;
         slowlog::lap(&mut session);
+        subscribe::deliver(&mut session, &mut output);
+        if session.is_over {
+            return session.stream.finish(&mut output).await;
+        }
         if !output.is_empty() {
             session.stream.write(&mut output).await?;
         }

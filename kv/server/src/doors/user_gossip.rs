@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 use tokio::time::{interval, timeout};
 
-use super::user_sync::{Local, adopt};
+use super::user_local::{Local, adopt};
 use crate::acl::{Replica, Versions};
 use crate::clock::Clock;
 use crate::drive::raft::Cluster;
@@ -64,7 +64,7 @@ impl MemberSync {
                         self.broadcast(&UserGossip::Digest(digest(&versions)));
                     }
                 }
-                (from, message) = self.gossip.receive() => self.answer(local, from, message),
+                (from, message) = self.gossip.users.receive() => self.answer(local, from, message),
             }
         }
     }

@@ -1,18 +1,18 @@
 //! The exchange of users between a process and its cluster, usually through the scheduler that leads: [`UserSync`].
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::Client;
-use proto::monitor::{Query, Report, UserList};
+use proto::monitor::{Query, Report};
 use tokio::sync::Mutex;
 
-use super::connection::Connections;
-use super::context::Context;
 use super::user_gossip::MemberSync;
-use crate::acl::{Replica, Users};
+use super::user_local::{Local, adopt};
+use crate::acl::Replica;
+use crate::clock::Clock;
 use crate::config::Config;
 use crate::drive::Mode;
-use crate::scheduling::Scheduling;
 
 /// Time that an exchange may take.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,23 +37,19 @@ pub(crate) struct SchedulerSync {
     options: client::Options,
 }
 
-/// The parts of a server that an exchange works on.
-#[derive(Clone, Copy)]
-pub(crate) struct Local<'a> {
-    pub(crate) users: &'a Users,
-    pub(crate) connections: &'a Connections,
-    /// The scheduler of this process, if it is one.
-    pub(crate) scheduling: Option<&'a Scheduling>,
-}
-
 impl UserSync {
-    pub(crate) fn new(replica: Replica, context: &Context) -> UserSync {
-        let has_scheduler = context.config.is_scheduled() || context.scheduling.get().is_some();
-        match &context.mode {
-            Mode::Cluster(cluster) if !has_scheduler => UserSync::Members(
-                MemberSync::new(replica, cluster, context.service.clock.clone()).into(),
-            ),
-            _ => UserSync::Scheduled(SchedulerSync::new(replica, &context.config).into()),
+    pub(crate) fn new(
+        replica: Replica,
+        config: &Config,
+        mode: &Mode,
+        clock: &Arc<Clock>,
+        is_scheduler: bool,
+    ) -> UserSync {
+        match mode {
+            Mode::Cluster(cluster) if !(config.is_scheduled() || is_scheduler) => {
+                UserSync::Members(MemberSync::new(replica, cluster, Arc::clone(clock)).into())
+            }
+            _ => UserSync::Scheduled(SchedulerSync::new(replica, config).into()),
         }
     }
 
@@ -178,12 +174,4 @@ impl SchedulerSync {
         };
         asked.await.map_err(|error| error.to_string())
     }
-}
-
-/// Puts a list in force, and closes the connections of the users that it bars.
-pub(super) fn adopt(local: Local<'_>, replica: &mut Replica, list: &UserList) {
-    let barred = replica.adopt(local.users, list);
-    replica.save(local.users);
-    let connections = local.connections.list().into_iter();
-    connections.filter(|it| barred.contains(&it.names.lock().user)).for_each(|it| it.close());
 }

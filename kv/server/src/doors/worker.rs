@@ -19,6 +19,9 @@ use crate::service::Mailbox;
 /// Maximum number of tasks polled before the system is asked for more input.
 const ROUND_TASKS_MAX: u32 = 1024;
 
+/// Maximum number of scripts that run at once for a worker, each on a thread.
+const SCRIPTS_MAX: usize = 16;
+
 /// Interval between checks of the connections' time limits.
 const SWEEP: Duration = Duration::from_millis(250);
 
@@ -55,8 +58,12 @@ impl Worker {
         let shared = Arc::new(Shared { index, context, mailbox, pages, stop: Notify::new() });
         // A round serves all connections with input before it asks for more, so that their writes form
         // one group.
-        let runtime =
-            Builder::new_current_thread().enable_all().event_interval(ROUND_TASKS_MAX).build()?;
+        let mut builder = Builder::new_current_thread();
+        builder.enable_all().event_interval(ROUND_TASKS_MAX);
+        let runtime = builder
+            .max_blocking_threads(SCRIPTS_MAX)
+            .thread_stack_size(resp::SCRIPT_STACK_BYTES)
+            .build()?;
         let handle = runtime.handle().clone();
         let body = {
             let shared = Arc::clone(&shared);
@@ -105,6 +112,10 @@ impl Shared {
     async fn run(self: Arc<Self>) {
         tokio::spawn(Arc::clone(&self.mailbox).forward());
         tokio::spawn(Arc::clone(&self).sweep());
+        if self.index == 0 {
+            let context = Arc::clone(&self.context);
+            tokio::spawn(async move { context.hub.follow().await });
+        }
         self.stop.notified().await;
         self.drain().await;
     }
@@ -145,7 +156,10 @@ impl Shared {
             let now = self.context.now();
             for connection in self.connections() {
                 let rejected = &self.context.metrics.rejected;
-                if idle_max > 0 && connection.idle_ms(now) >= idle_max {
+                if idle_max > 0
+                    && connection.idle_ms(now) >= idle_max
+                    && !connection.is_subscribed()
+                {
                     rejected.idle.inc();
                 } else if connection.stalled_ms(now) >= stalled_max.max(1) {
                     rejected.slow.inc();

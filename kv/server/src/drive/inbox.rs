@@ -181,7 +181,11 @@ pub(super) fn deliver(inbox: &Arc<Inbox>, announced: Announced, gossip: Arc<Goss
             };
             let for_node = |packet| match packet {
                 Packet::Users(message) => {
-                    gossip.deliver(from, message);
+                    gossip.users.deliver(from, message);
+                    None
+                }
+                Packet::Doors(message) => {
+                    gossip.doors.deliver(from, message);
                     None
                 }
                 packet => Some(packet).filter(is_own),

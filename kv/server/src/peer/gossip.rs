@@ -1,37 +1,56 @@
-//! The way of messages about users between the connections of a store and its doors: [`Gossip`].
+//! The way of messages between the connections of a store and its doors: [`Gossip`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
+use proto::doors::DoorMessage;
 use proto::monitor::UserGossip;
 use tokio::sync::mpsc;
 
-/// Maximum number of queued messages. Others are dropped, and sent again.
-const QUEUED_MAX: usize = 64;
+/// Maximum number of queued messages about users. Others are dropped, and sent again.
+const USERS_MAX: usize = 64;
 
-/// The stores that exchange users, and the messages that they have sent.
+/// Maximum number of queued messages of Redis doors. Their senders wait for the answers to the large ones.
+const DOORS_MAX: usize = 1 << 16;
+
+/// What other stores read, and the messages that they have sent.
 #[derive(Debug)]
 pub(crate) struct Gossip {
-    /// The stores that announced it when this one last connected to them.
+    /// The stores that announced users when this one last connected to them.
     pub(crate) stores: Mutex<BTreeSet<u64>>,
-    sender: mpsc::Sender<(u64, UserGossip)>,
-    receiver: tokio::sync::Mutex<mpsc::Receiver<(u64, UserGossip)>>,
+    /// Whether each store announced collections then.
+    pub(crate) has_collections: Mutex<BTreeMap<u64, bool>>,
+    pub(crate) users: Queue<UserGossip>,
+    pub(crate) doors: Queue<DoorMessage>,
+}
+
+/// Messages with their senders.
+#[derive(Debug)]
+pub(crate) struct Queue<T> {
+    sender: mpsc::Sender<(u64, T)>,
+    receiver: tokio::sync::Mutex<mpsc::Receiver<(u64, T)>>,
 }
 
 impl Default for Gossip {
     fn default() -> Gossip {
-        let (sender, receiver) = mpsc::channel(QUEUED_MAX);
-        Gossip { stores: Mutex::default(), sender, receiver: receiver.into() }
+        let (users, doors) = (Queue::new(USERS_MAX), Queue::new(DOORS_MAX));
+        Gossip { stores: Mutex::default(), has_collections: Mutex::default(), users, doors }
     }
 }
 
-impl Gossip {
-    pub(crate) fn deliver(&self, from: u64, message: UserGossip) {
+impl<T> Queue<T> {
+    fn new(len_max: usize) -> Queue<T> {
+        let (sender, receiver) = mpsc::channel(len_max);
+        Queue { sender, receiver: receiver.into() }
+    }
+
+    /// Queues a message, unless the queue is full.
+    pub(crate) fn deliver(&self, from: u64, message: T) {
         let _ = self.sender.try_send((from, message));
     }
 
-    /// Waits for a message, and returns it with its sender.
-    pub(crate) async fn receive(&self) -> (u64, UserGossip) {
+    /// Waits for a message.
+    pub(crate) async fn receive(&self) -> (u64, T) {
         self.receiver.lock().await.recv().await.expect("this holds a sender")
     }
 }

@@ -229,8 +229,10 @@ impl AtomicChunk {
     }
 }
 
-/// Returns the steps that settle changes, one for each region.
+/// Returns the steps that settle changes, one for each region. So a collection becomes free with its elements.
 fn settling(changes: impl IntoIterator<Item = Change>, directory: &Directory) -> Vec<HoldAction> {
+    let mut changes: Vec<Change> = changes.into_iter().collect();
+    changes.sort_by(|one, other| one.key.1.cmp(&other.key.1));
     let parts = by_region(changes, |change| &change.key, directory);
     parts.into_iter().map(|changes| HoldAction::Settle { changes }).collect()
 }

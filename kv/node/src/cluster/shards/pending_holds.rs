@@ -20,7 +20,9 @@ pub(super) struct PendingHolds {
 impl PendingHolds {
     /// Takes note of a proposal.
     pub(super) fn proposes(&mut self, tag: u64, chunk: &Chunk, region: RegionId) {
-        if let [Command::Write(Write::Hold(_))] = &chunk.commands[..] {
+        if let [Command::Write(Write::Hold(step))] = &chunk.commands[..]
+            && step.typed().is_none()
+        {
             self.steps.insert(tag, region);
         }
     }

@@ -26,6 +26,7 @@ impl Writer<'_> {
         match action {
             // The store that watches a key has checked them before.
             HoldAction::Watch { .. } | HoldAction::Unwritten { .. } => Ok(Response::Changed(true)),
+            HoldAction::Typed(typed) => self.run_typed(typed),
             HoldAction::Take { first, keys, .. } => {
                 let mut values = Vec::with_capacity(keys.len());
                 for (cf, key) in keys {
@@ -125,6 +126,7 @@ pub(crate) fn held_key<S: Source + ?Sized>(
         let own = match command {
             Command::Write(Write::Hold(step)) => match step.action {
                 HoldAction::Take { .. } => Some(step.id),
+                HoldAction::Typed(_) => None,
                 _ => continue,
             },
             Command::Write(Write::DeleteRange { cf, start, end }) => {

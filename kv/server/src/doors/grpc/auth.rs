@@ -76,7 +76,7 @@ impl From<Denial> for Status {
             Denial::Unauthenticated | Denial::WrongPassword | Denial::Protected => {
                 Status::unauthenticated(text)
             }
-            Denial::Command(_) | Denial::Key(_) | Denial::Range(_) => {
+            Denial::Command(_) | Denial::Key(_) | Denial::Range(_) | Denial::Channel(_) => {
                 Status::permission_denied(text)
             }
             Denial::Connections | Denial::Rate { .. } => Status::resource_exhausted(text),

@@ -111,7 +111,7 @@ pub(super) fn of_denial(denial: &Denial) -> Message {
         Denial::Unauthenticated | Denial::WrongPassword | Denial::Protected => {
             Error::reject(ErrorCode::Unauthenticated, text)
         }
-        Denial::Command(_) | Denial::Key(_) | Denial::Range(_) => {
+        Denial::Command(_) | Denial::Key(_) | Denial::Range(_) | Denial::Channel(_) => {
             Error::reject(ErrorCode::PermissionDenied, text)
         }
         Denial::Connections => Error::retry(ErrorCode::ServerIsBusy, 1000, text),

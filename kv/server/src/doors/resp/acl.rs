@@ -174,7 +174,11 @@ fn list_denials(
         write_field("reason", attempt.reason, out);
         write_field(
             "context",
-            if attempt.scope == Scope::Multi { "multi" } else { "toplevel" },
+            match attempt.scope {
+                Scope::TopLevel => "toplevel",
+                Scope::Multi => "multi",
+                Scope::Script => "lua",
+            },
             out,
         );
         write_field("object", &attempt.object, out);

@@ -11,6 +11,7 @@ use super::session::{Replies, Session};
 use super::spec::{Answer, Step};
 use super::subcommands::help;
 use crate::doors::connection::{Connection, Door};
+use crate::doors::hub::Unblocked;
 
 /// Error of redis for an invalid name.
 pub(super) const INVALID_NAME: Problem =
@@ -47,11 +48,7 @@ pub(super) fn client(session: &mut Session<'_>, command: &Command, out: &mut Wri
             true => out.ok(),
             false => return Err(SYNTAX),
         },
-        b"unblock" => match parse_integer(&command[2]) {
-            // No command blocks.
-            Some(_) => out.integer(0),
-            None => return Err(NOT_INTEGER),
-        },
+        b"unblock" => return unblock(session, command, out),
         b"tracking" if is(command, 2, "off") => out.ok(),
         b"tracking" | b"caching" => {
             return Err(Problem::Text("ERR tracking of keys by clients is not supported"));
@@ -69,6 +66,20 @@ pub(super) fn client(session: &mut Session<'_>, command: &Command, out: &mut Wri
         }
         _ => help("client", out),
     }
+    Ok(Step::Replied)
+}
+
+/// `CLIENT UNBLOCK id [TIMEOUT | ERROR]`
+fn unblock(session: &Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
+    let how = match command.len() {
+        3 => Unblocked::Timeout,
+        4 if is(command, 3, "timeout") => Unblocked::Timeout,
+        4 if is(command, 3, "error") => Unblocked::Error,
+        4 => return Err(Problem::Text("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR")),
+        _ => return Err(SYNTAX),
+    };
+    let id = parse_integer(&command[2]).ok_or(NOT_INTEGER)?;
+    out.integer(session.context.hub.waiters.unblock(id.cast_unsigned(), how).into());
     Ok(Step::Replied)
 }
 
@@ -97,6 +108,7 @@ struct Filter {
     user: Option<String>,
     /// Whether it names a kind of connection that does not exist here, such as replicas.
     is_other_type: bool,
+    is_subscribed: Option<bool>,
     min_age_secs: u64,
 }
 
@@ -109,17 +121,19 @@ impl Filter {
         let has_user = |user: &String| *user == connection.names.lock().user;
         self.user.as_ref().map_or(connection.door == Door::Resp, has_user)
             && !self.is_other_type
+            && self.is_subscribed.is_none_or(|it| it == connection.is_subscribed())
             && (self.ids.is_empty() || self.ids.contains(&connection.id))
             && is(&self.address, connection.peer)
             && is(&self.local_address, connection.local)
             && now.since_ms(connection.since) / 1000 >= self.min_age_secs
     }
 
-    /// Parses the type of a connection: all of ours are normal.
+    /// Parses the type of a connection.
     fn set_type(&mut self, command: &Command, index: usize) -> Result<(), Problem> {
-        let others = ["master", "slave", "replica", "pubsub"];
+        let others = ["master", "slave", "replica"];
         self.is_other_type = others.iter().any(|name| is(command, index, name));
-        if self.is_other_type || is(command, index, "normal") {
+        self.is_subscribed = Some(is(command, index, "pubsub"));
+        if self.is_other_type || is(command, index, "normal") || is(command, index, "pubsub") {
             return Ok(());
         }
         Err(Problem::Owned(format!("ERR Unknown client type '{}'", text(command, index))))

@@ -8,7 +8,7 @@ use super::problem::Problem;
 use super::spec::Spec;
 use super::subcommands::{help, subcommands, takes};
 use super::table::{COMMANDS, by_name};
-use crate::glob;
+use types::glob;
 
 /// `COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...] | GETKEYS command]`, whose subcommand and
 /// number of arguments the table has checked.
@@ -81,7 +81,8 @@ fn keys(command: &Command, out: &mut Writer<'_>) -> Result<(), Problem> {
         let text = "ERR Invalid number of arguments specified for command";
         return Err(Problem::Text(text));
     }
-    let places: Vec<usize> = spec.key_positions(words).collect();
+    let places: Vec<usize> =
+        spec.keys.positions(&command.iter().skip(2).collect::<Vec<_>>()).collect();
     if places.is_empty() {
         return Err(Problem::Text("ERR The command has no key arguments"));
     }
@@ -109,7 +110,7 @@ fn write_entry(spec: &Spec, subcommand: Option<&'static str>, arity: i64, out: &
     out.integer(arity);
     out.set(spec.flags.len());
     spec.flags.iter().for_each(|flag| out.simple(flag));
-    let (first, last, step) = spec.keys;
+    let (first, last, step) = spec.keys.fixed();
     [first, last, step].into_iter().for_each(|number| out.integer(number));
     out.set(operation.categories.len());
     operation.categories.iter().for_each(|category| out.simple(&format!("@{category}")));

@@ -3,7 +3,7 @@
 use proto::resp::{Command, Version, Writer, parse_integer};
 use proto::{Credentials, DEFAULT_USER};
 
-use super::args::{NOT_INTEGER, SYNTAX, bytes, is, text};
+use super::args::{SYNTAX, bytes, is, text};
 use super::client::{INVALID_NAME, is_name};
 use super::problem::{Problem, wrong_arity};
 use super::session::Session;
@@ -21,8 +21,13 @@ const HELLO_WITHOUT_AUTH: Problem = Problem::Text(
 );
 
 /// `PING [message]`
-pub(super) fn ping(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
+pub(super) fn ping(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
     match command.len() {
+        1 | 2 if session.only_listens() => {
+            out.array(2);
+            out.bulk(b"pong");
+            out.bulk(command.get(1).unwrap_or_default());
+        }
         1 => out.simple("PONG"),
         2 => out.bulk(&command[1]),
         _ => return Err(wrong_arity("ping")),
@@ -32,15 +37,6 @@ pub(super) fn ping(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>)
 
 pub(super) fn echo(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
     out.bulk(&command[1]);
-    Ok(Step::Replied)
-}
-
-pub(super) fn select(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
-    match parse_integer(&command[1]) {
-        None => return Err(NOT_INTEGER),
-        Some(0) => out.ok(),
-        Some(_) => return Err(Problem::Text("ERR DB index is out of range")),
-    }
     Ok(Step::Replied)
 }
 
@@ -58,6 +54,8 @@ pub(super) fn quit(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>)
 pub(super) fn reset(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> Answer {
     session.set_version(Version::V2);
     session.transaction = None;
+    session.subscriber = None;
+    session.select(0);
     session.watched.clear();
     session.connection.names.lock().name.clear();
     session.gate = Gate::new(session.context, &session.connection);

@@ -1,18 +1,20 @@
 //! Dispatch of commands: looks each up in the table, and executes its next step.
 
 use bytes::BytesMut;
-use node::{Chunk, Command as NodeCommand, Failure, Op, Outcome as NodeOutcome, Read, Response};
 use proto::resp::{Command, Writer};
 
-use super::problem::{Problem, revoked};
+use super::attempts::{self, Item};
+use super::problem::Problem;
 use super::queued::Transaction;
-use super::render::{Render, write_error};
+use super::render::Render;
+use super::script::Eval;
 use super::session::{Replies, Session};
-use super::spec::{CF, KeyScan, Spec, Step};
-use super::table::{self, COMMANDS};
+use super::spec::{Group, Spec, Step};
 use super::transaction::run_watch;
-use super::{acl, command_info, keys, objects, permissions, random_key, slowlog};
-use crate::acl::Scope;
+use super::{
+    acl, blocking, database, exec, keyless, keys, objects, permissions, random_key, scan, slowlog,
+    subscribe, table,
+};
 
 /// Executes a command of a connection, or appends it to the chunk.
 pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mut BytesMut) {
@@ -60,6 +62,15 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
     if !spec.joins_chunk() {
         session.complete(output).await;
         slowlog::lap(session);
+        subscribe::deliver(session, output);
+    }
+    if let Some(handover) = session.wakes.take_handover() {
+        Box::pin(handover.finish()).await;
+    }
+    if session.only_listens() && !is_for_listeners(spec) {
+        let only = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+        let problem = Problem::of(format_args!("Can't execute '{}': {only}", spec.name));
+        return problem.write(&mut Writer::new(output, session.version));
     }
     match acl::may_change_users(session, spec, &command) {
         true => Box::pin(execute_and_share(session, spec, &command, output)).await,
@@ -107,9 +118,17 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
         };
     }
     let mut writer = Writer::new(output, session.version);
-    let is_ok = match (spec.run)(session, command, &mut writer) {
+    let is_ok = match database::step(session, spec, command, &mut writer) {
         Ok(Step::Replied) => true,
-        Ok(Step::Describe) => describe(session, command, output),
+        Ok(step @ (Step::Describe | Step::Ask)) => {
+            Box::pin(keyless::run(session, step, command, output)).await
+        }
+        Ok(Step::Call(call)) => {
+            session.complete(output).await;
+            Box::pin(blocking::run(session, call, output)).await
+        }
+        Ok(Step::Script) => Box::pin(run_script(session, command, output)).await,
+        Ok(Step::Flush(commands)) => keys::run_flush(session, commands, output).await,
         Ok(Step::Node(command, render)) => match session.read_now(&command, render, output) {
             Some(is_ok) => is_ok,
             None => {
@@ -121,11 +140,11 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
             session.complete(output).await;
             objects::run(session, request, render, output).await
         }
-        Ok(Step::Transaction(it)) => run_queued(session, it, output).await,
+        Ok(Step::Transaction(it)) => Box::pin(exec::run(session, it, output)).await,
         Ok(Step::Watch(keys)) => run_watch(session, keys, output).await,
         Ok(Step::RandomKey) => random_key::run(session, output).await,
         Ok(Step::Size) => keys::run_size(session, output).await,
-        Ok(Step::Scan(scan)) => keys::run_scan(session, scan, output).await,
+        Ok(Step::Scan(scan)) => scan::run_scan(session, scan, output).await,
         Err(problem) => {
             session.complete(output).await;
             problem.write(&mut Writer::new(output, session.version));
@@ -141,14 +160,21 @@ fn is_web_request(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
-/// Answers from the command table. Returns whether that succeeded.
-fn describe(session: &Session<'_>, command: &Command, output: &mut BytesMut) -> bool {
-    let mut writer = Writer::new(output, session.version);
-    let described = match command.name().eq_ignore_ascii_case(b"acl") {
-        true => permissions::dry_run(&session.context.users, command, &mut writer),
-        false => command_info::describe(command, &mut writer),
+async fn run_script(session: &mut Session<'_>, command: &Command, output: &mut BytesMut) -> bool {
+    let eval = Eval::parse(session, command).await;
+    let Ok(eval) =
+        eval.inspect_err(|problem| problem.write(&mut Writer::new(output, session.version)))
+    else {
+        return false;
     };
-    described.map_err(|problem| problem.write(&mut writer)).is_ok()
+    let outcome = attempts::run(session, Vec::new(), &[Item::Script(eval)]).await;
+    session.answer_all(Render::Called, &outcome, output)
+}
+
+/// Whether a subscriber may send a command in RESP2.
+fn is_for_listeners(spec: &Spec) -> bool {
+    (spec.group == Group::PubSub && spec.name.ends_with("subscribe"))
+        || matches!(spec.name, "ping" | "quit" | "reset")
 }
 
 /// Records the refusal of a command, after which a transaction is discarded. A refused `EXEC` ends the
@@ -172,138 +198,4 @@ fn refused(session: &mut Session<'_>, command: &Command, problem: Problem) -> Pr
 /// Whether a command is executed within a transaction instead of being queued.
 fn runs_at_once(spec: &Spec) -> bool {
     matches!(spec.name, "multi" | "exec" | "discard" | "watch" | "quit" | "reset")
-}
-
-/// Source of the answer to a queued command.
-enum Outcome {
-    /// The response of the next command of the chunk.
-    InChunk(Render),
-    /// The same, for a list of keys.
-    Keys(KeyScan),
-    /// The error of its arguments.
-    Refused(Problem),
-    /// Executed when its turn to be answered comes, since it reads and writes no keys.
-    Later(Command),
-}
-
-/// Executes the commands of a transaction, and appends their answers. Returns whether the transaction
-/// was executed.
-async fn run_queued(
-    session: &mut Session<'_>,
-    transaction: Transaction,
-    output: &mut BytesMut,
-) -> bool {
-    let mut commands = std::mem::take(&mut session.watched);
-    let watched = commands.len();
-    let mut outcomes = Vec::with_capacity(transaction.queued.len());
-    for (index, command) in transaction.queued {
-        let spec = &COMMANDS[index];
-        outcomes.push((spec, read(session, spec, command, &mut commands).await));
-    }
-    let responses = match execute_atomically(session, commands).await {
-        Ok(responses) => responses,
-        Err(error) => {
-            write_error(&error, &mut Writer::new(output, session.version));
-            return false;
-        }
-    };
-    // After these failures none of the commands was executed.
-    let abort = responses.iter().find_map(|response| match response {
-        Response::Failed(it @ Failure::SeveralRegions) => Some(it.to_string()),
-        Response::Failed(it @ Failure::OutOfMemory) => Some(format!("of: OOM {it}")),
-        _ => None,
-    });
-    if let Some(reason) = abort {
-        let text = format!("EXECABORT Transaction discarded because {reason}");
-        Writer::new(output, session.version).error(&text);
-        return false;
-    }
-    if responses[..watched.min(responses.len())].contains(&Response::Changed(false)) {
-        Writer::new(output, session.version).null_array();
-        return true;
-    }
-    let mut responses = responses[watched..].iter();
-    let mut next = || responses.next().expect("one answer per command");
-    Writer::new(output, session.version).array(outcomes.len());
-    for (spec, outcome) in outcomes {
-        let is_ok = match outcome {
-            Outcome::InChunk(render) => session.answer(render, next(), output),
-            Outcome::Keys(scan) => scan.write(next(), session, output),
-            Outcome::Refused(problem) => {
-                problem.write(&mut Writer::new(output, session.version));
-                false
-            }
-            Outcome::Later(command) => run_later(session, spec, &command, output),
-        };
-        session.count_one(spec.index, is_ok);
-    }
-    true
-}
-
-/// Executes a queued command that does not need the node. Returns whether that succeeded.
-fn run_later(
-    session: &mut Session<'_>,
-    spec: &Spec,
-    command: &Command,
-    output: &mut BytesMut,
-) -> bool {
-    // `HELLO` changes the version for the answers after its own.
-    let mut writer = Writer::new(output, session.version);
-    match (spec.run)(session, command, &mut writer) {
-        Ok(Step::Describe) => describe(session, command, output),
-        Ok(_) => true,
-        Err(problem) => {
-            problem.write(&mut writer);
-            false
-        }
-    }
-}
-
-/// Parses the arguments of a queued command, and appends it to the chunk if it needs the node.
-async fn read(
-    session: &mut Session<'_>,
-    spec: &'static Spec,
-    command: Command,
-    chunk: &mut Vec<NodeCommand>,
-) -> Outcome {
-    if let Err(denial) = permissions::check(session, spec, &command, Scope::Multi) {
-        return Outcome::Refused(revoked(&denial));
-    }
-    if !spec.needs_node() {
-        return Outcome::Later(command);
-    }
-    let mut nothing = BytesMut::new();
-    let version = session.version;
-    match (spec.run)(session, &command, &mut Writer::new(&mut nothing, version)) {
-        Ok(Step::Node(command, render)) => {
-            chunk.push(command);
-            Outcome::InChunk(render)
-        }
-        Ok(Step::Size) => {
-            chunk.push(Read::Size { cf: CF }.into());
-            Outcome::InChunk(Render::Plain)
-        }
-        Ok(Step::Scan(mut scan)) => {
-            chunk.push(scan.begin(session).await);
-            Outcome::Keys(scan)
-        }
-        Ok(Step::RandomKey) => {
-            // A descent takes several requests, and a transaction is one.
-            let count = Some(random_key::PAGE_KEYS);
-            let mut scan = KeyScan { cursor: None, pattern: None, count, strings: true };
-            chunk.push(scan.begin(session).await);
-            Outcome::InChunk(Render::RandomKey)
-        }
-        Ok(Step::Object(..)) => Outcome::Refused(objects::IN_TRANSACTION),
-        Ok(_) => unreachable!("a command on keys is a step of the node"),
-        Err(problem) => Outcome::Refused(problem),
-    }
-}
-
-/// Executes commands atomically.
-async fn execute_atomically(session: &mut Session<'_>, commands: Vec<NodeCommand>) -> NodeOutcome {
-    if commands.is_empty() {
-        return Ok(Vec::new());
-    }
-    session.execute(Op::from(Chunk { commands, is_atomic: true })).await
 }

@@ -4,6 +4,7 @@ use std::fmt::{Display, Write as _};
 
 use engine::Stats;
 use node::MemoryLimit;
+use proto::doors::Topic;
 use proto::resp::{Command, Writer};
 
 use super::args::is;
@@ -100,7 +101,8 @@ fn clients(context: &Context, _: &Stats, text: &mut String) {
     fact(text, "connected_clients", context.connections.len());
     none(text, &["cluster_connections"]);
     fact(text, "maxclients", context.config.max_connections);
-    none(text, &["blocked_clients", "tracking_clients", "clients_in_timeout_table"]);
+    fact(text, "blocked_clients", context.hub.waiters.blocked());
+    none(text, &["tracking_clients", "clients_in_timeout_table"]);
 }
 
 fn memory(context: &Context, engine: &Stats, text: &mut String) {
@@ -116,6 +118,7 @@ fn memory(context: &Context, engine: &Stats, text: &mut String) {
     size(text, "used_memory_peak", peak);
     fact(text, "used_memory_dataset", engine.cfs.iter().map(|cf| cf.bytes).sum::<u64>());
     size(text, "used_memory_lua", 0);
+    fact(text, "number_of_cached_scripts", context.hub.scripts.len());
     size(text, "maxmemory", limit.bytes_max());
     fact(text, "maxmemory_policy", limit.policy());
     fact(text, "mem_fragmentation_ratio", "1.00");
@@ -160,8 +163,9 @@ fn stats(context: &Context, engine: &Stats, text: &mut String) {
     for (index, (key, count)) in counters(context).into_iter().enumerate() {
         fact(text, key, count - before.get(index).copied().unwrap_or(0));
     }
-    none(text, &["instantaneous_ops_per_sec", "pubsub_channels"]);
-    none(text, &["pubsub_patterns", "latest_fork_usec", "sync_full", "sync_partial_ok"]);
+    fact(text, "pubsub_channels", context.hub.channels.len(Topic::Channel));
+    fact(text, "pubsub_patterns", context.hub.channels.len(Topic::Pattern));
+    none(text, &["instantaneous_ops_per_sec", "latest_fork_usec", "sync_full", "sync_partial_ok"]);
     none(text, &["sync_partial_err", "tracking_total_keys"]);
     fact(text, "instantaneous_input_kbps", "0.00");
     fact(text, "instantaneous_output_kbps", "0.00");

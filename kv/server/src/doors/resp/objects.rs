@@ -1,4 +1,4 @@
-//! Commands on sets and hashes, which only a leaderless cluster has: each is a request of its own.
+//! The sets and hashes of a leaderless cluster: each command is a request of its own.
 
 use bytes::BytesMut;
 use node::{Op, Response};
@@ -10,7 +10,24 @@ use super::object_render::ObjectRender;
 use super::problem::{Problem, wrong_arity};
 use super::render::{write_error, write_failure};
 use super::session::Session;
-use super::spec::{Answer, Step};
+use super::spec::{Answer, Run, Step};
+
+/// Returns the function of a command, if a leaderless cluster has it.
+pub(super) fn by_name(name: &str) -> Option<Run> {
+    Some(match name {
+        "hdel" => hdel,
+        "hget" => hget,
+        "hgetall" => hgetall,
+        "hincrby" => hincrby,
+        "hset" => hset,
+        "sadd" => sadd,
+        "scard" => scard,
+        "sismember" => sismember,
+        "smembers" => smembers,
+        "srem" => srem,
+        _ => return None,
+    })
+}
 
 fn read(command: &Command, render: ObjectRender) -> Answer {
     let request = Request::Get { key: bytes(command, 1), level: Level::Quorum };
@@ -22,44 +39,44 @@ fn update(command: &Command, update: Update, render: ObjectRender) -> Answer {
     Ok(Step::Object(Request::Update { key, update, seen, level }, render))
 }
 
-pub(super) fn sadd(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn sadd(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     update(command, Update::AddMembers(rest(command, 2)), ObjectRender::Changed)
 }
 
-pub(super) fn srem(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn srem(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     update(command, Update::RemoveMembers(rest(command, 2)), ObjectRender::Changed)
 }
 
-pub(super) fn smembers(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn smembers(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     read(command, ObjectRender::Members)
 }
 
-pub(super) fn scard(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn scard(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     read(command, ObjectRender::Size)
 }
 
-pub(super) fn sismember(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn sismember(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     read(command, ObjectRender::Contains(bytes(command, 2)))
 }
 
-pub(super) fn hset(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn hset(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     let fields = pairs(command, 2).ok_or_else(|| wrong_arity("hset"))?;
     update(command, Update::SetFields(fields), ObjectRender::Changed)
 }
 
-pub(super) fn hget(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn hget(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     read(command, ObjectRender::Field(bytes(command, 2)))
 }
 
-pub(super) fn hgetall(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn hgetall(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     read(command, ObjectRender::Fields)
 }
 
-pub(super) fn hdel(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn hdel(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     update(command, Update::RemoveFields(rest(command, 2)), ObjectRender::Changed)
 }
 
-pub(super) fn hincrby(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+fn hincrby(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
     let (field, by) = (bytes(command, 2), integer(command, 3)?);
     let add = Update::Increment { field: Some(field.clone()), by };
     update(command, add, ObjectRender::Number(field))

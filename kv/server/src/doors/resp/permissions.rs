@@ -33,9 +33,10 @@ pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operat
         (name, _) => matches!(name, "acl" | "config" | "slowlog"),
     };
     let belongs_to = |category: &&str| match *category {
-        "keyspace" => spec.needs_node() && matches!(spec.group, Group::Generic | Group::Server),
+        "keyspace" => spec.touches_keys() && matches!(spec.group, Group::Generic | Group::Server),
+        "sortedset" => spec.group == Group::SortedSet,
         "read" => spec.flags.contains(&"readonly"),
-        "write" | "fast" => spec.flags.contains(category),
+        "write" | "fast" | "blocking" => spec.flags.contains(category),
         "slow" => !spec.flags.contains(&"fast"),
         "admin" => is_admin,
         "dangerous" => is_admin || matches!(spec.name, "flushall" | "flushdb" | "info" | "keys"),
@@ -109,6 +110,12 @@ pub(super) fn dry_run(
                 &[b"This user has no permissions to access the '", &key[..], b"' key"].concat(),
             );
         }
+        Err(Denial::Channel(name)) => {
+            out.bulk(
+                &[b"This user has no permissions to access the '", &name[..], b"' channel"]
+                    .concat(),
+            );
+        }
         Err(_) if !is_public(spec) => {
             out.bulk(
                 format!("This user has no permissions to run the '{operation}' command").as_bytes(),
@@ -128,22 +135,45 @@ fn is_public(spec: &Spec) -> bool {
 fn demand<'a>(spec: &Spec, words: &[&'a [u8]], users: &Users) -> Demand<'a> {
     let target = |at: usize| (Target::Key(words[at]), key_access(spec, words, at));
     let argument = words.get(1).copied();
-    let targets = spec.key_positions(words.len()).map(target).collect();
+    let channels = |names: &[&'a [u8]], target: fn(&'a [u8]) -> Target<'a>| {
+        names.iter().map(|name| (target(name), KeyAccess::METADATA)).collect()
+    };
+    let targets = match spec.name {
+        "publish" | "spublish" => channels(&words[1..2], Target::Channel),
+        "subscribe" | "ssubscribe" => channels(&words[1..], Target::Channel),
+        "psubscribe" => channels(&words[1..], Target::Channels),
+        _ => spec.keys.positions(words).map(target).collect(),
+    };
     Demand { operation: users.operation(spec.name, argument), argument, targets }
 }
 
 /// Returns the access to the key at a position. A write whose answer reveals the value also reads it.
 fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
+    let is_first = spec.keys.positions(words).next() == Some(position);
     match spec.name {
-        "exists" | "scard" | "sismember" | "strlen" | "touch" | "type" | "watch" => {
-            KeyAccess::METADATA
-        }
-        "decr" | "decrby" | "getdel" | "getex" | "getset" | "hincrby" | "incr" | "incrby"
-        | "incrbyfloat" | "setbit" => KeyAccess::BOTH,
+        "exists" | "hexists" | "hlen" | "hstrlen" | "llen" | "scard" | "sismember" | "strlen"
+        | "touch" | "type" | "watch" | "xlen" | "zcard" => KeyAccess::METADATA,
+        "decr" | "decrby" | "eval" | "evalsha" | "getdel" | "getex" | "getset" | "hincrby"
+        | "hincrbyfloat" | "incr" | "incrby" | "incrbyfloat" | "move" | "setbit" | "bitfield"
+        | "xautoclaim" | "xclaim" | "xreadgroup" | "zincrby" => KeyAccess::BOTH,
         "set" if words[3..].iter().any(|word| word.eq_ignore_ascii_case(b"get")) => KeyAccess::BOTH,
-        "rename" | "renamenx" if position == 1 => KeyAccess::BOTH,
-        "copy" if position == 1 => KeyAccess::READ,
+        "rename" | "renamenx" | "smove" | "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => {
+            if is_first {
+                KeyAccess::BOTH
+            } else {
+                KeyAccess::WRITE
+            }
+        }
+        name if name.contains("pop") => KeyAccess::BOTH,
+        name if (name.ends_with("store") || name == "bitop") && !is_first => KeyAccess::READ,
+        "copy" if is_first => KeyAccess::READ,
         _ if spec.flags.contains(&"write") => KeyAccess::WRITE,
         _ => KeyAccess::READ,
     }
+}
+
+/// Whether the user of a connection may run a command. A lack of permissions is not logged.
+pub(super) fn allows(session: &Session<'_>, spec: &Spec, command: &Command) -> bool {
+    let words: Vec<&[u8]> = command.iter().collect();
+    is_public(spec) || session.gate.allows(&demand(spec, &words, &session.context.users))
 }

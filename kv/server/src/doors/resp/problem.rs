@@ -37,7 +37,9 @@ impl From<Denial> for Problem {
             Denial::Unauthenticated => "NOAUTH Authentication required.".to_owned(),
             Denial::WrongPassword => format!("WRONGPASS {denial}"),
             Denial::Protected => format!("DENIED {denial}"),
-            Denial::Command(_) | Denial::Key(_) | Denial::Range(_) => format!("NOPERM {denial}"),
+            Denial::Command(_) | Denial::Key(_) | Denial::Range(_) | Denial::Channel(_) => {
+                format!("NOPERM {denial}")
+            }
             Denial::Connections => format!("ERR {denial}"),
             Denial::Rate { .. } => format!("BUSY {denial}"),
         })
@@ -48,6 +50,7 @@ impl From<Denial> for Problem {
 pub(super) fn revoked(denial: &Denial) -> Problem {
     let action = match denial {
         Denial::Key(_) => "touch the specified keys",
+        Denial::Channel(_) => "access one of the channels used as arguments",
         _ => "execute the command or subcommand",
     };
     Problem::Owned(format!(

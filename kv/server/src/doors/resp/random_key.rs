@@ -9,13 +9,14 @@ use engine::Direction;
 use node::{Op, RequestError, Response, Scan, end_of_prefix};
 use proto::resp::{Command, Writer};
 use rand::seq::IndexedRandom;
+use types::layout;
 
-use super::render::write_error;
+use super::render::{Render, write_error};
 use super::session::Session;
-use super::spec::{Answer, CF, Step};
+use super::spec::{Answer, KeyScan, Step};
 
 /// Number of keys among which one is chosen uniformly.
-pub(super) const PAGE_KEYS: usize = 128;
+const PAGE_KEYS: usize = 128;
 
 /// Maximum number of steps of the descent.
 const DEPTH_MAX: usize = 32;
@@ -33,6 +34,14 @@ pub(super) async fn run(session: &mut Session<'_>, output: &mut BytesMut) -> boo
         Err(error) => write_error(error, &mut out),
     }
     page.is_ok()
+}
+
+/// Returns a read among whose keys one is chosen. A descent takes several requests, and a transaction is one.
+pub(super) async fn in_one_request(session: &mut Session<'_>) -> (node::Command, Render) {
+    let database = session.database;
+    let mut scan =
+        KeyScan { cursor: None, pattern: None, count: Some(PAGE_KEYS), kind: None, database };
+    (scan.begin(session).await, Render::RandomKey(layout::bounds(database).1.len()))
 }
 
 /// Returns some keys with a random prefix; none only if there are no keys.
@@ -70,12 +79,16 @@ async fn keys(
     end: Option<Bytes>,
     direction: Direction,
 ) -> Result<Vec<Bytes>, RequestError> {
-    let start = Bytes::copy_from_slice(start);
+    let ((cf, first, behind), database) = (layout::bounds(session.database), session.database);
+    let located = |name: Bytes| layout::key(database, &name).1;
+    let (start, end) = (located(Bytes::copy_from_slice(start)), end.map(located).or(behind));
     let pairs_max = if direction == Direction::Forward { PAGE_KEYS } else { 1 };
     let scan =
-        Scan { cf: CF, start, end, direction, keys_only: true, pairs_max, bytes_max: usize::MAX };
+        Scan { cf, start, end, direction, keys_only: true, pairs_max, bytes_max: usize::MAX };
     match session.execute(Op::Scan(scan)).await?.pop() {
-        Some(Response::Page { pairs, .. }) => Ok(pairs.into_iter().map(|(key, _)| key).collect()),
+        Some(Response::Page { pairs, .. }) => {
+            Ok(pairs.into_iter().map(|(key, _)| key.slice(first.len()..)).collect())
+        }
         Some(Response::Failed(failure)) => Err(RequestError::Refused(failure.to_string())),
         _ => Err(RequestError::lost()),
     }

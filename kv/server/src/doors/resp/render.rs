@@ -5,6 +5,7 @@ use node::{Failure, RequestError, Response, Time, Ttl};
 use proto::outcome::{Effect, EngineFailure, EngineFailureKind};
 use proto::resp::Writer;
 use rand::seq::IndexedRandom;
+use types::layout::{Header, type_name};
 
 /// Difference between the time of the keys and the wall clock, in milliseconds, from which on times are
 /// shown by the wall clock.
@@ -31,9 +32,11 @@ pub(crate) enum Render {
     Range(i64, i64),
     /// A bit of the value.
     Bit(u64),
-    /// A random key of a page, or null.
-    RandomKey,
-    /// The kind of the value: `string` or `none`.
+    /// A random key of a page without its first bytes, or null.
+    RandomKey(usize),
+    /// The reply of a command on collections, or of a script, as it is.
+    Called,
+    /// The type of the value.
     Type,
     /// The time to live in seconds, in milliseconds, or as the time of expiry.
     TtlSeconds,
@@ -48,6 +51,20 @@ impl Render {
         match (self, response) {
             (_, Response::Failed(failure)) => {
                 write_failure(failure, out);
+                return false;
+            }
+            (Render::Called, Response::Values(parts)) if let [Some(reply), ..] = &parts[..] => {
+                out.raw(reply);
+                return !reply.starts_with(b"-");
+            }
+            (Render::Type, Response::Value(value)) => {
+                out.simple(value.as_deref().map_or("none", type_name))
+            }
+            (_, Response::Value(Some(value)))
+            | (Render::Previous, Response::Stored { previous: Some(value), .. })
+                if !is_string(value) =>
+            {
+                write_failure(&Failure::WrongType, out);
                 return false;
             }
             (Render::Ok, _) => out.ok(),
@@ -72,17 +89,16 @@ impl Render {
                 let byte = byte.and_then(|at| value.as_ref()?.get(at).copied()).unwrap_or(0);
                 out.integer(i64::from(byte >> (7 - offset % 8) & 1));
             }
-            (Render::Type, Response::Count(count)) => {
-                out.simple(if *count > 0 { "string" } else { "none" });
-            }
-            (Render::RandomKey, Response::Page { pairs, .. }) => {
-                out.bulk_or_null(pairs.choose(&mut rand::rng()).map(|(key, _)| &key[..]));
+            (Render::RandomKey(skipped), Response::Page { pairs, .. }) => {
+                out.bulk_or_null(pairs.choose(&mut rand::rng()).map(|(key, _)| &key[skipped..]));
             }
             (render, Response::Ttl(ttl)) => out.integer(render.ttl(*ttl, wall)),
             (_, Response::Value(value)) => out.bulk_or_null(value.as_deref()),
             (_, Response::Values(values)) => {
                 out.array(values.len());
-                values.iter().for_each(|value| out.bulk_or_null(value.as_deref()));
+                values.iter().for_each(|value| {
+                    out.bulk_or_null(value.as_deref().filter(|it| is_string(it)))
+                });
             }
             (_, Response::Count(count)) => out.integer(length(*count)),
             (_, Response::Integer(number)) => out.integer(*number),
@@ -122,6 +138,10 @@ impl Render {
             _ => left_ms,
         })
     }
+}
+
+fn is_string(value: &[u8]) -> bool {
+    Header::decode(value).is_none()
 }
 
 /// Returns the bytes from `first` to `last` inclusive, with the offsets of redis.

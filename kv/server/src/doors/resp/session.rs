@@ -11,9 +11,11 @@ use proto::store::{outcome_bytes, response_bytes};
 
 use super::queued::Transaction;
 use super::render::{Render, write_error};
+use super::wakes::Wakes;
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::doors::gate::Gate;
+use crate::doors::hub::Subscriber;
 use crate::doors::stream::Stream;
 use crate::service::Mailbox;
 
@@ -35,6 +37,13 @@ pub(crate) struct Session<'a> {
     pub(crate) version: Version,
     /// Whether the connection is closed after the pending answers.
     pub(crate) is_over: bool,
+    pub(super) database: u8,
+    /// Its subscriptions, if it has any.
+    pub(super) subscriber: Option<Subscriber>,
+    /// The blocked clients that its writes have woken.
+    pub(super) wakes: Wakes,
+    /// Input that arrived while a command was blocked.
+    pub(super) early: BytesMut,
     /// Commands to be executed as one chunk.
     chunk: Vec<NodeCommand>,
     /// Index in the command table and rendering of the answer, for each command of the chunk.
@@ -92,6 +101,10 @@ impl<'a> Session<'a> {
             stream,
             version: Version::V2,
             is_over: false,
+            database: 0,
+            subscriber: None,
+            wakes: Wakes::default(),
+            early: BytesMut::new(),
             chunk: Vec::new(),
             renders: Vec::new(),
             chunk_bytes: 0,
@@ -126,6 +139,16 @@ impl<'a> Session<'a> {
         }
     }
 
+    pub(super) fn select(&mut self, database: u8) {
+        self.database = database;
+        self.connection.names.lock().database = database;
+    }
+
+    /// Whether it is a subscriber in RESP2, whose replies could not be told from publications.
+    pub(super) fn only_listens(&self) -> bool {
+        self.subscriber.is_some() && self.version == Version::V2
+    }
+
     /// Returns what the wall clock shows.
     pub(crate) fn wall(&self) -> Time {
         self.context.service.clock.wall_at(self.now)
@@ -157,6 +180,7 @@ impl<'a> Session<'a> {
         let found = |values: &[Option<Bytes>]| values.iter().flatten().count() as u64;
         let (hits, keys) = match response {
             Response::Value(value) => (u64::from(value.is_some()), 1),
+            Response::Values(_) if render == Render::Called => (0, 0),
             Response::Values(values) => (found(values), values.len() as u64),
             _ => (0, 0),
         };
@@ -165,12 +189,49 @@ impl<'a> Session<'a> {
         render.write(response, self.wall(), &mut Writer::new(output, self.version))
     }
 
-    /// Executes an operation, unless an earlier one of this input has waited for a leader in vain.
+    /// Appends the answer for the outcome of one command. Returns whether it is no error.
+    pub(super) fn answer_all(
+        &mut self,
+        render: Render,
+        outcome: &Outcome,
+        output: &mut BytesMut,
+    ) -> bool {
+        match outcome {
+            Ok(responses) => responses.iter().all(|response| self.answer(render, response, output)),
+            Err(error) => {
+                write_error(error, &mut Writer::new(output, self.version));
+                false
+            }
+        }
+    }
+
+    /// Executes an operation, after the scripts that have reserved its keys.
     pub(crate) async fn execute(&mut self, op: Op) -> Outcome {
+        let reservations = &self.context.hub.reservations;
+        if reservations.has_urgent()
+            && let Op::Commands(chunk) = &op
+        {
+            let keys = chunk
+                .commands
+                .iter()
+                .filter(|it| !it.is_read())
+                .flat_map(NodeCommand::keys)
+                .collect();
+            Box::pin(reservations.give_way(&keys)).await;
+        }
+        self.execute_now(op).await
+    }
+
+    /// Executes an operation, unless an earlier one of this input has waited for a leader in vain.
+    pub(super) async fn execute_now(&mut self, op: Op) -> Outcome {
         if self.is_leaderless {
             return Err(RequestError::NoLeader);
         }
+        let chunk = if let Op::Commands(chunk) = &op { Some(Arc::clone(chunk)) } else { None };
         let outcome = self.mailbox.run(op).await;
+        if let Some(chunk) = chunk {
+            self.wakes.note(&self.context.hub.waiters, &chunk, &outcome);
+        }
         self.gate.charge(|| outcome_bytes(&outcome));
         self.is_leaderless = matches!(outcome, Err(RequestError::NoLeader));
         self.now = self.context.now();
@@ -214,10 +275,18 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Reads input. Returns false at the end of the stream.
+    /// Reads input, or waits for a publication. Returns false at the end of the stream.
     pub(super) async fn read(&mut self, input: &mut BytesMut) -> std::io::Result<bool> {
         self.stream.kept_bytes = self.transaction.as_ref().map_or(0, Transaction::bytes);
-        self.stream.read(input).await
+        match &self.subscriber {
+            _ if !self.early.is_empty() => input.unsplit(std::mem::take(&mut self.early)),
+            None => return self.stream.read(input).await,
+            Some(subscriber) => tokio::select! {
+                read = self.stream.read(input) => return read,
+                () = subscriber.filled() => {}
+            },
+        }
+        Ok(true)
     }
 
     /// Records an executed command for the metrics.

@@ -12,7 +12,29 @@ use super::spec::{Answer, Step};
 use super::subcommands::help;
 use crate::config::{EngineKind, Size, Sync};
 use crate::doors::context::Context;
-use crate::glob;
+use types::glob;
+use types::layout::DATABASES;
+
+/// Settings that choose how Redis lays out values in memory, or when it turns others away for a script, with their
+/// defaults. They change no result, and any number is accepted.
+const TUNING: [(&str, i64); 16] = [
+    ("busy-reply-threshold", 5000),
+    ("hash-max-listpack-entries", 128),
+    ("hash-max-listpack-value", 64),
+    ("hash-max-ziplist-entries", 128),
+    ("hash-max-ziplist-value", 64),
+    ("list-compress-depth", 0),
+    ("list-max-listpack-size", -2),
+    ("list-max-ziplist-size", -2),
+    ("lua-time-limit", 5000),
+    ("set-max-intset-entries", 512),
+    ("stream-node-max-bytes", 4096),
+    ("stream-node-max-entries", 100),
+    ("zset-max-listpack-entries", 128),
+    ("zset-max-listpack-value", 64),
+    ("zset-max-ziplist-entries", 128),
+    ("zset-max-ziplist-value", 64),
+];
 
 /// A validated change of a setting.
 type Change<'a> = Box<dyn FnOnce() + 'a>;
@@ -102,6 +124,7 @@ fn change<'a>(
             defer(number(-1)?, |it| slow_log.threshold_us.store(it, Relaxed))
         }
         "slowlog-max-len" => defer(length()?, |it| slow_log.entries_max.store(it, Relaxed)),
+        _ if TUNING.iter().any(|(key, _)| *key == name) => defer(number(i64::MIN)?, |_| {}),
         _ => match redis_config(context).iter().find(|(key, _)| *key == name) {
             None => return Ok(None),
             Some((_, present)) if is(present) => Box::new(|| {}),
@@ -137,7 +160,7 @@ fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
         ("appendonly", if keeps { "yes" } else { "no" }.into()),
         ("bind", host),
         ("cluster-enabled", "no".into()),
-        ("databases", "1".into()),
+        ("databases", if config.is_leaderless() { 1 } else { DATABASES }.to_string()),
         ("dir", config.path.display().to_string()),
         ("maxclients", config.max_connections.to_string()),
         ("maxmemory", context.service.memory.bytes_max().to_string()),
@@ -153,6 +176,7 @@ fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
         ("slowlog-max-len", slow_log.entries_max.load(Relaxed).to_string()),
         ("timeout", config.idle_timeout.0.as_secs().to_string()),
     ];
+    settings.extend(TUNING.map(|(key, value)| (key, value.to_string())));
     // Unlike Redis, this server never reveals a password.
     settings.extend(users.is_open().then(|| ("requirepass", String::new())));
     settings

@@ -5,6 +5,8 @@ use engine::Cf;
 use node::{Command as NodeCommand, Cursor, Read, Write};
 use proto::resp::{Command, Writer};
 use proto::ring::Request;
+pub(crate) use types::Group;
+use types::{Call, Keys};
 
 use super::object_render::ObjectRender;
 use super::problem::Problem;
@@ -13,7 +15,7 @@ use super::render::Render;
 use super::session::Session;
 
 /// Definition of a command.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(crate) struct Spec {
     /// Its name in lower case.
     pub(crate) name: &'static str,
@@ -21,9 +23,8 @@ pub(crate) struct Spec {
     pub(crate) arity: i64,
     /// Its flags in the output of `COMMAND`.
     pub(crate) flags: &'static [&'static str],
-    /// Positions of the first and the last key (negative: counted from the end), and the step between
-    /// keys.
-    pub(crate) keys: (i64, i64, i64),
+    /// Positions of its keys.
+    pub(crate) keys: Keys,
     /// Its purpose, in a sentence.
     pub(crate) summary: &'static str,
     /// Its group in the documentation of redis.
@@ -46,6 +47,14 @@ pub(crate) enum Step {
     Replied,
     /// Execute a command on the node, and render its response.
     Node(NodeCommand, Render),
+    /// Execute a command on collections that may block, or span regions.
+    Call(Call),
+    /// Execute commands on the node, and answer `OK`.
+    Flush(Vec<NodeCommand>),
+    /// Run a script.
+    Script,
+    /// Ask all stores: `PUBLISH`, `PUBSUB`, `SCRIPT`.
+    Ask,
     /// Execute a request for a set or a hash, and render the object.
     Object(Request, ObjectRender),
     /// List keys.
@@ -62,35 +71,6 @@ pub(crate) enum Step {
     Describe,
 }
 
-/// Group of commands in the documentation of redis.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Group {
-    String,
-    Generic,
-    Connection,
-    Server,
-    Bitmap,
-    Transactions,
-    Set,
-    Hash,
-}
-
-impl Group {
-    /// Returns its name.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Group::String => "string",
-            Group::Generic => "generic",
-            Group::Connection => "connection",
-            Group::Server => "server",
-            Group::Bitmap => "bitmap",
-            Group::Transactions => "transactions",
-            Group::Set => "set",
-            Group::Hash => "hash",
-        }
-    }
-}
-
 /// Result of a command's function in the table.
 pub(crate) type Answer = Result<Step, Problem>;
 
@@ -103,31 +83,32 @@ pub(crate) struct KeyScan {
     pub(super) pattern: Option<Bytes>,
     /// Number of keys to examine; `None` means all, and an answer without a cursor.
     pub(super) count: Option<usize>,
-    /// Whether the requested type is string, the only one that exists.
-    pub(super) strings: bool,
+    /// The name of the requested type.
+    pub(super) kind: Option<Bytes>,
+    pub(super) database: u8,
 }
 
 impl Spec {
     /// Whether its arguments contain keys, so that it can be part of a chunk.
     pub(crate) fn joins_chunk(&self) -> bool {
-        self.keys.0 > 0
+        self.keys != Keys::Fixed(0, 0, 0)
+            && self.group != Group::Scripting
+            && !self.flags.contains(&"blocking")
     }
 
-    /// Returns the positions of its keys among a valid number of words.
-    pub(crate) fn key_positions(&self, words: usize) -> impl Iterator<Item = usize> {
-        let (first, last, step) = self.keys;
-        let place =
-            |at: i64| usize::try_from(at).unwrap_or_else(|_| words - at.unsigned_abs() as usize);
-        (place(first).max(1)..=place(last)).step_by(place(step).max(1))
-    }
-
-    /// Whether the node executes it.
-    pub(crate) fn needs_node(&self) -> bool {
+    /// Whether it is a read or a write of keys.
+    pub(crate) fn touches_keys(&self) -> bool {
         self.flags.iter().any(|flag| matches!(*flag, "readonly" | "write"))
+    }
+
+    /// Whether it runs a script.
+    pub(crate) fn is_eval(&self) -> bool {
+        self.name.starts_with("eval")
     }
 }
 
-/// Column family of the Redis protocol.
+/// Column family in which the functions of the table name keys. Their commands are [moved](super::database) to the
+/// database of the connection afterwards.
 pub(super) const CF: Cf = Cf::Default;
 
 /// Returns the step that executes a read.

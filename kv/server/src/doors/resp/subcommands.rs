@@ -47,6 +47,24 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
             &[("count", 2), ("docs", -2), ("getkeys", -3), ("help", 2), ("info", -2), ("list", -2)]
         }
         "config" => &[("get", -3), ("help", 2), ("resetstat", 2), ("rewrite", 2), ("set", -4)],
+        "pubsub" => &[
+            ("channels", -2),
+            ("help", 2),
+            ("numpat", 2),
+            ("numsub", -2),
+            ("shardchannels", -2),
+            ("shardnumsub", -2),
+        ],
+        "script" => &[("exists", -3), ("flush", -2), ("help", 2), ("kill", 2), ("load", 3)],
+        "xgroup" => &[
+            ("create", -5),
+            ("createconsumer", 5),
+            ("delconsumer", 5),
+            ("destroy", 4),
+            ("help", 2),
+            ("setid", -5),
+        ],
+        "xinfo" => &[("consumers", 4), ("groups", 3), ("help", 2), ("stream", -3)],
         "slowlog" => &[("get", -2), ("help", 2), ("len", 2), ("reset", 2)],
         _ => &[],
     }

@@ -8,17 +8,19 @@
 //! After `WATCH`, `EXEC` executes nothing if a watched key was written, removed or has expired: see [`Watch`].
 
 use bytes::{Bytes, BytesMut};
+use engine::Cf;
 use node::{
     Chunk, Command as NodeCommand, Condition, Op, Read, RequestError, Response, Watch, Write,
 };
 use proto::resp::{Command, Writer};
+use types::layout;
 
 use super::args::rest;
 use super::problem::Problem;
 use super::queued::Transaction;
 use super::render::{Render, write_error};
 use super::session::Session;
-use super::spec::{Answer, CF, Step};
+use super::spec::{Answer, Step};
 
 /// Maximum number of keys in one request to watch.
 const WATCH_KEYS_MAX: usize = 64;
@@ -71,8 +73,10 @@ pub(super) async fn run_watch(
     output: &mut BytesMut,
 ) -> bool {
     session.complete(output).await;
-    let conditions = match watch_writes(session, &keys).await {
-        Err(error) if is_refused(&error) => watch_values(session, keys).await,
+    let cf = layout::bounds(session.database).0;
+    let keys: Vec<Bytes> = keys.iter().map(|name| layout::key(session.database, name).1).collect();
+    let conditions = match watch_writes(session, cf, &keys).await {
+        Err(error) if is_refused(&error) => watch_values(session, cf, keys).await,
         conditions => conditions,
     };
     match conditions {
@@ -96,16 +100,16 @@ pub(super) async fn run_watch(
 /// The conditions for `EXEC`, or the response that tells of a failure.
 type Conditions = Result<Result<Vec<NodeCommand>, Response>, RequestError>;
 
-async fn watch_writes(session: &mut Session<'_>, keys: &[Bytes]) -> Conditions {
+async fn watch_writes(session: &mut Session<'_>, cf: Cf, keys: &[Bytes]) -> Conditions {
     let mut conditions = Vec::with_capacity(2 * keys.len());
     while let keys @ [_, ..] = &keys[conditions.len() / 2..] {
         let commands =
-            keys.iter().take(WATCH_KEYS_MAX).flat_map(|key| Watch::begin(CF, key.clone()));
+            keys.iter().take(WATCH_KEYS_MAX).flat_map(|key| Watch::begin(cf, key.clone()));
         let responses =
             session.execute(Op::from(Chunk::from(commands.collect::<Vec<_>>()))).await?;
         // Only the first commands may have been executed.
         for (key, responses) in keys.iter().zip(responses.chunks(2)) {
-            match Watch::begun(CF, key.clone(), responses) {
+            match Watch::begun(cf, key.clone(), responses) {
                 Some(watch) => conditions.extend(watch.conditions()),
                 None if matches!(responses, [Response::Value(_)]) => {}
                 None => return Ok(Err(responses[responses.len() - 1].clone())),
@@ -124,15 +128,15 @@ fn is_refused(error: &RequestError) -> bool {
 }
 
 /// Watches keys as such a leader does: by their values.
-async fn watch_values(session: &mut Session<'_>, keys: Vec<Bytes>) -> Conditions {
-    let read = Read::GetMany { cf: CF, keys: keys.clone() };
+async fn watch_values(session: &mut Session<'_>, cf: Cf, keys: Vec<Bytes>) -> Conditions {
+    let read = Read::GetMany { cf, keys: keys.clone() };
     let values = match session.execute(Op::from(Chunk::from(vec![read.into()]))).await?.pop() {
         Some(Response::Values(values)) => values,
         other => return Ok(Err(other.unwrap_or(Response::Done))),
     };
     let expect = |(key, value): (Bytes, Option<Bytes>)| {
         let condition = value.map_or(Condition::Absent, Condition::Equals);
-        Write::Expect { cf: CF, key, condition }.into()
+        Write::Expect { cf, key, condition }.into()
     };
     Ok(Ok(keys.into_iter().zip(values).map(expect).collect()))
 }

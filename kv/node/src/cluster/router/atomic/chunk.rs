@@ -5,16 +5,17 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Durability, Engine, Memory};
-use proto::outcome::{Response, Time};
+use proto::outcome::{Failure, Response, Time};
 
 use crate::clock::conversion_ms;
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Condition, Write};
 use crate::raw::error::Error;
 use crate::raw::format::{
     CLUSTER_VALUE_BYTES_MAX, absent_value, decode_value, encode_key, encode_value,
 };
 use crate::raw::hold::{Change, HoldId, Key};
 use crate::raw::read::Source;
+use crate::raw::typed::step::{Typed, digest_of};
 use crate::raw::write::Writer;
 
 /// An atomic chunk whose keys are in several regions.
@@ -64,6 +65,11 @@ impl AtomicChunk {
             .iter()
             .filter_map(|(key, held)| held.as_ref().map(|(time, value)| (key, *time, value)))
             .collect();
+        let Some(checked) = self.checked()? else {
+            let unchanged =
+                held.iter().map(|(key, ..)| Change { key: (*key).clone(), value: None });
+            return Ok((vec![Response::Failed(Failure::Conflict)], unchanged.collect()));
+        };
         let time = held.iter().map(|(_, time, _)| *time).max().unwrap_or(now);
         let ahead = |time: Time, of: Time| time.0.checked_signed_diff(of.0).unwrap_or(0);
         let (engine, mut batch) = (Memory::new(), Batch::new());
@@ -79,11 +85,11 @@ impl AtomicChunk {
             shifts.push(ms);
         }
         engine.write(batch, Durability::Never)?;
-        let chunk = self.chunk.later(conversion_ms(ahead(time, now) + ahead_ms));
+        let chunk = checked.later(conversion_ms(ahead(time, now) + ahead_ms));
         let (may_expire, limit) = ([true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
         let mut writer = Writer::new(&engine, time, may_expire, limit);
         let Ok(responses) =
-            writer.execute_chunk(chunk.as_ref().unwrap_or(&self.chunk), |writer, command| {
+            writer.execute_chunk(chunk.as_ref().unwrap_or(&checked), |writer, command| {
                 Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
             });
         let mut changes = Vec::with_capacity(held.len());
@@ -97,6 +103,23 @@ impl AtomicChunk {
             changes.push(Change { key: key.clone(), value });
         }
         Ok((responses, changes))
+    }
+
+    /// Checks what a draft has read, by the times of the regions. Returns the chunk with conditions that always hold in
+    /// place of these steps; `None` if a key has changed.
+    fn checked(&self) -> engine::Result<Option<Chunk>> {
+        let mut chunk = self.chunk.clone();
+        for command in &mut chunk.commands {
+            let Some(Typed::Unchanged { key, digest, .. }) = command.typed() else { continue };
+            let Some(Some((time, value))) = self.keys.get(key) else { return Ok(None) };
+            let value = value.as_ref().map(decode_value).transpose()?;
+            if digest_of(value.filter(|it| it.is_alive(*time)).as_ref()) != digest {
+                return Ok(None);
+            }
+            let (cf, key) = key.clone();
+            *command = Write::Expect { cf, key, condition: Condition::Always }.into();
+        }
+        Ok(Some(chunk))
     }
 }
 

@@ -22,7 +22,7 @@ const WHOLE_DIGITS_MAX: usize = 20;
 ///
 /// # Errors
 /// `NotFloat` if the first is not a number, `NotFinite` if the sum is not finite.
-pub(crate) fn add(value: &[u8], delta: &[u8]) -> Result<Bytes, Failure> {
+pub fn add(value: &[u8], delta: &[u8]) -> Result<Bytes, Failure> {
     let number = float(value).ok_or(Failure::NotFloat)?;
     let more = float(delta).ok_or(Failure::NotFloat)?;
     if !(number + more).is_finite() {

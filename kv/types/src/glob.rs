@@ -3,7 +3,8 @@
 //! Without recursion, in at most pattern times key steps: only the last `*` is backtracked.
 
 /// Whether a key matches a pattern.
-pub(crate) fn matches(pattern: &[u8], key: &[u8]) -> bool {
+#[must_use]
+pub fn matches(pattern: &[u8], key: &[u8]) -> bool {
     let (mut p, mut k) = (0, 0);
     // After the last star: position in the pattern, and position in the key of the last attempt.
     let mut star: Option<(usize, usize)> = None;
@@ -75,7 +76,8 @@ fn in_class(class: &[u8], byte: u8) -> (bool, usize) {
 }
 
 /// Returns the common prefix of all matching keys.
-pub(crate) fn prefix(pattern: &[u8]) -> Vec<u8> {
+#[must_use]
+pub fn prefix(pattern: &[u8]) -> Vec<u8> {
     let mut prefix = Vec::new();
     let mut rest = pattern;
     loop {

@@ -1,0 +1,200 @@
+//! Commands that run away from their keys, and commit if these are unchanged: [`Draft`].
+//!
+//! ```text
+//!   execute ──> needs a fetch ──> absorb ──> execute ──> response ──> ... ──> commit: one atomic chunk
+//! ```
+//!
+//! That is optimistic concurrency control. It serves scripts, whose keys are not known beforehand and whose effects alone
+//! are replicated, and commands on collections in several regions. The chunk checks each key that was read, and then writes
+//! raw keys. The header of a collection changes with every element, so it stands for all of them.
+
+mod fetched;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use engine::{Batch, Cf, Durability, Engine, Memory};
+use proto::outcome::{Failure, Response, Time};
+use types::layout::{ELEMENTS, Key, element_key};
+use types::{Changes, Patch, Span, Stored, View};
+
+use super::command::{Chunk, Command, Expiry, Write};
+use super::error::{Error, Result};
+use super::format::{CLUSTER_VALUE_BYTES_MAX, encode_key, encode_value};
+use super::read::alive;
+use super::typed::respond;
+use super::typed::step::Typed;
+use super::write::Writer;
+use fetched::Fetched;
+
+/// Maximum bytes that a draft reads, and that its commands take.
+const BYTES_MAX: usize = 256 << 20;
+
+/// Number of elements at each end of a collection that are fetched with its header. Most commands need no others.
+const ENDS: [usize; 2] = [16, 4];
+
+/// Commands that have run on copies of their keys.
+#[derive(Debug, Default)]
+pub struct Draft {
+    fetched: Fetched,
+    changes: Changes,
+    /// The expiries that commands gave as times of day.
+    times_of_day: BTreeSet<Time>,
+    /// Bytes of the commands that have written.
+    bytes: usize,
+}
+
+impl Draft {
+    /// Returns the commands that fetch the keys which it has not read yet.
+    pub fn fetch<'a>(&self, keys: impl IntoIterator<Item = &'a Key>) -> Chunk {
+        let missing: BTreeSet<&Key> =
+            keys.into_iter().filter(|it| !self.fetched.keys.contains_key(it)).collect();
+        let spans = || vec![Span::all().take(ENDS[0]), Span::all().reversed(true).take(ENDS[1])];
+        Chunk::from(
+            missing
+                .into_iter()
+                .map(|key| Typed::Fetch { key: key.clone(), spans: spans() }.into())
+                .collect::<Vec<_>>(),
+        )
+    }
+
+    /// Takes the responses to a fetch, or to its first commands.
+    ///
+    /// # Errors
+    /// `Conflict` if a key has changed since it was first read, and the failures of the fetch. The draft is useless then.
+    pub fn absorb(
+        &mut self,
+        fetch: &Chunk,
+        responses: Vec<Response>,
+    ) -> std::result::Result<(), Failure> {
+        for (command, response) in fetch.commands.iter().zip(responses) {
+            if let Some(Typed::Fetch { key, spans }) = command.typed() {
+                self.fetched.absorb(key, spans, response)?;
+            }
+        }
+        if self.fetched.bytes > BYTES_MAX {
+            Err(Failure::TooMuch { limit: BYTES_MAX })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Executes a command that names all its keys.
+    ///
+    /// # Errors
+    /// The fetch that it needs first. Nothing was executed.
+    pub fn execute(&mut self, command: &Command) -> std::result::Result<Response, Chunk> {
+        let keys = command.keys();
+        let fetch = self.fetch(&keys);
+        if !fetch.commands.is_empty() {
+            return Err(fetch);
+        }
+        if self.bytes > BYTES_MAX {
+            return Ok(Response::Failed(Failure::TooMuch { limit: BYTES_MAX }));
+        }
+        let view = self.changes.over(&self.fetched);
+        let executed = match command.call() {
+            Some(call) => call
+                .execute(&view, CLUSTER_VALUE_BYTES_MAX)
+                .map(|it| respond(call, it))
+                .map_err(|_| Failure::Conflict.into()),
+            None => execute_raw(&view, command, &keys),
+        };
+        let misses = self.fetched.misses.take();
+        if !misses.is_empty() {
+            let fetches = misses.into_iter().map(|(key, spans)| Typed::Fetch { key, spans }.into());
+            return Err(Chunk::from(fetches.collect::<Vec<_>>()));
+        }
+        let (response, changes) =
+            executed.unwrap_or_else(|error: Error| (error.into_response(), Changes::default()));
+        if let Command::Write(write) = command
+            && let Some(Expiry::At(time)) = write.clone().expiry_mut()
+        {
+            self.times_of_day.insert(*time);
+        }
+        self.bytes += changes.bytes();
+        self.changes.extend(changes);
+        Ok(response)
+    }
+
+    /// Returns the keys that it has read.
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.fetched.keys.keys()
+    }
+
+    /// Returns the keys that it changes, each with whether it existed before and whether it does now.
+    pub fn changed(&self) -> impl Iterator<Item = (&Key, bool, bool)> {
+        let exists = |view: &dyn View, key| view.value(key).is_ok_and(|it| it.is_some());
+        self.changes.keys().map(move |key| {
+            (key, exists(&self.fetched, key), exists(&self.changes.over(&self.fetched), key))
+        })
+    }
+
+    /// Returns the commands of an atomic chunk that applies its changes, or ends with `Conflict`.
+    #[must_use]
+    pub fn commit(mut self) -> Vec<Command> {
+        let is_read = self.changes.is_empty();
+        let checks = self.fetched.keys.iter().map(|(key, known)| Typed::Unchanged {
+            key: key.clone(),
+            digest: known.digest.clone(),
+            is_read,
+        });
+        let mut commands: Vec<Command> = checks.map(Into::into).collect();
+        for ((cf, key), Patch { value, generation, elements, .. }) in
+            std::mem::take(&mut self.changes).into_patches()
+        {
+            let (mut pairs, mut keys) = (Vec::new(), Vec::new());
+            for (subkey, value) in elements {
+                let element = element_key(&key, generation, &subkey);
+                match value {
+                    Some(value) => pairs.push((element, value)),
+                    None => keys.push(element),
+                }
+            }
+            commands
+                .extend((!keys.is_empty()).then(|| Write::Delete { cf: ELEMENTS, keys }.into()));
+            commands.extend(
+                (!pairs.is_empty())
+                    .then(|| Write::PutMany { cf: ELEMENTS, pairs, expiry: Expiry::Never }.into()),
+            );
+            commands.push(self.write(cf, key, value).into());
+        }
+        commands
+    }
+
+    fn write(&self, cf: Cf, key: Bytes, value: Option<Stored>) -> Write {
+        let Some(Stored { data, expiry, .. }) = value else {
+            return Write::Delete { cf, keys: vec![key] };
+        };
+        let before = self.fetched.value(&(cf, key.clone())).ok().flatten().and_then(|it| it.expiry);
+        let expiry = match expiry {
+            None => Expiry::Never,
+            Some(_) if expiry == before => Expiry::Keep,
+            Some(time) if self.times_of_day.contains(&time) => Expiry::At(time),
+            // It counts from the commit, which is when the commands take effect.
+            Some(time) => Expiry::After(time.since_ms(self.fetched.now())),
+        };
+        Write::Put { cf, key, value: data, expiry }
+    }
+}
+
+/// Executes a command of the raw API on an engine that has only its keys.
+fn execute_raw(view: &dyn View, command: &Command, keys: &[Key]) -> Result<(Response, Changes)> {
+    let (engine, mut batch) = (Memory::new(), Batch::new());
+    for key in keys {
+        if let Ok(Some(Stored { data, expiry, .. })) = view.value(key) {
+            batch.put(key.0, encode_key(&key.1), encode_value(&data, expiry));
+        }
+    }
+    engine.write(batch, Durability::Never)?;
+    let mut writer =
+        Writer::new(&engine, view.now(), [true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
+    let (response, mut changes) = (writer.execute(command)?, Changes::default());
+    for (cf, key) in
+        keys.iter().filter(|(cf, key)| writer.overlay.is_written(*cf, &encode_key(key)))
+    {
+        let value = alive(&writer.overlay, *cf, key, view.now())?;
+        changes.set((*cf, key.clone()), value.map(|it| Stored::new(it.data, it.expiry)));
+    }
+    Ok((response, changes))
+}

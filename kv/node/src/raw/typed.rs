@@ -1,0 +1,250 @@
+//! The commands on the collections of Redis, executed where their keys are. The crate `types` has what they do.
+
+pub(crate) mod step;
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engine::{NoWait, View};
+use proto::outcome::{Failure, Response, Time};
+use types::layout::{self, ELEMENTS, Key, element_key, generation};
+use types::{Call, Changes, Element, Executed, Span, Stored, Unavailable, View as _, Waiting};
+
+use super::command::{Command, Expiry};
+use super::error::{Error, Result};
+use super::format::{
+    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_range, encode_value,
+};
+use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
+use super::write::Writer;
+use step::{Typed, digest_of};
+
+/// The result of a [`Call`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Called {
+    /// The reply in RESP.
+    pub reply: Bytes,
+    /// Present if it is a blocking command that found nothing.
+    pub waiting: Option<Waiting>,
+    /// For each key of the call, 1 if it has changed.
+    changed: Bytes,
+}
+
+impl Called {
+    /// Decodes the response to a call; `None` if that has failed.
+    #[must_use]
+    pub fn of(response: &Response) -> Option<Called> {
+        let Response::Values(parts) = response else { return None };
+        let [Some(reply), waiting, Some(changed)] = &parts[..] else { return None };
+        Some(Called {
+            reply: reply.clone(),
+            waiting: waiting.clone().and_then(Waiting::decode),
+            changed: changed.clone(),
+        })
+    }
+
+    /// Returns the keys that the call has changed.
+    pub fn changed<'a>(&'a self, call: &'a Call) -> impl Iterator<Item = &'a Key> {
+        call.keys().iter().zip(&self.changed).filter(|(_, flag)| **flag == 1).map(|(key, _)| key)
+    }
+}
+
+/// Returns the response to a call, and its changes.
+pub(super) fn respond(call: &Call, executed: Executed) -> (Response, Changes) {
+    let Executed { reply, changes, waiting, .. } = executed;
+    let changed = match call.keys() {
+        _ if changes.is_empty() => Bytes::new(),
+        [_] => Bytes::from_static(&[1]),
+        keys => keys.iter().map(|key| u8::from(changes.keys().any(|it| it == key))).collect(),
+    };
+    (Response::Values(vec![Some(reply), waiting.map(|it| it.encode()), Some(changed)]), changes)
+}
+
+/// The collections of a source, with the error that made them unavailable.
+struct Collections<'a, S: ?Sized> {
+    source: &'a S,
+    now: Time,
+    error: RefCell<Option<Error>>,
+}
+
+impl<'a, S: Source + ?Sized> Collections<'a, S> {
+    fn new(source: &'a S, now: Time) -> Self {
+        Collections { source, now, error: RefCell::new(None) }
+    }
+
+    fn noted<T>(&self, result: Result<T>) -> std::result::Result<T, Unavailable> {
+        result.map_err(|error| {
+            self.error.replace(Some(error));
+            Unavailable
+        })
+    }
+
+    fn error(&self) -> Error {
+        self.error.take().expect("a read has failed")
+    }
+
+    /// Executes a step, and returns what it would change.
+    fn run(&self, typed: &Typed, value_bytes_max: usize) -> Result<(Response, Changes)> {
+        let response = match typed {
+            Typed::Call(call) => {
+                return Ok(respond(
+                    call,
+                    call.execute(self, value_bytes_max).map_err(|_| self.error())?,
+                ));
+            }
+            Typed::Fetch { key, spans } => self.fetch(key, spans)?,
+            Typed::Unchanged { key: (cf, key), digest, .. } => {
+                match digest_of(alive(self.source, *cf, key, self.now)?.as_ref()) == digest {
+                    true => Response::Changed(true),
+                    false => Response::Failed(Failure::Conflict),
+                }
+            }
+        };
+        Ok((response, Changes::default()))
+    }
+
+    /// Returns `Values`: the time, the engine's value, and for each span its subkeys and values, and then `None`.
+    fn fetch(&self, key: &Key, spans: &[Span]) -> Result<Response> {
+        let value = alive(self.source, key.0, &key.1, self.now)?;
+        let time = Bytes::copy_from_slice(&self.now.0.to_be_bytes());
+        let mut parts =
+            vec![Some(time), value.as_ref().map(|it| encode_value(&it.data, it.expiry))];
+        let Some(generation) = value.and_then(|it| generation(&it.data)) else {
+            return Ok(Response::Values(parts));
+        };
+        let mut bytes = 0;
+        for span in spans {
+            for (subkey, value) in self.elements(key, generation, span).map_err(|_| self.error())? {
+                bytes += subkey.len() + value.len();
+                parts.extend([Some(subkey), Some(value)]);
+            }
+            parts.push(None);
+            if bytes > ANSWER_BYTES_MAX {
+                return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
+            }
+        }
+        Ok(Response::Values(parts))
+    }
+
+    fn scan(
+        &self,
+        view: &dyn View,
+        key: &[u8],
+        generation: u64,
+        span: &Span,
+    ) -> Result<Vec<Element>> {
+        let bound = |subkey| element_key(key, generation, subkey);
+        let range = encode_range(&bound(&span.start), Some(&bound(&span.end)));
+        let prefix_bytes = range.start.len() - span.start.len();
+        let (mut pairs, mut found, mut bytes) =
+            (view.iter(ELEMENTS, range, span.direction), Vec::new(), 0);
+        while found.len() < span.limit
+            && let Some(pair) = pairs.next()
+        {
+            let (key, value) = pair?;
+            bytes += value.len();
+            if bytes > ANSWER_BYTES_MAX {
+                return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
+            }
+            // An element that is held may be an absent one.
+            found.extend(
+                decode_alive(Some(value), self.now)?.map(|it| (key.slice(prefix_bytes..), it.data)),
+            );
+        }
+        Ok(found)
+    }
+}
+
+impl<S: Source + ?Sized> types::View for Collections<'_, S> {
+    fn now(&self) -> Time {
+        self.now
+    }
+
+    fn value(&self, (cf, key): &Key) -> std::result::Result<Option<Stored>, Unavailable> {
+        Ok(self
+            .noted(alive(self.source, *cf, key, self.now))?
+            .map(|it| Stored::new(it.data, it.expiry)))
+    }
+
+    fn element(
+        &self,
+        key: &Key,
+        generation: u64,
+        subkey: &[u8],
+    ) -> std::result::Result<Option<Bytes>, Unavailable> {
+        match element_key(&key.1, generation, subkey) {
+            key if key.len() > KEY_BYTES_MAX => Ok(None),
+            key => Ok(self.noted(alive(self.source, ELEMENTS, &key, self.now))?.map(|it| it.data)),
+        }
+    }
+
+    fn elements(
+        &self,
+        key: &Key,
+        generation: u64,
+        span: &Span,
+    ) -> std::result::Result<Vec<Element>, Unavailable> {
+        if span.is_empty() {
+            return Ok(Vec::new());
+        }
+        let found = self.source.with_view(|view| self.scan(view, &key.1, generation, span));
+        self.noted(found.unwrap_or_else(|error| Err(error.into())))
+    }
+}
+
+/// Executes a step that only reads.
+pub(crate) fn read(view: &(dyn View + 'static), command: &Command, now: Time) -> Result<Response> {
+    let typed = command.typed().expect("other reads are commands of their own");
+    Ok(Collections::new(view, now).run(typed, VALUE_BYTES_MAX)?.0)
+}
+
+/// Executes a short step that only reads, without disk access. Returns `None` if it may be long, need the disk, or fails.
+pub(crate) fn read_nowait(view: &Arc<dyn View>, command: &Command, now: Time) -> Option<Response> {
+    let is_short = command.call().is_none_or(|call| call.spec().flags.contains(&"fast"));
+    is_short.then(|| NoWait::run(view, |view| read(view, command, now)))??.ok()
+}
+
+impl Writer<'_> {
+    /// Executes a step, and writes its changes.
+    pub(crate) fn run_typed(&mut self, typed: &Typed) -> Result<Response> {
+        let (response, changes) =
+            Collections::new(&self.overlay, self.now).run(typed, self.value_bytes_max)?;
+        // All that can fail comes before the first write.
+        let stored = |(cf, key): &Key| key_of(key).and_then(|key| self.stored(*cf, &key));
+        let before = changes.keys().map(stored).collect::<Result<Vec<Option<Value>>>>()?;
+        for (((cf, key), patch), before) in changes.into_patches().zip(before) {
+            let old = before.as_ref().and_then(|it| generation(&it.data));
+            let new = patch.value.as_ref().and_then(|it| layout::generation(&it.data));
+            if let Some(old) = old.filter(|_| old != new) {
+                self.drop_elements(&key, old)?;
+            }
+            for (subkey, value) in patch.elements {
+                let element = encode_key(&element_key(&key, patch.generation, &subkey));
+                self.bytes += element.len() + value.as_ref().map_or(0, Bytes::len);
+                match value {
+                    Some(value) => {
+                        self.overlay.batch.put(ELEMENTS, element, encode_value(&value, None))
+                    }
+                    None => self.overlay.batch.delete(ELEMENTS, element),
+                };
+                self.may_expire[ELEMENTS.index()] = true;
+            }
+            match (patch.value, &before) {
+                (Some(Stored { data, expiry, .. }), _) => {
+                    self.replace(
+                        cf,
+                        encode_key(&key),
+                        before.as_ref(),
+                        &data,
+                        expiry.map_or(Expiry::Never, Expiry::At),
+                    );
+                }
+                (None, Some(before)) => self.remove(cf, encode_key(&key), before),
+                (None, None) => {}
+            }
+        }
+        Ok(response)
+    }
+}

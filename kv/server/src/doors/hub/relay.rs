@@ -1,0 +1,131 @@
+//! Messages to the doors of the other stores: [`Relay`].
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use proto::doors::{Counts, DoorMessage, Question, Ticket};
+use proto::packet::Packet;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+
+use crate::clock::Clock;
+use crate::drive::raft::Cluster;
+
+/// Time for which a question waits for a store.
+const ANSWER_TIME: Duration = Duration::from_secs(1);
+
+/// Maximum size of a message in bytes.
+const MESSAGE_BYTES_MAX: usize = 8 << 20;
+
+/// The way to the other stores; a standalone store has none.
+#[derive(Debug)]
+pub(crate) struct Relay {
+    cluster: Option<Arc<Cluster>>,
+    store: u64,
+    clock: Arc<Clock>,
+    last_ticket: AtomicU64,
+    /// The questions that wait for answers, by their numbers.
+    asked: Mutex<BTreeMap<u64, mpsc::UnboundedSender<(u64, Counts)>>>,
+    /// Stores that have missed an answer. Nobody waits for them until they are heard again.
+    silent: Mutex<BTreeSet<u64>>,
+}
+
+/// Forgets a question when it is dropped.
+struct Asked<'a>(&'a Relay, u64);
+
+impl Drop for Asked<'_> {
+    fn drop(&mut self) {
+        self.0.asked.lock().remove(&self.1);
+    }
+}
+
+impl Relay {
+    pub(super) fn new(cluster: Option<Arc<Cluster>>, store: u64, clock: Arc<Clock>) -> Relay {
+        Relay {
+            cluster,
+            store,
+            clock,
+            last_ticket: AtomicU64::new(0),
+            asked: Mutex::default(),
+            silent: Mutex::default(),
+        }
+    }
+
+    /// Returns a ticket that is later than all before it.
+    pub(super) fn ticket(&self) -> Ticket {
+        self.last_ticket.fetch_max(self.clock.now().0 * 1000, Relaxed);
+        (self.last_ticket.fetch_add(1, Relaxed), self.store)
+    }
+
+    /// Returns a store whose release lacks collections, if there is one. It would skip their raft entries.
+    pub(crate) fn outdated_store(&self) -> Option<u64> {
+        let cluster = self.cluster.as_ref()?;
+        let stores = cluster.gossip.has_collections.lock();
+        let outdated: Vec<u64> =
+            stores.iter().filter(|(_, has)| !**has).map(|(store, _)| *store).collect();
+        drop(stores);
+        outdated.into_iter().find(|store| cluster.peers.status().iter().any(|it| it.id == *store))
+    }
+
+    /// Returns the largest message in bytes, if there is a limit.
+    pub(crate) fn bytes_max(&self) -> Option<usize> {
+        self.cluster.as_ref().map(|_| MESSAGE_BYTES_MAX)
+    }
+
+    /// Waits for a message; `None` if none can come.
+    pub(super) async fn receive(&self) -> Option<(u64, DoorMessage)> {
+        let (from, message) = self.cluster.as_ref()?.gossip.doors.receive().await;
+        self.silent.lock().remove(&from);
+        Some((from, message))
+    }
+
+    pub(super) fn send(&self, to: u64, message: DoorMessage) {
+        if let Some(cluster) =
+            self.cluster.as_ref().filter(|_| message.size_bytes() <= MESSAGE_BYTES_MAX + 1024)
+        {
+            drop(cluster.peers.send(to, vec![Packet::Doors(message)]));
+        }
+    }
+
+    /// Sends a message to the connected stores that read it, and returns them.
+    pub(super) fn broadcast(&self, message: &DoorMessage) -> BTreeSet<u64> {
+        let Some(cluster) = &self.cluster else { return BTreeSet::new() };
+        let connected =
+            cluster.peers.status().into_iter().filter(|it| it.connected).map(|it| it.id);
+        let stores: BTreeSet<u64> = connected
+            .filter(|it| cluster.gossip.has_collections.lock().get(it) == Some(&true))
+            .collect();
+        stores.iter().for_each(|store| self.send(*store, message.clone()));
+        stores
+    }
+
+    /// Asks the other stores, and returns all answers that come in time.
+    pub(super) async fn ask(&self, question: Question) -> Counts {
+        if self.cluster.is_none() {
+            return Vec::new();
+        }
+        let (asked, (sender, mut answers)) =
+            (Asked(self, self.ticket().0), mpsc::unbounded_channel());
+        self.asked.lock().insert(asked.1, sender);
+        let mut awaited = self.broadcast(&DoorMessage::Ask(asked.1, question));
+        awaited.retain(|store| !self.silent.lock().contains(store));
+        let (deadline, mut all) = (Instant::now() + ANSWER_TIME, Vec::new());
+        while !awaited.is_empty()
+            && let Ok(Some((from, counts))) = timeout_at(deadline, answers.recv()).await
+        {
+            awaited.remove(&from);
+            all.extend(counts);
+        }
+        self.silent.lock().append(&mut awaited);
+        all
+    }
+
+    pub(super) fn answered(&self, from: u64, id: u64, counts: Counts) {
+        if let Some(sender) = self.asked.lock().get(&id) {
+            drop(sender.send((from, counts)));
+        }
+    }
+}

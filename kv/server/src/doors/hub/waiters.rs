@@ -1,0 +1,317 @@
+//! The blocked clients of a store: [`Waiters`].
+//!
+//! A write of a key sends a [`Baton`] along the key's queue, from the oldest client on. Whoever has it tries its command
+//! again. Stores tell each other the oldest ticket of each queue: so a write wakes only the stores that wait, and a client
+//! lets an older one at another store go first. Clients also look for themselves every second, in case a message was lost.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+
+use bytes::Bytes;
+use engine::Cf;
+use parking_lot::Mutex;
+use proto::doors::{self, DoorMessage, Ticket};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, timeout, timeout_at};
+use types::layout::Key;
+
+use super::relay::Relay;
+
+/// Time for which another store's ticket counts unless it is repeated.
+const REMOTE_LIFE: Duration = Duration::from_secs(3);
+
+/// Longest time for which a client lets an older one at another store go first.
+const COURTESY: Duration = Duration::from_millis(50);
+
+/// Longest time for which a writer's next command waits for the clients that it has woken.
+const HANDOVER: Duration = Duration::from_millis(250);
+
+/// The queues of all keys.
+#[derive(Debug)]
+pub(crate) struct Waiters {
+    relay: Arc<Relay>,
+    state: Mutex<State>,
+    /// Number of queues, which writers read without the lock.
+    queues: AtomicUsize,
+    remote_changed: Notify,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    queues: BTreeMap<Key, Queue>,
+    /// The blocked connections, by their ids.
+    blocked: BTreeMap<u64, mpsc::UnboundedSender<Wake>>,
+    swept: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// The clients here, each with the kind of elements that it competes for, if any.
+    local: BTreeMap<Ticket, (Option<&'static str>, mpsc::UnboundedSender<Wake>)>,
+    /// The oldest ticket at each other store, and until when it counts.
+    remote: BTreeMap<u64, (Ticket, Instant)>,
+    /// The ticket that the other stores were last told.
+    announced: Option<Ticket>,
+}
+
+/// Why a blocked client goes on.
+#[derive(Debug)]
+pub(crate) enum Wake {
+    Turn(Baton),
+    Unblocked(Unblocked),
+}
+
+/// How `CLIENT UNBLOCK` ends a command.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unblocked {
+    Timeout,
+    Error,
+}
+
+/// The turn of a client to try its command. It passes to the next in the queue when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Baton {
+    waiters: Arc<Waiters>,
+    key: Key,
+    holder: Ticket,
+    /// The kinds of elements that the key was found not to have.
+    lacks: Vec<&'static str>,
+    /// Lives as long as the writer has to wait; `None` if the writer is at another store.
+    pub(crate) writer: Option<mpsc::Sender<()>>,
+}
+
+/// A writer's wait for the clients that it has woken.
+#[derive(Debug)]
+pub(crate) struct Handover {
+    pub(crate) sender: mpsc::Sender<()>,
+    receiver: mpsc::Receiver<()>,
+}
+
+/// A client's place in the queues of its keys. It leaves them when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Place {
+    waiters: Arc<Waiters>,
+    keys: Vec<Key>,
+    ticket: Ticket,
+    connection: u64,
+    sender: mpsc::UnboundedSender<Wake>,
+    pub(crate) wakes: mpsc::UnboundedReceiver<Wake>,
+}
+
+fn on_wire((cf, key): &Key) -> doors::Key {
+    (*cf as u8, key.clone())
+}
+
+impl Waiters {
+    pub(super) fn new(relay: Arc<Relay>) -> Waiters {
+        Waiters {
+            relay,
+            state: Mutex::default(),
+            queues: AtomicUsize::new(0),
+            remote_changed: Notify::new(),
+        }
+    }
+
+    /// Whether nobody waits for any key.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.queues.load(SeqCst) == 0
+    }
+
+    /// Returns the number of blocked clients.
+    pub(crate) fn blocked(&self) -> usize {
+        self.state.lock().blocked.len()
+    }
+
+    /// Returns the keys that somebody waits for.
+    pub(crate) fn keys(&self) -> Vec<Key> {
+        self.state.lock().queues.keys().cloned().collect()
+    }
+
+    /// Queues a client. It does so before its first attempt, so that it misses no write.
+    pub(crate) fn enter(
+        self: &Arc<Self>,
+        keys: &[Key],
+        kind: Option<&'static str>,
+        connection: u64,
+    ) -> Place {
+        let keys: Vec<Key> =
+            keys.iter().map(|(cf, key)| (*cf, Bytes::copy_from_slice(key))).collect();
+        let (ticket, (sender, wakes)) = (self.relay.ticket(), mpsc::unbounded_channel());
+        for key in &keys {
+            self.update(key, |queue| drop(queue.local.insert(ticket, (kind, sender.clone()))));
+        }
+        Place { waiters: Arc::clone(self), keys, ticket, connection, sender, wakes }
+    }
+
+    /// Wakes the clients that wait for a key, at all stores. `writer` is called if any are here.
+    pub(crate) fn wake(
+        self: &Arc<Self>,
+        key: &Key,
+        writer: impl FnOnce() -> Option<mpsc::Sender<()>>,
+    ) {
+        let state = self.state.lock();
+        let Some(queue) = state.queues.get(key) else { return };
+        queue
+            .remote
+            .keys()
+            .for_each(|store| self.relay.send(*store, DoorMessage::Wake(on_wire(key))));
+        let is_awaited = !queue.local.is_empty();
+        drop(state);
+        if is_awaited {
+            self.start(key.clone(), writer());
+        }
+    }
+
+    /// Ends the command of a blocked connection. Returns whether there is one.
+    pub(crate) fn unblock(&self, connection: u64, how: Unblocked) -> bool {
+        let sender = self.state.lock().blocked.get(&connection).cloned();
+        sender.is_some_and(|it| it.send(Wake::Unblocked(how)).is_ok())
+    }
+
+    pub(super) fn wake_from_remote(self: &Arc<Self>, (cf, key): doors::Key) {
+        Cf::from_number(cf).into_iter().for_each(|cf| self.start((cf, key.clone()), None));
+    }
+
+    pub(super) fn note_remote(&self, store: u64, (cf, key): doors::Key, since: Option<Ticket>) {
+        let (Some(cf), now) = (Cf::from_number(cf), Instant::now()) else { return };
+        let key = (cf, key);
+        self.update(&key, |queue| match since {
+            // The key may have been written here before this store knew.
+            Some(ticket) if queue.remote.insert(store, (ticket, now + REMOTE_LIFE)).is_none() => {
+                self.relay.send(store, DoorMessage::Wake(on_wire(&key)));
+            }
+            Some(_) => {}
+            None => drop(queue.remote.remove(&store)),
+        });
+        self.remote_changed.notify_waiters();
+        let mut state = self.state.lock();
+        if state.swept.is_none_or(|it| it + REMOTE_LIFE < now) {
+            state.swept = Some(now);
+            state
+                .queues
+                .retain(|_, it| !it.local.is_empty() || it.remote.values().any(|it| it.1 > now));
+            self.queues.store(state.queues.len(), SeqCst);
+        }
+    }
+
+    fn start(self: &Arc<Self>, key: Key, writer: Option<mpsc::Sender<()>>) {
+        drop(Baton { waiters: Arc::clone(self), key, holder: (0, 0), lacks: Vec::new(), writer });
+    }
+
+    /// Changes the queue of a key, which exists only while somebody waits.
+    fn update(&self, key: &Key, change: impl FnOnce(&mut Queue)) {
+        let mut state = self.state.lock();
+        let queue = state.queues.entry(key.clone()).or_default();
+        change(queue);
+        if queue.local.is_empty() && queue.remote.is_empty() {
+            state.queues.remove(key);
+        }
+        self.queues.store(state.queues.len(), SeqCst);
+    }
+
+    fn announce(&self, key: &Key, queue: &mut Queue) {
+        queue.announced = queue.local.keys().next().copied();
+        self.relay.broadcast(&DoorMessage::Waiting(on_wire(key), queue.announced));
+    }
+}
+
+impl Place {
+    /// Records that the client is blocked, or still is.
+    pub(crate) fn block(&self) {
+        for key in &self.keys {
+            self.waiters.update(key, |queue| {
+                if queue.announced.is_none_or(|it| it == self.ticket) {
+                    self.waiters.announce(key, queue);
+                }
+            });
+        }
+        self.waiters.state.lock().blocked.insert(self.connection, self.sender.clone());
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        self.waiters.state.lock().blocked.remove(&self.connection);
+        for key in &self.keys {
+            self.waiters.update(key, |queue| {
+                queue.local.remove(&self.ticket);
+                if queue.announced == Some(self.ticket) {
+                    self.waiters.announce(key, queue);
+                }
+            });
+        }
+    }
+}
+
+impl Baton {
+    pub(crate) fn key(&self) -> &Key {
+        &self.key
+    }
+
+    /// Notes that the key has no element of a kind, so that others who want one are passed over.
+    pub(crate) fn lacks(&mut self, kind: Option<&'static str>) {
+        self.lacks.extend(kind);
+    }
+
+    /// Waits a little while an older client is blocked on the key at another store.
+    pub(crate) async fn let_older_go_first(&self) {
+        let (waiters, now) = (&self.waiters, Instant::now());
+        let is_older = |queue: &Queue| {
+            queue.remote.values().any(|(ticket, until)| *ticket < self.holder && *until > now)
+        };
+        loop {
+            let changed = waiters.remote_changed.notified();
+            let has_older = waiters.state.lock().queues.get(&self.key).is_some_and(is_older);
+            if !has_older || timeout_at(now + COURTESY, changed).await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Returns the next client that may find something.
+    fn next(&self) -> Option<(Ticket, mpsc::UnboundedSender<Wake>)> {
+        let state = self.waiters.state.lock();
+        let mut later = state
+            .queues
+            .get(&self.key)?
+            .local
+            .range(self.holder..)
+            .filter(|it| *it.0 != self.holder);
+        let (ticket, (_, sender)) =
+            later.find(|(_, (kind, _))| kind.is_none_or(|it| !self.lacks.contains(&it)))?;
+        Some((*ticket, sender.clone()))
+    }
+}
+
+impl Drop for Baton {
+    fn drop(&mut self) {
+        if let Some((holder, sender)) = self.next() {
+            let (waiters, key, lacks) =
+                (Arc::clone(&self.waiters), self.key.clone(), std::mem::take(&mut self.lacks));
+            drop(sender.send(Wake::Turn(Baton {
+                waiters,
+                key,
+                holder,
+                lacks,
+                writer: self.writer.take(),
+            })));
+        }
+    }
+}
+
+impl Default for Handover {
+    fn default() -> Handover {
+        let (sender, receiver) = mpsc::channel(1);
+        Handover { sender, receiver }
+    }
+}
+
+impl Handover {
+    /// Waits until the batons have gone round, so that the writer's next command sees what the others have taken.
+    pub(crate) async fn finish(mut self) {
+        drop(self.sender);
+        let _ = timeout(HANDOVER, self.receiver.recv()).await;
+    }
+}

@@ -1,0 +1,118 @@
+//! Scripts, and commands on collections in several regions: they run in a draft, again and again until it commits.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use node::{Chunk, Command, Failure, Outcome, RequestError, Response};
+use types::layout::Key;
+
+use super::attempt::{Attempt, Halt};
+use super::script::{self, Eval};
+use super::session::Session;
+
+/// Shortest time for which an attempt keeps other stores from its keys.
+const LEASE_MIN: Duration = Duration::from_millis(500);
+
+/// Number of attempts that are made even if they take longer than a request may.
+const ATTEMPTS_MIN: u32 = 4;
+
+/// A part of what is executed atomically.
+#[derive(Debug)]
+pub(super) enum Item {
+    Command(Command),
+    /// Answered as a call is.
+    Script(Eval),
+}
+
+/// Executes items atomically, if the conditions of `WATCH` hold. Returns what a chunk of both would.
+pub(super) async fn run(
+    session: &mut Session<'_>,
+    watched: Vec<Command>,
+    items: &[Item],
+) -> Outcome {
+    let context = session.context;
+    let named = |item: &Item| match item {
+        Item::Command(command) => command.keys(),
+        Item::Script(eval) => eval.keys(),
+    };
+    let mut keys: BTreeSet<Key> = items.iter().flat_map(named).collect();
+    let (mut reservation, mut lease) = (context.hub.reservations.begin(), LEASE_MIN);
+    let deadline = Instant::now() + context.config.request_timeout.0;
+    for number in 0.. {
+        reservation.renew(&keys, lease, number > 0).await;
+        let (begun, mut attempt) = (Instant::now(), Attempt::default());
+        let executed = execute(session, &mut attempt, &keys, items).await;
+        keys.extend(attempt.draft.keys().cloned());
+        let publications = std::mem::take(&mut attempt.publications);
+        let committed = match executed {
+            Ok(responses) => {
+                commit(session, attempt, &watched).await.map(|is_done| is_done.then_some(responses))
+            }
+            Err(halt) => Err(halt),
+        };
+        match committed {
+            Ok(Some(responses)) => {
+                drop(reservation);
+                for publication in publications {
+                    context.hub.ask(publication).await;
+                }
+                return Ok([vec![Response::Changed(true); watched.len()], responses].concat());
+            }
+            Ok(None) => return Ok(vec![Response::Changed(false)]),
+            Err(Halt::Failed(failure)) => return Ok(vec![Response::Failed(failure)]),
+            Err(Halt::Error(error)) => return Err(error),
+            Err(Halt::Conflict) if number >= ATTEMPTS_MIN && Instant::now() >= deadline => break,
+            Err(Halt::Conflict) => lease = lease.max(3 * begun.elapsed()),
+        }
+    }
+    Err(RequestError::Busy(
+        "others kept changing the keys, and nothing was done: try again".to_owned(),
+    ))
+}
+
+async fn execute(
+    session: &mut Session<'_>,
+    attempt: &mut Attempt,
+    keys: &BTreeSet<Key>,
+    items: &[Item],
+) -> Result<Vec<Response>, Halt> {
+    let fetch = attempt.draft.fetch(keys);
+    attempt.fetch(session, fetch).await?;
+    let mut responses = Vec::with_capacity(items.len());
+    for item in items {
+        responses.push(match item {
+            Item::Command(command) => attempt.execute(session, command).await?,
+            Item::Script(eval) => {
+                Response::Values(vec![Some(script::run(session, attempt, eval).await?)])
+            }
+        });
+    }
+    Ok(responses)
+}
+
+/// Commits an attempt. Returns false if a watched key was written.
+async fn commit(
+    session: &mut Session<'_>,
+    attempt: Attempt,
+    watched: &[Command],
+) -> Result<bool, Halt> {
+    let chunk =
+        Chunk { commands: [watched.to_vec(), attempt.draft.commit()].concat(), is_atomic: true };
+    if attempt.fetched <= 1 && chunk.is_read() {
+        return Ok(true);
+    }
+    let len = chunk.commands.len();
+    let responses = session.execute_now(chunk.into()).await.map_err(Halt::Error)?;
+    let failure = responses
+        .iter()
+        .find_map(|it| if let Response::Failed(failure) = it { Some(failure) } else { None });
+    match failure {
+        Some(Failure::Conflict) => Err(Halt::Conflict),
+        Some(Failure::OutOfMemory) => Err(Halt::Failed(Failure::OutOfMemory)),
+        Some(failure) => Err(Halt::Error(RequestError::Undetermined(failure.to_string()))),
+        None if responses.contains(&Response::Changed(false)) => Ok(false),
+        // The chunk was left for a later request.
+        None if responses.len() < len => Err(Halt::Conflict),
+        None => Ok(true),
+    }
+}

@@ -1,0 +1,147 @@
+//! Commands on collections that run by themselves: those with several keys, and those that block.
+
+use std::time::Duration;
+
+use bytes::BytesMut;
+use node::{Called, Chunk, Command, Failure, Outcome, Read, Response};
+use proto::outcome::Effect;
+use proto::resp::Writer;
+use tokio::time::{Instant, sleep_until};
+use types::layout::Key;
+use types::{Call, Group, Waiting};
+
+use super::attempts::{self, Item};
+use super::render::Render;
+use super::session::Session;
+use crate::doors::hub::{Baton, Place, Unblocked, Wake};
+
+/// Interval at which a blocked client looks at its keys although nobody has woken it.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+
+/// Bytes of further commands that are read from a blocked client, in order to notice that it leaves.
+const EARLY_BYTES_MAX: usize = 1 << 20;
+
+/// Executes a call, waits if it blocks, and appends its answer. Returns whether that is no error.
+pub(super) async fn run(session: &mut Session<'_>, call: Call, output: &mut BytesMut) -> bool {
+    let waiters = &session.context.hub.waiters;
+    let may_block = call.spec().flags.contains(&"blocking");
+    let place =
+        may_block.then(|| waiters.enter(awaited(&call), rivalry(&call), session.connection.id));
+    let mut outcome = execute(session, &call).await;
+    if let Some((place, waiting)) = place.zip(waiting_of(&outcome)) {
+        session.count();
+        session.connection.names.lock().is_blocked = true;
+        let ended = wait(session, place, (&call, &waiting), output).await;
+        session.connection.names.lock().is_blocked = false;
+        // The wait counts neither as latency nor as a slow request.
+        session.begin();
+        let mut writer = Writer::new(output, session.version);
+        outcome = match ended {
+            Ok(outcome) => outcome,
+            Err(Unblocked::Timeout) => {
+                // A server that stops closes the connection instead.
+                (!session.is_over).then(|| writer.null_array());
+                return true;
+            }
+            Err(Unblocked::Error) => {
+                writer.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+                return false;
+            }
+        };
+    }
+    session.answer_all(Render::Called, &outcome, output)
+}
+
+/// Executes a call in the region of its keys, or in a draft if they are in several.
+async fn execute(session: &mut Session<'_>, call: &Call) -> Outcome {
+    match session.execute(Chunk::from(vec![call.clone().into()]).into()).await {
+        Ok(responses) if responses == [Response::Failed(Failure::SeveralRegions)] => {
+            attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await
+        }
+        outcome => outcome,
+    }
+}
+
+fn waiting_of(outcome: &Outcome) -> Option<Waiting> {
+    Called::of(outcome.as_ref().ok()?.first()?)?.waiting
+}
+
+/// Returns the keys whose elements a call waits for.
+fn awaited(call: &Call) -> &[Key] {
+    if matches!(call.spec().name, "blmove" | "brpoplpush") {
+        &call.keys()[..1]
+    } else {
+        call.keys()
+    }
+}
+
+/// Returns the kind of elements that only one client gets. Readers of a stream do not take them from all others.
+fn rivalry(call: &Call) -> Option<&'static str> {
+    Some(call.spec().group).filter(|it| *it != Group::Stream).map(Group::name)
+}
+
+/// Tries a call again whenever its keys may have changed, until it has an outcome or its time is up.
+async fn wait(
+    session: &mut Session<'_>,
+    mut place: Place,
+    (call, waiting): (&Call, &Waiting),
+    output: &mut BytesMut,
+) -> Result<Outcome, Unblocked> {
+    let deadline = waiting.timeout.and_then(|it| Instant::now().checked_add(it));
+    let mut look = Instant::now() + LOOK_EVERY;
+    place.block();
+    session.is_over |= session.stream.write(output).await.is_err();
+    while !session.is_over {
+        let mut baton = tokio::select! {
+            biased;
+            read = session.stream.read(&mut session.early), if session.early.len() < EARLY_BYTES_MAX => {
+                session.is_over = !read.unwrap_or(false);
+                continue;
+            }
+            () = sleep_until(deadline.map_or(look, |it| it.min(look))) => {
+                session.is_over = session.context.is_stopping();
+                if session.is_over || deadline.is_some_and(|it| it <= Instant::now()) {
+                    break;
+                }
+                look = Instant::now() + LOOK_EVERY;
+                place.block();
+                None
+            }
+            Some(wake) = place.wakes.recv() => match wake {
+                Wake::Turn(baton) => Some(baton),
+                Wake::Unblocked(how) => return Err(how),
+            },
+        };
+        if let Some(outcome) =
+            retry(session, &call.resumed(waiting, rand::random()), baton.as_ref()).await
+        {
+            // It no longer counts as blocked when the baton goes on.
+            drop(place);
+            return Ok(outcome);
+        }
+        baton.iter_mut().for_each(|it| it.lacks(rivalry(call)));
+    }
+    Err(Unblocked::Timeout)
+}
+
+/// Makes another attempt; `None` if the client goes on waiting, as it does while a leader is missing.
+async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) -> Option<Outcome> {
+    session.begin();
+    if rivalry(call).is_some() {
+        if let Some(baton) = baton {
+            baton.let_older_go_first().await;
+        }
+        // An attempt is a write, and most that no local writer has caused would find nothing.
+        if baton.is_none_or(|it| it.writer.is_none()) {
+            let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
+            let looks: Vec<Command> = awaited(call).iter().map(look).collect();
+            let found = session.execute(Chunk::from(looks).into()).await.ok()?;
+            found.into_iter().find(|it| *it != Response::Count(0))?;
+        }
+    }
+    session.wakes.set_turn(baton);
+    let outcome = execute(session, call).await;
+    session.wakes.set_turn(None);
+    let had_no_effect = outcome.as_ref().is_err_and(|it| it.effect() == Effect::None);
+    (!had_no_effect && waiting_of(&outcome).is_none()).then_some(outcome)
+}

@@ -1,0 +1,122 @@
+//! The commands that a script calls.
+
+use bytes::{Bytes, BytesMut};
+use node::Read;
+use proto::doors::Question;
+use proto::resp::{Command, Limits, ReplyDecoder, Value, Writer};
+
+use crate::acl::{Denial, Scope};
+use crate::doors::resp::attempt::{Attempt, Halt};
+use crate::doors::resp::problem::Problem;
+use crate::doors::resp::render::Render;
+use crate::doors::resp::session::Session;
+use crate::doors::resp::spec::{CF, Spec, Step};
+use crate::doors::resp::{database, permissions, publish, random_key, table};
+
+const FORBIDDEN: &str = "ERR This Redis command is not allowed from script";
+
+/// Finds a command. The error tells whether it is known, and only its number of words is wrong.
+fn find(words: &[Bytes]) -> Result<(&'static Spec, Command), bool> {
+    let command = Command::from_words(words).ok_or(false)?;
+    match table::find(&command) {
+        Ok(spec) => Ok((spec, command)),
+        Err(problem) => Err(matches!(problem, Problem::Owned(_))),
+    }
+}
+
+fn admit(
+    session: &Session<'_>,
+    words: &[Bytes],
+    is_read_only: bool,
+) -> Result<(&'static Spec, Command), &'static str> {
+    let (spec, command) = find(words).map_err(|is_known| match is_known {
+        true => "ERR Wrong number of args calling Redis command from script",
+        false => "ERR Unknown Redis command called from script",
+    })?;
+    if spec.flags.contains(&"noscript") {
+        return Err(FORBIDDEN);
+    }
+    permissions::check(session, spec, &command, Scope::Script).map_err(|denial| match denial {
+        Denial::Key(_) => "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
+        Denial::Channel(_) => "ERR The user executing the script can't publish to the channel mentioned in the command",
+        _ => "ERR The user executing the script can't run this command or subcommand",
+    })?;
+    if is_read_only && (spec.flags.contains(&"write") || spec.name.ends_with("publish")) {
+        return Err("ERR Write commands are not allowed from read-only scripts.");
+    }
+    Ok((spec, command))
+}
+
+/// `redis.acl_check_cmd`
+pub(super) fn may_call(session: &Session<'_>, words: &[Bytes]) -> Result<bool, String> {
+    let (spec, command) =
+        find(words).map_err(|_| "ERR Invalid command passed to redis.acl_check_cmd()")?;
+    Ok(permissions::allows(session, spec, &command))
+}
+
+/// `redis.call`
+pub(super) async fn call(
+    session: &mut Session<'_>,
+    attempt: &mut Attempt,
+    words: &[Bytes],
+    is_read_only: bool,
+) -> Result<Value, Halt> {
+    let (spec, command) = match admit(session, words, is_read_only) {
+        Ok(admitted) => admitted,
+        Err(text) => return Ok(Value::Error(text.into())),
+    };
+    let (mut output, version) = (BytesMut::new(), session.version);
+    let step = database::step(session, spec, &command, &mut Writer::new(&mut output, version));
+    let (commands, render) = match step {
+        Ok(Step::Node(command, render)) => (vec![command], render),
+        Ok(Step::Call(call)) => (vec![call.into()], Render::Called),
+        Ok(Step::Flush(commands)) => (commands, Render::Ok),
+        Ok(Step::Size) => (vec![Read::Size { cf: CF }.into()], Render::Plain),
+        Ok(Step::RandomKey) => {
+            let (read, render) = random_key::in_one_request(session).await;
+            (vec![read], render)
+        }
+        other => {
+            answer(session, attempt, other, &command, &mut output).await?;
+            (Vec::new(), Render::Plain)
+        }
+    };
+    for command in commands {
+        let response = attempt.execute(session, &command).await?;
+        session.answer(render, &response, &mut output);
+    }
+    let value = ReplyDecoder::new(Limits::default()).decode(&mut output).ok().flatten();
+    Ok(value.unwrap_or(Value::Error("ERR the reply is too large for a script".into())))
+}
+
+/// Appends the answer of a step that is not one command on keys.
+async fn answer(
+    session: &mut Session<'_>,
+    attempt: &mut Attempt,
+    step: Result<Step, Problem>,
+    command: &Command,
+    output: &mut BytesMut,
+) -> Result<(), Halt> {
+    let written = match step {
+        Ok(Step::Replied) => Ok(()),
+        Ok(Step::Scan(mut scan)) => {
+            let read = scan.begin(session).await;
+            let response = attempt.execute(session, &read).await?;
+            scan.write(&response, session, output).await;
+            Ok(())
+        }
+        Ok(Step::Ask) => match publish::publication(session, command) {
+            Ok(Some(Question::Publish(topic, channel, message))) => {
+                attempt.publications.push(Question::Publish(topic, channel.clone(), message));
+                publish::count(session, Question::Publish(topic, channel, None), output).await;
+                Ok(())
+            }
+            Ok(_) => publish::run(session, command, output).await,
+            Err(problem) => Err(problem),
+        },
+        Ok(_) => Err(Problem::Text(FORBIDDEN)),
+        Err(problem) => Err(problem),
+    };
+    written.unwrap_or_else(|problem| problem.write(&mut Writer::new(output, session.version)));
+    Ok(())
+}

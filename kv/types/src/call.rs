@@ -1,0 +1,197 @@
+//! A command with all that decides its result: [`Call`].
+
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use proto::resp::{Version, Writer};
+
+use crate::changes::Changes;
+use crate::keys::other_database;
+use crate::layout::{self, DATABASES, Key};
+use crate::reply::Error;
+use crate::spec::Spec;
+use crate::table::by_name;
+use crate::view::{Unavailable, View};
+use crate::workspace::Workspace;
+
+/// A command of the table with a valid number of words.
+#[derive(Clone, Debug)]
+pub struct Call {
+    spec: &'static Spec,
+    words: Vec<Bytes>,
+    keys: Vec<Key>,
+    database: u8,
+    version: Version,
+    seed: u64,
+    is_resumed: bool,
+}
+
+/// The result of a call.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Executed {
+    /// The reply in RESP, which may be an error.
+    pub reply: Bytes,
+    /// What it writes.
+    pub changes: Changes,
+    /// Present if it is a blocking command that found nothing.
+    pub waiting: Option<Waiting>,
+}
+
+/// How a blocking command goes on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Waiting {
+    /// How long it waits at most.
+    pub timeout: Option<Duration>,
+    /// Words that replace its last ones from now on.
+    words: Vec<Bytes>,
+}
+
+impl Call {
+    /// Creates a call; `None` if the command is unknown, or has a wrong number of words. The `seed` must be random:
+    /// collections are told apart by it.
+    #[must_use]
+    pub fn new(database: u8, version: Version, seed: u64, words: Vec<Bytes>) -> Option<Call> {
+        let spec = by_name(words.first()?)?;
+        let (len, arity) = (words.len() as u64, spec.arity.unsigned_abs());
+        if database >= DATABASES || len < arity || (spec.arity > 0 && len > arity) {
+            return None;
+        }
+        let named = spec.keys.positions(&words).map(|at| layout::key(database, &words[at]));
+        let keys = named.chain(other_database(spec.name, &words)).collect();
+        Some(Call { spec, words, keys, database, version, seed, is_resumed: false })
+    }
+
+    /// Returns the description of its command.
+    #[must_use]
+    pub fn spec(&self) -> &'static Spec {
+        self.spec
+    }
+
+    /// Returns all keys that it may read or write.
+    #[must_use]
+    pub fn keys(&self) -> &[Key] {
+        &self.keys
+    }
+
+    /// Whether it never writes.
+    #[must_use]
+    pub fn is_read(&self) -> bool {
+        self.spec.flags[0] == "readonly"
+    }
+
+    /// Whether it may add data.
+    #[must_use]
+    pub fn grows(&self) -> bool {
+        self.spec.flags.contains(&"denyoom")
+    }
+
+    /// Returns the size of its words in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.words.iter().map(|word| word.len() + 4).sum()
+    }
+
+    /// Returns the next attempt of a command that waits.
+    #[must_use]
+    pub fn resumed(&self, waiting: &Waiting, seed: u64) -> Call {
+        let kept = self.words.len().saturating_sub(waiting.words.len());
+        let words = [&self.words[..kept], &waiting.words].concat();
+        Call { words, seed, is_resumed: true, ..self.clone() }
+    }
+
+    /// Executes it. No value may be longer than `value_bytes_max`.
+    ///
+    /// # Errors
+    /// The view could not be read.
+    pub fn execute(
+        &self,
+        view: &dyn View,
+        value_bytes_max: usize,
+    ) -> Result<Executed, Unavailable> {
+        let mut space = Workspace::new(view, self.database, self.seed, value_bytes_max);
+        space.is_resumed = self.is_resumed;
+        let mut out = BytesMut::new();
+        match (self.spec.run)(&mut space, &self.words) {
+            Ok(reply) => reply.write(&mut out, self.version),
+            Err(Error::Unavailable) => return Err(Unavailable),
+            Err(Error::Refused(text)) => {
+                Writer::new(&mut out, self.version).error(&text);
+                (space.changes, space.blocks) = Default::default();
+            }
+        }
+        let waiting = space.blocks.map(|(timeout, words)| Waiting { timeout, words });
+        Ok(Executed { reply: out.freeze(), changes: space.changes, waiting })
+    }
+
+    /// Appends its encoding.
+    ///
+    /// ```text
+    /// +----------+--------------------------+--------+--------+---------------------------------+
+    /// | database | bit 0: RESP3             | seed   | words  | each: length u32 BE, bytes      |
+    /// | u8       | bit 1: it has blocked    | u64 BE | u32 BE |                                 |
+    /// +----------+--------------------------+--------+--------+---------------------------------+
+    /// ```
+    pub fn encode(&self, out: &mut BytesMut) {
+        out.put_u8(self.database);
+        out.put_u8(u8::from(self.version == Version::V3) | u8::from(self.is_resumed) << 1);
+        out.put_u64(self.seed);
+        put_words(out, &self.words);
+    }
+
+    /// Takes what [`Call::encode`] wrote; `None` if the bytes are not valid.
+    pub fn decode(rest: &mut Bytes) -> Option<Call> {
+        let (database, flags) = (rest.try_get_u8().ok()?, rest.try_get_u8().ok()?);
+        let version = if flags & 1 == 0 { Version::V2 } else { Version::V3 };
+        let call = Call::new(database, version, rest.try_get_u64().ok()?, take_words(rest)?)?;
+        Some(Call { is_resumed: flags & 2 != 0, ..call })
+    }
+}
+
+impl PartialEq for Call {
+    fn eq(&self, other: &Call) -> bool {
+        let settings = |it: &Call| (it.database, it.version, it.seed, it.is_resumed);
+        self.words == other.words && settings(self) == settings(other)
+    }
+}
+
+impl Eq for Call {}
+
+impl Waiting {
+    /// Encodes it, for the store whose client waits.
+    #[must_use]
+    pub fn encode(&self) -> Bytes {
+        let mut out = BytesMut::new();
+        out.put_u64(self.timeout.map_or(0, |it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)));
+        put_words(&mut out, &self.words);
+        out.freeze()
+    }
+
+    /// Decodes what [`Waiting::encode`] wrote.
+    #[must_use]
+    pub fn decode(mut bytes: Bytes) -> Option<Waiting> {
+        let ms = bytes.try_get_u64().ok()?;
+        Some(Waiting {
+            timeout: (ms > 0).then(|| Duration::from_millis(ms)),
+            words: take_words(&mut bytes)?,
+        })
+    }
+}
+
+pub(crate) fn put_words(out: &mut BytesMut, words: &[Bytes]) {
+    let length = |len: usize| u32::try_from(len).expect("a request is below 4 GiB");
+    out.put_u32(length(words.len()));
+    for word in words {
+        out.put_u32(length(word.len()));
+        out.put_slice(word);
+    }
+}
+
+pub(crate) fn take_words(rest: &mut Bytes) -> Option<Vec<Bytes>> {
+    let word = |rest: &mut Bytes| {
+        let len = rest.try_get_u32().ok()? as usize;
+        (len <= rest.len()).then(|| rest.split_to(len))
+    };
+    (0..rest.try_get_u32().ok()?).map(|_| word(rest)).collect()
+}

@@ -1,0 +1,187 @@
+//! What commands write: [`Changes`], and a view that has them on top: [`Layered`].
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use engine::Direction;
+use proto::outcome::Time;
+
+use crate::layout::{Key, generation};
+use crate::view::{Element, Span, Stored, Unavailable, View};
+
+/// Changes of keys. Whoever applies them also removes the elements of a collection whose key gets another value.
+#[derive(Clone, Debug, Default)]
+pub struct Changes {
+    patches: BTreeMap<Key, Patch>,
+}
+
+/// The change of one key.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Patch {
+    /// The new value; `None` removes the key.
+    pub value: Option<Stored>,
+    /// The generation of the elements.
+    pub generation: u64,
+    /// New values by subkey; `None` removes an element.
+    pub elements: BTreeMap<Bytes, Option<Bytes>>,
+    has_value: bool,
+}
+
+impl Changes {
+    /// Whether nothing changes.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.patches.is_empty()
+    }
+
+    /// Sets or removes a key.
+    pub fn set(&mut self, key: Key, value: Option<Stored>) {
+        let patch = self.patches.entry(key).or_default();
+        if value.as_ref().and_then(|it| generation(&it.data)) != Some(patch.generation) {
+            patch.elements.clear();
+        }
+        (patch.value, patch.has_value) = (value, true);
+    }
+
+    pub(crate) fn set_element(
+        &mut self,
+        key: &Key,
+        generation: u64,
+        subkey: Bytes,
+        value: Option<Bytes>,
+    ) {
+        let patch = self.patches.entry(key.clone()).or_default();
+        if patch.generation != generation {
+            patch.generation = generation;
+            patch.elements.clear();
+        }
+        patch.elements.insert(subkey, value);
+    }
+
+    /// Adds later changes.
+    pub fn extend(&mut self, later: Changes) {
+        for (key, patch) in later.into_patches() {
+            for (subkey, value) in patch.elements {
+                self.set_element(&key, patch.generation, subkey, value);
+            }
+            self.set(key, patch.value);
+        }
+    }
+
+    /// Returns the size of the keys and values in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let elements = self.patches.values().flat_map(|patch| &patch.elements);
+        let values = self
+            .patches
+            .iter()
+            .map(|(key, it)| key.1.len() + it.value.as_ref().map_or(0, |it| it.data.len()));
+        values
+            .chain(
+                elements.map(|(subkey, value)| subkey.len() + value.as_ref().map_or(0, Bytes::len)),
+            )
+            .sum()
+    }
+
+    /// Returns the keys that change.
+    pub fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.patches.keys()
+    }
+
+    /// Returns the change of each key.
+    pub fn into_patches(self) -> impl Iterator<Item = (Key, Patch)> {
+        self.patches.into_iter().filter(|(_, patch)| patch.has_value)
+    }
+
+    /// Returns a view with these changes on top of another.
+    pub fn over<'a>(&'a self, below: &'a dyn View) -> Layered<'a> {
+        Layered { changes: self, below }
+    }
+}
+
+/// A view with changes on top.
+pub struct Layered<'a> {
+    changes: &'a Changes,
+    below: &'a dyn View,
+}
+
+impl Layered<'_> {
+    fn written(&self, key: &Key, generation: u64) -> Option<&BTreeMap<Bytes, Option<Bytes>>> {
+        let patch = self.changes.patches.get(key).filter(|it| it.generation == generation);
+        patch.map(|it| &it.elements)
+    }
+}
+
+impl View for Layered<'_> {
+    fn now(&self) -> Time {
+        self.below.now()
+    }
+
+    fn value(&self, key: &Key) -> Result<Option<Stored>, Unavailable> {
+        match self.changes.patches.get(key).filter(|it| it.has_value) {
+            Some(patch) => Ok(patch.value.clone()),
+            None => self.below.value(key),
+        }
+    }
+
+    fn element(
+        &self,
+        key: &Key,
+        generation: u64,
+        subkey: &[u8],
+    ) -> Result<Option<Bytes>, Unavailable> {
+        match self.written(key, generation).and_then(|it| it.get(subkey)) {
+            Some(value) => Ok(value.clone()),
+            None => self.below.element(key, generation, subkey),
+        }
+    }
+
+    fn elements(
+        &self,
+        key: &Key,
+        generation: u64,
+        span: &Span,
+    ) -> Result<Vec<Element>, Unavailable> {
+        let Some(written) = self.written(key, generation).filter(|_| !span.is_empty()) else {
+            return self.below.elements(key, generation, span);
+        };
+        let (mut found, mut rest) = (Vec::new(), span.clone());
+        loop {
+            let page = self.below.elements(key, generation, &rest)?;
+            let last = page.last().filter(|_| page.len() == rest.limit);
+            let (read, left) = match last.map(|(subkey, _)| rest.divided(subkey)) {
+                Some((read, left)) => (read, Some(left).filter(|it| !it.is_empty())),
+                None => (rest, None),
+            };
+            let wanted = span.limit - found.len();
+            found.extend(merged(page, written, &read).take(wanted));
+            match left {
+                // Removed elements have taken up the page.
+                Some(left) if found.len() < span.limit => {
+                    rest = left.take(read.limit.saturating_mul(2))
+                }
+                _ => return Ok(found),
+            }
+        }
+    }
+}
+
+/// Returns the elements of a span, given all that the view below has there.
+fn merged<'a>(
+    page: Vec<Element>,
+    written: &'a BTreeMap<Bytes, Option<Bytes>>,
+    span: &Span,
+) -> impl Iterator<Item = Element> + 'a {
+    let is_forward = span.direction == Direction::Forward;
+    let mut range = written.range(span.start.clone()..span.end.clone());
+    let own = std::iter::from_fn(move || if is_forward { range.next() } else { range.next_back() });
+    let mut own =
+        own.filter_map(|(subkey, value)| Some((subkey.clone(), value.clone()?))).peekable();
+    let mut below = page.into_iter().filter(|(subkey, _)| !written.contains_key(subkey)).peekable();
+    std::iter::from_fn(move || match (own.peek(), below.peek()) {
+        (Some(one), Some(other)) if (one.0 < other.0) != is_forward => below.next(),
+        (None, _) => below.next(),
+        _ => own.next(),
+    })
+}

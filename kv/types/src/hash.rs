@@ -1,0 +1,154 @@
+//! Hashes. The element of a field holds the number of its addition as u64 BE, and then its value.
+
+use bytes::Bytes;
+use proto::outcome::Failure;
+use proto::resp::parse_integer;
+
+use crate::args::{integer, text};
+use crate::decimal;
+use crate::layout::Kind;
+use crate::members::{self, subkey};
+use crate::reply::{NOT_FLOAT, Reply, Result, refused, wrong_arity};
+use crate::view::Element;
+use crate::workspace::{Collection, Workspace, failed};
+
+const NUMBER_BYTES: usize = 8;
+
+fn value_of(element: Bytes) -> Bytes {
+    element.slice(NUMBER_BYTES.min(element.len())..)
+}
+
+/// Gives a field the value that `change` makes of its present one, if any. Returns whether the field is new.
+fn update(
+    space: &mut Workspace<'_>,
+    hash: &mut Collection,
+    field: &[u8],
+    change: impl FnOnce(Option<Bytes>) -> Result<Bytes>,
+) -> Result<bool> {
+    let subkey = subkey(field);
+    let before = space.get(hash, &subkey)?;
+    let number = before.as_ref().and_then(|it| it.first_chunk().copied());
+    let is_new = before.is_none();
+    let value = change(before.map(value_of))?;
+    let number = number.unwrap_or(hash.header.counter.to_be_bytes());
+    space.put(hash, subkey, [&number[..], &value].concat().into())?;
+    hash.header.counter += u64::from(is_new);
+    hash.header.len += u64::from(is_new);
+    Ok(is_new)
+}
+
+fn get(space: &Workspace<'_>, hash: Option<&Collection>, field: &[u8]) -> Result<Option<Bytes>> {
+    hash.map_or(Ok(None), |hash| Ok(space.get(hash, &subkey(field))?.map(value_of)))
+}
+
+/// Reads the field that is the second argument.
+fn named(space: &Workspace<'_>, words: &[Bytes]) -> Result<Option<Bytes>> {
+    get(space, space.open(&words[1], Kind::Hash)?.as_ref(), &words[2])
+}
+
+fn all(space: &Workspace<'_>, name: &Bytes) -> Result<impl Iterator<Item = Element>> {
+    let fields =
+        space.open(name, Kind::Hash)?.map(|hash| members::all(space, &hash)).transpose()?;
+    Ok(fields.into_iter().flatten().map(|(field, element)| (field, value_of(element))))
+}
+
+pub(crate) fn hset(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    if words.len() % 2 == 1 {
+        return Err(wrong_arity(&text(&words[0]).to_lowercase()));
+    }
+    let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
+    let before = hash.len();
+    for pair in words[2..].chunks(2) {
+        update(space, &mut hash, &pair[0], |_| Ok(pair[1].clone()))?;
+    }
+    space.save(&hash);
+    Ok((hash.len() - before).into())
+}
+
+pub(crate) fn hmset(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    hset(space, words).map(|_| Reply::Ok)
+}
+
+pub(crate) fn hsetnx(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    if named(space, words)?.is_some() { Ok(false.into()) } else { hset(space, words) }
+}
+
+pub(crate) fn hget(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    named(space, words).map(Into::into)
+}
+
+pub(crate) fn hexists(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    Ok(named(space, words)?.is_some().into())
+}
+
+pub(crate) fn hstrlen(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    Ok(named(space, words)?.map_or(0, |value| value.len()).into())
+}
+
+pub(crate) fn hmget(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    let hash = space.open(&words[1], Kind::Hash)?;
+    let values = words[2..].iter().map(|field| get(space, hash.as_ref(), field));
+    values.collect::<Result<Vec<_>>>().map(Reply::array)
+}
+
+pub(crate) fn hlen(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    members::count(space, &words[1], Kind::Hash)
+}
+
+pub(crate) fn hgetall(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    Ok(Reply::Map(
+        all(space, &words[1])?.map(|(field, value)| (field.into(), value.into())).collect(),
+    ))
+}
+
+pub(crate) fn hkeys(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    Ok(Reply::array(all(space, &words[1])?.map(|(field, _)| field)))
+}
+
+pub(crate) fn hvals(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    Ok(Reply::array(all(space, &words[1])?.map(|(_, value)| value)))
+}
+
+pub(crate) fn hdel(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    members::remove(space, &words[1], Kind::Hash, &words[2..]).map(Into::into)
+}
+
+pub(crate) fn hincrby(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    let mut sum = integer(&words[3])?;
+    let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
+    update(space, &mut hash, &words[2], |value| {
+        let number = value.map_or(Some(0), |it| parse_integer(&it));
+        let number = number.ok_or(refused("ERR hash value is not an integer"))?;
+        sum = sum.checked_add(number).ok_or_else(|| failed(&Failure::Overflow))?;
+        Ok(sum.to_string().into())
+    })?;
+    space.save(&hash);
+    Ok(Reply::Integer(sum))
+}
+
+pub(crate) fn hincrbyfloat(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    let mut sum = decimal::add(b"0", &words[3]).map_err(|failure| match failure {
+        Failure::NotFinite => refused("ERR value is NaN or Infinity"),
+        _ => NOT_FLOAT,
+    })?;
+    let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
+    update(space, &mut hash, &words[2], |value| {
+        sum = decimal::add(value.as_deref().unwrap_or(b"0"), &words[3]).map_err(|failure| {
+            match failure {
+                Failure::NotFloat => refused("ERR hash value is not a float"),
+                other => failed(&other),
+            }
+        })?;
+        Ok(sum.clone())
+    })?;
+    space.save(&hash);
+    Ok(sum.into())
+}
+
+pub(crate) fn hrandfield(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    members::random_with(space, words, (Kind::Hash, "withvalues"), |it| value_of(it).into())
+}
+
+pub(crate) fn hscan(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    members::scan(space, words, Kind::Hash, |it| Some(value_of(it)))
+}

@@ -1,0 +1,38 @@
+//! The data types of Redis: hashes, sets, lists, sorted sets and streams, and the commands on bits.
+//!
+//! A command is a function from a [`View`] to [`Changes`] and a reply:
+//!
+//! ```text
+//!   Call (database, seed, words) ──> execute ──> Executed (reply, changes)
+//!                                       │
+//!                                      View: the values of keys, and the elements of collections
+//! ```
+//!
+//! It reads no clock, and takes random numbers from the seed of its call, so every replica comes to the same result. A
+//! command that fails changes nothing. [`layout`] describes how a collection lies in raw keys.
+
+mod args;
+mod bits;
+mod call;
+mod changes;
+pub mod decimal;
+pub mod glob;
+mod hash;
+mod keys;
+pub mod layout;
+mod list;
+mod members;
+mod reply;
+mod set;
+mod spec;
+mod stream;
+mod table;
+mod view;
+mod workspace;
+mod zset;
+
+pub use call::{Call, Executed, Waiting};
+pub use changes::{Changes, Layered, Patch};
+pub use spec::{Group, Keys, Spec};
+pub use table::COMMANDS;
+pub use view::{Element, Span, Stored, Unavailable, View};

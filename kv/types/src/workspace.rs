@@ -1,0 +1,255 @@
+//! The state of a running command: [`Workspace`]. It reads its own writes.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use bytes::Bytes;
+use proto::outcome::{Failure, Time};
+
+use crate::args;
+use crate::changes::Changes;
+use crate::layout::{self, ELEMENT_KEY_BYTES_MAX, Header, Key, Kind, SEPARATOR};
+use crate::reply::{Error, Reply, Result, WRONG_TYPE, refused};
+use crate::view::{Element, Span, Stored, View};
+
+/// Maximum number of elements that are asked of a view at once.
+const PAGE_ELEMENTS: usize = 4096;
+
+/// Maximum bytes that a command reads and repeats.
+const READ_BYTES_MAX: usize = 512 << 20;
+
+/// Bytes that an element counts beside its own.
+const ELEMENT_BYTES: usize = 64;
+
+/// The state of a running command.
+pub(crate) struct Workspace<'a> {
+    below: &'a dyn View,
+    pub(crate) changes: Changes,
+    pub(crate) database: u8,
+    /// Whether the command has blocked before.
+    pub(crate) is_resumed: bool,
+    /// How a blocking command that found nothing goes on: its timeout, and the words that replace its last ones.
+    pub(crate) blocks: Option<(Option<Duration>, Vec<Bytes>)>,
+    value_bytes_max: usize,
+    random: u64,
+    read_bytes: Cell<usize>,
+}
+
+/// An open collection. Its changes count once it is [saved](Workspace::save).
+#[derive(Clone, Debug)]
+pub(crate) struct Collection {
+    key: Key,
+    pub(crate) header: Header,
+    pub(crate) expiry: Option<Time>,
+}
+
+impl Collection {
+    pub(crate) fn len(&self) -> u64 {
+        self.header.len
+    }
+
+    pub(crate) fn shrink(&mut self, count: usize) {
+        self.header.len = self.header.len.saturating_sub(count as u64);
+    }
+}
+
+impl<'a> Workspace<'a> {
+    pub(crate) fn new(
+        below: &'a dyn View,
+        database: u8,
+        seed: u64,
+        value_bytes_max: usize,
+    ) -> Workspace<'a> {
+        Workspace {
+            below,
+            changes: Changes::default(),
+            database,
+            is_resumed: false,
+            blocks: None,
+            value_bytes_max,
+            random: seed,
+            read_bytes: Cell::new(0),
+        }
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.below.now()
+    }
+
+    /// Returns the next number of SplitMix64, which is part of the format of raft entries.
+    pub(crate) fn random(&mut self) -> u64 {
+        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        mix(self.random)
+    }
+
+    pub(crate) fn key(&self, name: &Bytes) -> Key {
+        layout::key(self.database, name)
+    }
+
+    pub(crate) fn value(&self, key: &Key) -> Result<Option<Stored>> {
+        Ok(self.changes.over(self.below).value(key)?)
+    }
+
+    /// Reads a string.
+    pub(crate) fn string(&self, name: &Bytes) -> Result<Option<Stored>> {
+        match self.value(&self.key(name))? {
+            Some(value) if Header::decode(&value.data).is_some() => Err(WRONG_TYPE),
+            value => Ok(value),
+        }
+    }
+
+    /// Removes a key of any type, if it exists.
+    pub(crate) fn remove(&mut self, key: Key) -> Result<()> {
+        if self.value(&key)?.is_some() {
+            self.changes.set(key, None);
+        }
+        Ok(())
+    }
+
+    /// Opens the collection of a key, of any type.
+    pub(crate) fn open_any(&self, key: Key) -> Result<Option<Collection>> {
+        let Some(Stored { data, expiry }) = self.value(&key)? else { return Ok(None) };
+        let header = Header::decode(&data).ok_or(WRONG_TYPE)?;
+        Ok(Some(Collection { key, header, expiry }))
+    }
+
+    pub(crate) fn open(&self, name: &Bytes, kind: Kind) -> Result<Option<Collection>> {
+        match self.open_any(self.key(name))? {
+            Some(it) if it.header.kind != kind => Err(WRONG_TYPE),
+            found => Ok(found),
+        }
+    }
+
+    /// Opens a key that a blocking command waits for: it goes on waiting while the key has another type.
+    pub(crate) fn open_awaited(&self, name: &Bytes, kind: Kind) -> Result<Option<Collection>> {
+        match self.open(name, kind) {
+            Err(error) if self.is_resumed && error == WRONG_TYPE => Ok(None),
+            found => found,
+        }
+    }
+
+    pub(crate) fn open_or_create(&mut self, name: &Bytes, kind: Kind) -> Result<Collection> {
+        match self.open(name, kind)? {
+            Some(found) => Ok(found),
+            None => self.create(self.key(name), kind),
+        }
+    }
+
+    /// Creates an empty collection, which replaces the value of the key when it is saved.
+    pub(crate) fn create(&mut self, key: Key, kind: Kind) -> Result<Collection> {
+        if layout::find_separator(&key.1).is_some() {
+            return Err(refused(
+                "ERR the key of a collection cannot contain the separator of elements",
+            ));
+        }
+        Ok(Collection { key, header: Header::new(kind, self.random()), expiry: None })
+    }
+
+    /// Writes the header of a collection that has changed. Only a stream exists while it is empty.
+    pub(crate) fn save(&mut self, collection: &Collection) {
+        let header = Header { stamp: self.random(), ..collection.header };
+        let exists = header.len > 0 || header.kind == Kind::Stream;
+        let value = exists.then(|| Stored::new(header.encode(), collection.expiry));
+        self.changes.set(collection.key.clone(), value);
+    }
+
+    /// Saves a new collection in place of any value. An empty one only removes that value.
+    pub(crate) fn replace(&mut self, collection: &Collection) -> Result<()> {
+        if collection.len() == 0 {
+            return self.remove(collection.key.clone());
+        }
+        self.save(collection);
+        Ok(())
+    }
+
+    pub(crate) fn get(&self, of: &Collection, subkey: &[u8]) -> Result<Option<Bytes>> {
+        let value = self.changes.over(self.below).element(&of.key, of.header.generation, subkey)?;
+        self.charge(value.as_ref().map_or(0, Bytes::len)).map(|()| value)
+    }
+
+    pub(crate) fn range(&self, of: &Collection, span: Span) -> Result<Vec<Element>> {
+        let (view, limit, mut rest) = (self.changes.over(self.below), span.limit, span);
+        let mut found = Vec::new();
+        while found.len() < limit && !rest.is_empty() {
+            rest.limit = PAGE_ELEMENTS.min(limit - found.len());
+            let page = view.elements(&of.key, of.header.generation, &rest)?;
+            page.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
+            let is_last = page.len() < rest.limit;
+            found.extend(page);
+            match found.last() {
+                Some((last, _)) if !is_last && found.len() < limit => rest = rest.divided(last).1,
+                _ => break,
+            }
+        }
+        Ok(found)
+    }
+
+    pub(crate) fn first(&self, of: &Collection, span: Span) -> Result<Option<Element>> {
+        Ok(self.range(of, span.take(1))?.pop())
+    }
+
+    pub(crate) fn put(&mut self, of: &Collection, subkey: Bytes, value: Bytes) -> Result<()> {
+        let bytes = of.key.1.len() + SEPARATOR.len() + 8 + subkey.len();
+        if bytes > ELEMENT_KEY_BYTES_MAX {
+            let limit = ELEMENT_KEY_BYTES_MAX;
+            return Err(format!(
+                "ERR a key and its field or member take {bytes} bytes, at most {limit} are allowed"
+            )
+            .into());
+        }
+        self.check_value(value.len())?;
+        self.changes.set_element(&of.key, of.header.generation, subkey, Some(value));
+        Ok(())
+    }
+
+    pub(crate) fn delete(&mut self, of: &Collection, subkey: Bytes) {
+        self.changes.set_element(&of.key, of.header.generation, subkey, None);
+    }
+
+    /// Makes one attempt of a blocking command, which waits if the reply is a null.
+    pub(crate) fn blocking(
+        &mut self,
+        timeout: &[u8],
+        attempt: impl FnOnce(&mut Self) -> Result,
+    ) -> Result {
+        let timeout = args::timeout(timeout)?;
+        let reply = attempt(self)?;
+        if matches!(reply, Reply::Null | Reply::NullArray) {
+            self.blocks = Some((timeout, Vec::new()));
+        }
+        Ok(reply)
+    }
+
+    pub(crate) fn check_value(&self, bytes: usize) -> Result<()> {
+        let limit = self.value_bytes_max;
+        if bytes > limit {
+            return Err(failed(&Failure::ValueTooLong { bytes, limit }));
+        }
+        Ok(())
+    }
+
+    /// Counts an element that is held in memory.
+    pub(crate) fn charge(&self, bytes: usize) -> Result<()> {
+        self.read_bytes.set(self.read_bytes.get() + bytes + ELEMENT_BYTES);
+        if self.read_bytes.get() > READ_BYTES_MAX {
+            return Err(failed(&Failure::TooMuch { limit: READ_BYTES_MAX }));
+        }
+        Ok(())
+    }
+}
+
+pub(crate) fn failed(failure: &Failure) -> Error {
+    format!("ERR {failure}").into()
+}
+
+fn mix(mut number: u64) -> u64 {
+    number = (number ^ number >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    number = (number ^ number >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+    number ^ number >> 31
+}
+
+/// Hashes a member with FNV-1a, mixed. It is part of the stored format.
+pub(crate) fn hash(member: &[u8]) -> u64 {
+    let step = |hash: u64, byte: &u8| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3);
+    mix(member.iter().fold(0xcbf2_9ce4_8422_2325, step))
+}

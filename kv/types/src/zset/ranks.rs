@@ -1,0 +1,145 @@
+//! The ranks of a sorted set, in logarithmic time: a skip list of counts.
+//!
+//! ```text
+//!   level 2    "":7                        f:3
+//!   level 1    "":2        c:5             f:3
+//!   level 0        a   b   c   d  d2 d3 e  f   g   h
+//! ```
+//!
+//! Level 0 has all members. One in 64 of a level is also in the next, as the hash of its order key decides, and so is the
+//! empty key. The subkey of an entry is its level and its order key. Its value, a u64 BE, counts the members from it to
+//! before the next entry of its level. A level is added when the highest has become long.
+
+use bytes::Bytes;
+
+use crate::reply::{INCOMPLETE, Result};
+use crate::view::{Span, after};
+use crate::workspace::{Collection, Workspace, hash};
+
+const FAN_OUT_BITS: u32 = 6;
+
+/// Expected length of the highest level at which another is added.
+const TOP_LEN_MAX: u64 = 128;
+
+const HEIGHT_MAX: u8 = 8;
+
+/// An order key with the number of members that it stands for.
+type Entry = (Bytes, u64);
+
+pub(super) fn at_level(level: u8, key: &[u8]) -> Bytes {
+    [&[level], key].concat().into()
+}
+
+pub(super) fn level_span(level: u8, start: &[u8], end: &[u8]) -> Span {
+    Span::new(at_level(level, start), at_level(level, end))
+}
+
+/// Returns the highest level that an order key is in.
+fn reach(key: &[u8]) -> u8 {
+    (hash(key).trailing_zeros() / FAN_OUT_BITS) as u8
+}
+
+fn height(set: &Collection) -> u8 {
+    set.header.counter as u8
+}
+
+fn entries(space: &Workspace<'_>, set: &Collection, span: Span) -> Result<Vec<Entry>> {
+    let entries = space.range(set, span)?.into_iter();
+    Ok(entries.map(|(subkey, value)| (subkey.slice(1..), count_of(&value))).collect())
+}
+
+/// Decodes the value of an entry; one of level 0 counts as 1.
+fn count_of(value: &[u8]) -> u64 {
+    value.first_chunk().map_or(1, |it| u64::from_be_bytes(*it) % (1 << 40))
+}
+
+fn put(
+    space: &mut Workspace<'_>,
+    set: &Collection,
+    level: u8,
+    key: &[u8],
+    count: u64,
+) -> Result<()> {
+    space.put(set, at_level(level, key), count.to_be_bytes().to_vec().into())
+}
+
+/// Returns the last entry of a level before a key.
+fn before(space: &Workspace<'_>, set: &Collection, level: u8, key: &[u8]) -> Result<Entry> {
+    entries(space, set, level_span(level, b"", key).reversed(true).take(1))?.pop().ok_or(INCOMPLETE)
+}
+
+/// Returns the rest of a level from a key on.
+fn from(level: u8, key: &[u8]) -> Span {
+    Span::new(at_level(level, key), vec![level + 1])
+}
+
+/// Counts a member that was added to level 0.
+pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: &[u8]) -> Result<()> {
+    for level in 1..=height(set) {
+        let (previous, count) = before(space, set, level, key)?;
+        if reach(key) < level {
+            put(space, set, level, &previous, count + 1)?;
+            continue;
+        }
+        let kept =
+            entries(space, set, level_span(level - 1, &previous, key))?.iter().map(|it| it.1).sum();
+        put(space, set, level, &previous, kept)?;
+        put(space, set, level, key, (count + 1).saturating_sub(kept))?;
+    }
+    let top = height(set);
+    if top < HEIGHT_MAX && set.len() > TOP_LEN_MAX << (FAN_OUT_BITS * u32::from(top)) {
+        let mut next: Vec<Entry> = vec![(Bytes::new(), 0)];
+        for (key, count) in entries(space, set, from(top, b""))? {
+            match next.last_mut() {
+                Some(last) if key.is_empty() || reach(&key) <= top => last.1 += count,
+                _ => next.push((key, count)),
+            }
+        }
+        next.iter().try_for_each(|(key, count)| put(space, set, top + 1, key, *count))?;
+        set.header.counter += 1;
+    }
+    Ok(())
+}
+
+/// Counts a member that was removed from level 0.
+pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -> Result<()> {
+    for level in 1..=height(set) {
+        let (previous, mut count) = before(space, set, level, key)?;
+        if reach(key) >= level {
+            count += count_of(&space.get(set, &at_level(level, key))?.ok_or(INCOMPLETE)?);
+            space.delete(set, at_level(level, key));
+        }
+        put(space, set, level, &previous, count.saturating_sub(1))?;
+    }
+    Ok(())
+}
+
+/// Returns the number of members before an order key, which need not exist.
+pub(super) fn rank(space: &Workspace<'_>, set: &Collection, key: &[u8]) -> Result<u64> {
+    let (mut start, mut rank) = (Bytes::new(), 0);
+    for level in (1..=height(set)).rev() {
+        let mut passed = entries(space, set, level_span(level, &start, &after(key)))?;
+        start = passed.pop().ok_or(INCOMPLETE)?.0;
+        rank += passed.iter().map(|it| it.1).sum::<u64>();
+    }
+    Ok(rank + space.range(set, level_span(0, &start, key))?.len() as u64)
+}
+
+/// Returns the order key of the member with a rank, which must exist.
+pub(super) fn select(space: &Workspace<'_>, set: &Collection, mut rank: u64) -> Result<Bytes> {
+    let mut start = Bytes::new();
+    for level in (0..=height(set)).rev() {
+        let mut rest = from(level, &start).take(TOP_LEN_MAX as usize);
+        start = 'level: loop {
+            let page = entries(space, set, rest.clone())?;
+            rest.start = after(&at_level(level, &page.last().ok_or(INCOMPLETE)?.0));
+            for (key, count) in page {
+                match rank.checked_sub(count) {
+                    Some(left) => rank = left,
+                    None => break 'level key,
+                }
+            }
+        };
+    }
+    Ok(start)
+}
