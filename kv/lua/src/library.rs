@@ -59,7 +59,7 @@ impl Libraries {
         Ok(Libraries { globals, json_settings })
     }
 
-    /// Sets `KEYS` and `ARGV`, and restores the settings of `cjson` and the seed of `math.random`.
+    /// Sets `KEYS` and `ARGV`, and restores the settings of `cjson`, and seeds `math.random`.
     pub(crate) fn reset(&self, state: &mut LuaState, inputs: [&[Bytes]; 2]) -> LuaResult<()> {
         for (name, words) in ["KEYS", "ARGV"].into_iter().zip(inputs) {
             let table = state.gc.alloc_table(Table::with_sizes(words.len(), 0));
@@ -70,7 +70,7 @@ impl Libraries {
             values::set_field(state, self.globals, name, Val::Table(table))?;
         }
         cjson::reset_settings(state, self.json_settings);
-        state.rng_state = math::INITIAL_SEED;
+        state.rng_state = math::fresh_seed();
         Ok(())
     }
 }

@@ -64,8 +64,9 @@ pub(crate) fn is(word: &[u8], expected: &str) -> bool {
     word.eq_ignore_ascii_case(expected.as_bytes())
 }
 
+/// Returns a word as errors echo it: up to a NUL byte.
 pub(crate) fn text(word: &[u8]) -> String {
-    String::from_utf8_lossy(word).into_owned()
+    String::from_utf8_lossy(word.split(|byte| *byte == 0).next().unwrap_or_default()).into_owned()
 }
 
 pub(crate) fn integer(word: &[u8]) -> Result<i64> {

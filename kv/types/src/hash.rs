@@ -14,7 +14,7 @@ use crate::workspace::{Collection, Workspace, failed};
 
 const NUMBER_BYTES: usize = 8;
 
-fn value_of(element: Bytes) -> Bytes {
+pub(crate) fn value_of(element: Bytes) -> Bytes {
     element.slice(NUMBER_BYTES.min(element.len())..)
 }
 

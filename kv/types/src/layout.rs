@@ -84,6 +84,12 @@ pub struct Header {
 }
 
 impl Kind {
+    /// Returns the type that `TYPE` calls so.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Kind> {
+        KINDS.into_iter().find(|kind| kind.name() == name)
+    }
+
     /// Returns what `TYPE` calls it.
     #[must_use]
     pub fn name(self) -> &'static str {

@@ -101,6 +101,17 @@ fn position(list: &Collection, index: i64) -> Option<u64> {
     (from_start < list.len()).then_some(from_start)
 }
 
+/// Replaces the value of a key by a list, and answers with its length.
+pub(crate) fn store(
+    space: &mut Workspace<'_>,
+    name: &Bytes,
+    mut values: impl Iterator<Item = Bytes>,
+) -> Result {
+    let mut list = space.create(space.key(name), Kind::List)?;
+    values.try_for_each(|value| push(space, &mut list, true, value))?;
+    space.replace(&list).map(|()| list.len().into())
+}
+
 /// `LPUSH` and `RPUSH`.
 pub(crate) fn push_all(space: &mut Workspace<'_>, words: &[Bytes], is_right: bool) -> Result {
     let mut list = space.open_or_create(&words[1], Kind::List)?;

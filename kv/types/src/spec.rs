@@ -42,6 +42,8 @@ pub enum Keys {
     Stored,
     /// The first half of what follows `STREAMS`.
     Streams,
+    /// The first argument, and what follows `STORE`.
+    Sorted,
 }
 
 /// A group of commands in the documentation of Redis.
@@ -103,6 +105,7 @@ impl Keys {
             }
             Keys::Counted(at) => (None, counted(at), 1),
             Keys::Stored => (Some(1), counted(2), 1),
+            Keys::Sorted => (Some(1), after_store(words).map_or(0..0, |at| at..at + 1), 1),
             Keys::Streams => {
                 let first = after_streams(words);
                 (None, first..first + (len - first) / 2, 1)
@@ -116,7 +119,7 @@ impl Keys {
     pub fn fixed(self) -> (i64, i64, i64) {
         match self {
             Keys::Fixed(first, last, step) => (first, last, step),
-            Keys::Stored => (1, 1, 1),
+            Keys::Stored | Keys::Sorted => (1, 1, 1),
             Keys::Counted(_) | Keys::Streams => (0, 0, 0),
         }
     }
@@ -134,4 +137,18 @@ fn after_streams<W: AsRef<[u8]>>(words: &[W]) -> usize {
         };
     }
     words.len()
+}
+
+/// Returns the position of the value of the last option `STORE`.
+fn after_store<W: AsRef<[u8]>>(words: &[W]) -> Option<usize> {
+    let (mut at, mut found) = (2, None);
+    while let Some(word) = words.get(at).map(AsRef::as_ref).filter(|_| at + 1 < words.len()) {
+        found = is(word, "store").then_some(at + 1).or(found);
+        at += match word {
+            _ if is(word, "limit") => 3,
+            _ if is(word, "store") || is(word, "by") || is(word, "get") => 2,
+            _ => 1,
+        };
+    }
+    found
 }

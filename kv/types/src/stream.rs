@@ -7,6 +7,7 @@ pub(crate) mod info;
 pub(crate) mod pending;
 pub(crate) mod read;
 mod records;
+pub(crate) mod rows;
 
 use bytes::{Bytes, BytesMut};
 

@@ -1,12 +1,12 @@
 //! The table of commands.
 
 use crate::set::Operation::{Difference, Intersection, Union};
-use crate::spec::Keys::{Counted, Fixed, Stored, Streams};
+use crate::spec::Keys::{Counted, Fixed, Sorted, Stored, Streams};
 use crate::spec::{Group, Keys, Spec};
 use crate::stream::{claim, groups, info, pending, read};
 use crate::zset::algebra::{self, Output};
 use crate::zset::range::{self, By, Query};
-use crate::{bits, hash, keys, list, set, stream, zset};
+use crate::{bits, hash, keys, list, set, sort, stream, zset};
 
 const R: &[&str] = &["readonly"];
 const RF: &[&str] = &["readonly", "fast"];
@@ -14,10 +14,11 @@ const RB: &[&str] = &["readonly", "blocking"];
 const W: &[&str] = &["write"];
 const WF: &[&str] = &["write", "fast"];
 const WB: &[&str] = &["write", "blocking"];
-const WFB: &[&str] = &["write", "blocking", "fast"];
+const WBN: &[&str] = &["write", "noscript", "blocking"];
+const WFBN: &[&str] = &["write", "noscript", "blocking", "fast"];
 const WM: &[&str] = &["write", "denyoom"];
 const WMF: &[&str] = &["write", "denyoom", "fast"];
-const WMB: &[&str] = &["write", "denyoom", "blocking"];
+const WMBN: &[&str] = &["write", "denyoom", "noscript", "blocking"];
 
 const ONE: Keys = Fixed(1, 1, 1);
 const TWO: Keys = Fixed(1, 2, 1);
@@ -40,14 +41,14 @@ commands! {
     "bitfield_ro", -2, RF, ONE, Bitmap, "6.0.0", |s, w| bits::bitfield(s, w, false), "Reads integers within a string.";
     "bitop", -4, WM, Fixed(2, -1, 1), Bitmap, "2.6.0", bits::bitop, "Combines strings bit by bit.";
     "bitpos", -3, R, ONE, Bitmap, "2.8.7", bits::bitpos, "Finds the first set or clear bit.";
-    "blmove", 6, WMB, TWO, List, "6.2.0", list::lmove, "Moves an element between lists, and waits for one.";
+    "blmove", 6, WMBN, TWO, List, "6.2.0", list::lmove, "Moves an element between lists, and waits for one.";
     "blmpop", -5, WB, Counted(2), List, "7.0.0", list::blmpop, "Pops from the first of several lists, and waits for one.";
-    "blpop", -3, WB, Fixed(1, -2, 1), List, "2.0.0", |s, w| list::blocking_pop(s, w, false), "Pops the first element of a list, and waits for one.";
-    "brpop", -3, WB, Fixed(1, -2, 1), List, "2.0.0", |s, w| list::blocking_pop(s, w, true), "Pops the last element of a list, and waits for one.";
-    "brpoplpush", 4, WMB, TWO, List, "2.2.0", list::rpoplpush, "Moves the last element of a list to another, and waits for one.";
+    "blpop", -3, WBN, Fixed(1, -2, 1), List, "2.0.0", |s, w| list::blocking_pop(s, w, false), "Pops the first element of a list, and waits for one.";
+    "brpop", -3, WBN, Fixed(1, -2, 1), List, "2.0.0", |s, w| list::blocking_pop(s, w, true), "Pops the last element of a list, and waits for one.";
+    "brpoplpush", 4, WMBN, TWO, List, "2.2.0", list::rpoplpush, "Moves the last element of a list to another, and waits for one.";
     "bzmpop", -5, WB, Counted(2), SortedSet, "7.0.0", zset::bzmpop, "Pops from the first of several sorted sets, and waits for one.";
-    "bzpopmax", -3, WFB, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, true), "Pops the highest member, and waits for one.";
-    "bzpopmin", -3, WFB, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, false), "Pops the lowest member, and waits for one.";
+    "bzpopmax", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, true), "Pops the highest member, and waits for one.";
+    "bzpopmin", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, false), "Pops the lowest member, and waits for one.";
     "copy", -3, WM, TWO, Generic, "6.2.0", keys::copy, "Copies a key.";
     "hdel", -3, WF, ONE, Hash, "2.0.0", hash::hdel, "Removes fields.";
     "hexists", 3, RF, ONE, Hash, "2.0.0", hash::hexists, "Tells whether a field exists.";
@@ -96,6 +97,8 @@ commands! {
     "smembers", 2, R, ONE, Set, "1.0.0", set::smembers, "Lists the members.";
     "smismember", -3, RF, ONE, Set, "6.2.0", set::smismember, "Tells which members are in a set.";
     "smove", 4, WF, TWO, Set, "1.0.0", set::smove, "Moves a member between sets.";
+    "sort", -2, WM, Sorted, Generic, "1.0.0", |s, w| sort::sort(s, w, true), "Sorts the elements of a list, a set or a sorted set.";
+    "sort_ro", -2, R, ONE, Generic, "7.0.0", |s, w| sort::sort(s, w, false), "Sorts elements without storing them.";
     "spop", -2, WF, ONE, Set, "1.0.0", set::spop, "Pops random members.";
     "srandmember", -2, R, ONE, Set, "1.0.0", set::srandmember, "Picks random members.";
     "srem", -3, WF, ONE, Set, "1.0.0", set::srem, "Removes members.";

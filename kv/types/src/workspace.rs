@@ -228,6 +228,10 @@ impl<'a> Workspace<'a> {
         Ok(())
     }
 
+    pub(crate) fn forget_reads(&self) {
+        self.read_bytes.set(0);
+    }
+
     /// Counts an element that is held in memory.
     pub(crate) fn charge(&self, bytes: usize) -> Result<()> {
         self.read_bytes.set(self.read_bytes.get() + bytes + ELEMENT_BYTES);

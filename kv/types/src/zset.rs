@@ -11,7 +11,7 @@ use crate::args::{self, Args, double};
 use crate::layout::Kind;
 use crate::members;
 use crate::reply::{Reply, Result, SYNTAX, format_double, refused};
-use crate::workspace::Workspace;
+use crate::workspace::{Collection, Workspace};
 use order::{Scored, decode_score, order_key, score_of};
 
 /// The options of `ZADD`.
@@ -155,6 +155,15 @@ pub(crate) fn zrandmember(space: &mut Workspace<'_>, words: &[Bytes]) -> Result 
 
 pub(crate) fn zscan(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     members::scan(space, words, Kind::SortedSet, |it| Some(format_double(decode_score(&it)).into()))
+}
+
+/// Returns each member with its score, in order.
+pub(crate) fn rows(space: &Workspace<'_>, set: &Collection) -> Result<Vec<Vec<Bytes>>> {
+    let members = order::read(space, set, order::whole())?;
+    Ok(members
+        .into_iter()
+        .map(|(member, score)| vec![member, format_double(score).into()])
+        .collect())
 }
 
 /// Pops from the first sorted set that exists, and returns its name too.

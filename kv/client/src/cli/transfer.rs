@@ -1,6 +1,7 @@
 //! `tinykv import` and `tinykv export`: keys and values as files that other programs read and write.
 
 mod checkpoint;
+mod collection;
 mod csv;
 mod export;
 mod import;

@@ -149,7 +149,6 @@ fn the_strings_of_a_dump_are_imported_and_nothing_is_dropped_silently() {
     flipped[at] ^= 1;
     let refused = [
         (dump(), &all[..1], "--strings-only"),
-        (dump(), &all[1..], "database 1"),
         (flipped, &all, "checksum"),
         (dump()[..150].to_vec(), &all, "cut off"),
     ];
@@ -168,6 +167,28 @@ fn the_strings_of_a_dump_are_imported_and_nothing_is_dropped_silently() {
     );
     assert!(bench.ttl_seconds("late") > 365 * 86_400);
     assert_eq!(bench.import("dump.rdb", dump(), &["--db=1"]).out(), "imported 1 keys\n");
+}
+
+#[test]
+fn collections_and_databases_are_imported_and_exported() {
+    let bench = Bench::new();
+    assert_eq!(
+        bench.import("dump.rdb", dump(), &["--skip-unreadable"]).out(),
+        "imported 6 keys; 1 had expired; 1 could not be read\n"
+    );
+    assert!(bench.0.ok(&["export"]).contains(r#""type":"list","elements":[["#));
+    assert!(bench.0.ok(&["export", "--db=1"]).ends_with("\"db\":1}\n"));
+    let lines = concat!(
+        r#"{"key":"x:hash","type":"hash","elements_base64":[["/w==","AA=="]],"db":2}"#,
+        "\n",
+        r#"{"key":"x:zset","type":"zset","elements":[["b","-1.5"],["a","2"]],"db":2}"#,
+        "\n",
+    );
+    assert_eq!(bench.import("keys.jsonl", lines, &[]).out(), "imported 2 keys\n");
+    assert_eq!(bench.0.ok(&["export", "--db=2"]), lines);
+    assert!(bench.0.run(&["export", "--format=csv"]).err().contains("export jsonl"));
+    let run = bench.import("bad.jsonl", r#"{"key":"k","type":"zset","elements":[["a","x"]]}"#, &[]);
+    assert!(run.code == 1 && run.err().contains("line 1"), "{}", run.err());
 }
 
 #[test]

@@ -7,8 +7,10 @@ use rilua::{LuaResult, Val, runtime_error};
 use crate::native;
 use crate::values::{self, TableRef};
 
-/// State of the generator at the start of each run, so that a repeated run takes the same path.
-pub(super) const INITIAL_SEED: u64 = 0x1234_ABCD_330E;
+/// Returns the state of the generator for a new run, which tells nothing of the runs before it.
+pub(super) fn fresh_seed() -> u64 {
+    std::hash::BuildHasher::hash_one(&std::hash::RandomState::new(), ()) >> 16
+}
 
 pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
     let library = native::library(

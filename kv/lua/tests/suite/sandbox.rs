@@ -51,11 +51,13 @@ fn shared_tables_are_read_only() {
 #[test]
 fn settings_and_the_random_sequence_start_afresh() {
     with_interpreter(|lua| {
-        let probe = "return {cjson.encode(1/3), tostring(math.random()), math.random(100), type(KEYS.left)}";
-        let fresh = "[`0.33333333333333`, `0.39646477363839`, 85, `nil`]";
+        let probe = "return {cjson.encode(1/3), type(KEYS.left)}";
+        let fresh = "[`0.33333333333333`, `nil`]";
         assert_eq!(eval(lua, probe), fresh);
         eval(lua, "cjson.encode_number_precision(2) math.randomseed(7) KEYS.left = 1 error('x')");
         assert_eq!(eval(lua, probe), fresh);
+        let draw = "local first = tostring(math.random()) math.randomseed(7) return first";
+        assert_ne!(eval(lua, draw), eval(lua, draw));
         assert_eq!(
             eval(lua, "math.randomseed(10) return tostring(math.random())"),
             "`0.87885112309775`"

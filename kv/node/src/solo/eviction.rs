@@ -19,6 +19,7 @@ use crate::raw::elements::removal::removal;
 use crate::raw::format::{
     decode_expiry, decode_key, decode_value, encode_range, expiry_range_all, index_entry,
 };
+use crate::raw::typed::step::Typed;
 
 /// Maximum number of keys in a window, and their maximum size in bytes. Writes wait while it is ranked.
 const WINDOW_KEYS_MAX: usize = 1 << 15;
@@ -85,7 +86,10 @@ impl<R> Solo<R> {
     fn refuse_growth(&mut self) {
         for (chunk, reply) in std::mem::take(&mut self.queue) {
             let commands = &chunk.commands;
-            let refused = match commands.iter().position(grows) {
+            // A draft writes all as puts. Its commands were admitted one by one.
+            let is_draft =
+                commands.iter().any(|it| matches!(it.typed(), Some(Typed::Unchanged { .. })));
+            let refused = match commands.iter().position(grows).filter(|_| !is_draft) {
                 Some(_) if chunk.is_atomic => commands.len(),
                 Some(0) => commands.iter().take_while(|command| grows(command)).count(),
                 first => {

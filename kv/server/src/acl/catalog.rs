@@ -17,7 +17,7 @@ const ABSENT: &str = "\
     failover fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
     georadiusbymember georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut memory \
     migrate module monitor object pfadd pfcount pfdebug pfmerge pfselftest psync readonly readwrite \
-    replconf replicaof restore restore-asking role save script|debug shutdown slaveof sort sort_ro \
+    replconf replicaof restore restore-asking role save script|debug shutdown slaveof \
     swapdb sync wait";
 
 /// A command or subcommand.

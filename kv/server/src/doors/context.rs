@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use engine::Engine;
-use node::Time;
+use node::{EvictionPolicy, MemoryLimit, Time};
 use parking_lot::Mutex;
 
 use super::connection::Connections;
@@ -135,6 +135,17 @@ impl Context {
             Mode::Cluster(_) => None,
         };
         self.halt.reason().or_else(of_drive)
+    }
+
+    /// Whether the data is beyond `maxmemory` and nothing can be evicted, or the limit leaves no room for any key.
+    pub(crate) fn is_out_of_memory(&self) -> bool {
+        const KEY_BYTES_MIN: u64 = 64;
+        let limit = &self.service.memory;
+        limit.bytes_max() > 0 && {
+            let stats = self.engine.stats();
+            let is_over = MemoryLimit::used_bytes(&stats).max(KEY_BYTES_MIN) > limit.bytes_max();
+            limit.is_exhausted(&stats) || (is_over && limit.policy() == EvictionPolicy::default())
+        }
     }
 
     /// Whether the server is about to stop: new clients should go elsewhere.

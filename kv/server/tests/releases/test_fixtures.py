@@ -1,7 +1,7 @@
 """Data that earlier releases wrote opens whole, and takes writes.
 
 Each archive in `testdata/format-N` holds the folders that a release of that data format left behind, mostly after
-`kill -9`. Archives are never rewritten. A new format gets a new folder, with archives of the same names and contents.
+`kill -9`. Archives are never rewritten. A new format gets a new folder, with archives of what it changes.
 """
 
 import hashlib
@@ -131,6 +131,27 @@ class Fixtures(unittest.TestCase):
             self.assertTrue(client.set("new", 1))
 
         self.each_format("leaderless", check)
+
+    def check_collections(self, client):
+        self.assertEqual(list(client.hgetall("hash").items()), [(b"b", b"1"), (b"\0\xff", b"2")])
+        self.assertEqual((client.smembers("set"), client.lrange("list", 0, -1)), ({b"a", b"b"}, [b"1", b"2", b"3"]))
+        self.assertEqual((client.zrank("zset", "m250"), client.zrange("zset", 299, 299)), (250, [b"m299"]))
+        self.assertEqual(client.xreadgroup("g", "ann", {"stream": "0"}), [[b"stream", [(b"1-0", {b"f": b"v"})]]])
+        self.assertAlmostEqual(time.time() + client.ttl("set"), YEAR_2099, delta=60)
+        self.assertEqual(client.eval("redis.call('select', 5) return redis.call('rpoplpush', 'a', 'z')", 0), b"five")
+        self.assertEqual((client.zadd("zset", {"first": -1}), client.zrank("zset", "m250")), (1, 251))
+
+    def test_collections_and_databases(self):
+        def check(servers):
+            servers.fixed_cluster(3, "--split-keys=m", SMALL_SEGMENTS)
+            self.check_collections(redis_client(2))
+            servers.tinykv("admin", "check-consistency")
+            servers.store(4)
+            servers.ready()
+            servers.tinykv("restore", "--path=data/backups", member=4)
+            self.check_collections(redis_client(4))
+
+        self.each_format("collections", check)
 
     def test_a_file_of_users(self):
         def check(servers):

@@ -4,6 +4,7 @@
 
 mod clocks;
 mod cluster;
+mod collections;
 mod config;
 mod console;
 mod deployment;
@@ -29,6 +30,7 @@ mod resp;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
 mod rot;
+mod scripts;
 mod shards;
 mod shared_users;
 mod shutdown;
@@ -36,6 +38,7 @@ mod snapshots;
 mod strangers;
 mod tls;
 mod users;
+mod waiting;
 mod watch;
 
 mod support;

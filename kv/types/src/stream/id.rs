@@ -21,7 +21,7 @@ pub(super) enum Wanted {
 }
 
 fn number(digits: &[u8]) -> Result<u64> {
-    std::str::from_utf8(digits).ok().and_then(|it| it.parse().ok()).ok_or(INVALID)
+    std::str::from_utf8(digits).ok().and_then(|it| it.trim_start().parse().ok()).ok_or(INVALID)
 }
 
 impl Id {

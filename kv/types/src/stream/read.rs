@@ -13,9 +13,6 @@ use crate::layout::Kind;
 use crate::reply::{Error, Reply, Result, SYNTAX, refused};
 use crate::workspace::Workspace;
 
-/// Milliseconds within which a read that finds nothing does not record that its consumer was seen.
-const SEEN_MS: u64 = 1000;
-
 #[derive(Debug, Default)]
 struct Reading<'a> {
     /// The group and the consumer.
@@ -108,15 +105,11 @@ impl<'a> Reading<'a> {
             return Ok((!found.is_empty()).then(|| found.into_iter().map(|it| it.1).collect()));
         };
         let mut group = open_group(space, key, group)?;
-        let is_seen = group
-            .consumer(space, consumer)?
-            .is_some_and(|it| space.now().since_ms(it.seen) < SEEN_MS);
         let found = match position {
             Some(id) => self.read_history(space, &mut group, consumer, id)?,
             None => self.read_new(space, &mut group, consumer)?,
         };
-        // A consumer that polls an idle stream need not write.
-        if !found.is_empty() || !(is_seen || space.is_resumed) {
+        if position.is_some() || !found.is_empty() {
             group.touch(space, consumer)?;
             group.save(space)?;
         }

@@ -145,7 +145,7 @@ impl Group {
     }
 
     /// Changes a consumer, which is created if it is absent.
-    fn update(
+    pub(super) fn update(
         &self,
         space: &mut Workspace<'_>,
         name: &Bytes,

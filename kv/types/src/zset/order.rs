@@ -1,7 +1,7 @@
 //! The members of a sorted set in their order.
 //!
-//! An *order key* is a score in eight bytes that sort as the numbers do, and then the member. Each member has an element
-//! under the byte 0 and its order key, which is empty unless the score is a negative zero.
+//! An *order key* is a score in eight bytes that sort as the numbers do, and then the member. Each member has an empty
+//! element under the byte 0 and its order key. A negative zero is stored as zero.
 
 use bytes::Bytes;
 
@@ -53,10 +53,8 @@ pub(super) fn whole() -> Span {
 }
 
 pub(super) fn read(space: &Workspace<'_>, set: &Collection, span: Span) -> Result<Vec<Scored>> {
-    let scored = |(subkey, value): Element| {
-        let score = if value.is_empty() { decode_score(&subkey[1..]) } else { -0.0 };
-        (subkey.slice(subkey.len().min(9)..), score)
-    };
+    let scored =
+        |(subkey, _): Element| (subkey.slice(subkey.len().min(9)..), decode_score(&subkey[1..]));
     Ok(space.range(set, span)?.into_iter().map(scored).collect())
 }
 
@@ -67,9 +65,8 @@ pub(super) fn insert(
     (member, score): &Scored,
 ) -> Result<()> {
     let key = order_key(*score, member);
-    let sign: &[u8] = if *score == 0.0 && score.is_sign_negative() { b"-" } else { b"" };
-    space.put(set, subkey(member), sortable(*score).to_be_bytes().to_vec().into())?;
-    space.put(set, at_level(0, &key), sign.into())?;
+    space.put(set, subkey(member), key.slice(..8))?;
+    space.put(set, at_level(0, &key), Bytes::new())?;
     set.header.len += 1;
     ranks::inserted(space, set, &key)
 }

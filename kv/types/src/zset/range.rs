@@ -27,7 +27,7 @@ enum Range {
     Ranks(i64, i64),
     /// The first order key, and the one after the last.
     Scores(Bytes, Bytes),
-    /// The same without the score, which all members are taken to share. `None` is after all members.
+    /// The same without the scores. `None` is after all members.
     Members(Option<Bytes>, Option<Bytes>),
 }
 
@@ -59,12 +59,10 @@ impl Range {
             Range::Ranks(..) => (Bytes::new(), END.into()),
             Range::Scores(start, end) => (start.clone(), end.clone()),
             Range::Members(start, end) => {
-                let score =
-                    order::read(space, set, order::whole().take(1))?.pop().map_or(0.0, |it| it.1);
                 let key = |member: &Option<Bytes>| {
-                    member.as_ref().map_or(END.into(), |it| order_key(score, it))
+                    member.as_ref().map_or(Ok(END.into()), |it| first_from(space, set, it))
                 };
-                (key(start), key(end))
+                (key(start)?, key(end)?)
             }
         })
     }
@@ -99,6 +97,26 @@ impl Range {
             between(&start, &end).reversed(is_reversed).take(offset.saturating_add(count) as usize);
         Ok(order::read(space, set, span)?.into_iter().skip(offset as usize).collect())
     }
+}
+
+/// Returns an order key before which all members are less than one. As in Redis, the members are taken to ascend.
+fn first_from(space: &Workspace<'_>, set: &Collection, member: &[u8]) -> Result<Bytes> {
+    let score = |is_last| {
+        order::read(space, set, order::whole().reversed(is_last).take(1))
+            .map(|mut it| it.pop().map(|it| it.1))
+    };
+    if let Some(score) = score(false)?.filter(|first| score(true) == Ok(Some(*first))) {
+        return Ok(order_key(score, member));
+    }
+    let (mut low, mut high, mut found) = (0, set.len(), Bytes::from(END));
+    while low < high {
+        let middle = low.midpoint(high);
+        match ranks::select(space, set, middle)? {
+            key if key.get(8..) < Some(member) => low = middle + 1,
+            key => (high, found) = (middle, key),
+        }
+    }
+    Ok(found)
 }
 
 /// A command that reads a range.

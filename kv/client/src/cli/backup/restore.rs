@@ -1,5 +1,6 @@
 //! `tinykv restore`: writes a backup through the API of any client, so the cluster splits and places it itself.
 
+use std::collections::HashSet;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,6 +13,7 @@ use serde_json::json;
 use tinykv_client::{Client, CommitProtocol, Error, Level, Pair, Seen, TxnOptions, Update};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use types::layout;
 
 use super::tables::{self, Tables};
 use super::{Folder, now_ms, remote, with_progress};
@@ -198,9 +200,22 @@ impl Flight {
     async fn load(mut self, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
         let (mut space, mut batch, mut batch_bytes) = (Space::Default, Vec::new(), 0);
         let (mut all, mut expired) = (0, 0);
+        // The collections that have expired. Their elements come later.
+        let mut gone = HashSet::new();
         for record in records {
             let (key, value) = record?;
             all += 1;
+            if let Value::Expiring(value, at) = &value
+                && *at <= now_ms()
+            {
+                gone.extend(layout::generation(value).map(|it| (key.bytes.clone(), it)));
+            }
+            if key.space == Space::Write
+                && layout::owner(&key.bytes).is_some_and(|it| gone.contains(&it))
+            {
+                expired += 1;
+                continue;
+            }
             match value {
                 Value::Plain(value) => {
                     let bytes = key.bytes.len() + value.len() + PAIR_BYTES;

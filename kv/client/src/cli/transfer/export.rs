@@ -12,10 +12,11 @@ use futures_util::future::try_join_all;
 use proto::raw::Ttl;
 use serde_json::json;
 use tinykv_client::{Pages, Raw, Scan};
+use types::layout::{self, DATABASES, Header};
 
 use super::checkpoint::{Checkpoint, Position, with_suffix};
 use super::record::{Expiry, Record};
-use super::{Format, csv, jsonl, named};
+use super::{Format, collection, csv, jsonl, named};
 use crate::cli::clock::now_ms;
 use crate::cli::output::Output;
 use crate::cli::{Global, input, progress};
@@ -46,6 +47,9 @@ pub(crate) struct Export {
     /// The column family
     #[arg(long, default_value = "default")]
     cf: String,
+    /// The database of Redis clients
+    #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "cf", value_parser = clap::value_parser!(u8).range(..i64::from(DATABASES)))]
+    db: u8,
     /// Continue an interrupted export to the same file
     #[arg(long)]
     resume: bool,
@@ -59,6 +63,7 @@ struct Remaining {
     raw: Raw,
     pages: Pages,
     format: Format,
+    database: u8,
     position: Position,
 }
 
@@ -105,7 +110,7 @@ impl Export {
         format: Format,
         file: &Path,
     ) -> anyhow::Result<u64> {
-        let job = format!("{} {} {format:?} {}", global.addr, self.cf, self.prefix.display());
+        let job = format!("{} {} {format:?} {}", global.addr, self.space(), self.prefix.display());
         let (mut checkpoint, partial) =
             (Checkpoint::beside(file, job), with_suffix(file, ".partial"));
         let position = if self.resume { checkpoint.load()? } else { Position::default() };
@@ -155,12 +160,23 @@ impl Export {
         format: Format,
         position: Position,
     ) -> anyhow::Result<Remaining> {
-        let (raw, mut scan) = (
-            global.connect().await?.raw().with_cf(&self.cf),
-            Scan::prefix(input::plain(&self.prefix)),
-        );
+        let (cf, prefix) = layout::key(self.db, &input::plain(&self.prefix).into());
+        let raw =
+            global.connect().await?.raw().with_cf(if self.db == 0 { &self.cf } else { cf.name() });
+        let mut scan = Scan::prefix(prefix);
         scan.start = scan.start.max(position.next_key.clone().into());
-        Ok(Remaining { pages: raw.pages(scan, PAGE_KEYS), raw, format, position })
+        Ok(Remaining {
+            pages: raw.pages(scan, PAGE_KEYS),
+            raw,
+            format,
+            database: self.db,
+            position,
+        })
+    }
+
+    /// Returns the name of the column family, or the number of the database.
+    fn space(&self) -> String {
+        if self.db == 0 { self.cf.clone() } else { self.db.to_string() }
     }
 }
 
@@ -185,7 +201,25 @@ impl Remaining {
                 Ttl::Left(ms) => Expiry::At(now.saturating_add(ms)),
             };
             let write = if self.format == Format::Csv { csv::write } else { jsonl::write };
-            write(&Record { key, value, expiry }, out)?;
+            let (database, name) =
+                (self.database, key.slice(layout::bounds(self.database).1.len()..));
+            let mut record = Record { key: name, value, expiry, database, collection: None };
+            if let Some(header) = Header::decode(&record.value) {
+                let (kind, name) = (header.kind.name(), crate::cli::encoding::escape(&record.key));
+                ensure!(
+                    self.format != Format::Csv,
+                    "key {name:.80} is a {kind}, and CSV holds only strings; export jsonl"
+                );
+                let rows = collection::read(&self.raw, &key, &header)
+                    .await
+                    .with_context(|| format!("key {name:.80}"))?;
+                // It was removed meanwhile.
+                if rows.is_empty() {
+                    continue;
+                }
+                record.collection = Some((header.kind, rows));
+            }
+            write(&record, out)?;
             self.position.records += 1;
         }
         Ok(true)

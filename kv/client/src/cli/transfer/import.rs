@@ -11,11 +11,12 @@ use anyhow::{Context, ensure};
 use futures_util::future::try_join_all;
 use serde_json::json;
 use tinykv_client::{Error, Raw};
+use types::layout;
 
 use super::checkpoint::{Checkpoint, Position};
 use super::lines::Lines;
 use super::record::Record;
-use super::{Format, csv, jsonl, named, rdb};
+use super::{Format, collection, csv, jsonl, named, rdb};
 use crate::cli::clock::now_ms;
 use crate::cli::output::{Output, complain};
 use crate::cli::{Global, progress};
@@ -111,7 +112,10 @@ impl Import {
         let (keys, left_out) = (position.records - skipped - expired, source.left_out());
         let notes = [
             (expired, "had expired"),
-            (left_out, "were not strings"),
+            (
+                left_out,
+                if self.selection.strings_only { "were not strings" } else { "could not be read" },
+            ),
             (skipped, "were imported before"),
         ];
         let notes: String = notes
@@ -164,7 +168,7 @@ impl Source {
             && bytes < BATCH_BYTES
             && let Some(record) = self.read()?
         {
-            bytes += record.key.len() + record.value.len();
+            bytes += record.bytes();
             batch.push(record);
         }
         Ok(batch)
@@ -192,7 +196,7 @@ async fn load(
         }
         let live = || batch.iter().filter(|it| it.expiry.ttl_ms(now) != Some(0));
         // The writes of a batch have no order, so only the last record of a key is sent.
-        let last: BTreeMap<_, _> = live().map(|it| (&it.key, it)).collect();
+        let last: BTreeMap<_, _> = live().map(|it| ((it.database, &it.key), it)).collect();
         try_join_all(last.into_values().map(|it| put(raw, it, now))).await?;
         expired += (batch.len() - live().count()) as u64;
         position.records += batch.len() as u64;
@@ -211,12 +215,19 @@ async fn load(
 }
 
 async fn put(raw: &Raw, record: &Record, now_ms: u64) -> anyhow::Result<()> {
+    let (cf, key) = layout::key(record.database, &record.key);
+    let is_of_redis = record.database > 0 || record.collection.is_some();
+    let raw = &if is_of_redis { raw.clone().with_cf(cf.name()) } else { raw.clone() };
+    let value = match record.assemble()? {
+        Some(patch) => collection::write(raw, &key, patch).await?,
+        None => record.value.clone(),
+    };
     let expiring =
         record.expiry.ttl_ms(now_ms).map(|ms| raw.clone().with_ttl(Duration::from_millis(ms)));
     let mut attempts = 0;
     loop {
         attempts += 1;
-        match expiring.as_ref().unwrap_or(raw).put(record.key.clone(), record.value.clone()).await {
+        match expiring.as_ref().unwrap_or(raw).put(key.clone(), value.clone()).await {
             Err(Error::Undetermined { .. }) if attempts < ATTEMPTS => {}
             result => {
                 return result.with_context(|| {

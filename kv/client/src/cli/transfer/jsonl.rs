@@ -1,6 +1,7 @@
 //! JSON lines: `{"key":"a","value":"1","expires_at_ms":1800000000000}`.
 //!
-//! Bytes that are not UTF-8 stand under `key_base64` or `value_base64` instead.
+//! Bytes that are not UTF-8 stand under `key_base64` or `value_base64` instead. A collection has `type` and `elements`
+//! in place of a value: see [`types::rows`].
 
 use std::io::{self, Write};
 
@@ -10,6 +11,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use types::layout::Kind;
+use types::rows::Row;
 
 use super::lines::Lines;
 use super::record::{EXPIRY_FIELDS, Expiry, Record};
@@ -25,6 +28,14 @@ struct Object {
     value: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value_base64: Option<String>,
+    #[serde(rename = "type", skip_serializing_if = "Option::is_none")]
+    kind: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    elements: Option<Vec<Vec<String>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    elements_base64: Option<Vec<Vec<String>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    db: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     expires_at_ms: Option<Value>,
     #[serde(skip_serializing)]
@@ -50,10 +61,21 @@ pub(super) fn write(record: &Record, out: &mut impl Write) -> io::Result<()> {
     };
     let ((key, key_base64), (value, value_base64)) = (fields(&record.key), fields(&record.value));
     let expires_at_ms = record.expiry.ttl_ms(0).map(Value::from);
-    serde_json::to_writer(
-        &mut *out,
-        &Object { key, key_base64, value, value_base64, expires_at_ms, ..Object::default() },
-    )?;
+    let db = (record.database > 0).then_some(record.database.into());
+    let mut object =
+        Object { key, key_base64, value, value_base64, db, expires_at_ms, ..Object::default() };
+    if let Some((kind, rows)) = &record.collection {
+        let each = |convert: fn(&Bytes) -> Option<String>| {
+            rows.iter().map(|row| row.iter().map(convert).collect()).collect::<Option<_>>()
+        };
+        let elements = each(|it| str::from_utf8(it).ok().map(str::to_owned));
+        let elements_base64 =
+            if elements.is_none() { each(|it| Some(BASE64.encode(it))) } else { None };
+        let kind = Some(kind.name().to_owned());
+        object =
+            Object { kind, elements, elements_base64, value: None, value_base64: None, ..object };
+    }
+    serde_json::to_writer(&mut *out, &object)?;
     out.write_all(b"\n")
 }
 
@@ -74,11 +96,40 @@ fn parse(line: &str) -> anyhow::Result<Record> {
         other => other.map(|it| it.to_string()).unwrap_or_default(),
     });
     let expiry = Expiry::parse(EXPIRY_FIELDS.into_iter().zip(texts.iter().map(String::as_str)))?;
-    Record::new(
-        bytes("key", object.key, object.key_base64)?,
-        bytes("value", object.value, object.value_base64)?,
-        expiry,
-    )
+    let collection = collection(object.kind, object.elements, object.elements_base64)?;
+    let value = match (&collection, object.value, object.value_base64) {
+        (None, text, encoded) => bytes("value", text, encoded)?,
+        (Some(_), None, None) => Bytes::new(),
+        _ => bail!("it has both `value` and `elements`"),
+    };
+    Record::new(bytes("key", object.key, object.key_base64)?, value, expiry)?
+        .with(object.db.unwrap_or(0), collection)
+}
+
+type Texts = Option<Vec<Vec<String>>>;
+
+fn collection(
+    kind: Option<String>,
+    texts: Texts,
+    encoded: Texts,
+) -> anyhow::Result<Option<(Kind, Vec<Row>)>> {
+    let decode =
+        |it: String| BASE64.decode(it).map(Bytes::from).context("`elements_base64` is not base64");
+    let rows = match (texts, encoded) {
+        (None, None) if kind.as_deref().is_none_or(|it| it == "string") => return Ok(None),
+        (Some(rows), None) => {
+            rows.into_iter().map(|row| row.into_iter().map(Bytes::from).collect()).collect()
+        }
+        (None, Some(rows)) => rows
+            .into_iter()
+            .map(|row| row.into_iter().map(decode).collect())
+            .collect::<anyhow::Result<_>>()?,
+        _ => bail!("a collection needs either `elements` or `elements_base64`"),
+    };
+    let kind = kind
+        .and_then(|it| Kind::named(&it))
+        .context("`type` must be hash, set, list, zset or stream")?;
+    Ok(Some((kind, rows)))
 }
 
 fn bytes(name: &str, text: Option<Value>, encoded: Option<String>) -> anyhow::Result<Bytes> {

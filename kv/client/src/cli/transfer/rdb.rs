@@ -1,4 +1,4 @@
-//! The strings of one database in a dump of Redis: [`Reader`].
+//! The keys in a dump of Redis: [`Reader`].
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, BufReader, Read};
@@ -7,25 +7,32 @@ use std::rc::Rc;
 use anyhow::{anyhow, bail, ensure};
 use crc::{CRC_64_REDIS, Crc, Digest};
 use rdb::{Filter, RdbDecoder, RdbValue, Type};
+use types::layout::Kind;
 
 use super::record::{Expiry, Record};
 
 static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
+/// The encodings of hashes whose fields expire.
+const EXPIRING_FIELDS: std::ops::RangeInclusive<u8> = 22..=25;
+
 /// The part of a dump that is imported.
 #[derive(Clone, Copy, Default, clap::Args)]
 #[command(next_help_heading = "RDB")]
 pub(super) struct Selection {
-    /// Import this database and leave the others [default: 0, and the others must be empty]
+    /// Import only this database, into database 0 [default: each into its own]
     #[arg(long, value_name = "N")]
     db: Option<u32>,
-    /// Leave out keys that are not strings, instead of refusing the file
+    /// Leave out keys that are not strings
     #[arg(long)]
-    strings_only: bool,
+    pub(super) strings_only: bool,
+    /// Leave out streams and the values of modules, instead of refusing the file
+    #[arg(long)]
+    skip_unreadable: bool,
 }
 
 pub(super) struct Reader {
-    decoder: RdbDecoder<Summed, Strings>,
+    decoder: RdbDecoder<Summed, Types>,
     selection: Selection,
     seen: Rc<Seen>,
     database: u32,
@@ -34,21 +41,21 @@ pub(super) struct Reader {
 /// The facts that the decoder does not report.
 struct Seen {
     digest: RefCell<Digest<'static, u64>>,
-    /// The number of keys that are not strings, and the encoding of the last one.
+    /// The number of keys that were skipped, and the encoding of the last one.
     others: Cell<(u64, u8)>,
 }
 
 /// The input, whose checksum is computed as it is read.
 struct Summed(BufReader<Box<dyn Read>>, Rc<Seen>);
 
-/// Skips and counts the keys of other types.
-struct Strings(Option<u32>, Rc<Seen>);
+/// Skips and counts the keys of the types that are not imported.
+struct Types(Selection, Rc<Seen>);
 
 impl Reader {
     pub(super) fn open(input: Box<dyn Read>, selection: Selection) -> anyhow::Result<Reader> {
         let seen = Rc::new(Seen { digest: RefCell::new(CRC.digest()), others: Cell::default() });
         let (input, filter) =
-            (Summed(BufReader::new(input), seen.clone()), Strings(selection.db, seen.clone()));
+            (Summed(BufReader::new(input), seen.clone()), Types(selection, seen.clone()));
         Ok(Reader {
             decoder: RdbDecoder::new(input, filter).map_err(|it| damaged(&it))?,
             selection,
@@ -65,29 +72,18 @@ impl Reader {
     /// Returns the next record; `None` at the end of the file, whose checksum is then verified.
     pub(super) fn read(&mut self) -> anyhow::Result<Option<Record>> {
         while let Some(value) = self.decoder.next().transpose().map_err(|it| damaged(&it))? {
-            if let ((1.., encoding), false) = (self.seen.others.get(), self.selection.strings_only)
-            {
+            if let ((1.., encoding), false) = (
+                self.seen.others.get(),
+                self.selection.strings_only || self.selection.skip_unreadable,
+            ) {
                 let kind = Type::from_encoding(encoding).map_err(|it| damaged(&it))?;
                 bail!(
-                    "it has a key of the type {}, and tinykv stores only strings; --strings-only leaves such keys out",
+                    "it has a key of the type {}, which cannot be read from a dump; --skip-unreadable or --strings-only leaves such keys out",
                     name(&kind)
                 );
             }
             match value {
                 RdbValue::SelectDb(database) => self.database = database,
-                RdbValue::String { key, value, expiry } => {
-                    let database = self.database;
-                    ensure!(
-                        database == self.selection.db.unwrap_or(0),
-                        "it has keys in database {database}; choose one with --db"
-                    );
-                    return Record::new(
-                        key.into(),
-                        value.into(),
-                        expiry.map_or(Expiry::Never, Expiry::At),
-                    )
-                    .map(Some);
-                }
                 // Versions before 5 have no checksum, and zeros stand for `rdbchecksum no`. The sum over a file that ends
                 // with its own is zero.
                 RdbValue::Checksum(stored) if self.decoder.version() >= 5 && stored != [0; 8] => {
@@ -97,11 +93,43 @@ impl Reader {
                         "its checksum is wrong: the file is damaged or cut off"
                     );
                 }
-                _ => {}
+                value => {
+                    let database = if self.selection.db.is_some() { 0 } else { self.database };
+                    if let Some(record) = record(value, database) {
+                        return record.map(Some);
+                    }
+                }
             }
         }
         Ok(None)
     }
+}
+
+/// Converts a value of the dump, if it is a key.
+fn record(value: RdbValue, database: u32) -> Option<anyhow::Result<Record>> {
+    let single = |values: Vec<Vec<u8>>| values.into_iter().map(|it| vec![it.into()]).collect();
+    let (key, value, expiry, collection) = match value {
+        RdbValue::String { key, value, expiry } => (key, value, expiry, None),
+        RdbValue::Set { key, members, expiry } => {
+            (key, Vec::new(), expiry, Some((Kind::Set, single(members))))
+        }
+        RdbValue::List { key, values, expiry } => {
+            (key, Vec::new(), expiry, Some((Kind::List, single(values))))
+        }
+        RdbValue::Hash { key, values, expiry } => {
+            let rows = values.into_iter().map(|(field, value)| vec![field.into(), value.into()]);
+            (key, Vec::new(), expiry, Some((Kind::Hash, rows.collect())))
+        }
+        RdbValue::SortedSet { key, values, expiry } => {
+            let rows = values
+                .into_iter()
+                .map(|(score, member)| vec![member.into(), score.to_string().into()]);
+            (key, Vec::new(), expiry, Some((Kind::SortedSet, rows.collect())))
+        }
+        _ => return None,
+    };
+    let record = Record::new(key.into(), value.into(), expiry.map_or(Expiry::Never, Expiry::At));
+    Some(record.and_then(|it| it.with(database, collection)))
 }
 
 impl Read for Summed {
@@ -110,17 +138,22 @@ impl Read for Summed {
     }
 }
 
-impl Filter for Strings {
+impl Filter for Types {
     fn matches_db(&self, db: u32) -> bool {
-        self.0.is_none_or(|wanted| wanted == db)
+        self.0.db.is_none_or(|wanted| wanted == db)
     }
 
     fn matches_type(&self, encoding: u8) -> bool {
-        let is_string = Type::from_encoding(encoding).is_ok_and(|it| it == Type::String);
-        if !is_string {
+        // The decoder drops the expiries of single fields, which Redis 7.4 writes under encodings of their own.
+        let is_wanted = match Type::from_encoding(encoding) {
+            Ok(Type::String) => true,
+            Ok(Type::Stream | Type::Module) | Err(_) => false,
+            Ok(_) => !self.0.strings_only && !EXPIRING_FIELDS.contains(&encoding),
+        };
+        if !is_wanted {
             self.1.others.update(|(count, _)| (count + 1, encoding));
         }
-        is_string
+        is_wanted
     }
 }
 
@@ -130,7 +163,7 @@ fn name(kind: &Type) -> &'static str {
         Type::List => "list",
         Type::Set => "set",
         Type::SortedSet => "zset",
-        Type::Hash => "hash",
+        Type::Hash => "hash with expiring fields",
         Type::Stream => "stream",
         Type::Module => "module",
     }

@@ -3,6 +3,9 @@
 use anyhow::{bail, ensure};
 use bytes::Bytes;
 use node::format::KEY_BYTES_MAX;
+use types::Patch;
+use types::layout::{DATABASES, Kind};
+use types::rows::{self, Row};
 
 /// Minimum expiry in milliseconds since 1970. A smaller number is probably in seconds.
 const MILLISECONDS_MIN: u64 = 100_000_000_000;
@@ -18,6 +21,10 @@ pub(super) struct Record {
     pub(super) key: Bytes,
     pub(super) value: Bytes,
     pub(super) expiry: Expiry,
+    /// The database of Redis clients.
+    pub(super) database: u8,
+    /// The type and the elements, if it is a collection. Its `value` is empty then.
+    pub(super) collection: Option<(Kind, Vec<Row>)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +43,36 @@ impl Record {
             "the key has {} bytes, more than {KEY_BYTES_MAX}",
             key.len()
         );
-        Ok(Record { key, value, expiry })
+        Ok(Record { key, value, expiry, database: 0, collection: None })
+    }
+
+    /// Returns it in a database, and as a collection if it is one.
+    pub(super) fn with(
+        self,
+        database: u32,
+        collection: Option<(Kind, Vec<Row>)>,
+    ) -> anyhow::Result<Record> {
+        let Some(database) = u8::try_from(database).ok().filter(|it| *it < DATABASES) else {
+            bail!(
+                "it has keys in database {database}, and there are {DATABASES}; choose one with --db"
+            );
+        };
+        let record = Record { database, collection, ..self };
+        record.assemble().map(|_| record)
+    }
+
+    /// Returns the header and the elements, if it is a collection.
+    pub(super) fn assemble(&self) -> anyhow::Result<Option<Patch>> {
+        let assemble = |(kind, rows): &(Kind, Vec<Row>)| {
+            rows::assemble((self.database, &self.key), *kind, rows, rand::random())
+        };
+        self.collection.as_ref().map(assemble).transpose().map_err(anyhow::Error::msg)
+    }
+
+    /// Returns the size of its strings in bytes.
+    pub(super) fn bytes(&self) -> usize {
+        let elements = self.collection.iter().flat_map(|(_, rows)| rows).flatten();
+        self.key.len() + self.value.len() + elements.map(Bytes::len).sum::<usize>()
     }
 }
 

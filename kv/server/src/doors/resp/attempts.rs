@@ -16,6 +16,9 @@ const LEASE_MIN: Duration = Duration::from_millis(500);
 /// Number of attempts that are made even if they take longer than a request may.
 const ATTEMPTS_MIN: u32 = 4;
 
+/// Maximum bytes of a commit: well below those at which a node fails the rest of an atomic chunk.
+const COMMIT_BYTES_MAX: usize = 64 << 20;
+
 /// A part of what is executed atomically.
 #[derive(Debug)]
 pub(super) enum Item {
@@ -101,6 +104,9 @@ async fn commit(
     if attempt.fetched <= 1 && chunk.is_read() {
         return Ok(true);
     }
+    if chunk.bytes() > COMMIT_BYTES_MAX {
+        return Err(Halt::Failed(Failure::TooMuch { limit: COMMIT_BYTES_MAX }));
+    }
     let len = chunk.commands.len();
     let responses = session.execute_now(chunk.into()).await.map_err(Halt::Error)?;
     let failure = responses
@@ -108,7 +114,6 @@ async fn commit(
         .find_map(|it| if let Response::Failed(failure) = it { Some(failure) } else { None });
     match failure {
         Some(Failure::Conflict) => Err(Halt::Conflict),
-        Some(Failure::OutOfMemory) => Err(Halt::Failed(Failure::OutOfMemory)),
         Some(failure) => Err(Halt::Error(RequestError::Undetermined(failure.to_string()))),
         None if responses.contains(&Response::Changed(false)) => Ok(false),
         // The chunk was left for a later request.

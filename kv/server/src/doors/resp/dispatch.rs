@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
 use super::attempts::{self, Item};
-use super::problem::Problem;
+use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
 use super::render::Render;
 use super::script::Eval;
@@ -23,6 +23,9 @@ pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mu
         return run_one(session, command, output).await;
     }
     session.complete(output).await;
+    subscribe::deliver(session, output);
+    // What subscribers get is no reply.
+    let is_pushed = command.name().to_ascii_lowercase().ends_with(b"subscribe");
     let answered = output.len();
     if replies == Replies::SkipNext {
         session.replies = Replies::SkipThis;
@@ -30,7 +33,7 @@ pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mu
     run_one(session, command, output).await;
     session.complete(output).await;
     // `CLIENT REPLY ON` is answered itself.
-    if session.replies != Replies::All {
+    if session.replies != Replies::All && !is_pushed {
         output.truncate(answered);
     }
     if session.replies == Replies::SkipThis {
@@ -62,7 +65,9 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
     if !spec.joins_chunk() {
         session.complete(output).await;
         slowlog::lap(session);
-        subscribe::deliver(session, output);
+        if session.replies == Replies::All {
+            subscribe::deliver(session, output);
+        }
     }
     if let Some(handover) = session.wakes.take_handover() {
         Box::pin(handover.finish()).await;
@@ -112,6 +117,10 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
         && !runs_at_once(spec)
     {
         let mut writer = Writer::new(output, session.version);
+        if spec.flags.contains(&"denyoom") && session.context.is_out_of_memory() {
+            transaction.refuse();
+            return writer.error(OUT_OF_MEMORY);
+        }
         return match transaction.queue(spec.index, command) {
             Ok(()) => writer.simple("QUEUED"),
             Err(problem) => problem.write(&mut writer),

@@ -3,8 +3,8 @@
 use node::{Expiry, Read, When, Write};
 use proto::resp::{Command, Writer};
 
-use super::args::{bytes, is, text};
-use super::problem::Problem;
+use super::args::{bytes, is};
+use super::problem::{Problem, echoed};
 use super::render::Render;
 use super::session::Session;
 use super::set::{TimeWord, moment_of};
@@ -30,8 +30,9 @@ fn when_of(command: &Command) -> Result<When, Problem> {
         } else if is(command, index, "lt") {
             when.earlier = true;
         } else {
-            let option = text(command, index);
-            return Err(Problem::Owned(format!("ERR Unsupported option {option}")));
+            return Err(Problem::Bytes(
+                [b"ERR Unsupported option ", echoed(&command[index], usize::MAX)].concat(),
+            ));
         }
     }
     if when.forever && (when.expiring || when.later || when.earlier) {

@@ -166,7 +166,7 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
         }
         name if name.contains("pop") => KeyAccess::BOTH,
         name if (name.ends_with("store") || name == "bitop") && !is_first => KeyAccess::READ,
-        "copy" if is_first => KeyAccess::READ,
+        "copy" | "sort" if is_first => KeyAccess::READ,
         _ if spec.flags.contains(&"write") => KeyAccess::WRITE,
         _ => KeyAccess::READ,
     }

@@ -4,6 +4,9 @@ use proto::resp::{Command, Writer};
 
 use crate::acl::Denial;
 
+/// Error for a command that would add data beyond `maxmemory`.
+pub(super) const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";
+
 /// Error of a command.
 #[derive(Debug)]
 pub(crate) enum Problem {
@@ -97,7 +100,7 @@ pub(crate) fn no_subcommand(command: &Command) -> Problem {
 const ECHOED_BYTES_MAX: usize = 128;
 
 /// Returns the part of an argument that an error echoes: as in redis, up to a NUL byte.
-fn echoed(arg: &[u8], room: usize) -> &[u8] {
+pub(super) fn echoed(arg: &[u8], room: usize) -> &[u8] {
     let end = arg.iter().take(room).position(|&byte| byte == 0);
     &arg[..end.unwrap_or(arg.len().min(room))]
 }

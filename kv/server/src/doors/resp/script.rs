@@ -17,7 +17,7 @@ use types::layout::{self, Key};
 use super::args::{NOT_INTEGER, is, kept, rest};
 use super::attempt::{Attempt, Halt};
 use super::collections::check_releases;
-use super::problem::Problem;
+use super::problem::{OUT_OF_MEMORY, Problem};
 use super::session::Session;
 use crate::doors::hub::Hub;
 use interpreter::{Ask, Program};
@@ -30,6 +30,7 @@ pub(super) struct Eval {
     arguments: Vec<Bytes>,
     database: u8,
     is_read_only: bool,
+    allows_oom: bool,
 }
 
 /// Counts a script as running until it is dropped.
@@ -60,13 +61,12 @@ impl Eval {
         };
         let is_read_only =
             is(command, 0, "eval_ro") || is(command, 0, "evalsha_ro") || program.is_read_only();
-        Ok(Eval {
-            program,
-            arguments: names.split_off(count),
-            names,
-            database: session.database,
-            is_read_only,
-        })
+        let allows_oom = program.allows_oom();
+        if allows_oom == Some(false) && !is_read_only && session.context.is_out_of_memory() {
+            return Err(Problem::Text(OUT_OF_MEMORY));
+        }
+        let (arguments, allows_oom) = (names.split_off(count), allows_oom == Some(true));
+        Ok(Eval { program, arguments, names, database: session.database, is_read_only, allows_oom })
     }
 
     /// Returns the keys that it declares.
@@ -128,7 +128,7 @@ async fn serve(
         match asks.recv().await {
             Some(Ask::Call(words, version, reply)) => {
                 session.version = version;
-                drop(reply.send(calls::call(session, attempt, &words, eval.is_read_only).await?));
+                drop(reply.send(calls::call(session, attempt, &words, eval).await?));
             }
             Some(Ask::MayCall(words, reply)) => drop(reply.send(calls::may_call(session, &words))),
             Some(Ask::End(result)) => return result.map_err(Halt::refused),

@@ -5,9 +5,10 @@ use node::Read;
 use proto::doors::Question;
 use proto::resp::{Command, Limits, ReplyDecoder, Value, Writer};
 
+use super::Eval;
 use crate::acl::{Denial, Scope};
 use crate::doors::resp::attempt::{Attempt, Halt};
-use crate::doors::resp::problem::Problem;
+use crate::doors::resp::problem::{OUT_OF_MEMORY, Problem};
 use crate::doors::resp::render::Render;
 use crate::doors::resp::session::Session;
 use crate::doors::resp::spec::{CF, Spec, Step};
@@ -44,7 +45,16 @@ fn admit(
     if is_read_only && (spec.flags.contains(&"write") || spec.name.ends_with("publish")) {
         return Err("ERR Write commands are not allowed from read-only scripts.");
     }
-    Ok((spec, command))
+    let options = || words.iter().take_while(|word| !word.eq_ignore_ascii_case(b"streams"));
+    match spec.name {
+        "xread" if options().any(|it| it.eq_ignore_ascii_case(b"block")) => {
+            Err("ERR XREAD command is not allowed with BLOCK option from scripts")
+        }
+        "xreadgroup" if options().skip(4).any(|it| it.eq_ignore_ascii_case(b"block")) => {
+            Err("ERR XREADGROUP command is not allowed with BLOCK option from scripts")
+        }
+        _ => Ok((spec, command)),
+    }
 }
 
 /// `redis.acl_check_cmd`
@@ -59,12 +69,20 @@ pub(super) async fn call(
     session: &mut Session<'_>,
     attempt: &mut Attempt,
     words: &[Bytes],
-    is_read_only: bool,
+    eval: &Eval,
 ) -> Result<Value, Halt> {
-    let (spec, command) = match admit(session, words, is_read_only) {
+    let (spec, command) = match admit(session, words, eval.is_read_only) {
         Ok(admitted) => admitted,
         Err(text) => return Ok(Value::Error(text.into())),
     };
+    // As in Redis, a script that has begun to write may go on.
+    if spec.flags.contains(&"denyoom")
+        && !eval.allows_oom
+        && attempt.draft.changed().next().is_none()
+        && session.context.is_out_of_memory()
+    {
+        return Ok(Value::Error(OUT_OF_MEMORY.into()));
+    }
     let (mut output, version) = (BytesMut::new(), session.version);
     let step = database::step(session, spec, &command, &mut Writer::new(&mut output, version));
     let (commands, render) = match step {

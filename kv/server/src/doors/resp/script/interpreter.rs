@@ -71,6 +71,12 @@ mod present {
             self.0.is_read_only()
         }
 
+        /// Whether it has the flag `allow-oom`; `None` if it has no line of flags.
+        pub(crate) fn allows_oom(&self) -> Option<bool> {
+            let line = self.0.source().strip_prefix(b"#!")?.split(|byte| *byte == b'\n').next()?;
+            Some(line.split(|byte| b" ,=\r".contains(byte)).any(|flag| flag == b"allow-oom"))
+        }
+
         /// Compiles it.
         pub(crate) async fn check(&self) -> Result<(), Problem> {
             let script = self.0.clone();
@@ -168,6 +174,10 @@ mod absent {
         }
 
         pub(crate) fn is_read_only(&self) -> bool {
+            match *self {}
+        }
+
+        pub(crate) fn allows_oom(&self) -> Option<bool> {
             match *self {}
         }
 

@@ -1,0 +1,153 @@
+//! Collections and databases: among strings, across regions, and what they leave behind.
+
+use std::thread;
+
+use testkit::wait_until;
+
+use crate::support::cluster::Cluster;
+use crate::support::resp::Resp;
+use crate::support::start;
+
+/// `a` and `z` are in different regions, whose leaders stay.
+pub(crate) const FLAGS: [&str; 3] =
+    ["--split-keys=m", "--request-timeout=60s", "--raft-election-ticks=40"];
+
+#[track_caller]
+pub(crate) fn check(client: &mut Resp, steps: &[(&str, &str)]) {
+    for (command, reply) in steps {
+        assert_eq!(client.run(command), *reply, "{command}");
+    }
+}
+
+const WRONG_TYPE: &str =
+    "(error) WRONGTYPE Operation against a key holding the wrong kind of value";
+
+fn check_among_strings(client: &mut Resp) {
+    check(
+        client,
+        &[
+            ("RPUSH a x y", "2"),
+            ("SET z 1", "OK"),
+            ("TYPE a", "list"),
+            ("MGET a z", "[(nil), \"1\"]"),
+        ],
+    );
+    for command in [
+        "GET a",
+        "INCR a",
+        "APPEND a b",
+        "GETSET a b",
+        "GETDEL a",
+        "STRLEN a",
+        "SADD a b",
+        "LPUSH z b",
+        "LMOVE a z LEFT LEFT",
+    ] {
+        assert_eq!(client.run(command), WRONG_TYPE, "{command}");
+    }
+    check(
+        client,
+        &[
+            ("EXPIRE a 1000", "1"),
+            ("RENAME a y", "OK"),
+            ("TTL y", "1000"),
+            ("LRANGE y 0 -1", "[\"x\", \"y\"]"),
+            ("SCAN 0 TYPE list", "[\"0\", [\"y\"]]"),
+            ("MOVE y 3", "1"),
+            ("KEYS *", "[\"z\"]"),
+            ("SELECT 3", "OK"),
+            ("KEYS *", "[\"y\"]"),
+            ("DBSIZE", "1"),
+            ("GET z", "(nil)"),
+            ("RANDOMKEY", "\"y\""),
+            ("MULTI", "OK"),
+            ("LMOVE y b LEFT LEFT", "QUEUED"),
+            ("SADD y s", "QUEUED"),
+            ("SELECT 0", "QUEUED"),
+            ("INCR z", "QUEUED"),
+            ("EXEC", &format!("[\"x\", {WRONG_TYPE}, OK, 2]")),
+            ("FLUSHDB", "OK"),
+            ("SELECT 3", "OK"),
+            ("LRANGE b 0 -1", "[\"x\"]"),
+            ("MSET b 1 y 2", "OK"),
+            ("DEL b", "1"),
+            ("RPUSH b new", "1"),
+            ("LRANGE b 0 -1", "[\"new\"]"),
+        ],
+    );
+}
+
+#[test]
+fn collections_live_among_strings_on_a_standalone_store() {
+    let running = start::start_memory(&[]);
+    check_among_strings(&mut Resp::connect(start::resp(&running)));
+}
+
+#[test]
+fn collections_live_among_strings_across_regions() {
+    check_among_strings(&mut Cluster::start(3, &FLAGS).client(2));
+}
+
+#[test]
+fn every_way_of_removing_a_collection_frees_its_elements() {
+    let running = start::start_memory(&[]);
+    let mut client = Resp::connect(start::resp(&running));
+    for members in [3, 500] {
+        let add = (0..members).fold("ZADD a".to_owned(), |words, it| format!("{words} {it} m{it}"));
+        for removal in [
+            "DEL a",
+            "SET a 1 PX 1",
+            "PEXPIRE a 1",
+            "FLUSHDB",
+            "ZREMRANGEBYRANK a 0 -1",
+            "ZUNIONSTORE a 1 none",
+        ] {
+            check(&mut client, &[(&add, &members.to_string())]);
+            assert!(!client.run(removal).contains("error"), "{removal}");
+            wait_until(removal, || client.run("INFO memory").contains("used_memory_dataset:0\r"));
+        }
+    }
+}
+
+#[test]
+fn a_watch_sees_the_change_of_an_element_and_no_command_that_changes_nothing() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let (mut one, mut other) = (cluster.client(1), cluster.client(2));
+    check(&mut one, &[("HSET a f 1", "1")]);
+    for (change, reply) in [
+        ("HSET a f 1", "(nil)"),
+        ("HDEL a none", "[0]"),
+        ("EVAL redis.call('hset','a','g',1) 0", "(nil)"),
+    ] {
+        check(&mut one, &[("WATCH a", "OK")]);
+        assert!(!other.run(change).contains("error"), "{change}");
+        check(&mut one, &[("MULTI", "OK"), ("SREM z none", "QUEUED"), ("EXEC", reply)]);
+    }
+}
+
+#[test]
+fn moves_between_regions_lose_and_repeat_no_element() {
+    let cluster = Cluster::start(3, &FLAGS);
+    check(&mut cluster.client(1), &[("RPUSH a 1 2 3", "3"), ("RPUSH z 4 5", "2")]);
+    thread::scope(|scope| {
+        for (store, command) in
+            [(1, "LMOVE a z LEFT RIGHT"), (2, "LMOVE z a LEFT RIGHT"), (3, "RPOPLPUSH a a")]
+        {
+            let mut client = cluster.client(store);
+            scope.spawn(move || {
+                (0..30).for_each(|_| assert!(!client.run(command).contains("error"), "{command}"))
+            });
+        }
+        let mut client = cluster.client(3);
+        for _ in 0..20 {
+            check(
+                &mut client,
+                &[("MULTI", "OK"), ("LRANGE a 0 -1", "QUEUED"), ("LRANGE z 0 -1", "QUEUED")],
+            );
+            let mut digits: Vec<char> =
+                client.run("EXEC").chars().filter(char::is_ascii_digit).collect();
+            digits.sort_unstable();
+            assert_eq!(String::from_iter(digits), "12345");
+        }
+    });
+}

@@ -1,0 +1,76 @@
+//! Clients that wait: in blocking commands, and for publications.
+
+use testkit::wait_until;
+
+use crate::collections::{FLAGS, check};
+use crate::support::cluster::Cluster;
+use crate::support::resp::{Resp, show};
+use crate::support::start;
+
+/// Sends a command, and returns once the store has that many blocked clients.
+fn block(cluster: &Cluster, store: u64, command: &str, count: usize) -> Resp {
+    let (mut client, mut witness) = (cluster.client(store), cluster.client(store));
+    client.send(&command.split(' ').map(str::as_bytes).collect::<Vec<_>>());
+    wait_until(command, || {
+        witness.run("INFO clients").contains(&format!("blocked_clients:{count}"))
+    });
+    client
+}
+
+fn next(client: &mut Resp) -> String {
+    show(&client.receive().unwrap())
+}
+
+#[test]
+fn blocked_clients_are_served_in_order_and_from_any_store() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let mut first = block(&cluster, 1, "BLPOP a z 0", 1);
+    let gone = block(&cluster, 1, "BLPOP z 0", 2);
+    let mut second = block(&cluster, 1, "BLMOVE z b LEFT LEFT 0", 3);
+    let mut chained = block(&cluster, 2, "BRPOP b 0", 1);
+    let mut reader = block(&cluster, 2, "XREAD BLOCK 0 STREAMS s $", 2);
+    drop(gone);
+    wait_until("a client has left", || {
+        cluster.client(1).run("INFO clients").contains("blocked_clients:2")
+    });
+    check(&mut cluster.client(3), &[("RPUSH z 1 2 3", "3"), ("XADD s 5 f v", "\"5-0\"")]);
+    assert_eq!(
+        [&mut first, &mut second, &mut chained].map(next),
+        ["[\"z\", \"1\"]", "\"2\"", "[\"b\", \"2\"]"]
+    );
+    assert_eq!(next(&mut reader), "[[\"s\", [[\"5-0\", [\"f\", \"v\"]]]]]");
+    check(&mut first, &[("LRANGE z 0 -1", "[\"3\"]"), ("BLPOP a 0.01", "(nil)")]);
+}
+
+#[test]
+fn a_publication_reaches_the_subscribers_of_all_stores() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let [mut channel, mut pattern, mut publisher] = [1, 2, 3].map(|store| cluster.client(store));
+    check(&mut channel, &[("SUBSCRIBE news", "[\"subscribe\", \"news\", 1]")]);
+    check(&mut pattern, &[("PSUBSCRIBE n*", "[\"psubscribe\", \"n*\", 1]")]);
+    wait_until("the stores are connected", || {
+        publisher.run("PUBSUB NUMSUB news") == "[\"news\", 1]"
+            && publisher.run("PUBSUB NUMPAT") == "1"
+    });
+    check(
+        &mut publisher,
+        &[("PUBLISH news 1", "2"), ("EVAL return(redis.call('publish','news',2)) 0", "2")],
+    );
+    for message in 1..=2 {
+        assert_eq!(next(&mut channel), format!("[\"message\", \"news\", \"{message}\"]"));
+        assert_eq!(next(&mut pattern), format!("[\"pmessage\", \"n*\", \"news\", \"{message}\"]"));
+    }
+    channel.expect("GET a", "only (P|S)SUBSCRIBE");
+}
+
+#[test]
+fn a_subscriber_that_does_not_read_is_cut_off() {
+    let running = start::start_memory(&["--write-timeout=10m"]);
+    let [mut subscriber, mut publisher] = [(); 2].map(|()| Resp::connect(start::resp(&running)));
+    subscriber.expect("SUBSCRIBE news", "subscribe");
+    let message = vec![b'x'; 1 << 20];
+    let taken = (0..200)
+        .take_while(|_| publisher.run_words(&[b"PUBLISH", b"news", &message]) == "1")
+        .count();
+    assert!((32..200).contains(&taken), "{taken}");
+}

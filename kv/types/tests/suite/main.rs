@@ -1,0 +1,193 @@
+//! The commands on a view in memory, beside models. Their replies are compared with those of Redis in `kv/server`.
+
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
+
+use std::cell::Cell;
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use proto::outcome::Time;
+use proto::resp::Version;
+use types::layout::{self, Header, Key};
+use types::{COMMANDS, Call, Changes, Element, Span, Stored, Unavailable, View, rows};
+
+/// A view without keys.
+struct Nothing;
+
+impl View for Nothing {
+    fn now(&self) -> Time {
+        Time(1000)
+    }
+
+    fn value(&self, _: &Key) -> Result<Option<Stored>, Unavailable> {
+        Ok(None)
+    }
+
+    fn element(&self, _: &Key, _: u64, _: &[u8]) -> Result<Option<Bytes>, Unavailable> {
+        Ok(None)
+    }
+
+    fn elements(&self, _: &Key, _: u64, _: &Span) -> Result<Vec<Element>, Unavailable> {
+        Ok(Vec::new())
+    }
+}
+
+/// Keys in memory, which count the elements that are read.
+#[derive(Default)]
+struct Keys {
+    changes: Changes,
+    reads: Cell<usize>,
+    seed: u64,
+}
+
+impl View for Keys {
+    fn now(&self) -> Time {
+        Nothing.now()
+    }
+
+    fn value(&self, key: &Key) -> Result<Option<Stored>, Unavailable> {
+        self.changes.over(&Nothing).value(key)
+    }
+
+    fn element(
+        &self,
+        key: &Key,
+        generation: u64,
+        subkey: &[u8],
+    ) -> Result<Option<Bytes>, Unavailable> {
+        self.reads.update(|it| it + 1);
+        self.changes.over(&Nothing).element(key, generation, subkey)
+    }
+
+    fn elements(
+        &self,
+        key: &Key,
+        generation: u64,
+        span: &Span,
+    ) -> Result<Vec<Element>, Unavailable> {
+        self.changes
+            .over(&Nothing)
+            .elements(key, generation, span)
+            .inspect(|found| self.reads.update(|it| it + found.len()))
+    }
+}
+
+impl Keys {
+    fn random(&mut self, below: usize) -> usize {
+        self.seed = self.seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.seed >> 33) as usize % below
+    }
+
+    /// Returns the reply with spaces for line ends; `None` if the number of words is wrong.
+    fn attempt(&mut self, command: &str) -> Option<String> {
+        self.random(1);
+        let words = command.split(' ').map(|it| Bytes::from(it.to_owned())).collect();
+        let call = Call::new(0, Version::V2, self.seed, words)?;
+        let executed = call.execute(self, 1 << 20).unwrap();
+        let may_change =
+            |key| !call.is_read() && !executed.reply.starts_with(b"-") && call.keys().contains(key);
+        assert!(executed.changes.keys().all(may_change), "{command}");
+        self.changes.extend(executed.changes);
+        Some(String::from_utf8_lossy(&executed.reply).replace("\r\n", " ").trim_end().to_owned())
+    }
+
+    fn run(&mut self, command: &str) -> String {
+        self.attempt(command).unwrap()
+    }
+}
+
+#[test]
+fn ranks_are_right_and_cost_few_reads_in_a_large_sorted_set() {
+    let (mut keys, mut model) = (Keys::default(), BTreeSet::new());
+    for _ in 0..14_000 {
+        let number = keys.random(100_000);
+        model.insert(number);
+        keys.run(&format!("zadd z {number} m{number}"));
+        if let Some(&gone) = model.range(keys.random(1_000_000)..).next() {
+            model.remove(&gone);
+            assert_eq!(keys.run(&format!("zrem z m{gone}")), ":1");
+        }
+    }
+    let sorted = Vec::from_iter(model);
+    keys.reads.set(0);
+    for (rank, number) in sorted.iter().enumerate().step_by(sorted.len() / 100) {
+        assert_eq!(keys.run(&format!("zrank z m{number}")), format!(":{rank}"));
+        assert_eq!(
+            keys.run(&format!("zcount z {number} inf")),
+            format!(":{}", sorted.len() - rank)
+        );
+        assert!(keys.run(&format!("zrange z {rank} {rank}")).ends_with(&format!(" m{number}")));
+    }
+    assert!(sorted.len() > 10_000 && keys.reads.get() / 300 < 300, "{} reads", keys.reads.get());
+}
+
+/// The node routes and holds a call by its keys, and every replica executes it.
+#[test]
+fn no_words_make_a_command_panic_or_write_a_key_that_it_does_not_name() {
+    const WORDS: &str = "h s l z x k 0 1 2 -1 9223372036854775807 -9223372036854775808 * $ > - + (1 [a 1-1 g count limit \
+        store streams group block left min weights rev byscore bylex withscores create destroy maxlen ~ force get set \
+        incrby i64 u8 #1 nan inf db replace";
+    let (words, mut keys, mut changed): (Vec<&str>, _, _) =
+        (WORDS.split(' ').collect(), Keys::default(), 0);
+    assert!(COMMANDS.is_sorted_by_key(|it| it.name));
+    for round in 0..60_000 {
+        if round % 200 == 0 {
+            changed += keys.changes.keys().count();
+            keys.changes = Changes::default();
+            for command in [
+                "hset h 1 1",
+                "sadd s 1 2",
+                "rpush l 1 2 1",
+                "zadd z 1 1 2 2",
+                "xadd x 1-1 f v",
+                "xgroup create x g 0",
+            ] {
+                keys.run(command);
+            }
+        }
+        let mut command = vec![COMMANDS[keys.random(COMMANDS.len())].name, words[keys.random(9)]];
+        (0..keys.random(7)).for_each(|_| command.push(words[keys.random(words.len())]));
+        keys.attempt(&command.join(" "));
+    }
+    assert!(changed > 300 * 5, "{changed}");
+}
+
+#[test]
+fn the_rows_of_a_collection_assemble_to_the_same() {
+    let mut keys = Keys::default();
+    let commands = [
+        "hset h b 1 a 2",
+        "sadd s 2 1",
+        "rpush l b a b",
+        "zadd z 0.1 b -inf a",
+        "xadd x 1 f v",
+        "xadd x 2 g w",
+        "xadd x 3 h x",
+        "xdel x 3",
+        "xgroup create x g 0",
+        "xreadgroup group g ann count 1 streams x >",
+        "xgroup createconsumer x g bob",
+    ];
+    commands.into_iter().for_each(|it| drop(keys.run(it)));
+    for (name, read) in [
+        ("h", "hgetall h"),
+        ("s", "smembers s"),
+        ("l", "lrange l 0 -1"),
+        ("z", "zrange z 0 -1 withscores"),
+        ("x", "xinfo stream x full"),
+    ] {
+        let (key, before) = (layout::key(0, &name.into()), keys.run(read));
+        let header = Header::decode(&keys.value(&key).unwrap().unwrap().data).unwrap();
+        let describe = |elements| rows::of_elements(&header, elements).unwrap();
+        let elements = keys.elements(&key, header.generation, &Span::all()).unwrap();
+        let patch =
+            rows::assemble((0, &key.1), header.kind, &describe(elements.clone()), 7).unwrap();
+        let copied: Vec<Element> = patch
+            .elements
+            .into_iter()
+            .filter_map(|(subkey, value)| Some((subkey, value?)))
+            .collect();
+        assert_eq!(copied, elements, "{before}");
+        assert_eq!(Header::decode(&patch.value.unwrap().data).unwrap().len, header.len);
+    }
+}
