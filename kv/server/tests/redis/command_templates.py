@@ -35,7 +35,7 @@ HASH = lines("""
     (HMGET|HDEL) hash {member}
     (HLEN|HGETALL|HKEYS|HVALS) hash
     HINCRBY hash member integer
-    HINCRBYFLOAT hash (f1|f2) (0.5|-0.25|1e3|3|inf)
+    HINCRBYFLOAT hash (f1|f2) (0.5|-0.25|1e3|3|+inf)
     HRANDFIELD hash [picks [WITHVALUES]]
     !HSCAN hash 0 [MATCH pattern] [COUNT (7|1000|0|x)]
 """)

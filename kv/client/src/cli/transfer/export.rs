@@ -160,7 +160,7 @@ impl Export {
         format: Format,
         position: Position,
     ) -> anyhow::Result<Remaining> {
-        let (cf, prefix) = layout::key(self.db, &input::plain(&self.prefix).into());
+        let (cf, prefix) = layout::key(self.db, &input::plain(&self.prefix));
         let raw =
             global.connect().await?.raw().with_cf(if self.db == 0 { &self.cf } else { cf.name() });
         let mut scan = Scan::prefix(prefix);

@@ -85,9 +85,7 @@ impl Render {
                 out.bulk(part(value.as_deref().unwrap_or_default(), first, last));
             }
             (Render::Bit(offset), Response::Value(value)) => {
-                let byte = usize::try_from(offset / 8).ok();
-                let byte = byte.and_then(|at| value.as_ref()?.get(at).copied()).unwrap_or(0);
-                out.integer(i64::from(byte >> (7 - offset % 8) & 1));
+                out.integer(bit(value.as_deref().unwrap_or_default(), offset).into());
             }
             (Render::RandomKey(skipped), Response::Page { pairs, .. }) => {
                 out.bulk_or_null(pairs.choose(&mut rand::rng()).map(|(key, _)| &key[skipped..]));
@@ -138,6 +136,11 @@ impl Render {
             _ => left_ms,
         })
     }
+}
+
+fn bit(value: &[u8], offset: u64) -> u8 {
+    let byte = usize::try_from(offset / 8).ok().and_then(|at| value.get(at));
+    byte.map_or(0, |byte| byte >> (7 - offset % 8) & 1)
 }
 
 fn is_string(value: &[u8]) -> bool {
