@@ -12,6 +12,7 @@ use crate::reply::Error;
 use crate::spec::Spec;
 use crate::table::by_name;
 use crate::view::{Unavailable, View};
+use crate::words::{put_words, take_words};
 use crate::workspace::Workspace;
 
 /// A command of the table with a valid number of words.
@@ -177,21 +178,4 @@ impl Waiting {
             words: take_words(&mut bytes)?,
         })
     }
-}
-
-pub(crate) fn put_words(out: &mut BytesMut, words: &[Bytes]) {
-    let length = |len: usize| u32::try_from(len).expect("a request is below 4 GiB");
-    out.put_u32(length(words.len()));
-    for word in words {
-        out.put_u32(length(word.len()));
-        out.put_slice(word);
-    }
-}
-
-pub(crate) fn take_words(rest: &mut Bytes) -> Option<Vec<Bytes>> {
-    let word = |rest: &mut Bytes| {
-        let len = rest.try_get_u32().ok()? as usize;
-        (len <= rest.len()).then(|| rest.split_to(len))
-    };
-    (0..rest.try_get_u32().ok()?).map(|_| word(rest)).collect()
 }

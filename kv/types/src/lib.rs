@@ -30,6 +30,7 @@ mod spec;
 mod stream;
 mod table;
 mod view;
+mod words;
 mod workspace;
 mod zset;
 

@@ -104,7 +104,7 @@ impl Keys {
                 (None, first as usize..len.min((last + 1).max(0).cast_unsigned()), step as usize)
             }
             Keys::Counted(at) => (None, counted(at), 1),
-            Keys::Stored => (Some(1), counted(2), 1),
+            Keys::Stored => ((!counted(2).is_empty()).then_some(1), counted(2), 1),
             Keys::Sorted => (Some(1), after_store(words).map_or(0..0, |at| at..at + 1), 1),
             Keys::Streams => {
                 let first = after_streams(words);

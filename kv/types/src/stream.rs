@@ -12,11 +12,11 @@ pub(crate) mod rows;
 use bytes::{Bytes, BytesMut};
 
 use crate::args::{Args, integer};
-use crate::call::{put_words, take_words};
 use crate::layout::Kind;
 use crate::members;
 use crate::reply::{NO_KEY, Reply, Result, SYNTAX, refused, wrong_arity};
 use crate::view::Span;
+use crate::words::{put_words, take_words};
 use crate::workspace::{Collection, Workspace};
 use id::{Id, Wanted};
 

@@ -42,8 +42,12 @@ fn redis_clients_use_convergent_types() {
 }
 
 #[test]
-fn other_stores_have_no_sets() {
-    let server = start::start_memory(&[]);
-    let said = Resp::connect(start::resp(&server)).run("SADD s a");
-    assert!(said.contains("--mode leaderless"), "{said}");
+fn the_other_types_scripts_on_keys_and_databases_are_refused() {
+    let folder = tempdir().unwrap();
+    let server =
+        start::start(&["--mode=leaderless", &format!("--path={}", folder.path().display())]);
+    let mut client = Resp::connect(start::resp(&server));
+    for command in ["LPUSH l a", "BLPOP l 0", "EVAL redis.call('set','k',1) 0", "SELECT 1"] {
+        client.expect(command, "(error) ERR");
+    }
 }

@@ -38,7 +38,8 @@ fn without_eviction_only_commands_that_add_data_are_refused() {
     client.send_raw(b"MULTI\r\nDEL 0\r\nSET a b\r\nEXEC\r\nEXPIRE 0 1000\r\nSET a b\r\nDEL 0 1 2\r\nSET a b\r\n");
     let answers = [(); 8].map(|()| show(&client.receive().unwrap()));
     let oom = "OOM command not allowed when used memory > 'maxmemory'.";
-    assert_eq!(answers[3], format!("(error) EXECABORT Transaction discarded because of: {oom}"));
+    assert_eq!(answers[2], format!("(error) {oom}"));
+    assert_eq!(answers[3], "(error) EXECABORT Transaction discarded because of previous errors.");
     assert_eq!(answers[4..], ["1", &format!("(error) {oom}"), "3", "OK"]);
     assert!(!has_alarm());
 }

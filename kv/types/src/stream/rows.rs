@@ -7,9 +7,9 @@ use super::id::Id;
 use super::records::{Delivery, Group};
 use super::{all_entries, groups, xadd, xsetid};
 use crate::args::integer;
-use crate::call::take_words;
 use crate::layout::Kind;
 use crate::reply::{INCOMPLETE, Result, refused};
+use crate::words::take_words;
 use crate::workspace::{Collection, Workspace};
 
 fn digits(number: u64) -> Bytes {

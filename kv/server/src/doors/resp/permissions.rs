@@ -32,7 +32,13 @@ pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operat
         ("client", Some(name)) => matches!(name, "kill" | "list" | "no-evict" | "unblock"),
         (name, _) => matches!(name, "acl" | "config" | "slowlog"),
     };
+    let is_container = matches!(spec.name, "pubsub" | "script" | "xgroup" | "xinfo");
+    let is_sort = matches!(spec.name, "sort" | "sort_ro");
     let belongs_to = |category: &&str| match *category {
+        _ if is_container && subcommand.is_none() => *category == "slow",
+        "read" | "write" | "pubsub" if subcommand == Some("help") => false,
+        "keyspace" if is_sort => false,
+        "set" | "sortedset" | "list" | "dangerous" if is_sort => true,
         "keyspace" => spec.touches_keys() && matches!(spec.group, Group::Generic | Group::Server),
         "sortedset" => spec.group == Group::SortedSet,
         "read" => spec.flags.contains(&"readonly"),
@@ -151,6 +157,7 @@ fn demand<'a>(spec: &Spec, words: &[&'a [u8]], users: &Users) -> Demand<'a> {
 fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
     let is_first = spec.keys.positions(words).next() == Some(position);
     match spec.name {
+        "bitfield" if only_gets(&words[2..]) => KeyAccess::READ,
         "exists" | "hexists" | "hlen" | "hstrlen" | "llen" | "scard" | "sismember" | "strlen"
         | "touch" | "type" | "watch" | "xlen" | "zcard" => KeyAccess::METADATA,
         "decr" | "decrby" | "eval" | "evalsha" | "getdel" | "getex" | "getset" | "hincrby"
@@ -176,4 +183,16 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
 pub(super) fn allows(session: &Session<'_>, spec: &Spec, command: &Command) -> bool {
     let words: Vec<&[u8]> = command.iter().collect();
     is_public(spec) || session.gate.allows(&demand(spec, &words, &session.context.users))
+}
+
+/// Whether the arguments of `BITFIELD` are well-formed, and write nothing.
+fn only_gets(mut words: &[&[u8]]) -> bool {
+    loop {
+        words = match words {
+            [] => return true,
+            [name, _, _, rest @ ..] if name.eq_ignore_ascii_case(b"get") => rest,
+            [name, _, rest @ ..] if name.eq_ignore_ascii_case(b"overflow") => rest,
+            _ => return false,
+        };
+    }
 }

@@ -130,7 +130,7 @@ commands! {
     "psubscribe", -2, P, NONE, PubSub, "2.0.0", subscribe::subscribe, "Listens to the channels that match patterns.";
     "pttl", 2, RF, Fixed(1, 1, 1), Generic, "2.6.0", expiry::pttl, "Returns the time to live in milliseconds.";
     "publish", 3, PF, NONE, PubSub, "2.0.0", ask, "Sends a message to the subscribers at all stores.";
-    "pubsub", -2, PF, NONE, PubSub, "2.8.0", ask, "Describes the subscriptions at all stores.";
+    "pubsub", -2, L, NONE, PubSub, "2.8.0", ask, "Describes the subscriptions at all stores.";
     "punsubscribe", -1, P, NONE, PubSub, "2.0.0", subscribe::unsubscribe, "Stops listening to patterns.";
     "quit", -1, C, NONE, Connection, "1.0.0", connection::quit, "Ends the connection.";
     "randomkey", 1, R, NONE, Generic, "1.0.0", random_key::randomkey, "Returns a random key.";
@@ -224,7 +224,7 @@ mod tests {
             assert_eq!(found(spec.name), Some(spec.index));
             assert_eq!(found(&spec.name.to_uppercase()), Some(spec.index));
             assert_eq!(found(&format!("{}\0", spec.name)), None);
-            assert_eq!(found(&format!("{}x", spec.name)), None);
+            assert_eq!(found(&format!("{}~", spec.name)), None);
         }
         assert!(by_name(b"").is_none() && by_name(&[b'x'; 100]).is_none());
     }
