@@ -147,11 +147,7 @@ fn the_strings_of_a_dump_are_imported_and_nothing_is_dropped_silently() {
     let (mut flipped, all) = (dump(), ["--db=0", "--strings-only"]);
     let at = flipped.windows(5).position(|it| it == b"hello").unwrap();
     flipped[at] ^= 1;
-    let refused = [
-        (dump(), &all[..1], "--strings-only"),
-        (flipped, &all, "checksum"),
-        (dump()[..150].to_vec(), &all, "cut off"),
-    ];
+    let refused = [(flipped, &all[..], "checksum"), (dump()[..150].to_vec(), &all, "cut off")];
     for (content, flags, cause) in refused {
         let run = bench.import("dump.rdb", content, flags);
         assert!(run.code == 1 && run.err().contains(cause), "{cause}: {}", run.err());
@@ -174,7 +170,7 @@ fn collections_and_databases_are_imported_and_exported() {
     let bench = Bench::new();
     assert_eq!(
         bench.import("dump.rdb", dump(), &["--skip-unreadable"]).out(),
-        "imported 6 keys; 1 had expired; 1 could not be read\n"
+        "imported 7 keys; 1 had expired\n"
     );
     assert!(bench.0.ok(&["export"]).contains(r#""type":"list","elements":[["#));
     assert!(bench.0.ok(&["export", "--db=1"]).ends_with("\"db\":1}\n"));
@@ -189,6 +185,31 @@ fn collections_and_databases_are_imported_and_exported() {
     assert!(bench.0.run(&["export", "--format=csv"]).err().contains("export jsonl"));
     let run = bench.import("bad.jsonl", r#"{"key":"k","type":"zset","elements":[["a","x"]]}"#, &[]);
     assert!(run.code == 1 && run.err().contains("line 1"), "{}", run.err());
+}
+
+/// Redis 7.0 wrote the dump. The first stream is in two compressed nodes, and has a deleted entry.
+#[test]
+fn the_streams_of_a_dump_keep_their_entries_groups_and_expiry() {
+    let (bench, dump) = (Bench::new(), include_bytes!("../data/redis-7.0-streams.rdb"));
+    assert_eq!(bench.import("dump.rdb", dump, &[]).out(), "imported 3 keys\n");
+    let rows = |key: &str| {
+        let line: serde_json::Value =
+            serde_json::from_str(&bench.0.ok(&["export", "--prefix", key])).unwrap();
+        line["elements"].to_string().replace(['"', '['], "").replace("],", "; ").replace(']', "")
+    };
+    let long = "v".repeat(40);
+    let expected = [
+        &format!(
+            "entry,1-1,f,{long}; entry,3-0,g,-7,h,; entry,5000000000-9,f,{long}; last,5000000000-9,4,2-5"
+        ),
+        "group,idle,0-0,-1; group,work,3-0,-1; consumer,work,ann,",
+    ];
+    let found = rows("events");
+    assert!(found.starts_with(&expected.join("; ")), "{found}");
+    assert!(found.ends_with("; pending,work,3-0,ann,1700000000000,4"), "{found}");
+    assert_eq!(rows("empty"), "last,0-0,0,0-0; group,g,0-0,-1");
+    assert!(bench.ttl_seconds("events") > 365 * 86_400 && bench.ttl_seconds("empty") == 0);
+    assert!(bench.import("cut.rdb", &dump[..200], &[]).err().contains("cut off"));
 }
 
 #[test]

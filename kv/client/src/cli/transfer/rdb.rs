@@ -1,15 +1,20 @@
 //! The keys in a dump of Redis: [`Reader`].
 
+mod streams;
+
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::io::{self, BufReader, Read};
 use std::rc::Rc;
 
 use anyhow::{anyhow, bail, ensure};
+use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc, Digest};
 use rdb::{Filter, RdbDecoder, RdbValue, Type};
 use types::layout::Kind;
 
 use super::record::{Expiry, Record};
+use streams::Tape;
 
 static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
@@ -26,7 +31,7 @@ pub(super) struct Selection {
     /// Leave out keys that are not strings
     #[arg(long)]
     pub(super) strings_only: bool,
-    /// Leave out streams and the values of modules, instead of refusing the file
+    /// Leave out the values of modules and hashes whose fields expire, instead of refusing the file
     #[arg(long)]
     skip_unreadable: bool,
 }
@@ -36,6 +41,8 @@ pub(super) struct Reader {
     selection: Selection,
     seen: Rc<Seen>,
     database: u32,
+    /// Records that are decoded, and not yet returned.
+    ready: VecDeque<Record>,
 }
 
 /// The facts that the decoder does not report.
@@ -43,6 +50,10 @@ struct Seen {
     digest: RefCell<Digest<'static, u64>>,
     /// The number of keys that were skipped, and the encoding of the last one.
     others: Cell<(u64, u8)>,
+    /// `None` while no stream can be wanted.
+    tape: RefCell<Option<Tape>>,
+    /// The place on the tape of the current key's encoding.
+    encoding_at: Cell<usize>,
 }
 
 /// The input, whose checksum is computed as it is read.
@@ -53,7 +64,12 @@ struct Types(Selection, Rc<Seen>);
 
 impl Reader {
     pub(super) fn open(input: Box<dyn Read>, selection: Selection) -> anyhow::Result<Reader> {
-        let seen = Rc::new(Seen { digest: RefCell::new(CRC.digest()), others: Cell::default() });
+        let seen = Rc::new(Seen {
+            digest: RefCell::new(CRC.digest()),
+            others: Cell::default(),
+            tape: RefCell::default(),
+            encoding_at: Cell::default(),
+        });
         let (input, filter) =
             (Summed(BufReader::new(input), seen.clone()), Types(selection, seen.clone()));
         Ok(Reader {
@@ -61,6 +77,7 @@ impl Reader {
             selection,
             seen,
             database: 0,
+            ready: VecDeque::new(),
         })
     }
 
@@ -71,7 +88,9 @@ impl Reader {
 
     /// Returns the next record; `None` at the end of the file, whose checksum is then verified.
     pub(super) fn read(&mut self) -> anyhow::Result<Option<Record>> {
-        while let Some(value) = self.decoder.next().transpose().map_err(|it| damaged(&it))? {
+        while self.ready.is_empty()
+            && let Some(value) = self.next_value()?
+        {
             if let ((1.., encoding), false) = (
                 self.seen.others.get(),
                 self.selection.strings_only || self.selection.skip_unreadable,
@@ -93,15 +112,29 @@ impl Reader {
                         "its checksum is wrong: the file is damaged or cut off"
                     );
                 }
-                value => {
-                    let database = if self.selection.db.is_some() { 0 } else { self.database };
-                    if let Some(record) = record(value, database) {
-                        return record.map(Some);
-                    }
-                }
+                value => self.ready.extend(record(value, self.target()).transpose()?),
             }
         }
-        Ok(None)
+        Ok(self.ready.pop_front())
+    }
+
+    /// Returns the database into which the current keys go.
+    fn target(&self) -> u32 {
+        if self.selection.db.is_some() { 0 } else { self.database }
+    }
+
+    /// Decodes the next item, and queues the streams before it.
+    fn next_value(&mut self) -> anyhow::Result<Option<RdbValue>> {
+        let is_wanted =
+            !self.selection.strings_only && self.selection.db.is_none_or(|it| it == self.database);
+        self.seen.tape.replace(is_wanted.then(Tape::default));
+        let value = self.decoder.next().transpose().map_err(|it| damaged(&it))?;
+        for (key, expiry, rows) in self.seen.tape.take().unwrap_or_default().streams()? {
+            let record =
+                Record::new(key.into(), Bytes::new(), expiry.map_or(Expiry::Never, Expiry::At))?;
+            self.ready.push_back(record.with(self.target(), Some((Kind::Stream, rows)))?);
+        }
+        Ok(value)
     }
 }
 
@@ -134,16 +167,29 @@ fn record(value: RdbValue, database: u32) -> Option<anyhow::Result<Record>> {
 
 impl Read for Summed {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.0.read(buffer).inspect(|count| self.1.digest.borrow_mut().update(&buffer[..*count]))
+        let count = self.0.read(buffer)?;
+        self.1.digest.borrow_mut().update(&buffer[..count]);
+        if let Some(tape) = &mut *self.1.tape.borrow_mut() {
+            tape.bytes.extend_from_slice(&buffer[..count]);
+        }
+        Ok(count)
     }
 }
 
 impl Filter for Types {
     fn matches_db(&self, db: u32) -> bool {
+        // It is asked right after the encoding is read, and `matches_type` right after the key.
+        self.1.encoding_at.set(self.1.tape.borrow().as_ref().map_or(0, |it| it.bytes.len() - 1));
         self.0.db.is_none_or(|wanted| wanted == db)
     }
 
     fn matches_type(&self, encoding: u8) -> bool {
+        if let Some(tape) =
+            self.1.tape.borrow_mut().as_mut().filter(|_| streams::ENCODINGS.contains(&encoding))
+        {
+            tape.streams.push((self.1.encoding_at.get(), tape.bytes.len()));
+            return false;
+        }
         // The decoder drops the expiries of single fields, which Redis 7.4 writes under encodings of their own.
         let is_wanted = match Type::from_encoding(encoding) {
             Ok(Type::String) => true,
@@ -164,7 +210,7 @@ fn name(kind: &Type) -> &'static str {
         Type::Set => "set",
         Type::SortedSet => "zset",
         Type::Hash => "hash with expiring fields",
-        Type::Stream => "stream",
+        Type::Stream => "stream with idempotent producers",
         Type::Module => "module",
     }
 }
