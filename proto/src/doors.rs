@@ -27,6 +27,8 @@ pub enum DoorMessage {
     Reserve(Ticket, Vec<Key>, u64),
     /// That script has ended.
     Release(Ticket),
+    /// Keyspace events to publish: the name of each, and its key.
+    Events(Vec<(Bytes, Key)>),
 }
 
 /// Names with a number each.
@@ -58,6 +60,8 @@ pub enum Question {
     Script(Bytes),
     /// Forgets all scripts.
     FlushScripts,
+    /// Sets the classes of keyspace events that are published, unless they were set later than the ticket.
+    Notify(String, Ticket),
 }
 
 impl DoorMessage {
@@ -80,7 +84,11 @@ impl DoorMessage {
             | DoorMessage::Wake((_, bytes)) => bytes.len(),
             DoorMessage::Answer(_, counts) => counts.iter().map(|it| it.0.len() + EACH).sum(),
             DoorMessage::Reserve(_, keys, _) => keys.iter().map(|it| it.1.len() + EACH).sum(),
-            DoorMessage::Ask(_, Question::FlushScripts) | DoorMessage::Release(_) => 0,
+            DoorMessage::Events(events) => {
+                events.iter().map(|(name, (_, key))| name.len() + key.len() + EACH).sum()
+            }
+            DoorMessage::Ask(_, Question::FlushScripts | Question::Notify(..))
+            | DoorMessage::Release(_) => 0,
         }
     }
 }

@@ -62,6 +62,7 @@ use crate::raw::machine::RawMachine;
 use crate::raw::measure::RegionLimits;
 use crate::read_task::ScanProgress;
 use crate::ready::{LogWrite, Notice, Ready, Report};
+use crate::removals::Listener;
 use crate::request::{Op, Request, no_ring};
 
 pub use self::admin::describe;
@@ -212,6 +213,10 @@ impl<R> Raft<R> {
         self.now = now;
         self.router.set_now(now);
         self.shards.set_now(now);
+    }
+
+    pub(crate) fn report_removals(&mut self, listener: Listener) {
+        self.shards.report_removals(listener);
     }
 
     pub(crate) fn bound_timestamps(&mut self) {

@@ -19,6 +19,7 @@ use crate::raw::machine::RawMachine;
 use crate::raw::read;
 use crate::read_task::ReadTask;
 use crate::ready::{Ready, Report};
+use crate::removals::{Listener, Removed};
 use crate::request::{Op, Request};
 use crate::solo::{Backups, Solo, read_task};
 
@@ -240,6 +241,17 @@ impl<R> Node<R> {
     pub fn bound_timestamps(&mut self) {
         if let Node::Raft(raft) = self {
             raft.bound_timestamps();
+        }
+    }
+
+    /// Sets the function that is told of expired and evicted keys, on the node's thread, once they are removed. In a
+    /// cluster the leader of a key's region is told, unless it loses the lead meanwhile. The leaderless mode tells nothing.
+    pub fn report_removals(&mut self, listener: impl Fn(Removed) + Send + 'static) {
+        let listener = Listener(Some(Box::new(listener)));
+        match self {
+            Node::Solo(solo) => solo.listener = listener,
+            Node::Raft(raft) => raft.report_removals(listener),
+            Node::Dynamo(_) => {}
         }
     }
 

@@ -32,6 +32,7 @@ use crate::read_task::{
     CommandsTask, ReadOp, ReadTask, ReadTo, ScanProgress, ScanTask, Source, TimedView,
 };
 use crate::ready::{EngineWrite, Notice, Ready, Report};
+use crate::removals::{self, Cause, Listener, Removed};
 use crate::request::{Op, Request, no_ring};
 
 /// Maximum number of chunks in a group.
@@ -55,11 +56,14 @@ pub struct Solo<R> {
     writing: Option<Writing<R>>,
     /// Number of the last engine write.
     number: u64,
-    /// Whether expired keys must be removed.
+    /// Whether expired keys must be removed, and those beyond the limit.
     sweep_is_due: bool,
     backups: Arc<Backups>,
     eviction: Eviction,
     watching: watching::Watching,
+    pub(crate) listener: Listener,
+    /// The expired or evicted keys of the batch in flight.
+    removing: Option<Removed>,
     halted: Option<String>,
     out: Ready<R>,
 }
@@ -100,6 +104,8 @@ impl<R> Solo<R> {
             backups: Arc::default(),
             eviction: Eviction::default(),
             watching: watching::Watching::default(),
+            listener: Listener::default(),
+            removing: None,
             halted: None,
             out: Ready::default(),
         })
@@ -147,13 +153,17 @@ impl<R> Solo<R> {
 
     pub(crate) fn tick(&mut self) {
         self.backups.pins.expire(self.now);
-        self.sweep_is_due = self.may_expire.contains(&true) && self.halted.is_none();
+        let may_remove = self.may_expire.contains(&true) || self.eviction.limit.bytes_max() > 0;
+        self.sweep_is_due = may_remove && self.halted.is_none();
     }
 
     pub(crate) fn report(&mut self, report: Report<R>) {
         match report {
             Report::Written(number, result) => {
                 self.eviction.is_suspended = result.is_err();
+                if let Some(removed) = self.removing.take().filter(|_| result.is_ok()) {
+                    self.listener.tell(removed);
+                }
                 self.written(number, result);
             }
             Report::Failed(reason) => self.halt(reason),
@@ -227,17 +237,20 @@ impl<R> Solo<R> {
             if let Ok(may_expire) = self.engine.view().and_then(|view| expiring(&*view)) {
                 self.may_expire = may_expire;
             }
+            self.make_room();
             return;
         }
-        self.begin_write(slice.batch, self.removal_durability(), Vec::new(), slice.has_more);
+        self.begin_removal(Cause::Expired, slice.batch, slice.has_more);
     }
 
-    /// Returns the durability of expiry and eviction: no client waits for them, and a lost removal is repeated.
-    fn removal_durability(&self) -> Durability {
-        match self.durability {
+    /// Removes expired or evicted keys, without a sync: no client waits for that, and a lost removal is repeated.
+    fn begin_removal(&mut self, cause: Cause, batch: Batch, has_more: bool) {
+        let durability = match self.durability {
             Durability::Always | Durability::Interval => Durability::Interval,
             Durability::Never => Durability::Never,
-        }
+        };
+        self.removing = Some((cause, removals::keys_of(&batch)));
+        self.begin_write(batch, durability, Vec::new(), has_more);
     }
 
     /// Asks the driver to write a batch, and holds the group's responses until it reports back.

@@ -4,6 +4,7 @@
 //! A key of the file is the long name of its flag. A flag overrides the file, and the file the default.
 
 mod access;
+mod events;
 mod file;
 mod manual;
 mod scheduler;
@@ -16,6 +17,7 @@ use std::path::PathBuf;
 use clap::{CommandFactory, FromArgMatches, Parser};
 
 pub use access::AccessConfig;
+pub use events::EventClasses;
 pub use scheduler::SchedulerConfig;
 pub use settings::ConfigError;
 pub use tls::TlsConfig;
@@ -107,6 +109,11 @@ pub struct Config {
     /// time to live `volatile-lru`, `volatile-lfu`, `volatile-random`, `volatile-ttl`. `noeviction` refuses writes.
     #[arg(long, value_name = "POLICY", default_value = "noeviction")]
     pub maxmemory_policy: node::EvictionPolicy,
+
+    /// The keyspace notifications that are published, in the letters of Redis: `Ex` announces expired keys, `KEA` all
+    /// changes. Give all stores of a cluster the same value.
+    #[arg(long, value_name = "CLASSES", default_value = "")]
+    pub notify_keyspace_events: EventClasses,
 
     /// Memory for the cache of values.
     #[arg(long, value_name = "SIZE", default_value = "64MiB", value_parser = values::size("0", "1TiB"))]

@@ -21,6 +21,7 @@ mod native;
 mod overflow;
 mod resp;
 mod slow_log;
+mod statistics;
 mod stream;
 mod tls;
 mod user_gossip;

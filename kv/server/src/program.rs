@@ -111,6 +111,7 @@ fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Res
         tokio::select! {
             _ = term.recv() => End::Signal("SIGTERM"),
             _ = interrupt.recv() => End::Signal("SIGINT"),
+            () = running.shutdown_requested() => End::Signal("SHUTDOWN"),
             reason = running.halted() => End::Halted(reason),
         }
     });

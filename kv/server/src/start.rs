@@ -14,8 +14,9 @@ use std::thread;
 
 use engine::Engine;
 use net::tls::Role;
-use node::{DirectReads, MemoryLimit};
+use node::{DirectReads, MemoryLimit, Removed};
 use proto::admin::EventKind;
+use tokio::sync::mpsc;
 use wal::RealFs;
 
 use crate::acl::{Denial, Replica, Users};
@@ -124,7 +125,15 @@ impl Server {
             metrics: Arc::clone(&base.metrics),
             deadline_ticks: u32::try_from(ticks).unwrap_or(u32::MAX / 2).max(1),
         };
-        let context = Context::new(config, users, Arc::new(service), engine, mode, base.halt);
+        let context = Context::new(
+            config,
+            users,
+            Arc::new(service),
+            engine,
+            mode,
+            base.halt,
+            base.removals.1,
+        );
         let context = Arc::new(context);
         if let Some(options) = scheduler {
             start_scheduling(&context, options)?;
@@ -193,6 +202,8 @@ struct Base {
     clock: Arc<Clock>,
     halt: Arc<Halt>,
     metrics: Arc<Metrics>,
+    /// The way of expired and evicted keys from the node to the hub.
+    removals: (mpsc::UnboundedSender<Removed>, mpsc::UnboundedReceiver<Removed>),
 }
 
 /// Parts that depend on the mode.
@@ -217,7 +228,12 @@ impl Base {
             concat!("started, version ", env!("CARGO_PKG_VERSION")),
         );
         let clock = Arc::new(Clock::new(Arc::clone(&metrics.events)));
-        Ok(Base { pool, clock, halt: Arc::default(), metrics })
+        Ok(Base { pool, clock, halt: Arc::default(), metrics, removals: mpsc::unbounded_channel() })
+    }
+
+    fn removal_listener(&self) -> impl Fn(Removed) + Send + 'static {
+        let sender = self.removals.0.clone();
+        move |removed| drop(sender.send(removed))
     }
 
     /// Opens a store that stands alone.
@@ -233,6 +249,7 @@ impl Base {
             pool: Arc::clone(&self.pool),
             scrub_interval: config.log_scrub_interval.0,
         })?);
+        drive.report_removals(self.removal_listener());
         let direct = drive.direct_reads();
         let memory = drive.memory_limit();
         memory.set_bytes_max(config.maxmemory.0);
@@ -251,7 +268,7 @@ impl Base {
     ) -> Result<Parts, StartError> {
         let native = doors.native_address();
         let listener = bind_peer(config)?;
-        let opened = if config.is_leaderless() {
+        let mut opened = if config.is_leaderless() {
             leaderless::open(config, listener.local_addr()?)?
         } else if config.is_scheduled() {
             let peer = scheduled::peer_address(config, listener.local_addr()?)?;
@@ -262,6 +279,7 @@ impl Base {
             open::open(config, open::open_engine(config)?, Beginning::of(config), native)?
         };
         raise_version(config)?;
+        opened.node.report_removals(self.removal_listener());
         let engine = Arc::clone(&opened.engine);
         let surroundings = Surroundings {
             pool: Arc::clone(&self.pool),
@@ -286,6 +304,11 @@ impl Running {
     /// It should be shut down then: what it has in memory may not be what is on the disk.
     pub async fn halted(&self) -> String {
         self.context.halt.halted().await
+    }
+
+    /// Waits until a Redis client sends `SHUTDOWN`. That command is refused while nobody waits here.
+    pub async fn shutdown_requested(&self) {
+        drop(self.context.shutdown.subscribe().wait_for(|is_requested| *is_requested).await);
     }
 
     /// Takes no more connections and requests, answers what is in flight, makes everything

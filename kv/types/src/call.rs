@@ -6,10 +6,12 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::resp::{Version, Writer};
 
 use crate::changes::Changes;
-use crate::keys::other_database;
+use crate::events::{self, Event};
+use crate::keys::{SWAP, other_database};
 use crate::layout::{self, DATABASES, Key};
 use crate::reply::Error;
-use crate::spec::Spec;
+use crate::sort;
+use crate::spec::{Keys, Spec};
 use crate::table::by_name;
 use crate::view::{Unavailable, View};
 use crate::words::{put_words, take_words};
@@ -25,6 +27,7 @@ pub struct Call {
     version: Version,
     seed: u64,
     is_resumed: bool,
+    has_events: bool,
 }
 
 /// The result of a call.
@@ -37,6 +40,8 @@ pub struct Executed {
     pub changes: Changes,
     /// Present if it is a blocking command that found nothing.
     pub waiting: Option<Waiting>,
+    /// What it has done, if the call [asks for that](Call::with_events).
+    pub events: Vec<Event>,
 }
 
 /// How a blocking command goes on.
@@ -61,7 +66,40 @@ impl Call {
         }
         let named = spec.keys.positions(&words).map(|at| layout::key(database, &words[at]));
         let keys = named.chain(other_database(spec.name, &words)).collect();
-        Some(Call { spec, words, keys, database, version, seed, is_resumed: false })
+        Some(Call {
+            spec,
+            words,
+            keys,
+            database,
+            version,
+            seed,
+            is_resumed: false,
+            has_events: false,
+        })
+    }
+
+    /// Creates the call that exchanges the values of a name in two databases. It [needs a draft](Call::needs_draft).
+    #[must_use]
+    pub fn swap([database, other]: [u8; 2], seed: u64, name: &Bytes) -> Call {
+        let words = vec![SWAP.name.into(), name.clone(), other.to_string().into()];
+        let keys = vec![layout::key(database, name), layout::key(other, name)];
+        let (spec, version) = (&SWAP, Version::V2);
+        Call { spec, words, keys, database, version, seed, is_resumed: false, has_events: false }
+    }
+
+    /// Returns the same call, whose result lists its events.
+    #[must_use]
+    pub fn with_events(&self) -> Call {
+        Call { has_events: true, ..self.clone() }
+    }
+
+    /// Whether it cannot be sent to a region, as when it reads keys that it does not name.
+    #[must_use]
+    pub fn needs_draft(&self) -> bool {
+        match self.spec.keys {
+            Keys::Sorted => sort::has_pattern(&self.words),
+            _ => self.spec.name == SWAP.name,
+        }
     }
 
     /// Returns the description of its command.
@@ -70,7 +108,7 @@ impl Call {
         self.spec
     }
 
-    /// Returns all keys that it may read or write.
+    /// Returns all keys that it may write, and unless it [needs a draft](Call::needs_draft) all that it may read.
     #[must_use]
     pub fn keys(&self) -> &[Key] {
         &self.keys
@@ -113,9 +151,16 @@ impl Call {
     ) -> Result<Executed, Unavailable> {
         let mut space = Workspace::new(view, self.database, self.seed, value_bytes_max);
         space.is_resumed = self.is_resumed;
-        let mut out = BytesMut::new();
+        space.noted = self.has_events.then(Vec::new);
+        let (mut out, mut events) = (BytesMut::new(), Vec::new());
         match (self.spec.run)(&mut space, &self.words) {
-            Ok(reply) => reply.write(&mut out, self.version),
+            Ok(reply) => {
+                reply.write(&mut out, self.version);
+                if self.has_events {
+                    let command = (self.spec, &self.words[..], &self.keys[..]);
+                    events = events::of(&space, view, command).map_err(|_| Unavailable)?;
+                }
+            }
             Err(Error::Unavailable) => return Err(Unavailable),
             Err(Error::Refused(text)) => {
                 Writer::new(&mut out, self.version).error(&text);
@@ -123,7 +168,7 @@ impl Call {
             }
         }
         let waiting = space.blocks.map(|(timeout, words)| Waiting { timeout, words });
-        Ok(Executed { reply: out.freeze(), changes: space.changes, waiting })
+        Ok(Executed { reply: out.freeze(), changes: space.changes, waiting, events })
     }
 
     /// Appends its encoding.
@@ -132,11 +177,13 @@ impl Call {
     /// +----------+--------------------------+--------+--------+---------------------------------+
     /// | database | bit 0: RESP3             | seed   | words  | each: length u32 BE, bytes      |
     /// | u8       | bit 1: it has blocked    | u64 BE | u32 BE |                                 |
+    /// |          | bit 2: it lists events   |        |        |                                 |
     /// +----------+--------------------------+--------+--------+---------------------------------+
     /// ```
     pub fn encode(&self, out: &mut BytesMut) {
         out.put_u8(self.database);
-        out.put_u8(u8::from(self.version == Version::V3) | u8::from(self.is_resumed) << 1);
+        let flags = [self.has_events, self.is_resumed, self.version == Version::V3];
+        out.put_u8(flags.into_iter().fold(0, |bits, flag| bits << 1 | u8::from(flag)));
         out.put_u64(self.seed);
         put_words(out, &self.words);
     }
@@ -146,13 +193,13 @@ impl Call {
         let (database, flags) = (rest.try_get_u8().ok()?, rest.try_get_u8().ok()?);
         let version = if flags & 1 == 0 { Version::V2 } else { Version::V3 };
         let call = Call::new(database, version, rest.try_get_u64().ok()?, take_words(rest)?)?;
-        Some(Call { is_resumed: flags & 2 != 0, ..call })
+        Some(Call { is_resumed: flags & 2 != 0, has_events: flags & 4 != 0, ..call })
     }
 }
 
 impl PartialEq for Call {
     fn eq(&self, other: &Call) -> bool {
-        let settings = |it: &Call| (it.database, it.version, it.seed, it.is_resumed);
+        let settings = |it: &Call| (it.database, it.version, it.seed, it.is_resumed, it.has_events);
         self.words == other.words && settings(self) == settings(other)
     }
 }

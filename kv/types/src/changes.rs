@@ -12,7 +12,8 @@ use crate::view::{Element, Span, Stored, Unavailable, View};
 /// Changes of keys. Whoever applies them also removes the elements of a collection whose key gets another value.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
-    patches: BTreeMap<Key, Patch>,
+    /// Boxed, since the first node of a map has room for eleven, and most commands change one key.
+    patches: BTreeMap<Key, Box<Patch>>,
 }
 
 /// The change of one key.
@@ -91,7 +92,10 @@ impl Changes {
 
     /// Returns the change of each key.
     pub fn into_patches(self) -> impl Iterator<Item = (Key, Patch)> {
-        self.patches.into_iter().filter(|(_, patch)| patch.has_value)
+        self.patches
+            .into_iter()
+            .filter(|(_, patch)| patch.has_value)
+            .map(|(key, patch)| (key, *patch))
     }
 
     /// Returns a view with these changes on top of another.

@@ -41,9 +41,13 @@ fn get(space: &Workspace<'_>, hash: Option<&Collection>, field: &[u8]) -> Result
     hash.map_or(Ok(None), |hash| Ok(space.get(hash, &subkey(field))?.map(value_of)))
 }
 
+pub(crate) fn field(space: &Workspace<'_>, name: &Bytes, field: &[u8]) -> Result<Option<Bytes>> {
+    get(space, space.open(name, Kind::Hash)?.as_ref(), field)
+}
+
 /// Reads the field that is the second argument.
 fn named(space: &Workspace<'_>, words: &[Bytes]) -> Result<Option<Bytes>> {
-    get(space, space.open(&words[1], Kind::Hash)?.as_ref(), &words[2])
+    field(space, &words[1], &words[2])
 }
 
 fn all(space: &Workspace<'_>, name: &Bytes) -> Result<impl Iterator<Item = Element>> {

@@ -5,10 +5,26 @@ use bytes::Bytes;
 use crate::args::{Args, integer};
 use crate::layout::{self, DATABASES, Header, Key};
 use crate::reply::{Error, NO_KEY, Reply, Result, SYNTAX, refused};
-use crate::view::Span;
+use crate::spec::{Group, Keys, Spec};
+use crate::view::{Element, Span, Stored};
 use crate::workspace::Workspace;
 
 const SAME: Error = refused("ERR source and destination objects are the same");
+
+/// `SWAPDB` for one name: its words are the name and the other database. No client can send it.
+pub(crate) static SWAP: Spec = Spec {
+    name: "swapdb",
+    arity: 3,
+    flags: &["write"],
+    keys: Keys::Fixed(1, 1, 1),
+    group: Group::Generic,
+    since: "4.0.0",
+    summary: "Exchanges the values of a name in two databases.",
+    run: swap,
+};
+
+/// The value of a key with all its elements.
+type Whole = (Stored, Vec<Element>);
 
 fn database(word: &[u8]) -> Result<u8> {
     let number = u8::try_from(integer(word)?).ok().filter(|it| *it < DATABASES);
@@ -37,25 +53,44 @@ pub(crate) fn other_database(command: &str, words: &[Bytes]) -> Option<Key> {
     }
 }
 
-/// Copies a key with its expiry, unless it is absent, or the target exists and may not be replaced.
-fn copy_key(space: &mut Workspace<'_>, from: &Key, to: Key, replaces: bool) -> Result<bool> {
-    let Some(value) = space.value(from)? else { return Ok(false) };
-    if space.value(&to)?.is_some() && !replaces {
-        return Ok(false);
-    }
-    if Header::decode(&value.data).is_none() {
-        space.changes.set(to, Some(value));
-        return Ok(true);
-    }
-    let source = space.open_any(from.clone())?.ok_or(NO_KEY)?;
-    let mut target = space.create(to, source.header.kind)?;
-    target.header = Header { generation: target.header.generation, ..source.header };
-    target.expiry = source.expiry;
-    for (subkey, value) in space.range(&source, Span::all())? {
+fn read_whole(space: &Workspace<'_>, key: &Key) -> Result<Option<Whole>> {
+    let Some(value) = space.value(key)? else { return Ok(None) };
+    let collection =
+        Header::decode(&value.data).map(|_| space.open_any(key.clone())).transpose()?;
+    let elements = collection.flatten().map(|it| space.range(&it, Span::all())).transpose()?;
+    Ok(Some((value, elements.unwrap_or_default())))
+}
+
+fn write_whole(space: &mut Workspace<'_>, key: Key, whole: Option<Whole>) -> Result<()> {
+    let Some((value, elements)) = whole else { return space.remove(key) };
+    let Some(header) = Header::decode(&value.data) else {
+        space.changes.set(key, Some(value));
+        return Ok(());
+    };
+    let mut target = space.create(key, header.kind)?;
+    target.header = Header { generation: target.header.generation, ..header };
+    target.expiry = value.expiry;
+    for (subkey, value) in elements {
         space.put(&target, subkey, value)?;
     }
     space.save(&target);
-    Ok(true)
+    Ok(())
+}
+
+/// Copies a key with its expiry, unless it is absent, or the target exists and may not be replaced.
+fn copy_key(space: &mut Workspace<'_>, from: &Key, to: Key, replaces: bool) -> Result<bool> {
+    if space.value(from)?.is_none() || (space.value(&to)?.is_some() && !replaces) {
+        return Ok(false);
+    }
+    let whole = read_whole(space, from)?;
+    write_whole(space, to, whole).map(|()| true)
+}
+
+fn swap(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    let (one, other) = (space.key(&words[1]), layout::key(database(&words[2])?, &words[1]));
+    let (its, others) = (read_whole(space, &one)?, read_whole(space, &other)?);
+    write_whole(space, one, others)?;
+    write_whole(space, other, its).map(|()| Reply::Ok)
 }
 
 /// `RENAME` and `RENAMENX`.

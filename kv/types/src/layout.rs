@@ -130,7 +130,9 @@ impl Header {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(80);
+        let mut out = BytesMut::with_capacity(
+            SIGNATURE.len() + if self.kind == Kind::Stream { 65 } else { 33 },
+        );
         out.put_slice(SIGNATURE);
         out.put_u8(self.kind as u8);
         for number in [self.generation, self.stamp, self.len, self.counter] {

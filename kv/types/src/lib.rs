@@ -16,6 +16,7 @@ mod bits;
 mod call;
 mod changes;
 pub mod decimal;
+pub mod events;
 pub mod glob;
 mod hash;
 mod keys;
@@ -36,6 +37,7 @@ mod zset;
 
 pub use call::{Call, Executed, Waiting};
 pub use changes::{Changes, Layered, Patch};
+pub use sort::has_pattern as sort_has_pattern;
 pub use spec::{Group, Keys, Spec};
 pub use table::COMMANDS;
 pub use view::{Element, Span, Stored, Unavailable, View};

@@ -55,6 +55,8 @@ pub(crate) enum Reply {
     Integer(i64),
     Bulk(Bytes),
     Double(f64),
+    /// A double, given by its digits.
+    Decimal(String),
     Null,
     NullArray,
     Array(Vec<Reply>),
@@ -88,12 +90,9 @@ impl Reply {
             Reply::Ok => writer.ok(),
             Reply::Integer(number) => writer.integer(*number),
             Reply::Bulk(bytes) => writer.bulk(bytes),
-            Reply::Double(number) if version == Version::V2 => {
-                writer.bulk(format_double(*number).as_bytes())
-            }
-            Reply::Double(number) => {
-                out.extend_from_slice(format!(",{}\r\n", format_double(*number)).as_bytes())
-            }
+            Reply::Double(number) => Reply::Decimal(format_double(*number)).write(out, version),
+            Reply::Decimal(digits) if version == Version::V2 => writer.bulk(digits.as_bytes()),
+            Reply::Decimal(digits) => out.extend_from_slice(format!(",{digits}\r\n").as_bytes()),
             Reply::Null => writer.null(),
             Reply::NullArray => writer.null_array(),
             Reply::Array(items) | Reply::Set(items) => {

@@ -1,5 +1,7 @@
 //! The description of a command: [`Spec`].
 
+use std::ops::Range;
+
 use proto::resp::parse_integer;
 
 use crate::args::is;
@@ -44,6 +46,8 @@ pub enum Keys {
     Streams,
     /// The first argument, and what follows `STORE`.
     Sorted,
+    /// The first argument, and what follows `STORE` or `STOREDIST` among the options, which begin at this position.
+    Radius(usize),
 }
 
 /// A group of commands in the documentation of Redis.
@@ -64,6 +68,7 @@ pub enum Group {
     Stream,
     PubSub,
     Scripting,
+    Geo,
 }
 
 impl Group {
@@ -84,6 +89,7 @@ impl Group {
             Group::Stream => "stream",
             Group::PubSub => "pubsub",
             Group::Scripting => "scripting",
+            Group::Geo => "geo",
         }
     }
 }
@@ -105,7 +111,8 @@ impl Keys {
             }
             Keys::Counted(at) => (None, counted(at), 1),
             Keys::Stored => ((!counted(2).is_empty()).then_some(1), counted(2), 1),
-            Keys::Sorted => (Some(1), after_store(words).map_or(0..0, |at| at..at + 1), 1),
+            Keys::Sorted => (Some(1), after_store(words, 2), 1),
+            Keys::Radius(first) => (Some(1), after_store(words, first), 1),
             Keys::Streams => {
                 let first = after_streams(words);
                 (None, first..first + (len - first) / 2, 1)
@@ -119,7 +126,7 @@ impl Keys {
     pub fn fixed(self) -> (i64, i64, i64) {
         match self {
             Keys::Fixed(first, last, step) => (first, last, step),
-            Keys::Stored | Keys::Sorted => (1, 1, 1),
+            Keys::Stored | Keys::Sorted | Keys::Radius(_) => (1, 1, 1),
             Keys::Counted(_) | Keys::Streams => (0, 0, 0),
         }
     }
@@ -139,14 +146,17 @@ fn after_streams<W: AsRef<[u8]>>(words: &[W]) -> usize {
     words.len()
 }
 
-/// Returns the position of the value of the last option `STORE`.
-fn after_store<W: AsRef<[u8]>>(words: &[W]) -> Option<usize> {
-    let (mut at, mut found) = (2, None);
+/// Returns the position of the value of the last option that stores, if there is one from `first` on.
+fn after_store<W: AsRef<[u8]>>(words: &[W], first: usize) -> Range<usize> {
+    let (mut at, mut found) = (first, 0..0);
     while let Some(word) = words.get(at).map(AsRef::as_ref).filter(|_| at + 1 < words.len()) {
-        found = is(word, "store").then_some(at + 1).or(found);
+        let stores = is(word, "store") || is(word, "storedist");
+        if stores {
+            found = at + 1..at + 2;
+        }
         at += match word {
             _ if is(word, "limit") => 3,
-            _ if is(word, "store") || is(word, "by") || is(word, "get") => 2,
+            _ if stores || is(word, "by") || is(word, "get") => 2,
             _ => 1,
         };
     }

@@ -134,6 +134,9 @@ impl Options {
         let removed = space.range(stream, span)?;
         stream.shrink(removed.len());
         removed.iter().for_each(|(subkey, _)| space.delete(stream, subkey.clone()));
+        if !removed.is_empty() {
+            space.note("xtrim", stream);
+        }
         Ok(removed.len())
     }
 }

@@ -1,10 +1,11 @@
 //! The table of commands.
 
 use crate::set::Operation::{Difference, Intersection, Union};
-use crate::spec::Keys::{Counted, Fixed, Sorted, Stored, Streams};
+use crate::spec::Keys::{Counted, Fixed, Radius, Sorted, Stored, Streams};
 use crate::spec::{Group, Keys, Spec};
 use crate::stream::{claim, groups, info, pending, read};
 use crate::zset::algebra::{self, Output};
+use crate::zset::geo::{self, search, search::Form};
 use crate::zset::range::{self, By, Query};
 use crate::{bits, hash, keys, list, set, sort, stream, zset};
 
@@ -50,6 +51,16 @@ commands! {
     "bzpopmax", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, true), "Pops the highest member, and waits for one.";
     "bzpopmin", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, false), "Pops the lowest member, and waits for one.";
     "copy", -3, WM, TWO, Generic, "6.2.0", keys::copy, "Copies a key.";
+    "geoadd", -5, WM, ONE, Geo, "3.2.0", geo::geoadd, "Adds members with their longitudes and latitudes.";
+    "geodist", -4, R, ONE, Geo, "3.2.0", geo::geodist, "Returns the distance between two members.";
+    "geohash", -2, R, ONE, Geo, "3.2.0", geo::geohash, "Returns the geohashes of members.";
+    "geopos", -2, R, ONE, Geo, "3.2.0", geo::geopos, "Returns the longitudes and latitudes of members.";
+    "georadius", -6, WM, Radius(6), Geo, "3.2.0", |s, w| search::run(s, w, Form::Radius(true)), "Finds or stores the members around a point.";
+    "georadius_ro", -6, R, ONE, Geo, "3.2.10", |s, w| search::run(s, w, Form::Radius(false)), "Finds the members around a point.";
+    "georadiusbymember", -5, WM, Radius(5), Geo, "3.2.0", |s, w| search::run(s, w, Form::Member(true)), "Finds or stores the members around a member.";
+    "georadiusbymember_ro", -5, R, ONE, Geo, "3.2.10", |s, w| search::run(s, w, Form::Member(false)), "Finds the members around a member.";
+    "geosearch", -7, R, ONE, Geo, "6.2.0", |s, w| search::run(s, w, Form::Search), "Finds the members in a circle or a box.";
+    "geosearchstore", -8, WM, TWO, Geo, "6.2.0", |s, w| search::run(s, w, Form::SearchStore), "Stores the members in a circle or a box.";
     "hdel", -3, WF, ONE, Hash, "2.0.0", hash::hdel, "Removes fields.";
     "hexists", 3, RF, ONE, Hash, "2.0.0", hash::hexists, "Tells whether a field exists.";
     "hget", 3, RF, ONE, Hash, "2.0.0", hash::hget, "Reads a field.";

@@ -30,6 +30,8 @@ pub(crate) struct Workspace<'a> {
     pub(crate) is_resumed: bool,
     /// How a blocking command that found nothing goes on: its timeout, and the words that replace its last ones.
     pub(crate) blocks: Option<(Option<Duration>, Vec<Bytes>)>,
+    /// The events that do not follow from the name of the command; `None` if nobody asks for events.
+    pub(crate) noted: Option<Vec<(Bytes, Key)>>,
     value_bytes_max: usize,
     random: u64,
     read_bytes: Cell<usize>,
@@ -66,6 +68,7 @@ impl<'a> Workspace<'a> {
             database,
             is_resumed: false,
             blocks: None,
+            noted: None,
             value_bytes_max,
             random: seed,
             read_bytes: Cell::new(0),
@@ -204,6 +207,13 @@ impl<'a> Workspace<'a> {
 
     pub(crate) fn delete(&mut self, of: &Collection, subkey: Bytes) {
         self.changes.set_element(&of.key, of.header.generation, subkey, None);
+    }
+
+    /// Records a keyspace event.
+    pub(crate) fn note(&mut self, name: &'static str, of: &Collection) {
+        if let Some(noted) = &mut self.noted {
+            noted.push((name.into(), of.key.clone()));
+        }
     }
 
     /// Makes one attempt of a blocking command, which waits if the reply is a null.

@@ -1,6 +1,7 @@
 //! Sorted sets. The element of a member holds its score; [`order`] has the members by score, and [`ranks`] counts them.
 
 pub(crate) mod algebra;
+pub(crate) mod geo;
 mod order;
 pub(crate) mod range;
 mod ranks;
@@ -94,6 +95,7 @@ pub(crate) fn zadd(space: &mut Workspace<'_>, words: &[Bytes], increments: bool)
         changed += 1;
     }
     if changed > 0 {
+        space.note(if options.increments { "zincr" } else { "zadd" }, &set);
         space.save(&set);
     }
     Ok(match options {

@@ -50,6 +50,7 @@ use crate::clock::conversion_ms;
 use crate::raw::command::Chunk;
 use crate::raw::machine::RawMachine;
 use crate::read_task::TimedView;
+use crate::removals::Listener;
 
 pub(super) use self::commit_ts::{Leadership, read_ts};
 
@@ -98,6 +99,7 @@ struct Core<R> {
     commit_ts: CommitTimestamps,
     holds: HoldQueue<R>,
     events: Vec<Event<R>>,
+    removals: Listener,
 }
 
 impl<R> Shards<R> {
@@ -110,8 +112,13 @@ impl<R> Shards<R> {
             commit_ts: CommitTimestamps::default(),
             holds: HoldQueue::default(),
             events: Vec::new(),
+            removals: Listener::default(),
         };
         Shards { core, writes: Writes::default(), reads: Reads::default() }
+    }
+
+    pub(super) fn report_removals(&mut self, listener: Listener) {
+        self.core.removals = listener;
     }
 
     /// Returns the raft groups.

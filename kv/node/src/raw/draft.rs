@@ -79,7 +79,7 @@ impl Draft {
         }
     }
 
-    /// Executes a command that names all its keys.
+    /// Executes a command on keys, not on a range.
     ///
     /// # Errors
     /// The fetch that it needs first. Nothing was executed.

@@ -59,7 +59,8 @@ pub fn encode_range(start: &[u8], end: Option<&[u8]>) -> Range {
 /// ```
 #[must_use]
 pub fn encode_value(user_value: &[u8], expiry: Option<Time>) -> Bytes {
-    let mut value = BytesMut::with_capacity(9 + user_value.len());
+    // A buffer that is full is frozen without another allocation.
+    let mut value = BytesMut::with_capacity(expiry.map_or(1, |_| 9) + user_value.len());
     match expiry {
         None => value.put_u8(0),
         Some(Time(ms)) => {

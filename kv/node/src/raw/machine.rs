@@ -137,10 +137,7 @@ fn execute_logged(
     match decode(command) {
         // Not a valid command, on every replica alike.
         None => Ok(Ok(Vec::new())),
-        Some(Logged::Sweep(entries)) => {
-            sweep(writer, region, entries)?;
-            Ok(Ok(Vec::new()))
-        }
+        Some(Logged::Sweep(entries)) => Ok(Ok(vec![sweep(writer, region, entries)?])),
         Some(Logged::Chunk(chunk)) => execute(writer, region, &chunk),
     }
 }
@@ -175,8 +172,13 @@ fn execute(
     writer.execute_chunk(chunk, run).map(Ok)
 }
 
-/// Removes the keys named by the entries, where they have expired.
-fn sweep(writer: &mut Writer<'_>, region: &Region, entries: Vec<Bytes>) -> engine::Result<()> {
+/// Removes the keys named by the entries, where they have expired. Returns those entries as `Values`.
+fn sweep(
+    writer: &mut Writer<'_>,
+    region: &Region,
+    entries: Vec<Bytes>,
+) -> engine::Result<Response> {
+    let mut removed = Vec::new();
     for entry in entries {
         let cf = entry.first().and_then(|cf| Cf::from_number(*cf));
         let (Some(cf), Some((expiry, key))) = (cf, decode_expiry(&entry)) else { continue };
@@ -193,10 +195,11 @@ fn sweep(writer: &mut Writer<'_>, region: &Region, entries: Vec<Bytes>) -> engin
                 writer.drop_elements(&decode_key(&key), generation)?;
             }
             writer.overlay.batch.delete(cf, key);
+            removed.push(Some(entry.clone()));
         }
         writer.overlay.batch.delete(Cf::Expiry, entry);
     }
-    Ok(())
+    Ok(Response::Values(removed))
 }
 
 #[cfg(test)]

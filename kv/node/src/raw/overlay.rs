@@ -1,6 +1,6 @@
 //! State of the engine after the writes of a group: [`Overlay`].
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -18,6 +18,8 @@ use super::read::{Source, count_keys};
 #[derive(Debug)]
 pub(crate) struct Overlay<'a> {
     engine: &'a dyn Engine,
+    /// One view serves the whole group: nobody else writes its keys meanwhile.
+    view: OnceCell<Arc<dyn View>>,
     pub(crate) batch: Batch,
     index: RefCell<Arc<Index>>,
 }
@@ -28,15 +30,17 @@ struct Index {
     /// Number of writes of the batch that are indexed.
     len: usize,
     /// By [`Cf::index`], the last write of each key, where `None` is a removal, and the number of ranges removed before it.
-    keys: [BTreeMap<Bytes, (Option<Bytes>, usize)>; Cf::ALL.len()],
+    keys: [BTreeMap<Bytes, Written>; Cf::ALL.len()],
     /// Removed ranges in order.
     ranges: Vec<(Cf, Range)>,
 }
 
+type Written = (Option<Bytes>, usize);
+
 impl<'a> Overlay<'a> {
     /// Creates an overlay without writes.
     pub(crate) fn new(engine: &'a dyn Engine) -> Overlay<'a> {
-        Overlay { engine, batch: Batch::new(), index: RefCell::default() }
+        Overlay { engine, view: OnceCell::new(), batch: Batch::new(), index: RefCell::default() }
     }
 }
 
@@ -46,17 +50,17 @@ impl Source for Overlay<'_> {
             return self.engine.get(cf, key);
         }
         match self.index().get(cf, key) {
-            Some(written) => Ok(written),
+            Some(written) => Ok(written.cloned()),
             None => self.engine.get(cf, key),
         }
     }
 
     fn with_view<T>(&self, f: impl FnOnce(&dyn View) -> T) -> engine::Result<T> {
-        let view = self.engine.view()?;
+        let below = self.below()?;
         if self.batch.is_empty() {
-            return Ok(f(&*view));
+            return Ok(f(&**below));
         }
-        Ok(f(&Overlaid { below: view, index: self.index() }))
+        Ok(f(&Overlaid { below: Arc::clone(below), index: self.index() }))
     }
 
     /// Counts the keys that the batch adds and removes, instead of all keys.
@@ -65,7 +69,7 @@ impl Source for Overlay<'_> {
         if self.batch.is_empty() {
             return Ok(before);
         }
-        let view = Overlaid { below: self.engine.view()?, index: self.index() };
+        let view = Overlaid { below: Arc::clone(self.below()?), index: self.index() };
         let all = encode_range(b"", None);
         let mut ranges = view.index.ranges.iter().filter(|(at, _)| *at == cf).peekable();
         let is_cleared = ranges.peek().is_some();
@@ -93,11 +97,20 @@ impl Overlay<'_> {
         self.index().get(cf, key).is_some()
     }
 
+    fn below(&self) -> engine::Result<&Arc<dyn View>> {
+        match self.view.get() {
+            Some(view) => Ok(view),
+            None => self.engine.view().map(|view| self.view.get_or_init(|| view)),
+        }
+    }
+
     /// Returns the index of all writes of the batch.
     fn index(&self) -> Arc<Index> {
         let mut index = self.index.borrow_mut();
-        // No view is left that has it, so that it is not copied.
-        Arc::make_mut(&mut index).catch_up(&self.batch);
+        if index.len < self.batch.len() {
+            // No view is left that has it, so that it is not copied.
+            Arc::make_mut(&mut index).catch_up(&self.batch);
+        }
         Arc::clone(&index)
     }
 }
@@ -114,12 +127,13 @@ impl Overlaid {
     fn written<'a>(
         &'a self,
         cf: Cf,
-        range: &'a Range,
-    ) -> impl Iterator<Item = (&'a Bytes, Option<Bytes>)> {
-        let from = (Bound::Included(&range.start[..]), Bound::Unbounded);
-        let written = self.index.keys[cf.index()].range::<[u8], _>(from).map(|(key, _)| key);
-        let written = written.take_while(move |key| range.contains(key));
-        written.map(move |key| (key, self.index.get(cf, key).flatten()))
+        range: &Range,
+    ) -> impl DoubleEndedIterator<Item = (&'a Bytes, Option<&'a Bytes>)> + use<'a> {
+        let (index, start) = (&*self.index, &range.start[..]);
+        let end =
+            range.end.as_deref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)));
+        let written = index.keys[cf.index()].range::<[u8], _>((Bound::Included(start), end));
+        written.map(move |(key, last)| (key, index.value(cf, key, Some(last)).flatten()))
     }
 
     /// Merges the written pairs of a range with what the view below has there.
@@ -130,30 +144,31 @@ impl Overlaid {
         key_of: fn(&T) -> &Bytes,
         item: fn(&Bytes, &Bytes) -> T,
     ) -> Box<dyn Iterator<Item = engine::Result<T>> + Send + 'a> {
-        let written = self.written(cf, range);
-        let alive = written.filter_map(|(key, value)| Some(item(key, &value?)));
-        let mut own: Vec<T> = alive.collect();
-        let is_untouched = self.index.ranges.is_empty() && self.index.keys[cf.index()].is_empty();
-        if is_untouched {
+        let (index, is_forward) = (&*self.index, direction == Direction::Forward);
+        if index.ranges.is_empty() && index.keys[cf.index()].is_empty() {
             return below;
         }
-        if direction == Direction::Backward {
-            own.reverse();
-        }
-        let mut own = own.into_iter().peekable();
-        let is_left = move |it: &engine::Result<T>| match it {
-            Ok(it) => self.index.get(cf, key_of(it)).is_none(),
-            Err(_) => true,
-        };
-        let mut below = below.filter(is_left).peekable();
+        let mut alive = self.written(cf, range).filter_map(|(key, value)| Some((key, value?)));
+        let mut own =
+            std::iter::from_fn(move || if is_forward { alive.next() } else { alive.next_back() })
+                .peekable();
+        let mut below = below.peekable();
         Box::new(std::iter::from_fn(move || {
-            let is_own = match (own.peek(), below.peek()) {
-                (Some(own), Some(Ok(below))) => {
-                    (key_of(own) < key_of(below)) == (direction == Direction::Forward)
+            loop {
+                // A key that the batch has too is skipped later, so that nothing is read beyond what is returned.
+                let is_own = match (own.peek(), below.peek()) {
+                    (Some((key, _)), Some(Ok(below))) if is_forward => *key <= key_of(below),
+                    (Some((key, _)), Some(Ok(below))) => *key >= key_of(below),
+                    (own, below) => own.is_some() && below.is_none(),
+                };
+                if is_own {
+                    return own.next().map(|(key, value)| Ok(item(key, value)));
                 }
-                (own, below) => own.is_some() && below.is_none(),
-            };
-            if is_own { own.next().map(Ok) } else { below.next() }
+                match below.next()? {
+                    Ok(it) if index.get(cf, key_of(&it)).is_some() => {}
+                    left => return Some(left),
+                }
+            }
         }))
     }
 }
@@ -161,7 +176,7 @@ impl Overlaid {
 impl View for Overlaid {
     fn get(&self, cf: Cf, key: &[u8]) -> engine::Result<Option<Bytes>> {
         match self.index.get(cf, key) {
-            Some(value) => Ok(value),
+            Some(value) => Ok(value.cloned()),
             None => self.below.get(cf, key),
         }
     }
@@ -198,12 +213,21 @@ impl Index {
 
     /// Returns the batch's value of a key: `None` if the batch does not write it, `Some(None)` if it
     /// removes it.
-    fn get(&self, cf: Cf, key: &[u8]) -> Option<Option<Bytes>> {
-        let written = self.keys[cf.index()].get(key);
-        let ranges_before = written.map_or(0, |(_, ranges)| *ranges);
+    fn get(&self, cf: Cf, key: &[u8]) -> Option<Option<&Bytes>> {
+        self.value(cf, key, self.keys[cf.index()].get(key))
+    }
+
+    /// The same, given the key's last put or removal.
+    fn value<'a>(
+        &self,
+        cf: Cf,
+        key: &[u8],
+        last: Option<&'a Written>,
+    ) -> Option<Option<&'a Bytes>> {
+        let ranges_before = last.map_or(0, |(_, ranges)| *ranges);
         if self.ranges[ranges_before..].iter().any(|(at, range)| *at == cf && range.contains(key)) {
             return Some(None);
         }
-        written.map(|(value, _)| value.clone())
+        last.map(|(value, _)| value.as_ref())
     }
 }

@@ -2,19 +2,21 @@
 
 pub(crate) mod step;
 
-use std::cell::RefCell;
+use std::borrow::Cow;
+use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{NoWait, View};
+use engine::{NoWait, Range, View};
 use proto::outcome::{Failure, Response, Time};
+use types::events::{self, Event};
 use types::layout::{self, ELEMENTS, Key, element_key, generation};
 use types::{Call, Changes, Element, Executed, Span, Stored, Unavailable, View as _, Waiting};
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
 use super::format::{
-    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_range, encode_value,
+    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, decode_value, encode_key, encode_value,
 };
 use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
@@ -28,6 +30,8 @@ pub struct Called {
     pub reply: Bytes,
     /// Present if it is a blocking command that found nothing.
     pub waiting: Option<Waiting>,
+    /// What it has done, if it was asked for that.
+    pub events: Vec<Event>,
     /// For each key of the call, 1 if it has changed.
     changed: Bytes,
 }
@@ -37,10 +41,11 @@ impl Called {
     #[must_use]
     pub fn of(response: &Response) -> Option<Called> {
         let Response::Values(parts) = response else { return None };
-        let [Some(reply), waiting, Some(changed)] = &parts[..] else { return None };
+        let [Some(reply), waiting, Some(changed), rest @ ..] = &parts[..] else { return None };
         Some(Called {
             reply: reply.clone(),
             waiting: waiting.clone().and_then(Waiting::decode),
+            events: rest.first().cloned().flatten().and_then(events::decode).unwrap_or_default(),
             changed: changed.clone(),
         })
     }
@@ -53,13 +58,15 @@ impl Called {
 
 /// Returns the response to a call, and its changes.
 pub(super) fn respond(call: &Call, executed: Executed) -> (Response, Changes) {
-    let Executed { reply, changes, waiting, .. } = executed;
+    let Executed { reply, changes, waiting, events, .. } = executed;
     let changed = match call.keys() {
         _ if changes.is_empty() => Bytes::new(),
         [_] => Bytes::from_static(&[1]),
         keys => keys.iter().map(|key| u8::from(changes.keys().any(|it| it == key))).collect(),
     };
-    (Response::Values(vec![Some(reply), waiting.map(|it| it.encode()), Some(changed)]), changes)
+    let mut parts = vec![Some(reply), waiting.map(|it| it.encode()), Some(changed)];
+    parts.extend((!events.is_empty()).then(|| Some(events::encode(&events))));
+    (Response::Values(parts), changes)
 }
 
 /// The collections of a source, with the error that made them unavailable.
@@ -67,11 +74,38 @@ struct Collections<'a, S: ?Sized> {
     source: &'a S,
     now: Time,
     error: RefCell<Option<Error>>,
+    /// The key that was read first, which is most often the only one.
+    first: OnceCell<Found>,
 }
+
+/// A raw key, its key in the engine, and its value, expired or not.
+type Found = (Key, Bytes, Option<Value>);
 
 impl<'a, S: Source + ?Sized> Collections<'a, S> {
     fn new(source: &'a S, now: Time) -> Self {
-        Collections { source, now, error: RefCell::new(None) }
+        Collections { source, now, error: RefCell::new(None), first: OnceCell::new() }
+    }
+
+    /// Reads a key, or returns what was found there before.
+    fn find(&self, key: &Key) -> Result<Cow<'_, Found>> {
+        if let Some(found) = self.first.get().filter(|it| it.0 == *key) {
+            return Ok(Cow::Borrowed(found));
+        }
+        let engine_key = key_of(&key.1)?;
+        let value = self.source.get(key.0, &engine_key)?.map(|it| decode_value(&it)).transpose()?;
+        let found = (key.clone(), engine_key, value);
+        Ok(match self.first.get() {
+            Some(_) => Cow::Owned(found),
+            None => Cow::Borrowed(self.first.get_or_init(|| found)),
+        })
+    }
+
+    /// Returns the engine's key of an element.
+    fn element_key(&self, key: &Key, generation: u64, subkey: &[u8]) -> Bytes {
+        match self.first.get().filter(|it| it.0 == *key) {
+            Some((_, engine_key, _)) => element_key(engine_key, generation, subkey),
+            None => element_key(&encode_key(&key.1), generation, subkey),
+        }
     }
 
     fn noted<T>(&self, result: Result<T>) -> std::result::Result<T, Unavailable> {
@@ -88,6 +122,7 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
     /// Executes a step, and returns what it would change.
     fn run(&self, typed: &Typed, value_bytes_max: usize) -> Result<(Response, Changes)> {
         let response = match typed {
+            Typed::Call(call) if call.needs_draft() => Response::Failed(Failure::SeveralRegions),
             Typed::Call(call) => {
                 return Ok(respond(
                     call,
@@ -131,12 +166,12 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
     fn scan(
         &self,
         view: &dyn View,
-        key: &[u8],
+        key: &Key,
         generation: u64,
         span: &Span,
     ) -> Result<Vec<Element>> {
-        let bound = |subkey| element_key(key, generation, subkey);
-        let range = encode_range(&bound(&span.start), Some(&bound(&span.end)));
+        let bound = |subkey| self.element_key(key, generation, subkey);
+        let range = Range { start: bound(&span.start), end: Some(bound(&span.end)) };
         let prefix_bytes = range.start.len() - span.start.len();
         let (mut pairs, mut found, mut bytes) =
             (view.iter(ELEMENTS, range, span.direction), Vec::new(), 0);
@@ -162,10 +197,13 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         self.now
     }
 
-    fn value(&self, (cf, key): &Key) -> std::result::Result<Option<Stored>, Unavailable> {
-        Ok(self
-            .noted(alive(self.source, *cf, key, self.now))?
-            .map(|it| Stored::new(it.data, it.expiry)))
+    fn value(&self, key: &Key) -> std::result::Result<Option<Stored>, Unavailable> {
+        let found = self.noted(self.find(key))?;
+        Ok(found
+            .2
+            .as_ref()
+            .filter(|it| it.is_alive(self.now))
+            .map(|it| Stored::new(it.data.clone(), it.expiry)))
     }
 
     fn element(
@@ -174,10 +212,13 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         generation: u64,
         subkey: &[u8],
     ) -> std::result::Result<Option<Bytes>, Unavailable> {
-        match element_key(&key.1, generation, subkey) {
-            key if key.len() > KEY_BYTES_MAX => Ok(None),
-            key => Ok(self.noted(alive(self.source, ELEMENTS, &key, self.now))?.map(|it| it.data)),
+        let key = self.element_key(key, generation, subkey);
+        // The engine's key has one more byte.
+        if key.len() > KEY_BYTES_MAX + 1 {
+            return Ok(None);
         }
+        let stored = self.source.get(ELEMENTS, &key).map_err(Error::from);
+        Ok(self.noted(stored.and_then(|it| decode_alive(it, self.now)))?.map(|it| it.data))
     }
 
     fn elements(
@@ -189,7 +230,7 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         if span.is_empty() {
             return Ok(Vec::new());
         }
-        let found = self.source.with_view(|view| self.scan(view, &key.1, generation, span));
+        let found = self.source.with_view(|view| self.scan(view, key, generation, span));
         self.noted(found.unwrap_or_else(|error| Err(error.into())))
     }
 }
@@ -209,19 +250,23 @@ pub(crate) fn read_nowait(view: &Arc<dyn View>, command: &Command, now: Time) ->
 impl Writer<'_> {
     /// Executes a step, and writes its changes.
     pub(crate) fn run_typed(&mut self, typed: &Typed) -> Result<Response> {
-        let (response, changes) =
-            Collections::new(&self.overlay, self.now).run(typed, self.value_bytes_max)?;
+        let collections = Collections::new(&self.overlay, self.now);
+        let (response, changes) = collections.run(typed, self.value_bytes_max)?;
         // All that can fail comes before the first write.
-        let stored = |(cf, key): &Key| key_of(key).and_then(|key| self.stored(*cf, &key));
-        let before = changes.keys().map(stored).collect::<Result<Vec<Option<Value>>>>()?;
-        for (((cf, key), patch), before) in changes.into_patches().zip(before) {
+        let mut first = collections.first.into_inner();
+        let stored = |key: &Key| match first.take_if(|it| it.0 == *key) {
+            Some((_, engine_key, value)) => Ok((engine_key, value)),
+            None => key_of(&key.1).and_then(|it| Ok((it.clone(), self.stored(key.0, &it)?))),
+        };
+        let before = changes.keys().map(stored).collect::<Result<Vec<(Bytes, Option<Value>)>>>()?;
+        for (((cf, key), patch), (engine_key, before)) in changes.into_patches().zip(before) {
             let old = before.as_ref().and_then(|it| generation(&it.data));
             let new = patch.value.as_ref().and_then(|it| layout::generation(&it.data));
             if let Some(old) = old.filter(|_| old != new) {
                 self.drop_elements(&key, old)?;
             }
             for (subkey, value) in patch.elements {
-                let element = encode_key(&element_key(&key, patch.generation, &subkey));
+                let element = element_key(&engine_key, patch.generation, &subkey);
                 self.bytes += element.len() + value.as_ref().map_or(0, Bytes::len);
                 match value {
                     Some(value) => {
@@ -235,13 +280,13 @@ impl Writer<'_> {
                 (Some(Stored { data, expiry, .. }), _) => {
                     self.replace(
                         cf,
-                        encode_key(&key),
+                        engine_key,
                         before.as_ref(),
                         &data,
                         expiry.map_or(Expiry::Never, Expiry::At),
                     );
                 }
-                (None, Some(before)) => self.remove(cf, encode_key(&key), before),
+                (None, Some(before)) => self.remove(cf, engine_key, before),
                 (None, None) => {}
             }
         }

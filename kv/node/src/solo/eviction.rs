@@ -1,4 +1,4 @@
-//! Enforcement of a [`MemoryLimit`] before each group of writes: keys are evicted, or else writes are refused.
+//! Enforcement of a [`MemoryLimit`] before each group of writes, and at each tick: keys are evicted, or else writes are refused.
 //!
 //! Redis samples random keys, which an ordered engine cannot do. Instead a hand moves around the key space. It ranks a
 //! window of keys at a time, and the worst eighth of them become the next victims. So an eviction costs eight looks at
@@ -9,8 +9,8 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Range, View};
-use proto::outcome::{Failure, Response};
-use types::layout::Header;
+use proto::outcome::{Failure, Response, Time};
+use types::layout::{self, DATABASES, FAMILIES, Header};
 
 use super::Solo;
 use crate::memory::{EvictionPolicy, KEY_OVERHEAD_BYTES, MemoryLimit, Order, USES_MAX, hash};
@@ -20,6 +20,7 @@ use crate::raw::format::{
     decode_expiry, decode_key, decode_value, encode_range, expiry_range_all, index_entry,
 };
 use crate::raw::typed::step::Typed;
+use crate::removals::Cause;
 
 /// Maximum number of keys in a window, and their maximum size in bytes. Writes wait while it is ranked.
 const WINDOW_KEYS_MAX: usize = 1 << 15;
@@ -38,16 +39,17 @@ pub(super) struct Eviction {
     /// Whether the last engine write failed. Nothing is evicted before the next group then, so that a failing
     /// eviction is not repeated for ever.
     pub(super) is_suspended: bool,
-    /// The policy to which `hand` and `victims` belong.
+    /// The policy to which `hands` and `victims` belong.
     policy: EvictionPolicy,
-    /// Start of the next window.
-    hand: Bytes,
+    /// Start of the next window, in each of [`FAMILIES`].
+    hands: [Bytes; FAMILIES.len()],
     /// The next victim is the last.
     victims: Vec<Victim>,
 }
 
 #[derive(Debug)]
 struct Victim {
+    cf: Cf,
     /// The key in the engine.
     key: Bytes,
     /// Its entry in [`Cf::Expiry`], under a volatile policy.
@@ -71,7 +73,7 @@ impl<R> Solo<R> {
                 self.engine.view().and_then(|view| self.eviction.evict(&*view, excess))
             && !batch.is_empty()
         {
-            self.begin_write(batch, self.removal_durability(), Vec::new(), false);
+            self.begin_removal(Cause::Evicted, batch, false);
             return false;
         }
         self.eviction.limit.is_exhausted.store(excess > 0, Relaxed);
@@ -114,7 +116,10 @@ impl Eviction {
         }
         let batch = self.remove_victims(view, bytes, true);
         let Some(order) = policy.order().filter(|_| batch.is_empty()) else { return Ok(batch) };
-        let window = self.next_window(view, order)?;
+        let mut window = Vec::new();
+        for (family, cf) in FAMILIES.into_iter().enumerate() {
+            window.extend(self.next_window(view, family, order)?.into_iter().map(|key| (cf, key)));
+        }
         self.choose_victims(window, order);
         Ok(self.remove_victims(view, bytes, false))
     }
@@ -122,15 +127,15 @@ impl Eviction {
     fn remove_victims(&mut self, view: &dyn View, mut bytes: u64, spares_used: bool) -> Batch {
         let mut batch = Batch::default();
         while bytes > 0
-            && let Some(Victim { key, entry, counter }) = self.victims.pop()
+            && let Some(Victim { cf, key, entry, counter }) = self.victims.pop()
         {
             let is_used = |before| self.limit.counter(&decode_key(&key)).load(Relaxed) != before;
             if spares_used && counter.is_some_and(is_used) {
                 continue;
             }
             // Damage to one value does not keep others from being evicted.
-            let Ok(value) = view.get(Cf::Default, &key) else { continue };
-            let present = value.as_ref().and_then(|value| index_entry(Cf::Default, &key, value));
+            let Ok(value) = view.get(cf, &key) else { continue };
+            let present = value.as_ref().and_then(|value| index_entry(cf, &key, value));
             let is_stale = entry.is_some() && entry != present;
             if let Some(entry) = entry.or(present) {
                 batch.delete(Cf::Expiry, entry);
@@ -145,7 +150,7 @@ impl Eviction {
                 bytes = bytes
                     .saturating_sub(header.map_or(0, |it| it.len.saturating_mul(ELEMENT_BYTES)));
                 batch.append(elements.unwrap_or_default());
-                batch.delete(Cf::Default, key);
+                batch.delete(cf, key);
             }
         }
         batch
@@ -153,12 +158,22 @@ impl Eviction {
 
     /// Returns the keys from the hand on, and advances it. Under a volatile policy they are entries of
     /// [`Cf::Expiry`], which are sorted by time.
-    fn next_window(&mut self, view: &dyn View, order: Order) -> engine::Result<Vec<Bytes>> {
+    fn next_window(
+        &mut self,
+        view: &dyn View,
+        family: usize,
+        order: Order,
+    ) -> engine::Result<Vec<Bytes>> {
         let (cf, all) = match self.policy.is_volatile() {
-            true => (Cf::Expiry, expiry_range_all(Cf::Default)),
-            false => (Cf::Default, encode_range(b"", None)),
+            true => (Cf::Expiry, expiry_range_all(FAMILIES[family])),
+            false if family == 0 => (Cf::Default, encode_range(b"", None)),
+            false => {
+                let ((cf, start, _), (.., end)) =
+                    (layout::bounds(1), layout::bounds(DATABASES - 1));
+                (cf, encode_range(&start, end.as_deref()))
+            }
         };
-        let hand = std::mem::take(&mut self.hand).max(all.start.clone());
+        let hand = std::mem::take(&mut self.hands[family]).max(all.start.clone());
         let ranges = [Range { start: hand.clone(), end: all.end }, Range::new(all.start, hand)];
         let (mut window, mut bytes) = (Vec::new(), 0);
         for key in ranges.into_iter().flat_map(|range| view.keys(cf, range, Direction::Forward)) {
@@ -166,7 +181,7 @@ impl Eviction {
             bytes += key.len();
             if window.len() == WINDOW_KEYS_MAX || bytes > WINDOW_BYTES_MAX {
                 if order != Order::NearestExpiry {
-                    self.hand = key;
+                    self.hands[family] = key;
                 }
                 break;
             }
@@ -175,14 +190,16 @@ impl Eviction {
         Ok(window)
     }
 
-    fn choose_victims(&mut self, window: Vec<Bytes>, order: Order) {
-        let victim = |found: Bytes| {
-            let (key, entry) = match self.policy.is_volatile() {
-                true => (decode_expiry(&found)?.1, Some(found)),
-                false => (found, None),
+    fn choose_victims(&mut self, window: Vec<(Cf, Bytes)>, order: Order) {
+        let victim = |(cf, found): (Cf, Bytes)| {
+            let ((expiry, key), entry) = match self.policy.is_volatile() {
+                true => (decode_expiry(&found)?, Some(found)),
+                false => ((Time::default(), found), None),
             };
-            let (rank, counter) = self.rank(&decode_key(&key), order);
-            Some((rank, Victim { key, entry, counter }))
+            let raw = (cf, decode_key(&key));
+            layout::name(&raw)?;
+            let (rank, counter) = self.rank(&raw.1, order);
+            Some(((rank, expiry), Victim { cf, key, entry, counter }))
         };
         let mut ranked: Vec<_> = window.into_iter().filter_map(victim).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
@@ -205,7 +222,7 @@ impl Eviction {
                 (uses, Some(uses * 7 / 8))
             }
             Order::Random => (hash((key, self.limit.evicted_keys())), None),
-            // The window is in this order, and the sort is stable.
+            // Equal ranks are ordered by expiry.
             Order::NearestExpiry => (0, None),
         }
     }

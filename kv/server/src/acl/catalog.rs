@@ -13,12 +13,10 @@ pub(crate) const CATEGORIES: [&str; 21] = [
 /// Commands of Redis 7.0 that this server lacks. Rules may name them, so that an ACL file of Redis loads;
 /// any other unknown name is refused, since a misspelled `-flushall` would forbid nothing.
 const ABSENT: &str = "\
-    asking bgrewriteaof bgsave client|pause client|unpause cluster command|getkeysandflags debug dump \
-    failover fcall fcall_ro function geoadd geodist geohash geopos georadius georadius_ro \
-    georadiusbymember georadiusbymember_ro geosearch geosearchstore lastsave latency lcs lolwut memory \
-    migrate module monitor object pfadd pfcount pfdebug pfmerge pfselftest psync readonly readwrite \
-    replconf replicaof restore restore-asking role save script|debug shutdown slaveof \
-    swapdb sync wait";
+    asking bgrewriteaof bgsave client|pause client|unpause command|getkeysandflags debug dump failover \
+    fcall fcall_ro function lastsave latency lcs lolwut memory migrate module monitor object pfadd pfcount \
+    pfdebug pfmerge pfselftest psync readonly readwrite replconf replicaof restore restore-asking role save \
+    script|debug slaveof sync wait";
 
 /// A command or subcommand.
 #[derive(Clone, Debug, PartialEq, Eq)]

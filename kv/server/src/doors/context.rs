@@ -6,12 +6,15 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use engine::Engine;
-use node::{EvictionPolicy, MemoryLimit, Time};
+use node::{EvictionPolicy, MemoryLimit, Removed, Time};
 use parking_lot::Mutex;
+use tokio::sync::mpsc::UnboundedReceiver;
+use tokio::sync::watch;
 
 use super::connection::Connections;
 use super::hub::Hub;
 use super::slow_log::SlowLog;
+use super::statistics::Statistics;
 use super::user_local::Local;
 use super::user_sync::UserSync;
 use crate::acl::Users;
@@ -47,8 +50,9 @@ pub(crate) struct Context {
     pub(crate) addresses: OnceLock<Addresses>,
     /// A random number in hexadecimal digits that names this life of the server.
     pub(crate) run_id: String,
-    /// The counters of `INFO` when `CONFIG RESETSTAT` was last executed; empty before.
-    pub(crate) counters_before: Mutex<Vec<u64>>,
+    pub(crate) statistics: Mutex<Statistics>,
+    /// Whether a client has sent `SHUTDOWN`.
+    pub(crate) shutdown: watch::Sender<bool>,
     /// The engine, for observation.
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) mode: Mode,
@@ -67,6 +71,7 @@ impl Context {
         engine: Arc<dyn Engine>,
         mode: Mode,
         halt: Arc<Halt>,
+        removals: UnboundedReceiver<Removed>,
     ) -> Context {
         Context {
             backlog: Backlog::new(config.max_pending_answers.bytes()),
@@ -75,7 +80,7 @@ impl Context {
             metrics: Arc::clone(&service.metrics),
             users,
             user_sync: OnceLock::new(),
-            hub: Hub::new(&mode, config.store_id, &service.clock),
+            hub: Hub::new(&mode, &config, &service.clock, removals),
             slow_log: SlowLog::new(&config),
             config,
             service,
@@ -83,7 +88,8 @@ impl Context {
             started: Instant::now(),
             addresses: OnceLock::new(),
             run_id: format!("{:032x}{:08x}", rand::random::<u128>(), rand::random::<u32>()),
-            counters_before: Mutex::default(),
+            statistics: Mutex::default(),
+            shutdown: watch::Sender::default(),
             engine,
             mode,
             scheduling: OnceLock::new(),

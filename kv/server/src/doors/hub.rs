@@ -4,24 +4,35 @@
 //! the node alone. The hub tells clients when to try.
 
 mod channels;
+mod notifier;
 mod relay;
 mod reservations;
 mod scripts;
 mod waiters;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
+use engine::Cf;
+use node::Removed;
+use parking_lot::Mutex;
 use proto::doors::{Counts, DoorMessage, Question};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 pub(crate) use channels::{Channels, Publication, Subscriber};
+pub(crate) use notifier::Notifier;
 pub(crate) use relay::Relay;
 pub(crate) use reservations::Reservations;
 pub(crate) use scripts::Scripts;
 pub(crate) use waiters::{Baton, Handover, Place, Unblocked, Waiters, Wake};
 
 use crate::clock::Clock;
+use crate::config::Config;
 use crate::drive::Mode;
+
+/// Interval at which a changed setting is repeated, for the stores that have started since.
+const REPEAT_EVERY: Duration = Duration::from_secs(1);
 
 /// The subscribers, blocked clients and scripts of a store.
 #[derive(Debug)]
@@ -31,17 +42,28 @@ pub(crate) struct Hub {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) reservations: Reservations,
     pub(crate) scripts: Scripts,
+    pub(crate) notifier: Notifier,
+    /// The keys that the node removes, until [`Hub::follow`] takes it.
+    removals: Mutex<Option<UnboundedReceiver<Removed>>>,
 }
 
 impl Hub {
-    pub(crate) fn new(mode: &Mode, store: u64, clock: &Arc<Clock>) -> Hub {
+    pub(crate) fn new(
+        mode: &Mode,
+        config: &Config,
+        clock: &Arc<Clock>,
+        removals: UnboundedReceiver<Removed>,
+    ) -> Hub {
         let cluster = match mode {
             Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
             Mode::Solo(_) => None,
         };
-        let relay = Arc::new(Relay::new(cluster, store, Arc::clone(clock)));
+        let relay = Arc::new(Relay::new(cluster, config.store_id, Arc::clone(clock)));
+        let (channels, classes) = (Arc::default(), config.notify_keyspace_events);
         Hub {
-            channels: Arc::default(),
+            notifier: Notifier::new(Arc::clone(&relay), Arc::clone(&channels), classes),
+            removals: Mutex::new(Some(removals)),
+            channels,
             waiters: Arc::new(Waiters::new(Arc::clone(&relay))),
             reservations: Reservations::new(Arc::clone(&relay)),
             scripts: Scripts::default(),
@@ -49,8 +71,28 @@ impl Hub {
         }
     }
 
-    /// Handles the messages of other stores, for the life of the server.
+    /// Handles what the other stores and the node tell it, for the life of the server.
     pub(crate) async fn follow(&self) {
+        tokio::join!(self.follow_stores(), self.follow_removals(), self.repeat_setting());
+    }
+
+    async fn follow_removals(&self) {
+        let Some(mut removals) = self.removals.lock().take() else { return };
+        while let Some(removed) = removals.recv().await {
+            self.notifier.removed(removed);
+        }
+    }
+
+    async fn repeat_setting(&self) {
+        while self.relay.bytes_max().is_some() {
+            tokio::time::sleep(REPEAT_EVERY).await;
+            if let Some(setting) = self.notifier.setting() {
+                self.relay.broadcast(&DoorMessage::Ask(0, setting));
+            }
+        }
+    }
+
+    async fn follow_stores(&self) {
         while let Some((from, message)) = self.relay.receive().await {
             match message {
                 DoorMessage::Ask(id, question) => {
@@ -63,6 +105,10 @@ impl Hub {
                     self.reservations.note_remote(ticket, keys, ms)
                 }
                 DoorMessage::Release(ticket) => self.reservations.release(ticket),
+                DoorMessage::Events(events) => {
+                    let event = |(name, (cf, key))| Some((name, (Cf::from_number(cf)?, key)));
+                    events.into_iter().filter_map(event).for_each(|it| self.notifier.deliver(&it));
+                }
                 _ => {}
             }
         }
@@ -87,6 +133,10 @@ impl Hub {
             }
             Question::FlushScripts => {
                 self.scripts.flush();
+                Vec::new()
+            }
+            Question::Notify(classes, ticket) => {
+                self.notifier.adopt(classes, *ticket);
                 Vec::new()
             }
             _ => Vec::new(),

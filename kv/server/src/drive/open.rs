@@ -36,7 +36,7 @@ const DAMAGED_NAMED_MAX: usize = 10;
 
 /// Opened parts of a cluster store.
 pub(crate) struct Opened {
-    pub(super) node: Node<Reply>,
+    pub(crate) node: Node<Reply>,
     /// The log and the applier; `None` for a leaderless store.
     pub(super) raft: Option<(SharedWal<LogEntry>, Applier<RawMachine>)>,
     pub(crate) engine: Arc<dyn Engine>,

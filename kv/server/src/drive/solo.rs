@@ -35,8 +35,12 @@ const GROUP_MAX: usize = 4096;
 /// Maximum time to wait for a group to fill.
 const GATHER_MAX: Duration = Duration::from_micros(500);
 
-/// Duration of a group below which waiting for it costs a worker no more than a hand-over.
+/// Duration of a sync below which waiting for it costs a worker no more than a hand-over.
 const QUICK: Duration = Duration::from_millis(1);
+
+/// Time of a request in a group that counts as its own work, not as a wait. On the write thread it would take longer,
+/// since the request is in the cache of the worker's core.
+const WORK: Duration = Duration::from_micros(25);
 
 /// The node of a stand-alone store, and the state of its driver.
 #[derive(Debug)]
@@ -52,6 +56,8 @@ pub(crate) struct SoloDrive {
     data_scrub: Arc<DataScrub>,
     /// Moving average of the duration of a group, in nanoseconds.
     group_nanos: AtomicU64,
+    /// The same without the [work](WORK) of its requests.
+    wait_nanos: AtomicU64,
     queue: Mutex<Queue>,
     changed: Condvar,
     /// Error of the last write; `None` if it succeeded.
@@ -105,6 +111,7 @@ impl SoloDrive {
             scrubber: Mutex::new(Scrubber::new(scrub_interval)),
             data_scrub: Arc::default(),
             group_nanos: AtomicU64::new(0),
+            wait_nanos: AtomicU64::new(0),
             queue: Mutex::default(),
             changed: Condvar::new(),
             failure: Mutex::default(),
@@ -119,6 +126,11 @@ impl SoloDrive {
     /// Returns the node's limit on the size of its data.
     pub(crate) fn memory_limit(&self) -> Arc<MemoryLimit> {
         self.owned.lock().node.memory_limit().expect("the node stands alone")
+    }
+
+    /// Sets the function that is told of expired and evicted keys.
+    pub(crate) fn report_removals(&self, listener: impl Fn(node::Removed) + Send + 'static) {
+        self.owned.lock().node.report_removals(listener);
     }
 
     /// Returns the error of the last write, if it failed.
@@ -150,14 +162,23 @@ impl SoloDrive {
         Duration::from_nanos(self.group_nanos.load(Ordering::Relaxed))
     }
 
+    fn wait_time(&self) -> Duration {
+        Duration::from_nanos(self.wait_nanos.load(Ordering::Relaxed))
+    }
+
     /// Executes requests as one group.
     fn run(&self, mut owned: MutexGuard<'_, Owned>, requests: Vec<Request<Reply>>) -> Outcomes {
         let started = Instant::now();
         let count = requests.len();
         let outcomes = self.run_or_stop(&mut owned, requests);
-        let took = (self.group_time() * 7 + started.elapsed()) / 8;
-        // The lock of the node is held, so no other thread writes it.
-        self.group_nanos.store(took.as_nanos().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
+        let took = started.elapsed();
+        for (nanos, time) in [
+            (&self.group_nanos, took),
+            (&self.wait_nanos, took.saturating_sub(WORK * count as u32)),
+        ] {
+            let average = (Duration::from_nanos(nanos.load(Ordering::Relaxed)) * 7 + time) / 8;
+            nanos.store(average.as_nanos().try_into().unwrap_or(u64::MAX), Ordering::Relaxed);
+        }
         drop(owned);
         outcomes.iter().for_each(|(_, outcome)| self.metrics.data.note(outcome));
         self.metrics.groups.inc();
@@ -265,11 +286,13 @@ impl SoloDrive {
         let node = &mut owned.node;
         self.set_clock(node);
         node.tick();
-        let mut outcomes = Vec::new();
+        let evicted = |node: &Node<Reply>| node.memory_limit().map(|it| it.evicted_keys());
+        let (mut outcomes, evicted_before) = (Vec::new(), evicted(node));
         let swept = catch_unwind(AssertUnwindSafe(|| self.process_ready(node, &mut outcomes)));
         let has_more = node.has_ready();
         match swept {
-            Ok(writes) => self.metrics.swept.inc_by(writes as u64),
+            Ok(_) if evicted(node) != evicted_before => {}
+            Ok(writes) => _ = self.metrics.swept.inc_by(writes as u64),
             Err(_) => {
                 owned.is_stopped = true;
                 self.halt.halt("removing expired keys panicked".to_owned());
@@ -296,7 +319,7 @@ impl Driver for SoloDrive {
     fn submit(&self, round: Round) -> usize {
         let Round { requests, may_wait } = round;
         let here = match self.durability {
-            Durability::Always if !may_wait || self.group_time() > QUICK => None,
+            Durability::Always if !may_wait || self.wait_time() > QUICK => None,
             Durability::Always => self.owned.try_lock(),
             Durability::Interval | Durability::Never => Some(self.owned.lock()),
         };

@@ -199,7 +199,11 @@ impl Mailbox {
 
     /// Submits the requests of a round.
     fn send(&self) {
-        let requests = std::mem::take(&mut *self.requests.lock());
+        // The next round is likely to be as large, and growing to that size copies all requests several times.
+        let mut waiting = self.requests.lock();
+        let next = Vec::with_capacity(waiting.len());
+        let requests = std::mem::replace(&mut *waiting, next);
+        drop(waiting);
         if requests.is_empty() {
             return;
         }

@@ -151,3 +151,70 @@ fn moves_between_regions_lose_and_repeat_no_element() {
         }
     });
 }
+
+#[test]
+fn databases_are_swapped_and_sorts_read_other_keys_across_regions() {
+    check(
+        &mut Cluster::start(3, &FLAGS).client(2),
+        &[
+            ("RPUSH a 1 2 3", "3"),
+            ("MSET z1 30 z2 10 z3 20", "OK"),
+            ("HSET n2 name two", "1"),
+            ("SORT a BY z* GET # GET n*->name LIMIT 0 2", "[\"2\", \"two\", \"3\", (nil)]"),
+            ("EXPIRE a 1000", "1"),
+            ("SELECT 1", "OK"),
+            ("SADD a other", "1"),
+            ("SWAPDB 0 1", "OK"),
+            ("DBSIZE", "5"),
+            ("TTL a", "1000"),
+            ("MULTI", "OK"),
+            ("SORT a BY z* DESC STORE y", "QUEUED"),
+            ("SWAPDB 1 0", "QUEUED"),
+            ("EXEC", "[3, OK]"),
+            ("SMEMBERS a", "[\"other\"]"),
+            ("SELECT 0", "OK"),
+            ("LRANGE y 0 -1", "[\"1\", \"3\", \"2\"]"),
+        ],
+    );
+}
+
+#[test]
+fn a_sort_by_a_pattern_needs_the_permission_to_read_all_keys() {
+    let running = start::start_memory(&[]);
+    let mut client = Resp::connect(start::resp(&running));
+    check(
+        &mut client,
+        &[
+            ("RPUSH a 1", "1"),
+            ("ACL SETUSER default resetkeys ~a", "OK"),
+            ("SORT a GET #", "[\"1\"]"),
+        ],
+    );
+    client.expect("SORT a GET secret*", "NOPERM");
+}
+
+/// The replies are those of Redis 7.0.
+#[test]
+fn places_are_found_by_their_distance() {
+    let running = start::start_memory(&[]);
+    check(
+        &mut Resp::connect(start::resp(&running)),
+        &[
+            ("GEOADD a 13.4 52.52 berlin 2.35 48.86 paris 179.9 0 east -179.9 0 west", "4"),
+            ("GEODIST a berlin paris km", "\"877.3375\""),
+            ("GEOHASH a berlin none", "[\"u33dbbvx4t0\", (nil)]"),
+            ("GEOPOS a paris", "[[\"2.34999865293502808\", \"48.86000112614513569\"]]"),
+            (
+                "GEOSEARCH a FROMMEMBER east BYRADIUS 30 km DESC WITHDIST",
+                "[[\"west\", \"22.2454\"], [\"east\", \"0.0000\"]]",
+            ),
+            ("GEOSEARCH a FROMLONLAT 8 50 BYBOX 800 600 km", "[\"berlin\"]"),
+            ("GEORADIUS a 0 0 20100 km COUNT 1 STOREDIST b", "1"),
+            ("ZRANGE b 0 -1", "[\"paris\"]"),
+            (
+                "GEOADD a 0 86 pole",
+                "(error) ERR invalid longitude,latitude pair 0.000000,86.000000",
+            ),
+        ],
+    );
+}

@@ -22,6 +22,7 @@ mod limits;
 mod lsm;
 mod maxmemory;
 mod native;
+mod notifications;
 mod peers;
 mod recovery;
 mod redis_crate;

@@ -97,3 +97,14 @@ fn stores_that_cannot_keep_a_limit_refuse_it() {
         assert!(error.unwrap_err().to_string().contains("maxmemory needs"), "{flag}");
     }
 }
+
+#[test]
+fn the_keys_of_every_database_are_evicted() {
+    for policy in ["allkeys-lru", "volatile-ttl"] {
+        let (_server, mut client) = limited(policy);
+        fill(&mut client, 0..50, "EX 1000");
+        client.expect("SELECT 3", "OK");
+        assert_eq!(fill(&mut client, 0..200, "EX 100000"), 200, "{policy}");
+        assert!((88..100).contains(&present(&mut client, 0..200)), "{policy}");
+    }
+}

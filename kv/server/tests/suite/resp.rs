@@ -358,6 +358,7 @@ fn counters_say_what_was_found_and_can_be_set_back() {
     client.run("GET a");
     let stats = client.run("INFO stats");
     assert!(stats.contains("keyspace_hits:2\r\nkeyspace_misses:2\r\n"), "{stats}");
+    assert!(client.run("INFO commandstats").contains("cmdstat_mget:calls=1,"));
     assert_eq!(client.run("CONFIG RESETSTAT"), "OK");
     assert!(client.run("INFO stats").contains("keyspace_hits:0\r\nkeyspace_misses:0\r\n"));
     assert_eq!(
@@ -365,7 +366,7 @@ fn counters_say_what_was_found_and_can_be_set_back() {
         Some("(error) ERR CONFIG SET failed (possibly related to argument 'save')")
     );
     let stats = client.run("INFO commandstats");
-    assert!(stats.contains("cmdstat_mget:calls=1,"), "{stats}");
+    assert!(stats.contains("failed_calls=1") && !stats.contains("cmdstat_mget"), "{stats}");
 }
 
 /// The whole error arrives, though the client is still sending when it is written.

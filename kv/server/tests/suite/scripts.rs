@@ -90,3 +90,31 @@ fn permissions_cover_the_new_commands_also_in_scripts() {
         );
     }
 }
+
+#[test]
+fn a_long_script_turns_others_away_only_if_a_threshold_is_set() {
+    let running = start::start_memory(&[]);
+    let [mut runner, mut other] = [(); 2].map(|()| Resp::connect(start::resp(&running)));
+    other.expect("CONFIG SET busy-reply-threshold 1", "OK");
+    runner.send(&[b"EVAL", b"while true do end", b"0"]);
+    wait_until("the script is overdue", || other.run("PING").contains("BUSY"));
+    other.expect("SCRIPT KILL", "OK");
+    assert!(show(&runner.receive().unwrap()).contains("killed"));
+    other.expect("PING", "PONG");
+}
+
+#[test]
+fn an_error_that_a_script_passes_on_is_counted_once() {
+    let running = start::start_memory(&[]);
+    let mut client = Resp::connect(start::resp(&running));
+    client.expect("NONE", "unknown");
+    client.expect("CONFIG RESETSTAT", "OK");
+    client.expect("LPUSH a 1", "1");
+    assert!(eval(&mut client, "return redis.call('get', 'a')").contains("WRONGTYPE"));
+    assert!(eval(&mut client, "return redis.error_reply('MINE oh')").contains("MINE"));
+    client.expect(
+        "INFO errorstats",
+        "# Errorstats\r\nerrorstat_MINE:count=1\r\nerrorstat_WRONGTYPE:count=1\r\n",
+    );
+    client.expect("INFO stats", "total_error_replies:2\r");
+}

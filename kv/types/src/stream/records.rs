@@ -152,7 +152,10 @@ impl Group {
         change: impl FnOnce(&mut Consumer),
     ) -> Result<()> {
         let new = Consumer { name: name.clone(), seen: space.now(), pending: 0 };
-        let mut consumer = self.consumer(space, name)?.unwrap_or(new);
+        let mut consumer = self.consumer(space, name)?.unwrap_or_else(|| {
+            space.note("xgroup-createconsumer", &self.stream);
+            new
+        });
         change(&mut consumer);
         space.put(
             &self.stream,
@@ -175,6 +178,9 @@ impl Group {
     ) -> Result<usize> {
         let deliveries = self.deliveries(space, Some(name), (Id::MIN, Id::MAX), usize::MAX)?;
         deliveries.iter().try_for_each(|it| self.forget(space, it))?;
+        if self.consumer(space, name)?.is_some() {
+            space.note("xgroup-delconsumer", &self.stream);
+        }
         space.delete(&self.stream, self.consumer_subkey(name));
         Ok(deliveries.len())
     }

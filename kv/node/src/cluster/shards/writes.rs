@@ -244,7 +244,9 @@ impl<R> Writes<R> {
         self.pending_steps.ended(&core.regions, tag, is_known);
         self.may_unblock = true;
         let Some(write) = self.proposed.remove(&tag) else {
-            self.own.remove(&tag);
+            if self.own.remove(&tag) {
+                core.removals.swept(result.as_deref().unwrap_or_default());
+            }
             return self.tried(core, tag, None);
         };
         match result {

@@ -123,7 +123,10 @@ impl View for Fetched {
     }
 
     fn value(&self, key: &Key) -> Result<Option<Stored>, Unavailable> {
-        self.keys.get(key).map(|known| known.value.clone()).ok_or(Unavailable)
+        if !self.keys.contains_key(key) {
+            self.misses.borrow_mut().entry(key.clone()).or_default();
+        }
+        Ok(self.keys.get(key).and_then(|known| known.value.clone()))
     }
 
     fn element(

@@ -17,6 +17,10 @@ const ENTRY_BYTES: usize = 200;
 pub(crate) struct Scripts {
     known: Mutex<Known>,
     pub(crate) running: AtomicUsize,
+    /// Milliseconds after which a script makes the store answer `BUSY`; 0 for never.
+    pub(crate) busy_after_ms: AtomicU64,
+    /// Number of scripts that have run for so long.
+    pub(crate) overdue: AtomicUsize,
     /// Number of `SCRIPT KILL`s so far. A script ends when it changes.
     pub(crate) kills: AtomicU64,
 }

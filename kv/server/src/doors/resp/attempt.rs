@@ -5,8 +5,10 @@ use engine::Cf;
 use node::{Chunk, Command, Draft, Failure, Op, Read, RequestError, Response, Walk, Write};
 use proto::doors::Question;
 use proto::outcome::Effect;
+use types::events::Event;
 use types::layout::Key;
 
+use super::events::Observed;
 use super::session::Session;
 
 /// Why an attempt ends early.
@@ -24,6 +26,7 @@ pub(super) struct Attempt {
     pub(super) draft: Draft,
     /// What it publishes once it has committed.
     pub(super) publications: Vec<Question>,
+    pub(super) events: Vec<Event>,
     /// Number of the fetches of keys. After one of a single key, all that it has read is of one moment.
     pub(super) fetched: usize,
 }
@@ -81,12 +84,32 @@ impl Attempt {
             Command::Read(read @ (Read::Size { .. } | Read::CountRange { .. } | Read::Walk(_))) => {
                 self.read_range(session, read).await
             }
-            _ => loop {
-                match self.draft.execute(command) {
-                    Ok(response) => return Ok(response),
-                    Err(fetch) => self.fetch(session, fetch).await?,
+            _ => {
+                let classes = session.context.hub.notifier.classes();
+                if !classes.is_on() {
+                    return self.execute_on_keys(session, command).await;
                 }
-            },
+                let (observed, mut responses) =
+                    (Observed::new(std::slice::from_ref(command), classes), Vec::new());
+                for command in &observed.commands {
+                    responses.push(self.execute_on_keys(session, command).await?);
+                }
+                self.events.extend(observed.events(|at| responses.get(at), session.wall()));
+                Ok(responses.pop().expect("the command is the last"))
+            }
+        }
+    }
+
+    async fn execute_on_keys(
+        &mut self,
+        session: &mut Session<'_>,
+        command: &Command,
+    ) -> Result<Response, Halt> {
+        loop {
+            match self.draft.execute(command) {
+                Ok(response) => return Ok(response),
+                Err(fetch) => self.fetch(session, fetch).await?,
+            }
         }
     }
 

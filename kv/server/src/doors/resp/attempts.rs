@@ -9,6 +9,7 @@ use types::layout::Key;
 use super::attempt::{Attempt, Halt};
 use super::script::{self, Eval};
 use super::session::Session;
+use super::swap;
 
 /// Shortest time for which an attempt keeps other stores from its keys.
 const LEASE_MIN: Duration = Duration::from_millis(500);
@@ -25,6 +26,8 @@ pub(super) enum Item {
     Command(Command),
     /// Answered as a call is.
     Script(Eval),
+    /// `SWAPDB`.
+    Swap([u8; 2]),
 }
 
 /// Executes items atomically, if the conditions of `WATCH` hold. Returns what a chunk of both would.
@@ -37,6 +40,7 @@ pub(super) async fn run(
     let named = |item: &Item| match item {
         Item::Command(command) => command.keys(),
         Item::Script(eval) => eval.keys(),
+        Item::Swap(_) => Vec::new(),
     };
     let mut keys: BTreeSet<Key> = items.iter().flat_map(named).collect();
     let (mut reservation, mut lease) = (context.hub.reservations.begin(), LEASE_MIN);
@@ -47,6 +51,7 @@ pub(super) async fn run(
         let executed = execute(session, &mut attempt, &keys, items).await;
         keys.extend(attempt.draft.keys().cloned());
         let publications = std::mem::take(&mut attempt.publications);
+        let events = std::mem::take(&mut attempt.events);
         let committed = match executed {
             Ok(responses) => {
                 commit(session, attempt, &watched).await.map(|is_done| is_done.then_some(responses))
@@ -55,6 +60,7 @@ pub(super) async fn run(
         };
         match committed {
             Ok(Some(responses)) => {
+                context.hub.notifier.publish(events);
                 drop(reservation);
                 for publication in publications {
                     context.hub.ask(publication).await;
@@ -85,6 +91,7 @@ async fn execute(
     for item in items {
         responses.push(match item {
             Item::Command(command) => attempt.execute(session, command).await?,
+            Item::Swap(databases) => swap::run(session, attempt, *databases).await?,
             Item::Script(eval) => {
                 Response::Values(vec![Some(script::run(session, attempt, eval).await?)])
             }

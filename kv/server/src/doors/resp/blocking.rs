@@ -54,12 +54,13 @@ pub(super) async fn run(session: &mut Session<'_>, call: Call, output: &mut Byte
 
 /// Executes a call in the region of its keys, or in a draft if they are in several.
 async fn execute(session: &mut Session<'_>, call: &Call) -> Outcome {
-    match session.execute(Chunk::from(vec![call.clone().into()]).into()).await {
-        Ok(responses) if responses == [Response::Failed(Failure::SeveralRegions)] => {
-            attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await
+    if !call.needs_draft() {
+        let outcome = session.execute(Chunk::from(vec![call.clone().into()]).into()).await;
+        if !matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)])) {
+            return outcome;
         }
-        outcome => outcome,
     }
+    attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await
 }
 
 fn waiting_of(outcome: &Outcome) -> Option<Waiting> {

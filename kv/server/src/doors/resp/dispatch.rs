@@ -1,8 +1,11 @@
 //! Dispatch of commands: looks each up in the table, and executes its next step.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
+use super::args::is;
 use super::attempts::{self, Item};
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
@@ -52,15 +55,15 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
                 session.is_over = true;
                 return;
             }
-            return problem.write(&mut Writer::new(output, session.version));
+            problem.write(&mut Writer::new(output, session.version));
+            return session.count_error(output);
         }
     };
     session.last = spec.name;
-    if let Err(denial) = permissions::admit(session, spec, &command) {
+    if let Err(problem) = admit(session, spec, &command) {
         session.complete(output).await;
-        session.count_one(spec.index, false);
-        let problem = refused(session, &command, denial.into());
-        return problem.write(&mut Writer::new(output, session.version));
+        refused(session, &command, problem).write(&mut Writer::new(output, session.version));
+        return session.count_rejected(spec.index, output);
     }
     if !spec.joins_chunk() {
         session.complete(output).await;
@@ -75,17 +78,44 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
     if session.only_listens() && !is_for_listeners(spec) {
         let only = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
         let problem = Problem::of(format_args!("Can't execute '{}': {only}", spec.name));
-        return problem.write(&mut Writer::new(output, session.version));
+        problem.write(&mut Writer::new(output, session.version));
+        return session.count_rejected(spec.index, output);
     }
+    let classes = session.context.hub.notifier.classes();
     match acl::may_change_users(session, spec, &command) {
         true => Box::pin(execute_and_share(session, spec, &command, output)).await,
         false => execute(session, spec, &command, output).await,
+    }
+    // The answer leaves only when all stores publish the new classes.
+    let hub = &session.context.hub;
+    if hub.notifier.classes() != classes
+        && let Some(setting) = hub.notifier.setting()
+    {
+        Box::pin(hub.ask(setting)).await;
     }
     session.timed.push(command);
     if !spec.joins_chunk() {
         session.complete(output).await;
         slowlog::lap(session);
     }
+}
+
+/// Checks that a command may run, or be queued, now.
+fn admit(session: &mut Session<'_>, spec: &Spec, command: &Command) -> Result<(), Problem> {
+    permissions::admit(session, spec, command)?;
+    if session.transaction.is_some() && spec.flags.contains(&"no_multi") {
+        return Err(Problem::Text("ERR Command not allowed inside a transaction"));
+    }
+    let is_harmless = || {
+        matches!(spec.name, "auth" | "hello" | "shutdown" | "unwatch")
+            || (runs_at_once(spec) && spec.name != "exec")
+            || (spec.name == "script" && is(command, 1, "kill"))
+    };
+    if session.context.hub.scripts.overdue.load(Relaxed) > 0 && !is_harmless() {
+        let text = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
+        return Err(Problem::Owned(text.to_owned()));
+    }
+    Ok(())
 }
 
 /// Executes a command that may change users, and answers once the cluster has the change.
@@ -117,14 +147,15 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
         && !runs_at_once(spec)
     {
         let mut writer = Writer::new(output, session.version);
-        if spec.flags.contains(&"denyoom") && session.context.is_out_of_memory() {
+        let queued = if spec.flags.contains(&"denyoom") && session.context.is_out_of_memory() {
             transaction.refuse();
-            return writer.error(OUT_OF_MEMORY);
-        }
-        return match transaction.queue(spec.index, command) {
-            Ok(()) => writer.simple("QUEUED"),
-            Err(problem) => problem.write(&mut writer),
+            Err(Problem::Text(OUT_OF_MEMORY))
+        } else {
+            transaction.queue(spec.index, command)
         };
+        let Err(problem) = queued else { return writer.simple("QUEUED") };
+        problem.write(&mut writer);
+        return session.count_rejected(spec.index, output);
     }
     let mut writer = Writer::new(output, session.version);
     let is_ok = match database::step(session, spec, command, &mut writer) {
@@ -137,6 +168,11 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
             Box::pin(blocking::run(session, call, output)).await
         }
         Ok(Step::Script) => Box::pin(run_script(session, command, output)).await,
+        Ok(Step::Swap(databases)) => {
+            let outcome =
+                Box::pin(attempts::run(session, Vec::new(), &[Item::Swap(databases)])).await;
+            session.answer_all(Render::Ok, &outcome, output)
+        }
         Ok(Step::Flush(commands)) => keys::run_flush(session, commands, output).await,
         Ok(Step::Node(command, render)) => match session.read_now(&command, render, output) {
             Some(is_ok) => is_ok,
@@ -160,7 +196,7 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
             false
         }
     };
-    session.count_one(spec.index, is_ok);
+    session.count_one(spec.index, is_ok, output);
 }
 
 /// Whether a word begins a line of an HTTP request. A web page can make a browser send one with commands

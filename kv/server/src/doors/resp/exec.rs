@@ -6,6 +6,7 @@
 use bytes::BytesMut;
 use node::{Chunk, Command as NodeCommand, Failure, Outcome, Read, Response};
 use proto::resp::{Command, Writer};
+use types::Call;
 
 use super::attempts::{self, Item};
 use super::problem::{Problem, revoked};
@@ -94,7 +95,7 @@ async fn answer(
             }
             Source::Later(command) => run_later(session, spec, &command, output).await,
         };
-        session.count_one(spec.index, is_ok);
+        session.count_one(spec.index, is_ok, output);
     }
 }
 
@@ -157,6 +158,10 @@ async fn plan(
             items.push(Item::Script(Eval::parse(session, &command).await?));
             return Ok(Source::Responses(1, Render::Called));
         }
+        Step::Swap(databases) => {
+            items.push(Item::Swap(databases));
+            return Ok(Source::Responses(1, Render::Ok));
+        }
         Step::Ask => {
             return script_cache::run(session, &command, &mut answer)
                 .await
@@ -176,8 +181,12 @@ async fn execute(
     watched: Vec<NodeCommand>,
     items: Vec<Item>,
 ) -> Outcome {
-    let command =
-        |item: &Item| if let Item::Command(command) = item { Some(command.clone()) } else { None };
+    let command = |item: &Item| match item {
+        Item::Command(command) if !command.call().is_some_and(Call::needs_draft) => {
+            Some(command.clone())
+        }
+        _ => None,
+    };
     let Some(commands) = items.iter().map(command).collect::<Option<Vec<_>>>() else {
         return attempts::run(session, watched, &items).await;
     };

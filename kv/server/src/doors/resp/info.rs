@@ -1,6 +1,7 @@
 //! `INFO` and `TIME`: facts about the server.
 
 use std::fmt::{Display, Write as _};
+use std::sync::atomic::Ordering::Relaxed;
 
 use engine::Stats;
 use node::MemoryLimit;
@@ -13,13 +14,14 @@ use super::session::Session;
 use super::spec::{Answer, Step};
 use crate::config::EngineKind;
 use crate::doors::context::Context;
-use crate::metrics::process_memory;
+use crate::doors::statistics::Statistics;
+use crate::metrics::{CommandMetrics, process_memory};
 
 /// Writer of a section.
 type Section = fn(&Context, &Stats, &mut String);
 
 /// Sections with their writers, in the order of redis.
-const SECTIONS: [(&str, Section); 11] = [
+const SECTIONS: [(&str, Section); 12] = [
     ("Server", server),
     ("Clients", clients),
     ("Memory", memory),
@@ -29,6 +31,7 @@ const SECTIONS: [(&str, Section); 11] = [
     ("CPU", cpu),
     ("Modules", |_, _, _| {}),
     ("Commandstats", commands),
+    ("Errorstats", errors),
     ("Cluster", |_, _, text| fact(text, "cluster_enabled", 0)),
     ("Keyspace", keyspace),
 ];
@@ -139,30 +142,43 @@ fn persistence(context: &Context, engine: &Stats, text: &mut String) {
     fact(text, "syncs", engine.syncs);
 }
 
+/// `CONFIG RESETSTAT`
+pub(super) fn reset_statistics(context: &Context) {
+    *context.statistics.lock() = Statistics {
+        counters_before: counters(context).map(|(_, count)| count).to_vec(),
+        commands_before: context.metrics.resp.commands.iter().map(counts_of).collect(),
+        ..Statistics::default()
+    };
+}
+
+/// Returns the calls of a command, their microseconds, and how many have failed.
+fn counts_of(metrics: &CommandMetrics) -> [u64; 3] {
+    let (usec, calls, _) = metrics.latency_us.snapshot();
+    [calls, usec, metrics.failed.get()]
+}
+
 /// Returns the counters that `CONFIG RESETSTAT` sets back.
-pub(super) fn counters(context: &Context) -> [(&'static str, u64); 10] {
+fn counters(context: &Context) -> [(&'static str, u64); 9] {
     let metrics = &context.metrics;
-    let failed = metrics.resp.commands.iter().map(|it| it.failed.get()).sum::<u64>();
     [
         ("total_connections_received", metrics.connections_resp.get()),
         ("total_commands_processed", metrics.resp.total()),
         ("total_net_input_bytes", metrics.bytes_in.get()),
         ("total_net_output_bytes", metrics.bytes_out.get()),
         ("rejected_connections", metrics.rejected.connections.get()),
-        // A removal takes the key and its entry in the index of expiries.
-        ("expired_keys", metrics.swept.get() / 2),
+        ("expired_keys", context.hub.notifier.expired.load(Relaxed)),
         ("evicted_keys", context.service.memory.evicted_keys()),
         ("keyspace_hits", metrics.resp.hits.get()),
         ("keyspace_misses", metrics.resp.misses.get()),
-        ("total_error_replies", failed + metrics.resp.unknown.get()),
     ]
 }
 
 fn stats(context: &Context, engine: &Stats, text: &mut String) {
-    let before = context.counters_before.lock();
+    let statistics = context.statistics.lock();
     for (index, (key, count)) in counters(context).into_iter().enumerate() {
-        fact(text, key, count - before.get(index).copied().unwrap_or(0));
+        fact(text, key, count - statistics.counters_before.get(index).copied().unwrap_or(0));
     }
+    fact(text, "total_error_replies", statistics.errors_total);
     fact(text, "pubsub_channels", context.hub.channels.len(Topic::Channel));
     fact(text, "pubsub_patterns", context.hub.channels.len(Topic::Pattern));
     none(text, &["instantaneous_ops_per_sec", "latest_fork_usec", "sync_full", "sync_partial_ok"]);
@@ -200,15 +216,27 @@ fn cpu(_: &Context, _: &Stats, text: &mut String) {
 }
 
 fn commands(context: &Context, _: &Stats, text: &mut String) {
-    for metrics in &context.metrics.resp.commands {
-        let (usec, calls, _) = metrics.latency_us.snapshot();
+    let statistics = context.statistics.lock();
+    for (index, metrics) in context.metrics.resp.commands.iter().enumerate() {
+        let (now, before) = (counts_of(metrics), statistics.commands_before.get(index));
+        let [calls, usec, failed] =
+            std::array::from_fn(|at| now[at] - before.map_or(0, |it| it[at]));
         if calls > 0 {
-            let (each, failed) = (usec as f64 / calls as f64, metrics.failed.get());
+            // The metrics count a rejected call as one that has failed.
+            let rejected = statistics.rejected.get(&index).copied().unwrap_or(0);
+            let (calls, failed) = (calls.saturating_sub(rejected), failed.saturating_sub(rejected));
+            let each = usec as f64 / calls.max(1) as f64;
             let value = format!(
-                "calls={calls},usec={usec},usec_per_call={each:.2},rejected_calls=0,failed_calls={failed}"
+                "calls={calls},usec={usec},usec_per_call={each:.2},rejected_calls={rejected},failed_calls={failed}"
             );
             fact(text, &format!("cmdstat_{}", metrics.name), value);
         }
+    }
+}
+
+fn errors(context: &Context, _: &Stats, text: &mut String) {
+    for (code, count) in &context.statistics.lock().errors {
+        fact(text, &format!("errorstat_{code}"), format_args!("count={count}"));
     }
 }
 

@@ -28,6 +28,7 @@ pub(crate) static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
 /// Describes a command or one of its subcommands.
 pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operation {
     let is_admin = match (spec.name, subcommand) {
+        ("shutdown", _) => true,
         (_, None | Some("help")) | ("acl", Some("cat" | "genpass" | "whoami")) => false,
         ("client", Some(name)) => matches!(name, "kill" | "list" | "no-evict" | "unblock"),
         (name, _) => matches!(name, "acl" | "config" | "slowlog"),
@@ -45,7 +46,9 @@ pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operat
         "write" | "fast" | "blocking" => spec.flags.contains(category),
         "slow" => !spec.flags.contains(&"fast"),
         "admin" => is_admin,
-        "dangerous" => is_admin || matches!(spec.name, "flushall" | "flushdb" | "info" | "keys"),
+        "dangerous" => {
+            is_admin || matches!(spec.name, "flushall" | "flushdb" | "info" | "keys" | "swapdb")
+        }
         "connection" if spec.name == "client" => subcommand.is_some(),
         "connection" if spec.name == "command" => true,
         "transaction" => spec.group == Group::Transactions,
@@ -148,6 +151,10 @@ fn demand<'a>(spec: &Spec, words: &[&'a [u8]], users: &Users) -> Demand<'a> {
         "publish" | "spublish" => channels(&words[1..2], Target::Channel),
         "subscribe" | "ssubscribe" => channels(&words[1..], Target::Channel),
         "psubscribe" => channels(&words[1..], Target::Channels),
+        "sort" | "sort_ro" if types::sort_has_pattern(words) => {
+            let all = (Target::Range(b"", None), KeyAccess::READ);
+            spec.keys.positions(words).map(target).chain([all]).collect()
+        }
         _ => spec.keys.positions(words).map(target).collect(),
     };
     Demand { operation: users.operation(spec.name, argument), argument, targets }
@@ -173,7 +180,7 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
         }
         name if name.contains("pop") => KeyAccess::BOTH,
         name if (name.ends_with("store") || name == "bitop") && !is_first => KeyAccess::READ,
-        "copy" | "sort" if is_first => KeyAccess::READ,
+        "copy" | "georadius" | "georadiusbymember" | "sort" if is_first => KeyAccess::READ,
         _ if spec.flags.contains(&"write") => KeyAccess::WRITE,
         _ => KeyAccess::READ,
     }

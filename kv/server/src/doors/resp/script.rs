@@ -7,7 +7,9 @@
 mod calls;
 pub(super) mod interpreter;
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::future::pending;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use proto::doors::Question;
@@ -19,7 +21,7 @@ use super::attempt::{Attempt, Halt};
 use super::collections::check_releases;
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::session::Session;
-use crate::doors::hub::Hub;
+use crate::doors::hub::{Hub, Scripts};
 use interpreter::{Ask, Program};
 
 /// A script with its arguments.
@@ -33,12 +35,19 @@ pub(super) struct Eval {
     allows_oom: bool,
 }
 
-/// Counts a script as running until it is dropped.
-struct Running<'a>(&'a Hub);
+/// Counts a script until it is dropped.
+struct Counted<'a>(&'a AtomicUsize);
 
-impl Drop for Running<'_> {
+impl<'a> Counted<'a> {
+    fn new(counter: &'a AtomicUsize) -> Counted<'a> {
+        counter.fetch_add(1, Relaxed);
+        Counted(counter)
+    }
+}
+
+impl Drop for Counted<'_> {
     fn drop(&mut self) {
-        self.0.scripts.running.fetch_sub(1, Relaxed);
+        self.0.fetch_sub(1, Relaxed);
     }
 }
 
@@ -105,12 +114,27 @@ pub(super) async fn run(
 ) -> Result<Bytes, Halt> {
     let (database, version) = (session.database, session.version);
     session.select(eval.database);
-    let value = serve(session, attempt, eval, version).await;
+    let scripts = &session.context.hub.scripts;
+    let _running = Counted::new(&scripts.running);
+    let value = tokio::select! {
+        value = serve(session, attempt, eval, version) => value,
+        never = become_overdue(scripts) => never,
+    };
     session.select(database);
     session.version = version;
     let mut reply = BytesMut::new();
     Writer::new(&mut reply, version).value(&value?);
     Ok(reply.freeze())
+}
+
+/// Counts a script as overdue from `busy-reply-threshold` on. It never returns.
+async fn become_overdue<T>(scripts: &Scripts) -> T {
+    if let ms @ 1.. = scripts.busy_after_ms.load(Relaxed) {
+        tokio::time::sleep(Duration::from_millis(ms)).await;
+        let _overdue = Counted::new(&scripts.overdue);
+        return pending().await;
+    }
+    pending().await
 }
 
 /// Starts a script, and answers it until it ends.
@@ -121,8 +145,6 @@ async fn serve(
     version: Version,
 ) -> Result<Value, Halt> {
     let context = session.context;
-    context.hub.scripts.running.fetch_add(1, Relaxed);
-    let _running = Running(&context.hub);
     let mut asks = eval.program.start(context, eval.names.clone(), eval.arguments.clone(), version);
     loop {
         match asks.recv().await {

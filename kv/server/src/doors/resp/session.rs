@@ -9,6 +9,7 @@ use proto::outcome::each;
 use proto::resp::{Command, Version, Writer};
 use proto::store::{outcome_bytes, response_bytes};
 
+use super::events;
 use super::queued::Transaction;
 use super::render::{Render, write_error};
 use super::wakes::Wakes;
@@ -16,6 +17,7 @@ use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::doors::gate::Gate;
 use crate::doors::hub::Subscriber;
+use crate::doors::statistics::last_error_code;
 use crate::doors::stream::Stream;
 use crate::service::Mailbox;
 
@@ -70,6 +72,8 @@ pub(crate) struct Session<'a> {
     /// Executed commands of that input: index in the command table, and whether the command succeeded.
     /// Their latency is measured once for all of them.
     counts: Vec<(usize, bool)>,
+    /// The code of the error of a script's last command. If the script passes it on, it is not counted again.
+    pub(super) script_error: Option<String>,
     /// Commands that are timed together for the slow log, and when the first began.
     pub(super) timed: Vec<Command>,
     pub(super) timed_since: Instant,
@@ -118,6 +122,7 @@ impl<'a> Session<'a> {
             begun: Instant::now(),
             is_leaderless: false,
             counts: Vec::new(),
+            script_error: None,
             timed: Vec::new(),
             timed_since: Instant::now(),
         }
@@ -219,7 +224,14 @@ impl<'a> Session<'a> {
                 .collect();
             Box::pin(reservations.give_way(&keys)).await;
         }
-        self.execute_now(op).await
+        match op {
+            Op::Commands(chunk)
+                if self.context.hub.notifier.classes().is_on() && !chunk.is_read() =>
+            {
+                Box::pin(events::execute(self, &chunk)).await
+            }
+            op => self.execute_now(op).await,
+        }
     }
 
     /// Executes an operation, unless an earlier one of this input has waited for a leader in vain.
@@ -289,9 +301,24 @@ impl<'a> Session<'a> {
         Ok(true)
     }
 
-    /// Records an executed command for the metrics.
-    pub(crate) fn count_one(&mut self, index: usize, is_ok: bool) {
+    /// Records an executed command for the metrics. Its answer is the last of `output`.
+    pub(super) fn count_one(&mut self, index: usize, is_ok: bool, output: &[u8]) {
         self.counts.push((index, is_ok));
+        let counted = self.script_error.take();
+        if !is_ok && counted.as_deref() != Some(last_error_code(output)) {
+            self.count_error(output);
+        }
+    }
+
+    /// Records a command that was refused before it ran, with the error that ends `output`.
+    pub(super) fn count_rejected(&mut self, index: usize, output: &[u8]) {
+        *self.context.statistics.lock().rejected.entry(index).or_default() += 1;
+        self.count_one(index, false, output);
+    }
+
+    /// Records the error that ends `output`.
+    pub(super) fn count_error(&self, output: &[u8]) {
+        self.context.statistics.lock().count_error(last_error_code(output));
     }
 
     /// Executes the pending chunk, and appends its answers. If they are large, the first ones are sent
@@ -310,7 +337,7 @@ impl<'a> Session<'a> {
                         responses.iter().zip(renders.drain(..answered))
                     {
                         let is_ok = self.answer(render, response, output);
-                        self.counts.push((index, is_ok));
+                        self.count_one(index, is_ok, output);
                     }
                     answered
                 }
@@ -325,7 +352,7 @@ impl<'a> Session<'a> {
                                 false
                             }
                         };
-                        self.counts.push((index, is_ok));
+                        self.count_one(index, is_ok, output);
                     }
                     len
                 }

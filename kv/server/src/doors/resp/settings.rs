@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use proto::resp::{Command, Writer, parse_integer};
 
 use super::args::pairs;
-use super::info::counters;
+use super::info::reset_statistics;
 use super::problem::{Problem, wrong_arity};
 use super::session::Session;
 use super::spec::{Answer, Step};
@@ -15,10 +15,9 @@ use crate::doors::context::Context;
 use types::glob;
 use types::layout::DATABASES;
 
-/// Settings that choose how Redis lays out values in memory, or when it turns others away for a script, with their
-/// defaults. They change no result, and any number is accepted.
-const TUNING: [(&str, i64); 16] = [
-    ("busy-reply-threshold", 5000),
+/// Settings that choose how Redis lays out values in memory, with their defaults. They change no result, and any
+/// number is accepted.
+const TUNING: [(&str, i64); 14] = [
     ("hash-max-listpack-entries", 128),
     ("hash-max-listpack-value", 64),
     ("hash-max-ziplist-entries", 128),
@@ -26,7 +25,6 @@ const TUNING: [(&str, i64); 16] = [
     ("list-compress-depth", 0),
     ("list-max-listpack-size", -2),
     ("list-max-ziplist-size", -2),
-    ("lua-time-limit", 5000),
     ("set-max-intset-entries", 512),
     ("stream-node-max-bytes", 4096),
     ("stream-node-max-entries", 100),
@@ -60,8 +58,7 @@ pub(super) fn config(session: &mut Session<'_>, command: &Command, out: &mut Wri
             out.ok();
         }
         b"resetstat" => {
-            let context = session.context;
-            *context.counters_before.lock() = counters(context).map(|(_, count)| count).to_vec();
+            reset_statistics(session.context);
             out.ok();
         }
         b"rewrite" => {
@@ -98,7 +95,7 @@ fn change<'a>(
     name: &str,
     value: &'a [u8],
 ) -> Result<Option<Change<'a>>, String> {
-    let Context { users, slow_log, .. } = context;
+    let Context { users, slow_log, hub, .. } = context;
     let number = |min: i64| match parse_integer(value) {
         Some(number) if number >= min => Ok(number),
         Some(_) => Err(format!("argument must be between {min} and {} inclusive", i64::MAX)),
@@ -109,6 +106,12 @@ fn change<'a>(
     let (memory, text) = (&context.service.memory, String::from_utf8_lossy(value));
     Ok(Some(match name {
         "acllog-max-len" => defer(length()?, |it| users.denials.lock().entries_max = it),
+        "busy-reply-threshold" | "lua-time-limit" => {
+            defer(number(0)?.unsigned_abs(), |it| hub.scripts.busy_after_ms.store(it, Relaxed))
+        }
+        "notify-keyspace-events" if !context.config.is_leaderless() => {
+            defer(text.parse()?, |it| hub.notifier.set(it))
+        }
         "maxmemory" => {
             let limit: Size = text.parse().map_err(|_| "argument must be a memory value")?;
             context.config.check_maxmemory(limit)?;
@@ -142,7 +145,8 @@ fn defer<'a, T: 'a>(value: T, apply: impl FnOnce(T) + 'a) -> Change<'a> {
 
 /// Returns the configuration with the names of redis.
 fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
-    let Context { config, users, slow_log, .. } = context;
+    let Context { config, users, slow_log, hub, .. } = context;
+    let busy_after_ms = hub.scripts.busy_after_ms.load(Relaxed);
     let keeps = config.engine != EngineKind::Memory;
     let fsync = match config.sync {
         Sync::Always => "always",
@@ -159,13 +163,15 @@ fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
         ("appendfsync", fsync.into()),
         ("appendonly", if keeps { "yes" } else { "no" }.into()),
         ("bind", host),
+        ("busy-reply-threshold", busy_after_ms.to_string()),
         ("cluster-enabled", "no".into()),
         ("databases", if config.is_leaderless() { 1 } else { DATABASES }.to_string()),
         ("dir", config.path.display().to_string()),
+        ("lua-time-limit", busy_after_ms.to_string()),
         ("maxclients", config.max_connections.to_string()),
         ("maxmemory", context.service.memory.bytes_max().to_string()),
         ("maxmemory-policy", context.service.memory.policy().to_string()),
-        ("notify-keyspace-events", String::new()),
+        ("notify-keyspace-events", hub.notifier.classes().to_string()),
         ("port", port.to_string()),
         ("protected-mode", if users.is_protected.load(Relaxed) { "yes" } else { "no" }.into()),
         ("proto-max-bulk-len", config.max_request_size.0.to_string()),

@@ -51,6 +51,8 @@ pub(crate) enum Step {
     Call(Call),
     /// Execute commands on the node, and answer `OK`.
     Flush(Vec<NodeCommand>),
+    /// Exchange the keys of two databases.
+    Swap([u8; 2]),
     /// Run a script.
     Script,
     /// Ask all stores: `PUBLISH`, `PUBSUB`, `SCRIPT`.

@@ -10,7 +10,7 @@ use super::subcommands::{check, takes};
 use super::transaction;
 use super::{
     acl, bits, client, collections, connection, database, expiry, info, integers, keys, random_key,
-    scan, set, settings, slowlog, strings, subscribe,
+    scan, server, set, settings, slowlog, strings, subscribe, swap,
 };
 
 const R: &[&str] = &["readonly"];
@@ -86,6 +86,7 @@ commands! {
     "append", 3, WMF, Fixed(1, 1, 1), String, "2.0.0", strings::append, "Adds bytes at the end of a value.";
     "auth", -2, C, NONE, Connection, "1.0.0", connection::auth, "Authenticates the connection.";
     "client", -2, CS, NONE, Connection, "2.4.0", client::client, "Describes and configures connections.";
+    "cluster", -2, S, NONE, Server, "3.0.0", server::cluster, "Tells that there are no slots: any store serves all keys.";
     "command", -1, L, NONE, Server, "2.8.13", connection::command, "Describes the commands.";
     "config", -2, CS, NONE, Server, "2.0.0", settings::config, "Returns or changes the configuration.";
     "dbsize", 1, RF, NONE, Server, "1.0.0", keys::dbsize, "Counts the keys.";
@@ -143,6 +144,7 @@ commands! {
     "setex", 4, WM, Fixed(1, 1, 1), String, "2.0.0", set::setex, "Sets a value and its time to live in seconds.";
     "setnx", 3, WMF, Fixed(1, 1, 1), String, "1.0.0", set::setnx, "Sets a value if the key does not exist.";
     "setrange", 4, WM, Fixed(1, 1, 1), String, "2.2.0", strings::setrange, "Overwrites a part of a value.";
+    "shutdown", -1, &["admin", "noscript", "loading", "stale", "no_multi"], NONE, Server, "1.0.0", server::shutdown, "Stops this store.";
     "slowlog", -2, L, NONE, Server, "2.2.12", slowlog::slowlog, "Lists the slow requests.";
     "spublish", 3, PF, NONE, PubSub, "7.0.0", ask, "Sends a message on a shard channel.";
     "ssubscribe", -2, P, NONE, PubSub, "7.0.0", subscribe::subscribe, "Listens to shard channels.";
@@ -150,6 +152,7 @@ commands! {
     "subscribe", -2, P, NONE, PubSub, "2.0.0", subscribe::subscribe, "Listens to channels.";
     "substr", 4, R, Fixed(1, 1, 1), String, "1.0.0", strings::getrange, "Reads a part of a value.";
     "sunsubscribe", -1, P, NONE, PubSub, "7.0.0", subscribe::unsubscribe, "Stops listening to shard channels.";
+    "swapdb", 3, WF, NONE, Server, "4.0.0", swap::swapdb, "Exchanges the keys of two databases.";
     "time", 1, LF, NONE, Server, "2.6.0", info::time, "Returns the time.";
     "touch", -2, RF, Fixed(1, -1, 1), Generic, "3.2.1", keys::exists, "Counts the given keys that exist.";
     "ttl", 2, RF, Fixed(1, 1, 1), Generic, "1.0.0", expiry::ttl, "Returns the time to live in seconds.";
@@ -160,15 +163,15 @@ commands! {
     "watch", -2, C, Fixed(1, -1, 1), Transactions, "2.2.0", transaction::watch, "Has EXEC do nothing if a key has changed.";
 }
 
-/// Maximum length of a command name in bytes.
-const NAME_BYTES_MAX: usize = 16;
+/// Number of bytes of a name that its number holds.
+const NUMBER_BYTES: usize = 16;
 
-/// Encodes a name as a number, padded with zeros: numbers order as the names do, and are compared with
+/// Encodes the beginning of a name as a number, padded with zeros: numbers order as the names do, and are compared with
 /// one instruction.
 const fn name_number(name: &[u8]) -> u128 {
     let mut number = 0;
     let mut index = 0;
-    while index < NAME_BYTES_MAX {
+    while index < NUMBER_BYTES {
         let byte = if index < name.len() { name[index] } else { 0 };
         number = number << 8 | byte.to_ascii_lowercase() as u128;
         index += 1;
@@ -189,11 +192,10 @@ static NAMES: [u128; COMMANDS.len()] = {
 
 /// Returns the command with a name, case-insensitively.
 pub(crate) fn by_name(name: &[u8]) -> Option<&'static Spec> {
-    // A NUL byte would be taken for padding.
-    if name.len() > NAME_BYTES_MAX || name.contains(&0) {
-        return None;
-    }
-    NAMES.binary_search(&name_number(name)).ok().map(|at| &COMMANDS[at])
+    let number = name_number(name);
+    let first = NAMES.partition_point(|it| *it < number);
+    let mut alike = COMMANDS[first..].iter().take_while(|spec| NAMES[spec.index] == number);
+    alike.find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
 }
 
 /// Finds a command, and checks its subcommand and the number of its arguments.
@@ -213,7 +215,6 @@ mod tests {
     #[test]
     fn the_table_is_sorted() {
         assert!(COMMANDS.is_sorted_by(|a, b| a.name < b.name));
-        assert!(COMMANDS.iter().all(|spec| spec.name.len() <= NAME_BYTES_MAX));
         assert!(COMMANDS.iter().enumerate().all(|(index, spec)| spec.index == index));
     }
 

@@ -1,5 +1,7 @@
 //! The commands that a script calls.
 
+use std::time::Instant;
+
 use bytes::{Bytes, BytesMut};
 use node::Read;
 use proto::doors::Question;
@@ -12,7 +14,8 @@ use crate::doors::resp::problem::{OUT_OF_MEMORY, Problem};
 use crate::doors::resp::render::Render;
 use crate::doors::resp::session::Session;
 use crate::doors::resp::spec::{CF, Spec, Step};
-use crate::doors::resp::{database, permissions, publish, random_key, table};
+use crate::doors::resp::{database, permissions, publish, random_key, swap, table};
+use crate::doors::statistics::last_error_code;
 
 const FORBIDDEN: &str = "ERR This Redis command is not allowed from script";
 
@@ -25,19 +28,48 @@ fn find(words: &[Bytes]) -> Result<(&'static Spec, Command), bool> {
     }
 }
 
+/// Checks that a script may call a command now.
 fn admit(
     session: &Session<'_>,
-    words: &[Bytes],
+    attempt: &Attempt,
+    spec: &Spec,
+    command: &Command,
+    eval: &Eval,
+) -> Result<(), Problem> {
+    check_rules(session, spec, command, eval.is_read_only).map_err(Problem::Text)?;
+    let mut options = command
+        .iter()
+        .skip(if spec.name == "xread" { 1 } else { 4 })
+        .take_while(|word| !word.eq_ignore_ascii_case(b"streams"));
+    if matches!(spec.name, "xread" | "xreadgroup")
+        && options.any(|it| it.eq_ignore_ascii_case(b"block"))
+    {
+        let name = command.name().escape_ascii();
+        return Err(Problem::of(format_args!(
+            "{name} command is not allowed with BLOCK option from scripts"
+        )));
+    }
+    // As in Redis, a script that has begun to write may go on.
+    if spec.flags.contains(&"denyoom")
+        && !eval.allows_oom
+        && attempt.draft.changed().next().is_none()
+        && session.context.is_out_of_memory()
+    {
+        return Err(Problem::Text(OUT_OF_MEMORY));
+    }
+    Ok(())
+}
+
+fn check_rules(
+    session: &Session<'_>,
+    spec: &Spec,
+    command: &Command,
     is_read_only: bool,
-) -> Result<(&'static Spec, Command), &'static str> {
-    let (spec, command) = find(words).map_err(|is_known| match is_known {
-        true => "ERR Wrong number of args calling Redis command from script",
-        false => "ERR Unknown Redis command called from script",
-    })?;
+) -> Result<(), &'static str> {
     if spec.flags.contains(&"noscript") {
         return Err(FORBIDDEN);
     }
-    permissions::check(session, spec, &command, Scope::Script).map_err(|denial| match denial {
+    permissions::check(session, spec, command, Scope::Script).map_err(|denial| match denial {
         Denial::Key(_) => "ERR The user executing the script can't access at least one of the keys mentioned in the command arguments",
         Denial::Channel(_) => "ERR The user executing the script can't publish to the channel mentioned in the command",
         _ => "ERR The user executing the script can't run this command or subcommand",
@@ -45,16 +77,7 @@ fn admit(
     if is_read_only && (spec.flags.contains(&"write") || spec.name.ends_with("publish")) {
         return Err("ERR Write commands are not allowed from read-only scripts.");
     }
-    let options = || words.iter().take_while(|word| !word.eq_ignore_ascii_case(b"streams"));
-    match spec.name {
-        "xread" if options().any(|it| it.eq_ignore_ascii_case(b"block")) => {
-            Err("ERR XREAD command is not allowed with BLOCK option from scripts")
-        }
-        "xreadgroup" if options().skip(4).any(|it| it.eq_ignore_ascii_case(b"block")) => {
-            Err("ERR XREADGROUP command is not allowed with BLOCK option from scripts")
-        }
-        _ => Ok((spec, command)),
-    }
+    Ok(())
 }
 
 /// `redis.acl_check_cmd`
@@ -71,20 +94,42 @@ pub(super) async fn call(
     words: &[Bytes],
     eval: &Eval,
 ) -> Result<Value, Halt> {
-    let (spec, command) = match admit(session, words, eval.is_read_only) {
-        Ok(admitted) => admitted,
-        Err(text) => return Ok(Value::Error(text.into())),
-    };
-    // As in Redis, a script that has begun to write may go on.
-    if spec.flags.contains(&"denyoom")
-        && !eval.allows_oom
-        && attempt.draft.changed().next().is_none()
-        && session.context.is_out_of_memory()
-    {
-        return Ok(Value::Error(OUT_OF_MEMORY.into()));
+    let (begun, mut output, context) = (Instant::now(), BytesMut::new(), session.context);
+    match find(words) {
+        Err(true) => output
+            .extend_from_slice(b"-ERR Wrong number of args calling Redis command from script\r\n"),
+        Err(false) => {
+            output.extend_from_slice(b"-ERR Unknown Redis command called from script\r\n")
+        }
+        Ok((spec, command)) => {
+            match admit(session, attempt, spec, &command, eval) {
+                Ok(()) => execute(session, attempt, spec, &command, &mut output).await?,
+                Err(problem) => {
+                    problem.write(&mut Writer::new(&mut output, session.version));
+                    *context.statistics.lock().rejected.entry(spec.index).or_default() += 1;
+                }
+            }
+            context.metrics.resp.count(spec.index, !output.starts_with(b"-"), begun.elapsed());
+        }
     }
-    let (mut output, version) = (BytesMut::new(), session.version);
-    let step = database::step(session, spec, &command, &mut Writer::new(&mut output, version));
+    session.script_error = output.starts_with(b"-").then(|| last_error_code(&output).to_owned());
+    if session.script_error.is_some() {
+        session.count_error(&output);
+    }
+    let value = ReplyDecoder::new(Limits::default()).decode(&mut output).ok().flatten();
+    Ok(value.unwrap_or(Value::Error("ERR the reply is too large for a script".into())))
+}
+
+/// Executes an admitted command on the draft, and appends its answer.
+async fn execute(
+    session: &mut Session<'_>,
+    attempt: &mut Attempt,
+    spec: &Spec,
+    command: &Command,
+    output: &mut BytesMut,
+) -> Result<(), Halt> {
+    let version = session.version;
+    let step = database::step(session, spec, command, &mut Writer::new(output, version));
     let (commands, render) = match step {
         Ok(Step::Node(command, render)) => (vec![command], render),
         Ok(Step::Call(call)) => (vec![call.into()], Render::Called),
@@ -94,17 +139,13 @@ pub(super) async fn call(
             let (read, render) = random_key::in_one_request(session).await;
             (vec![read], render)
         }
-        other => {
-            answer(session, attempt, other, &command, &mut output).await?;
-            (Vec::new(), Render::Plain)
-        }
+        other => return answer(session, attempt, other, command, output).await,
     };
     for command in commands {
         let response = attempt.execute(session, &command).await?;
-        session.answer(render, &response, &mut output);
+        session.answer(render, &response, output);
     }
-    let value = ReplyDecoder::new(Limits::default()).decode(&mut output).ok().flatten();
-    Ok(value.unwrap_or(Value::Error("ERR the reply is too large for a script".into())))
+    Ok(())
 }
 
 /// Appends the answer of a step that is not one command on keys.
@@ -121,6 +162,11 @@ async fn answer(
             let read = scan.begin(session).await;
             let response = attempt.execute(session, &read).await?;
             scan.write(&response, session, output).await;
+            Ok(())
+        }
+        Ok(Step::Swap(databases)) => {
+            let response = swap::run(session, attempt, databases).await?;
+            session.answer(Render::Ok, &response, output);
             Ok(())
         }
         Ok(Step::Ask) => match publish::publication(session, command) {
