@@ -16,7 +16,7 @@ use proto::Request;
 use proto::scheduler;
 use proto::txn::Target;
 
-use crate::ask::Reply;
+use crate::ask::{Ask, Reply};
 use crate::random::{mix, stream};
 use crate::txn::remote::{Event, Remote, Want};
 use lockstep::Lockstep;
@@ -181,7 +181,8 @@ impl Bench {
     fn send_wants(&mut self, client: u64, running: &mut Running, step: u64) {
         for want in running.remote.run(step) {
             let (number, request) = match want {
-                Want::Send { number, request, .. } => (number, request),
+                Want::Send { number, ask: Ask::Request(request), .. } => (number, *request),
+                Want::Send { ask, .. } => unreachable!("no transaction asks for {ask:?}"),
                 Want::Sleep { number, .. } => {
                     running.sleeps.push(number);
                     continue;

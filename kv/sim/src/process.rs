@@ -91,6 +91,11 @@ pub trait Process: Sized {
         false
     }
 
+    /// Whether they use the collections of Redis instead of transactions.
+    fn has_collections(_features: &Features) -> bool {
+        false
+    }
+
     /// Starts with what is on the disk.
     ///
     /// # Errors

@@ -175,6 +175,15 @@ impl Store {
         }
     }
 
+    /// Hands the request of a client to the node.
+    fn submit(&mut self, call: u64, ask: &Ask, request: Request<u64>) {
+        self.suspicions.asked(&request.op);
+        if !self.has_rounds {
+            self.suspicions.proposes(&self.node);
+        }
+        self.ask(call, Some(ask.clone()), request);
+    }
+
     fn ask(&mut self, call: u64, ask: Option<Ask>, request: Request<u64>) {
         let is_wrong = match &request.op {
             node::Op::Admin(request) => self.suspicions.must_refuse(&self.node, request),
@@ -248,6 +257,10 @@ impl Process for Store {
         feature(features, "sql", 0u64) == 1
     }
 
+    fn has_collections(features: &Features) -> bool {
+        feature(features, "collections", 0u64) == 1
+    }
+
     fn folders() -> &'static [(&'static str, bool)] {
         // An engine reads its files again, and finds out.
         &[("wal", false), ("wal", false), ("data", true)]
@@ -307,15 +320,17 @@ impl Process for Store {
             may_redirect: mix(call, 1).is_multiple_of(4),
             ..Request::new(convert::op(ask), deadline_ticks, call)
         };
-        self.suspicions.asked(&request.op);
-        if !self.has_rounds {
-            self.suspicions.proposes(&self.node);
-        }
-        self.ask(call, Some(ask.clone()), request);
+        self.submit(call, ask, request);
     }
 
     fn request_with(&mut self, call: u64, ask: &Ask, program: bytes::Bytes, clock: Shown) {
-        self.request(call, ask, clock);
+        if let Ask::Commands { .. } = ask {
+            self.clock(clock);
+            let chunk = node::decode_chunk(&program).expect("the client has encoded it");
+            self.submit(call, ask, Request::new(chunk.into(), self.deadline_ticks, call));
+        } else {
+            self.request(call, ask, clock);
+        }
         self.calls.entry(call).and_modify(|open| open.program = Some(program));
     }
 

@@ -8,6 +8,8 @@
 //!  remote      its cluster: requests, pauses and tasks become events of the world
 //! ```
 //!
+//! The clients in `collections` send the commands of Redis to `remote` instead.
+//!
 //! Their transactions are recorded in a [`history`], which [`check()`] judges:
 //!
 //! - [`internal`]: each transaction sees its own writes.
@@ -23,6 +25,8 @@ pub mod isolation;
 #[cfg(feature = "transactions")]
 pub mod workload;
 
+#[cfg(feature = "transactions")]
+pub(crate) mod collections;
 #[cfg(feature = "transactions")]
 pub(crate) mod remote;
 #[cfg(feature = "transactions")]

@@ -198,6 +198,7 @@ impl<'a, P: Process> World<'a, P> {
                 seed,
                 P::transactions(&scenario.features),
                 P::has_sql(&scenario.features),
+                P::has_collections(&scenario.features),
             ),
             history: History::default(),
             invariants: Invariants::default(),

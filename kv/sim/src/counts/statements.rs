@@ -10,6 +10,7 @@ use proto::Request;
 
 use super::lockstep::{Lockstep, STEP_MICROS};
 use super::{CLIENTS, Cost, STORES, Totals, reply_to};
+use crate::ask::Ask;
 use crate::random::stream;
 use crate::txn::remote::{Event, Local, Remote, Want};
 use crate::txn::sql::{Connection, open};
@@ -141,7 +142,10 @@ impl SqlBench {
                 Want::Sleep { number, time } => {
                     self.sleeps.entry(now + 1 + time / STEP_MICROS).or_default().push(number);
                 }
-                Want::Send { number, request, .. } => self.send(number, request),
+                Want::Send { number, ask: Ask::Request(request), .. } => {
+                    self.send(number, *request)
+                }
+                Want::Send { ask, .. } => unreachable!("no statement asks for {ask:?}"),
             }
         }
         for ((_, number), answer) in self.cluster.step() {

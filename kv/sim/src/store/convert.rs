@@ -103,6 +103,13 @@ fn of_op(op: &Op) -> node::Command {
 pub(super) fn reply(ask: &Ask, outcome: Outcome) -> Reply {
     match (ask, outcome) {
         (_, Err(error)) if !matches!(error, RequestError::Partial(_)) => refusal(&error),
+        // The chunk came as a program, and its client wants the responses as they are.
+        (Ask::Commands { commands, .. }, outcome) if commands.is_empty() => match outcome {
+            Ok(responses) => Reply::Each(vec![Told::Answer(Answer::Value(
+                serde_json::to_string(&responses).ok(),
+            ))]),
+            Err(error) => refusal(&error),
+        },
         (Ask::Commands { commands, .. }, outcome) => {
             Reply::Each(each(outcome, commands.len()).into_iter().map(told).collect())
         }

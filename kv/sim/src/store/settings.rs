@@ -65,6 +65,9 @@ const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 /// Share of the runs with transactions whose clients are SQL servers.
 const SQL_SHARE: f64 = 0.4;
 
+/// One seed in this many has clients of the collections of Redis.
+const COLLECTIONS_EVERY: u64 = 19;
+
 /// Ticks between two comparisons of the peers of a region: none in most runs.
 const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 
@@ -108,9 +111,18 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     // Drawn apart, so that scenarios without them stay as they were.
     let choice = stream(scenario.seed, "transactions", 0).random_range(0..TRANSACTIONS.len());
     let is_alone = scenario.stores == 1;
-    let count = if is_alone { 0 } else { TRANSACTIONS[choice] };
+    let has_collections = scenario.seed % COLLECTIONS_EVERY == COLLECTIONS_EVERY - 1;
+    let count = if has_collections {
+        3
+    } else if is_alone {
+        0
+    } else {
+        TRANSACTIONS[choice]
+    };
+    scenario.features.insert("collections".to_owned(), u64::from(has_collections));
     scenario.features.insert("transactions".to_owned(), count);
-    let has_sql = count > 0 && stream(scenario.seed, "sql", 0).random_bool(SQL_SHARE);
+    let has_sql =
+        count > 0 && !has_collections && stream(scenario.seed, "sql", 0).random_bool(SQL_SHARE);
     scenario.features.insert("sql".to_owned(), u64::from(has_sql));
     if has_sql {
         // The catalog alone has more keys than a small region, and its set-up takes a few seconds.

@@ -17,8 +17,10 @@ use proto::{ErrorCode, Request, Response};
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
+use super::history::Outcome;
 use super::workload::Host;
-use crate::ask::Reply;
+use crate::ask::{Ask, Reply, Told};
+use crate::history::Answer;
 use crate::network::Place;
 use crate::queue::{MILLI, Micros, SECOND};
 
@@ -51,8 +53,8 @@ struct State {
 
 /// Request of a task to the simulated world.
 pub(crate) enum Want {
-    /// To send a request to a store; a scan may have a program.
-    Send { number: u64, store: Place, request: Request, program: Option<Bytes> },
+    /// To send a request to a store; a scan may have a program, and that of empty commands is a chunk.
+    Send { number: u64, store: Place, ask: Ask, program: Option<Bytes> },
     /// To hear when a time has passed.
     Sleep { number: u64, time: Micros },
 }
@@ -158,14 +160,38 @@ impl Remote {
         event
     }
 
+    /// Sends a chunk once, to any store. Fails with what has become of it.
+    pub(super) async fn execute(
+        &self,
+        chunk: &node::Chunk,
+    ) -> std::result::Result<Vec<node::Response>, Outcome> {
+        let ask = Ask::Commands { commands: Vec::new(), is_atomic: chunk.is_atomic };
+        let program = Some(node::encode_chunk(chunk));
+        let send = |number, state: &mut State| Want::Send {
+            number,
+            store: state.rng.random_range(1..=state.stores),
+            ask,
+            program,
+        };
+        match self.wait(send).await {
+            Event::Replied(Reply::Each(ref told))
+                if let [Told::Answer(Answer::Value(Some(json)))] = &told[..] =>
+            {
+                Ok(serde_json::from_str(json).expect("the store has encoded responses"))
+            }
+            Event::Replied(Reply::Refused { .. }) => Err(Outcome::Aborted),
+            _ => Err(Outcome::Unknown),
+        }
+    }
+
     /// Sends a request until it has an answer.
     async fn ask(&self, request: Request, program: Option<Bytes>) -> Result<Response> {
         let until = self.now() + TIMEOUT;
         let kind = usize::from(matches!(request, Request::Scheduler(_)));
         loop {
-            let (request, program) = (request.clone(), program.clone());
+            let (ask, program) = (Ask::Request(Box::new(request.clone())), program.clone());
             let store = self.state().favourites[kind];
-            let event = self.wait(|number, _| Want::Send { number, store, request, program }).await;
+            let event = self.wait(|number, _| Want::Send { number, store, ask, program }).await;
             let (leader, error) = match event {
                 Event::Replied(Reply::Response(response)) => {
                     return response.map_err(Error::Rejected);

@@ -16,7 +16,7 @@ use crate::queue::{MILLI, Micros};
 
 /// Keys of the lists that all clients share. They are neighbours, as are those of the accounts.
 pub const LISTS: [&str; 4] = ["list0", "list1", "list2", "list3"];
-const ACCOUNTS: [&str; 4] = ["account0", "account1", "account2", "account3"];
+pub(super) const ACCOUNTS: [&str; 4] = ["account0", "account1", "account2", "account3"];
 
 /// Longest time between two transactions, and before the first one of a client that takes a dead one's place.
 pub(super) const THINK: Micros = 100 * MILLI;

@@ -14,7 +14,12 @@ pub(super) struct Transactions;
 impl Transactions {
     /// # Panics
     /// If the scenario has such clients: a run without them would not be the one that was asked for.
-    pub(super) fn new(_seed: u64, count: u64, _has_sql: bool) -> Transactions {
+    pub(super) fn new(
+        _seed: u64,
+        count: u64,
+        _has_sql: bool,
+        _has_collections: bool,
+    ) -> Transactions {
         assert!(count == 0, "this scenario has transactions: build with `--features transactions`");
         Transactions
     }

@@ -9,13 +9,14 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 
 use super::{Event, World};
-use crate::ask::{Ask, Reply};
+use crate::ask::Reply;
 use crate::invariants::Broken;
 use crate::network::{FIRST_CLIENT, Place};
 use crate::outcome::Failure;
 use crate::process::Process;
 use crate::queue::Micros;
 use crate::random::{mix, stream};
+use crate::txn::collections::CollectionsProgram;
 use crate::txn::history::Outcome;
 use crate::txn::remote::{self, Local, Remote, Want};
 use crate::txn::sql::SqlProgram;
@@ -34,6 +35,8 @@ pub(super) struct Transactions {
     clients: BTreeMap<Place, TxnClient>,
     /// Whether the clients are SQL servers.
     has_sql: bool,
+    /// Whether they use the collections of Redis.
+    has_collections: bool,
     /// The programs of scans that are on their way, by call.
     programs: BTreeMap<u64, Bytes>,
     log: Log,
@@ -59,14 +62,14 @@ impl Drop for TxnClient {
 }
 
 impl Transactions {
-    pub(super) fn new(seed: u64, count: u64, has_sql: bool) -> Transactions {
+    pub(super) fn new(seed: u64, count: u64, has_sql: bool, has_collections: bool) -> Transactions {
         let client = |place| {
             let remote = Arc::new(Remote::new(1, stream(seed, "transactions", place)));
             (place, TxnClient { remote, sessions: Vec::new(), life: 0, calls: BTreeMap::new() })
         };
         let clients = (FIRST..FIRST + count).map(client).collect();
         let (programs, rng) = (BTreeMap::new(), stream(seed, "deaths", 0));
-        Transactions { seed, clients, has_sql, programs, log: Log::default(), rng }
+        Transactions { seed, clients, has_sql, has_collections, programs, log: Log::default(), rng }
     }
 
     /// Returns the program of a call that arrives.
@@ -123,11 +126,14 @@ impl<P: Process> World<'_, P> {
 
     fn begin(&mut self, place: Place, is_first: bool) {
         let program = self.transactions.start(place, self.scenario.stores);
-        match self.transactions.has_sql {
-            true => {
-                self.transactions.add_session(place, Box::pin(SqlProgram::run(program, is_first)))
-            }
-            false => program.cluster.clone().spawn(Box::pin(program.run(is_first))),
+        let (cluster, remote) =
+            (program.cluster.clone(), self.transactions.clients[&place].remote.clone());
+        if self.transactions.has_sql {
+            self.transactions.add_session(place, Box::pin(SqlProgram::run(program, is_first)));
+        } else if self.transactions.has_collections {
+            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.run(is_first)));
+        } else {
+            cluster.spawn(Box::pin(program.run(is_first)));
         }
         self.poll(place);
     }
@@ -140,9 +146,9 @@ impl<P: Process> World<'_, P> {
         for want in client.remote.run_with(now, &mut client.sessions) {
             let (number, time) = match want {
                 Want::Sleep { number, time } => (number, time),
-                Want::Send { number, store, request, program } => {
+                Want::Send { number, store, ask, program } => {
                     self.calls += 1;
-                    let (call, ask) = (self.calls, Ask::Request(Box::new(request)));
+                    let call = self.calls;
                     self.note(place, false, || ask.short());
                     if let Some(client) = self.transactions.clients.get_mut(&place) {
                         client.calls.insert(call, number);
@@ -192,11 +198,14 @@ impl<P: Process> World<'_, P> {
         let end = end.max(self.queue.now() + self.scenario.patience);
         self.run_tasks(end, "transactions end")?;
         let program = self.transactions.start(first, self.scenario.stores);
-        match self.transactions.has_sql {
-            true => {
-                self.transactions.add_session(first, Box::pin(SqlProgram::finish(program, places)))
-            }
-            false => program.cluster.clone().spawn(Box::pin(program.finish(places))),
+        let (cluster, remote) =
+            (program.cluster.clone(), self.transactions.clients[&first].remote.clone());
+        if self.transactions.has_sql {
+            self.transactions.add_session(first, Box::pin(SqlProgram::finish(program, places)));
+        } else if self.transactions.has_collections {
+            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.finish()));
+        } else {
+            cluster.spawn(Box::pin(program.finish(places)));
         }
         self.poll(first);
         self.run_tasks(end, "all locks are resolved")

@@ -7,6 +7,7 @@ mod toy;
 
 mod atomic;
 mod clocks;
+mod collections;
 mod consistency;
 mod corpus;
 mod counts;
