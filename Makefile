@@ -13,7 +13,7 @@ WITH_ROCKSDB = $(HAS_LIBCLANG) && dir=$$(kv/engine/native/rocksdb.sh) && ROCKSDB
 WITH_ANY_ROCKSDB = $(HAS_LIBCLANG) && kv/engine/native/prebuilt.sh env
 
 .DEFAULT_GOAL := help
-.PHONY: help run cluster test quick bench bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-shards bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
+.PHONY: help run cluster test quick bench bench-engines bench-ycsb bench-cluster-ycsb bench-cost bench-counts bench-full bench-limit bench-micro bench-pools bench-raft bench-regions bench-shards bench-spread bench-syncs bench-wal sim-raft test-lsm test-rocksdb check fix fmt-check clippy docs-check tidy
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile docs/course/stages.mk
@@ -54,8 +54,14 @@ bench-raft: ## the raft core beside raft-rs, on the same work in one process
 bench-wal: ## the write-ahead log beside raft-engine on this disk (ARGS='--dir /data' and the like)
 	$(CARGO) run --release --manifest-path kv/wal/bench/Cargo.toml --target-dir target/rivals -- $(ARGS)
 
-bench: ## compare storage backends, in minutes (ARGS='--backends bitcask,rocksdb' and the like)
+bench: ## run benchmarks into one report (WHAT=engines,redis,sql; WHAT=list names all; QUICK=1 takes a minute each)
+	@$(CARGO) run --quiet --package tinykv-benchkit -- $(if $(QUICK),--quick) $(patsubst list,--list,$(or $(WHAT),engines))
+
+bench-engines: ## compare storage backends, in minutes (ARGS='--backends lsm,rocksdb' and the like)
 	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-bench -- run $(ARGS)
+
+bench-ycsb: ## the same under YCSB's workloads (WORKLOADS=a,b,c,f,d,e)
+	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-bench -- run --ycsb "$${WORKLOADS:-a,b,c,f,d,e}" $(ARGS)
 
 bench-full: ## the same with a million keys and five rounds, in hours
 	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-bench -- run --full $(ARGS)
@@ -106,7 +112,7 @@ REDIS_TESTS := kv/server/tests/redis
 
 python-check: ## lint new Python with ruff, and check its types with mypy
 	ruff check --no-cache --config .ci/ruff.toml
-	MYPYPATH=kv/sql/tests/interop mypy --strict --follow-imports silent --untyped-calls-exclude cluster \
+	MYPYPATH=kv/sql/tests/interop:kv/bench/kit mypy --strict --follow-imports silent --untyped-calls-exclude cluster \
 	  --cache-dir target/mypy $(filter-out $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
 	mypy --strict --cache-dir target/mypy-redis $(filter $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
 
@@ -215,7 +221,7 @@ test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other prog
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
 .PHONY: bench-sql bench-sql-cost bench-sql-index bench-sql-large
 PYTHON ?= python3
-SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop $(PYTHON) -B
+SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop:kv/bench/kit $(PYTHON) -B
 
 test-sql: ## the tests of the SQL server, on a cluster in memory (SQL_SEEDS=100 for more random statements)
 	$(CARGO) test --package tinykv-sql $(ARGS)
@@ -332,6 +338,11 @@ bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/etcd.sh
+
+bench-cluster-ycsb: ## the same under YCSB's workloads (WORKLOADS='a b c f d e' CLIENTS=64 KEYS=100000)
+	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
+	WORKLOADS="$${WORKLOADS:-a b c f d e}" kv/server/bench/etcd.sh
 
 bench-txn: ## transactions by kind of commit, and under contention (CLIENTS='1 16 64' SIZES='1 5')
 	$(CARGO) build --release --package tinykv-server --package tinykv-client

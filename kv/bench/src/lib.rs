@@ -4,7 +4,6 @@
 //! that no backend has the quiet hours for itself, and writes tables, charts, a page and JSON.
 
 pub mod backend;
-pub mod keys;
 pub mod level;
 pub mod limit;
 pub mod measurement;
@@ -15,3 +14,5 @@ pub mod run;
 pub mod scale;
 pub mod script;
 pub mod syncs;
+
+pub use benchkit::keys;

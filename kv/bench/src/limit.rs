@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use benchkit::sample::Sample;
+use benchkit::unit::Unit;
 use clap::Args;
 use engine::{Batch, Cf, Direction, Durability, Engine, Range};
 
@@ -67,6 +69,9 @@ pub struct Options {
     /// How many keys are set at most.
     #[arg(long, default_value_t = 5_000_000)]
     keys: u64,
+    /// How often each backend runs.
+    #[arg(long, default_value_t = 1)]
+    rounds: u32,
     /// Bytes of a value.
     #[arg(long, default_value_t = 100)]
     value_bytes: usize,
@@ -104,7 +109,10 @@ pub fn run(options: &Options) -> Result<()> {
     writeln!(out, "{:8}{}", "", COLUMNS.map(|(name, _)| format!("{name:>10}")).concat())?;
     let chosen =
         if options.backends.is_empty() { backend::all() } else { options.backends.clone() };
-    for backend in chosen.into_iter().filter(|backend| backend.persistent) {
+    let chosen = chosen.iter().copied().filter(|backend| backend.persistent);
+    for (round, backend) in
+        (0..options.rounds).flat_map(|round| chosen.clone().map(move |it| (round, it)))
+    {
         let folder = tempfile::tempdir_in(&options.data)?;
         let limited = Limited {
             backend,
@@ -126,6 +134,29 @@ pub fn run(options: &Options) -> Result<()> {
             None => format!("{:>10}", "-"),
         });
         writeln!(out, "{:8}{}  {end}", backend.name, cells.concat())?;
+        record(backend.name, round, &figures)?;
+    }
+    Ok(())
+}
+
+/// Hands the figures of a backend to the report.
+fn record(backend: &str, round: u32, figures: &Figures) -> Result<()> {
+    let mib = f64::from(1 << 20);
+    for (name, question, variant, unit, factor) in [
+        ("puts/s", "rates", "puts, in synced batches", Unit::OpsPerSecond, 1.0),
+        ("gets/s", "rates", "gets", Unit::OpsPerSecond, 1.0),
+        ("scans/s", "rates", "scans of 100 keys", Unit::OpsPerSecond, 1.0),
+        ("fill MiB", "peak memory", "writing", Unit::Bytes, mib),
+        ("read MiB", "peak memory", "reading", Unit::Bytes, mib),
+        ("write amp", "amplification", "writes", Unit::Times, 1.0),
+        ("space amp", "amplification", "space", Unit::Times, 1.0),
+        ("open ms", "start", "after a clean stop", Unit::Seconds, 1e-3),
+    ] {
+        if let Some(figure) = figures.get(name) {
+            let mut sample = Sample::new(question, variant, backend, unit, figure * factor);
+            sample.round = round;
+            sample.record()?;
+        }
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::io::{Write, stdout};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use benchkit::ycsb::Workload;
 use clap::{Args, Parser, Subcommand};
 
 use tinykv_bench::backend::{self, Backend};
@@ -30,6 +31,9 @@ enum Command {
         /// Where the report goes.
         #[arg(long, default_value = "target/bench-report")]
         out: PathBuf,
+        /// The backend whose ratios are shown, instead of the first.
+        #[arg(long)]
+        ours: Option<String>,
     },
     /// Sets keys under a limit of memory, until they no longer fit.
     Limit(limit::Options),
@@ -42,8 +46,10 @@ enum Command {
     Worker {
         #[command(flatten)]
         store: Store,
-        #[arg(long)]
-        script: Script,
+        #[arg(long, required_unless_present = "ycsb")]
+        script: Option<Script>,
+        #[arg(long, value_delimiter = ',')]
+        ycsb: Vec<Workload>,
         #[arg(long)]
         level: Level,
         #[arg(long)]
@@ -94,10 +100,14 @@ impl Store {
 fn main() -> Result<()> {
     match Cli::parse().command {
         Command::Run(options) => run::run(&options),
-        Command::Report { results, out } => {
+        Command::Report { results, out, ours } => {
             let text = std::fs::read_to_string(&results)
                 .with_context(|| format!("cannot read {}", results.display()))?;
-            report::write(&serde_json::from_str(&text)?, &out)
+            let results = serde_json::from_str(&text)?;
+            match ours {
+                Some(ours) => report::write_against(&results, &ours, &out),
+                None => report::write(&results, &out),
+            }
         }
         Command::Limit(options) => limit::run(&options),
         Command::Syncs(options) => syncs::run(&options),
@@ -113,8 +123,12 @@ fn main() -> Result<()> {
             }
             Ok(())
         }
-        Command::Worker { store, script, level, seed } => {
-            let found = script.run(store.bench(level, seed))?;
+        Command::Worker { store, script, ycsb, level, seed } => {
+            let bench = store.bench(level, seed);
+            let found = match script {
+                Some(script) => script.run(bench)?,
+                None => bench.ycsb(&ycsb)?,
+            };
             writeln!(stdout(), "{}", serde_json::to_string(&found)?)?;
             Ok(())
         }

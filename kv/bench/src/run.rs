@@ -5,6 +5,8 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use benchkit::runner::FOLDER_VARIABLE;
+use benchkit::ycsb::Workload;
 use clap::Args;
 
 use crate::backend::{self, Backend};
@@ -21,12 +23,15 @@ pub struct Options {
     /// A million keys and five rounds (hours), instead of a hundred thousand and one (minutes).
     #[arg(long)]
     full: bool,
-    /// Only these backends, with commas between them.
+    /// Only these backends, with commas between them. Ratios are those of the first.
     #[arg(long, value_delimiter = ',', value_parser = backend::parse)]
     backends: Vec<Backend>,
     /// Only these scripts, with commas between them.
     #[arg(long, value_delimiter = ',')]
     scripts: Vec<Script>,
+    /// Run these workloads of YCSB instead of the scripts, or beside those of --scripts.
+    #[arg(long, value_delimiter = ',', ignore_case = true)]
+    ycsb: Vec<Workload>,
     /// Sizes of values in bytes, with commas between them.
     #[arg(long, value_delimiter = ',', default_value = "100,1024")]
     value_bytes: Vec<usize>,
@@ -43,14 +48,15 @@ pub struct Options {
     #[arg(long, default_value = "target/bench-data")]
     data: PathBuf,
     /// Where the report goes.
-    #[arg(long, default_value = "target/bench-report")]
+    #[arg(long, env = FOLDER_VARIABLE, default_value = "target/bench-report")]
     out: PathBuf,
 }
 
 /// One process to start.
 #[derive(Clone, Copy, Debug)]
 struct Job {
-    script: Script,
+    /// `None` stands for the workloads of YCSB.
+    script: Option<Script>,
     level: Level,
     value_bytes: usize,
     backend: Backend,
@@ -102,16 +108,20 @@ impl Options {
 
     /// All jobs; backends change fastest, so that those compared run close together.
     fn jobs(&self) -> Vec<Job> {
-        let all: Vec<_> = clap::ValueEnum::value_variants().to_vec();
-        let scripts = if self.scripts.is_empty() { &all } else { &self.scripts };
+        let scripts: &[Script] = match self.scripts.is_empty() && self.ycsb.is_empty() {
+            true => clap::ValueEnum::value_variants(),
+            false => &self.scripts,
+        };
+        let ycsb = (!self.ycsb.is_empty()).then_some(None);
+        let scripts: Vec<Option<Script>> = scripts.iter().copied().map(Some).chain(ycsb).collect();
         let backends =
             if self.backends.is_empty() { backend::all() } else { self.backends.clone() };
         let mut jobs = Vec::new();
         for &value_bytes in &self.value_bytes {
-            for &script in scripts {
-                for &level in script.levels() {
+            for &script in &scripts {
+                for &level in script.map_or(&[Level::Interval][..], Script::levels) {
                     for &backend in &backends {
-                        if backend.persistent || !script.needs_disk() {
+                        if backend.persistent || !script.is_some_and(Script::needs_disk) {
                             jobs.push(Job { script, level, value_bytes, backend });
                         }
                     }
@@ -129,8 +139,7 @@ impl Job {
     }
 
     fn script_name(&self) -> String {
-        let value = clap::ValueEnum::to_possible_value(&self.script);
-        value.expect("none is skipped").get_name().to_owned()
+        self.script.as_ref().map_or_else(|| "ycsb".to_owned(), name_of)
     }
 
     fn run(&self, options: &Options, scale: Scale, round: u32) -> Result<Vec<Measurement>> {
@@ -138,9 +147,14 @@ impl Job {
             .with_context(|| format!("cannot make {}", options.data.display()))?;
         let folder = tempfile::tempdir_in(&options.data)?;
         let script = self.script_name();
+        let work = match self.script {
+            Some(_) => format!("--script={script}"),
+            None => {
+                format!("--ycsb={}", options.ycsb.iter().map(name_of).collect::<Vec<_>>().join(","))
+            }
+        };
         let output = Command::new(std::env::current_exe()?)
-            .arg("worker")
-            .args(["--script", &script])
+            .args(["worker", &work])
             .args(["--backend", self.backend.name])
             .args(["--level", self.level.name()])
             .args(["--value-bytes", &self.value_bytes.to_string()])
@@ -158,4 +172,9 @@ impl Job {
         );
         Ok(serde_json::from_slice(&output.stdout)?)
     }
+}
+
+/// The name of a value on the command line.
+fn name_of(value: &impl clap::ValueEnum) -> String {
+    value.to_possible_value().expect("none is skipped").get_name().to_owned()
 }

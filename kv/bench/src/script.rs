@@ -13,6 +13,7 @@ mod reopen;
 mod stall;
 mod versions;
 mod writers;
+mod ycsb;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,11 +25,12 @@ use engine::{Batch, Cf, Durability, Engine};
 use serde::{Deserialize, Serialize};
 
 pub use maker::Make;
+pub use ycsb::YCSB;
 
 use crate::backend::{Backend, Settings};
 use crate::keys;
 use crate::level::Level;
-use crate::measurement::{Latency, Measurement, Unit};
+use crate::measurement::{Latency, Measurement, Recorder, Unit};
 use crate::scale::Scale;
 
 /// The scripts, in the order in which they run.
@@ -198,6 +200,15 @@ impl Bench {
             self.backend.name
         );
         Ok(())
+    }
+
+    /// Repeats a step for the scale's time.
+    fn repeat(&self, mut step: impl FnMut(&mut Recorder) -> Result<()>) -> Result<(f64, Latency)> {
+        let mut recorder = Recorder::start();
+        while recorder.elapsed() < self.scale.duration {
+            step(&mut recorder)?;
+        }
+        Ok(recorder.finish())
     }
 
     fn found(&mut self, question: &str, variant: &str, level: Option<Level>, of: (f64, Latency)) {

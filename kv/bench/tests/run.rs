@@ -129,3 +129,15 @@ fn an_unknown_backend_is_refused_with_the_names_of_all() {
     let error = String::from_utf8(output.stderr).unwrap();
     assert!(error.contains("there are bitcask"), "{error}");
 }
+
+#[test]
+fn every_backend_runs_every_workload_of_ycsb() {
+    let folder = TempDir::new().unwrap();
+    let found = run(folder.path(), &["--ycsb=a,b,c,f,d,e", "--rounds=1"]);
+    for backend in backend::all() {
+        let own = found.iter().filter(|figure| figure["backend"] == backend.name);
+        let letters: String = own.map(|figure| &text(figure, "variant")[..1]).collect();
+        assert_eq!(letters, "ABCFDE", "{}", backend.name);
+    }
+    assert!(found.iter().all(|figure| figure["figure"].as_f64().unwrap() > 0.0));
+}

@@ -46,6 +46,7 @@ for event in nothing full incremental killed; do
     wait $load || [ $event = killed ]
     printf '%12s | %9s %12s | %9.0f %10.0f %6s %6s\n' $event $took "$(figure bytes manifest)" "$(figure p99)" \
         "$(figure max)e-3" "$(dip)" "$(figure failed)"
+    record '99th percentile of writes' "$event" tinykv micros "$(figure p99)"
 done
 
 backup --incremental

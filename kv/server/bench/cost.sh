@@ -50,6 +50,8 @@ for nodes in $NODES; do
         load_cpu=$(measure "$ACTIVE") load_kib=$(memory)
         wait $load
         answers=$(figure per_second load)
+        record 'memory of an idle store' "$nodes store(s), $regions region(s)" tinykv bytes "$(awk "BEGIN { print $idle_kib * 1024 }")"
+        record "99th percentile at $RATE writes a second" "$nodes store(s), $regions region(s)" tinykv micros "$(figure p99 load)"
         [ -n "$base" ] || base="$regions $idle_cpu $idle_kib"
         echo "$nodes $regions $idle_cpu $idle_kib $load_cpu $load_kib ${answers:-0} $base $(figure p99 load)" | awk '{
             more = $2 - $8

@@ -9,10 +9,13 @@
 #   REGIONS="1 10 100" CLIENTS=64 kv/server/bench/etcd.sh                # does throughput fall with regions?
 #   CLIENTS="" READ_CLIENTS="1 64" TINYKV_FLAGS=--lease-reads kv/server/bench/etcd.sh       # reads alone
 #   TXN_CLIENTS="1 16 64" kv/server/bench/etcd.sh        # also transactions that read and write a key; conflicts are errors
+#   WORKLOADS="a b c f d e" KEYS=100000 kv/server/bench/etcd.sh          # YCSB instead, on records of 1,000 bytes
 #
 # etcd's clients ask its leader, as tinykv's do. A ratio above 1.00: tinykv is ahead.
 set -eu
 
+WORKLOADS=${WORKLOADS:-} KEYS=${KEYS:-100000} WARM_UP=${WARM_UP:-3}
+[ -z "$WORKLOADS" ] || CLIENTS=${CLIENTS:-64}
 RUNS=${RUNS:-3} SECONDS_EACH=${SECONDS_EACH:-5} CLIENTS=${CLIENTS-1 64 256} READ_CLIENTS=${READ_CLIENTS-64} REGIONS=${REGIONS:-1}
 TINYKV_FLAGS=${TINYKV_FLAGS:-} BIN=${BIN:-target/release} LOAD=${LOAD:-target/rivals/release/tinykv-cluster-bench}
 
@@ -71,8 +74,13 @@ measure() {
         until theirs=$(etcdctl --endpoints "$all" endpoint status 2>/dev/null | awk -F', ' '$5 == "true" { print $1 }') && [ -n "$theirs" ]; do :; done
         address=$theirs
     fi
+    case $2 in
+        load) what='--ycsb c --load --value-size 1000' ;;
+        ?) what="--ycsb $2 --value-size 1000" ;;
+        *) what="--op $2" ;;
+    esac
     # shellcheck disable=SC2086
-    "$LOAD" --target "$1" --addr "$address" --op "$2" --clients "$3" --seconds "$SECONDS_EACH" --warm-up 3 \
+    "$LOAD" --target "$1" --addr "$address" $what --clients "$3" --keys "$KEYS" --seconds "$SECONDS_EACH" --warm-up "$WARM_UP" \
         --pids "$(echo $asked | tr ' ' ,)"
     # shellcheck disable=SC2086
     each CONT $etcd_pids $pids
@@ -98,13 +106,28 @@ row() {
         "$(column "$work/ours" 5)" "$(column "$work/ours" 6)" "$(column "$work/ours" 8)" \
         "$(column "$work/theirs" 5)" "$(column "$work/theirs" 6)" "$(column "$work/theirs" 8)" \
         "$(cat "$work/ours" "$work/theirs" | awk '{ sum += $7 } END { print sum }')"
+    for side in tinykv:ours etcd:theirs; do
+        variant="${WORKLOADS:+workload }$1, $2 clients, $regions region(s)"
+        record_column requests "$variant" "${side%:*}" ops-per-second "$work/${side#*:}" 4
+        record_column '99th percentile' "$variant" "${side%:*}" micros "$work/${side#*:}" 6
+        record_column 'CPU per request' "$variant" "${side%:*}" micros "$work/${side#*:}" 8
+    done
 }
+# YCSB's keys are spread over all numbers of twelve digits.
+[ -z "$WORKLOADS" ] || split_prefix=user split_total=1000000000000
 for count in $REGIONS; do
     # The stores connect directly, as those of etcd do.
     # shellcheck disable=SC2086
     start_cluster 3 "$count" --advertise-peer-addr= $TINYKV_FLAGS
-    for clients in $CLIENTS; do row put "$clients"; done
-    for clients in $READ_CLIENTS; do row get "$clients"; done
-    for clients in ${TXN_CLIENTS:-}; do row update "$clients"; done
+    if [ -n "$WORKLOADS" ]; then
+        for target in tinykv etcd; do measure $target load 64; done
+        for workload in $WORKLOADS; do
+            for clients in $CLIENTS; do row "$workload" "$clients"; done
+        done
+    else
+        for clients in $CLIENTS; do row put "$clients"; done
+        for clients in $READ_CLIENTS; do row get "$clients"; done
+        for clients in ${TXN_CLIENTS:-}; do row update "$clients"; done
+    fi
     stop_cluster
 done

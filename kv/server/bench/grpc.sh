@@ -36,4 +36,5 @@ for op in $OPS; do
     printf '%-10s | %9.0f %9.0f %6.2f %9.0f | %9.1f %10.1f | %s\n' "$op" "$rate" "$ceiling" \
         "$(awk "BEGIN { print $rate / $ceiling }")" "$(column "$work/$op.native" 4)" \
         "$(column "$work/$op.grpc" 8)" "$(column "$work/$op.native" 8)" "$(column "$work/$op.grpc" 7)"
+    for side in grpc stub native; do record_column requests "$op" $side ops-per-second "$work/$op.$side" 4; done
 done

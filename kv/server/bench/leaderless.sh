@@ -107,6 +107,7 @@ for op in set get; do
             rate=$(cut -d' ' -f1 "$work/$target.runs" | median)
             echo "$rate $base $(cut -d' ' -f2 "$work/$target.runs" | median)" |
                 awk '{ printf " | %10.0f %6.2f %8.0f", $1, $1 / $2, $3 }'
+            record_column requests "$op, $clients clients" "$target" ops-per-second "$work/$target.runs" 1
         done
         echo
     done

@@ -80,4 +80,5 @@ while read -r name _; do
     ratio=$(paste "$work/$name.rate" "$work/$first.rate" | awk '{ print $1 / $2 }' | median)
     printf '%-16s %12.0f %12.0f %8.2f\n' "$name" "$(median <"$work/$name.rate")" \
         "$(median <"$work/$name.tail")" "$ratio"
+    record_column requests "$name" tinykv ops-per-second "$work/$name.rate" 1
 done <"$work/servers"

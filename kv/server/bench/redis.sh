@@ -115,6 +115,9 @@ for sync in $SYNCS; do
                 "$(cut -d' ' -f1 "$work/ours" | median)" "$(cut -d' ' -f1 "$work/theirs" | median)" \
                 "$(median <"$work/ratios")" \
                 "$(cut -d' ' -f2 "$work/ours" | median)" "$(cut -d' ' -f2 "$work/theirs" | median)"
+            for side in tinykv:ours redis:theirs; do
+                record_column "sync $sync, pipeline $pipeline" "$command" "${side%:*}" ops-per-second "$work/${side#*:}" 1
+            done
         done
     done
     stop

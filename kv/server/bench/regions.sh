@@ -39,6 +39,8 @@ for regions in $REGIONS; do
     load set >/dev/null
     for _ in $(seq "$RUNS"); do echo "$(load set) $(load get)"; done >"$work/runs"
     figures="$(column "$work/runs" 1) $(column "$work/runs" 2)"
+    record_column 'CPU per SET' "$regions region(s)" tinykv micros "$work/runs" 1
+    record_column 'CPU per GET' "$regions region(s)" tinykv micros "$work/runs" 2
     base=${base:-$figures}
     echo "$regions $figures $base" |
         awk '{ printf "%8d | %7.0f %6.2f | %7.0f %6.2f\n", $1, $2, $2 / $4, $3, $3 / $5 }'

@@ -31,6 +31,7 @@ for clients in $CLIENTS; do
     tinykv --json bench --mix timestamp --connections $connections --pipeline $((clients / connections)) \
         --threads 2 --duration "${SECONDS_EACH}s" >"$work/report"
     printf '%10s | %12.0f %9.0f %9.0f\n' "$clients" "$(figure per_second)" "$(figure p50)" "$(figure p99)"
+    record timestamps "$clients clients" tinykv ops-per-second "$(figure per_second)"
 done
 
 # The region of a key: its id, and the store of its leader.
@@ -70,4 +71,5 @@ for event in nothing split move; do
     wait $load || echo 'some writes failed:'
     printf '%10s | %9.0f %9.0f %9.0f %9.0f %6s\n' "$event" "$(figure p50)" "$(figure p99)" "$(figure p99.9)" \
         "$(figure max | awk '{ print $1 / 1000 }')" "$(dip)"
+    record 'the longest write' "$event" tinykv micros "$(figure max)"
 done

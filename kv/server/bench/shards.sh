@@ -42,6 +42,7 @@ for shards in $SHARDS; do
                 for (id in used) if (used[id] / of[store[id]] > most) { most = used[id] / of[store[id]]; busiest = name[id] }
                 printf "%6d %8d | %8.0f %10.0f | %-14s %5.0f%%\n", shards, clients, rate, all / 1000 / rate / seconds, busiest, 100 * most
             }' "$work/before" -
+        record SETs "$shards shard(s), $clients clients" tinykv ops-per-second "$(figure per_second)"
     done
     stop_cluster
 done

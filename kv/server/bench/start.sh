@@ -1,5 +1,5 @@
-# For the scripts beside it, which source it: a cluster of stores on this machine, with regions of equal size, and
-# medians. The cluster needs BIN, the folder of the programs, and work, a folder for data.
+# For the scripts beside it, which source it: a cluster of stores on this machine, with regions of equal size, medians,
+# and the report. The cluster needs BIN, the folder of the programs, and work, a folder for data.
 
 launcher=''
 
@@ -34,12 +34,12 @@ cpu_ticks() { for pid in $pids; do sed 's/.*) //' "/proc/$pid/stat"; done | awk 
 split_keys() {
     while :; do
         "$BIN/tinykv" --addr "$native" admin regions >"$work/regions"
-        awk -v n="$regions" -v total="${KEYS:-100000}" '
+        awk -v n="$regions" -v total="${split_total:-${KEYS:-100000}}" -v prefix="${split_prefix:-key:}" '
             NR > 1 { id[++count] = $1; start[count] = ($2 == "-") ? "" : $2 }
             END {
                 at = 1
                 for (i = 1; i < n; i++) {
-                    key = sprintf("key:%012d", i * total / n)
+                    key = sprintf("%s%012.0f", prefix, int(i * total / n))
                     while (at < count && start[at + 1] <= key) at++
                     if (start[at] != key && missing[at] < 100) { missing[at]++; keys[at] = keys[at] " --at " key }
                 }
@@ -82,3 +82,11 @@ median() { sort -n | awk '{ a[NR] = $1 } END { m = (NR + 1) / 2; print (a[int(m)
 
 # column FILE NUMBER: the median of a column.
 column() { cut -d' ' -f"$2" "$1" | median; }
+
+# record QUESTION VARIANT SYSTEM UNIT FIGURE [ROUND]: hands a figure to the report of `make bench`. Record ours first.
+record() { printf '%s\t%s\t%s\t%s\t%s\t%s\n' "$1" "$2" "$3" "$4" "$5" "${6:-0}" >>"${BENCH_SAMPLES:-/dev/null}"; }
+
+# record_column QUESTION VARIANT SYSTEM UNIT FILE NUMBER: the same for a column of a file with a line for each round.
+record_column() {
+    cut -d' ' -f"$6" "$5" | grep . | nl -v 0 | while read -r round value; do record "$1" "$2" "$3" "$4" "$value" "$round"; done
+}

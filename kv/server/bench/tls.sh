@@ -9,14 +9,15 @@ set -eu
 RUNS=${RUNS:-3} CLIENTS=${CLIENTS:-64} REQUESTS=${REQUESTS:-200000} PORT=${PORT:-21400}
 PATH=$(realpath "${BIN:-target/release}"):$PATH
 work=$(mktemp -d "${DIR:-${TMPDIR:-/tmp}}/tinykv-tls.XXXXXX")
+. "$(dirname "$0")/start.sh"
 cd "$work"
 pids=''
 trap 'kill $pids 2>/dev/null || true; wait; rm -rf "$work"' EXIT
 trap 'exit 1' INT TERM
-{ tinykv cert init && tinykv cert issue store store; } >/dev/null
+{ command tinykv cert init && command tinykv cert issue store store; } >/dev/null
 
 at() { echo "127.0.0.1:$((PORT + $1))"; }
-client() { tinykv --json --addr "$(at 1),$(at 2),$(at 3)" $tls "$@"; }
+client() { command tinykv --json --addr "$(at 1),$(at 2),$(at 3)" $tls "$@"; }
 ticks() { for pid in $pids; do cat "/proc/$pid/stat"; done | awk '{ sum += $14 + $15 } END { print sum }'; }
 
 printf '%-4s %-6s %-4s %12s %16s\n' run wire op requests/s 'CPU us/request'
@@ -36,6 +37,7 @@ for run in $(seq "$RUNS"); do
             micros=$((($(ticks) - before) * 1000000 / $(getconf CLK_TCK)))
             rate=$(grep -o '"per_second":[0-9]*' report | head -1 | cut -d: -f2)
             printf '%-4s %-6s %-4s %12s %16s\n' "$run" $wire $op "$rate" "$(awk "BEGIN { print $micros / $REQUESTS }")"
+            record requests $op $wire ops-per-second "$rate" $((run - 1))
         done
         kill $pids && wait
         pids=''

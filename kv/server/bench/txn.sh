@@ -23,6 +23,7 @@ row() {
         --warm-up 300ms --duration "${SECONDS_EACH}s" "$@" >"$work/report" || true
     printf '%-26s %7s %4s | %9.0f %8.0f %8.0f %7s\n' "$name" "$clients" "$size" "$(figure per_second)" \
         "$(figure p50)" "$(figure p99)" "$(figure failed)"
+    record "commits, $clients clients" "$name, $size key(s)" tinykv ops-per-second "$(figure per_second)"
 }
 
 tinykv bench --txn one-phase --fill --requests 1 --value-size 100 --connections 1 --pipeline 256 >"$work/report"

@@ -19,6 +19,7 @@ from functools import partial
 
 import pymysql
 from cluster import Cluster, query
+from samples import record
 
 WORKLOADS = os.environ.get("WORKLOADS", "point_select read_only read_write update_index").split()
 THREADS, ROWS = os.environ.get("THREADS", "16"), int(os.environ.get("ROWS", "100000"))
@@ -104,6 +105,8 @@ def compare(title: str, systems: list[System], work: Callable[[System], int], ru
     *ours, elapsed, theirs, their_elapsed = (statistics.median(it) / unit for it in zip(*rows, strict=True))
     figures = "".join(f"{it:10.0f}" for it in [*ours, theirs])
     print(f"{figures}{sum(ours) / theirs:10.2f}{elapsed:10.0f}{their_elapsed:10.0f}  {title}", flush=True)
+    question = "CPU per transaction" if title in WORKLOADS else "CPU per statement"
+    record(question, title, "micros", {"tinysql": sum(ours) * unit * 1e6, "MariaDB": theirs * unit * 1e6})
 
 
 def heading(unit: str) -> None:

@@ -16,6 +16,7 @@ import time
 import pymysql
 
 from cluster import Cluster, query
+from samples import record
 
 THREADS = os.environ.get("THREADS", "1 16 64").split()
 WORKLOADS = os.environ.get("WORKLOADS", "point_select read_only read_write update_index insert").split()
@@ -107,3 +108,6 @@ with Cluster() as cluster:
             runs = [[it for system in systems for it in measure(*system, workload, threads)] for _ in range(RUNS)]
             medians = [statistics.median(column) for column in zip(*runs)]
             print(f"{workload:14}{threads:>7}", *(f"{it:8.2f}" for it in [*medians, medians[0] / medians[3]]), flush=True)
+            for number, run in enumerate(runs):
+                figures = {"tinysql": run[0], "Galera": run[3]}
+                record("transactions", f"{workload}, {threads} threads", "ops-per-second", figures, number)

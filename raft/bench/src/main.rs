@@ -24,6 +24,8 @@ mod ours;
 mod rival;
 mod steps;
 
+use benchkit::sample::Sample;
+use benchkit::unit::Unit;
 use cases::{CASES, Case, Cost, Group};
 use ours::Ours;
 use rival::Rival;
@@ -81,6 +83,11 @@ fn compare(case: &Case, runs: usize) {
         column(shown[3]),
         time(2).min(time(3)) / time(0)
     );
+    for (system, nanos) in [("tinykv", time(0)), ("raft-rs", time(2).min(time(3)))] {
+        let sample =
+            Sample::new("CPU per unit of work", &case.name(), system, Unit::Micros, nanos / 1e3);
+        sample.record().expect("the runner's file can be written");
+    }
 }
 
 fn main() {

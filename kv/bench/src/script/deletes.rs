@@ -1,7 +1,7 @@
 //! A store that loses nine keys of ten: how fast, what a reader then pays, and what space remains.
 
 use anyhow::{Result, ensure};
-use engine::{Batch, Cf, Direction, Range};
+use engine::{Batch, Cf, Direction, Engine, Range};
 
 use super::Bench;
 use crate::backend::SPACE;
@@ -25,20 +25,9 @@ pub(super) fn run(bench: &mut Bench) -> Result<()> {
     }
     bench.found("delete-heavy", "deletes", level, recorder.finish());
 
-    let mut recorder = Recorder::start();
-    let view = engine.view()?;
-    let mut left = 0;
-    let mut items = view.iter(Cf::Default, Range::all(), Direction::Forward);
-    while let Some(item) = recorder.time(1, || items.next()) {
-        let (key, value) = item?;
-        ensure!(key[..] == keys::key(left * KEEP_EACH), "{}: a wrong key", bench.backend.name);
-        bench.check(left * KEEP_EACH, Some(&value))?;
-        left += 1;
-    }
-    bench.found("delete-heavy", "scan of what is left", None, recorder.finish());
-    ensure!(left == bench.scale.keys.div_ceil(KEEP_EACH), "{} keys are left", left);
-    drop(items);
-    drop(view);
+    let left = bench.scale.keys.div_ceil(KEEP_EACH);
+    let done = bench.repeat(|recorder| recorder.time(left, || scan(bench, &*engine)))?;
+    bench.found("delete-heavy", "scan of what is left", None, done);
 
     if bench.backend.persistent {
         engine.flush()?;
@@ -48,5 +37,19 @@ pub(super) fn run(bench: &mut Bench) -> Result<()> {
         let space = process::disk_bytes(&bench.path)? as f64 / live;
         bench.figure(SPACE, "after deletes and a merge", level, space, Unit::Times);
     }
+    Ok(())
+}
+
+/// Reads and checks all keys that are left.
+fn scan(bench: &Bench, engine: &dyn Engine) -> Result<()> {
+    let view = engine.view()?;
+    let mut left = 0;
+    for item in view.iter(Cf::Default, Range::all(), Direction::Forward) {
+        let (key, value) = item?;
+        ensure!(key[..] == keys::key(left * KEEP_EACH), "{}: a wrong key", bench.backend.name);
+        bench.check(left * KEEP_EACH, Some(&value))?;
+        left += 1;
+    }
+    ensure!(left == bench.scale.keys.div_ceil(KEEP_EACH), "{} keys are left", left);
     Ok(())
 }

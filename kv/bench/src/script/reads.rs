@@ -6,7 +6,7 @@ use engine::{Batch, Cf, Direction, Engine, Range};
 use super::Bench;
 use super::writers::{THREADS, on_threads, threads_text};
 use crate::keys::{self, KEY_BYTES, Picker, Popularity};
-use crate::measurement::{Latency, Recorder};
+use crate::measurement::Latency;
 
 /// Ratio of data size to cache size in the small-cache question.
 const TIMES_CACHE: u64 = 8;
@@ -61,14 +61,14 @@ fn points(bench: &mut Bench, engine: &dyn Engine, question: &str) -> Result<()> 
         [("hit, uniform", Popularity::Uniform), ("hit, zipfian", Popularity::Zipfian)]
     {
         let mut picker = Picker::new(bench.scale.keys, popularity, bench.seed);
-        let done = repeat(bench, |recorder| {
+        let done = bench.repeat(|recorder| {
             let number = picker.pick();
             recorder.time(1, || bench.read(engine, number))
         })?;
         bench.found(question, variant, None, done);
     }
     let mut picker = Picker::new(bench.scale.keys, Popularity::Uniform, bench.seed);
-    let done = repeat(bench, |recorder| {
+    let done = bench.repeat(|recorder| {
         let key = keys::absent_key(picker.pick());
         let value = recorder.time(1, || engine.get(Cf::Default, &key))?;
         ensure!(value.is_none(), "{}: an absent key has a value", bench.backend.name);
@@ -85,7 +85,7 @@ fn scans(bench: &mut Bench, engine: &dyn Engine) -> Result<()> {
         {
             let mut picker =
                 Picker::new(bench.scale.keys - length, Popularity::Uniform, bench.seed);
-            let done = repeat(bench, |recorder| {
+            let done = bench.repeat(|recorder| {
                 let from = picker.pick();
                 recorder.time(length, || scan(bench, engine, from, length, direction))
             })?;
@@ -127,7 +127,7 @@ fn mixed(
     reads: u32,
 ) -> Result<(f64, Latency)> {
     let mut picker = Picker::new(bench.scale.keys, popularity, bench.seed);
-    repeat(bench, |recorder| {
+    bench.repeat(|recorder| {
         let number = picker.pick();
         if picker.chance(reads) {
             return recorder.time(1, || bench.read(engine, number));
@@ -136,16 +136,4 @@ fn mixed(
         batch.put(Cf::Default, keys::key(number).to_vec(), bench.value(number, 1));
         Ok(recorder.time(1, || engine.write(batch, bench.level.durability()))?)
     })
-}
-
-/// Repeats a step for the scale's time.
-fn repeat(
-    bench: &Bench,
-    mut step: impl FnMut(&mut Recorder) -> Result<()>,
-) -> Result<(f64, Latency)> {
-    let mut recorder = Recorder::start();
-    while recorder.elapsed() < bench.scale.duration {
-        step(&mut recorder)?;
-    }
-    Ok(recorder.finish())
 }

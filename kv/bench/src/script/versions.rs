@@ -4,8 +4,7 @@ use anyhow::{Result, ensure};
 use engine::{Batch, Cf, Direction, Durability, Range, View};
 
 use super::Bench;
-use crate::keys::{self, KEY_BYTES};
-use crate::measurement::Recorder;
+use crate::keys::{self, KEY_BYTES, Picker, Popularity};
 
 /// Number of versions per key, and the version to read.
 const VERSIONS: u64 = 8;
@@ -31,11 +30,12 @@ pub(super) fn run(bench: &mut Bench) -> Result<()> {
     }
     engine.flush()?;
 
-    let mut recorder = Recorder::start();
-    for first in keys::shuffled(scans, bench.seed).map(|scan| scan * SCAN_KEYS) {
-        recorder.time(SCAN_KEYS, || scan(bench, &*engine.view()?, first))?;
-    }
-    bench.found("scans over versions", "100 keys of 8 versions", None, recorder.finish());
+    let mut picker = Picker::new(scans, Popularity::Uniform, bench.seed);
+    let done = bench.repeat(|recorder| {
+        let first = picker.pick() * SCAN_KEYS;
+        recorder.time(SCAN_KEYS, || scan(bench, &*engine.view()?, first))
+    })?;
+    bench.found("scans over versions", "100 keys of 8 versions", None, done);
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use hdrhistogram::Histogram;
+use benchkit::latency::Recorder;
 
 use crate::disk::{CountingFs, Counts};
 use crate::log::{Log, Sizes};
@@ -78,7 +78,7 @@ pub(crate) fn run(log: &dyn Log, cell: Cell, millis: u64) -> Result<Outcome> {
     let cpu = cpu_seconds();
     let start = Instant::now();
     let deadline = Duration::from_millis(millis);
-    let histogram = std::thread::scope(|scope| -> Result<Histogram<u64>> {
+    let histogram = std::thread::scope(|scope| -> Result<Recorder> {
         let purger = scope.spawn(|| -> Result<()> {
             while !stop.load(Relaxed) {
                 log.purge()?;
@@ -89,9 +89,9 @@ pub(crate) fn run(log: &dyn Log, cell: Cell, millis: u64) -> Result<Outcome> {
         let writers: Vec<_> = (0..cell.writers)
             .map(|writer| scope.spawn(move || write(log, cell, writer, start, deadline)))
             .collect();
-        let mut all = Histogram::new(3)?;
+        let mut all = Recorder::start();
         for writer in writers {
-            all.add(writer.join().expect("a writer does not panic")?)?;
+            all.add(&writer.join().expect("a writer does not panic")?);
         }
         stop.store(true, Relaxed);
         purger.thread().unpark();
@@ -100,9 +100,9 @@ pub(crate) fn run(log: &dyn Log, cell: Cell, millis: u64) -> Result<Outcome> {
     })?;
     let seconds = start.elapsed().as_secs_f64();
     Ok(Outcome {
-        per_second: histogram.len() as f64 / seconds,
-        p99_us: histogram.value_at_quantile(0.99) as f64 / 1000.0,
-        cpu_us: (cpu_seconds() - cpu) * 1e6 / histogram.len() as f64,
+        per_second: histogram.count() as f64 / seconds,
+        p99_us: histogram.finish().1.p99,
+        cpu_us: (cpu_seconds() - cpu) * 1e6 / histogram.count() as f64,
     })
 }
 
@@ -119,8 +119,8 @@ fn write(
     writer: usize,
     start: Instant,
     deadline: Duration,
-) -> Result<Histogram<u64>> {
-    let mut histogram = Histogram::new(3)?;
+) -> Result<Recorder> {
+    let mut histogram = Recorder::start();
     let data = noise(writer as u64 + 1, cell.bytes);
     let groups = cell.groups_of(writer);
     for index in 1.. {
@@ -128,9 +128,7 @@ fn write(
             if start.elapsed() >= deadline {
                 return Ok(histogram);
             }
-            let before = Instant::now();
-            log.append(*group, index, 1, &data, true)?;
-            histogram.record(before.elapsed().as_nanos() as u64)?;
+            histogram.time(1, || log.append(*group, index, 1, &data, true))?;
             if index % KEPT == 0 && index > KEPT {
                 log.compact(*group, index - KEPT)?;
             }

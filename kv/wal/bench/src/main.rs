@@ -13,6 +13,8 @@ mod rival;
 use std::path::PathBuf;
 
 use anyhow::Result;
+use benchkit::sample::Sample;
+use benchkit::unit::Unit;
 use clap::Parser;
 
 use load::{Cell, Kind};
@@ -95,15 +97,14 @@ fn appends(args: &Args, cell: Cell) -> Result<()> {
         }
     }
     let place = format!("{} | {} | {}", cell.writers, size(cell.bytes), cell.groups_text());
-    let compare = |measure: &str, figure: fn(&load::Outcome) -> f64, more_is_better: bool| {
+    let compare = |measure: &str, figure: fn(&load::Outcome) -> f64, unit: Unit| {
         let [ours, theirs] =
             results.each_ref().map(|runs| median(runs.iter().map(figure).collect()));
-        row(measure, &place, ours, theirs, more_is_better);
+        row(measure, &place, ours, theirs, unit)
     };
-    compare("appends/s", |run| run.per_second, true);
-    compare("p99, us", |run| run.p99_us, false);
-    compare("CPU an append, us", |run| run.cpu_us, false);
-    Ok(())
+    compare("appends/s", |run| run.per_second, Unit::OpsPerSecond)?;
+    compare("p99, us", |run| run.p99_us, Unit::Micros)?;
+    compare("CPU an append, us", |run| run.cpu_us, Unit::Micros)
 }
 
 /// Time to open a log, and the memory that an entry takes then.
@@ -129,7 +130,7 @@ fn recovery(args: &Args) -> Result<()> {
     }
     let place = format!("- | 1 KiB | 1000 of {} MiB", args.recovery_bytes >> 20);
     let [ours, theirs] = seconds.map(median);
-    row("recovery, s", &place, ours, theirs, false);
+    row("recovery, s", &place, ours, theirs, Unit::Seconds)?;
     let mut checked = Vec::new();
     for _ in 0..args.rounds {
         let sizes = Sizes { verify_all: true, ..Sizes::unpurged(args.align) };
@@ -137,10 +138,15 @@ fn recovery(args: &Args) -> Result<()> {
         drop(Kind::Ours.open(dirs[0].1.path(), sizes)?);
         checked.push(start.elapsed().as_secs_f64());
     }
-    row("recovery, s; ours with every entry checked", &place, median(checked), theirs, false);
+    row(
+        "recovery, s; ours with every entry checked",
+        &place,
+        median(checked),
+        theirs,
+        Unit::Seconds,
+    )?;
     let [ours, theirs] = per_entry.map(median);
-    row("memory per entry, bytes", &place, ours, theirs, false);
-    Ok(())
+    row("memory per entry, bytes", &place, ours, theirs, Unit::Bytes)
 }
 
 /// Bytes that are written for each byte of entries: 1000 idle groups, 10 that write.
@@ -153,15 +159,24 @@ fn amplification(args: &Args) -> Result<()> {
         written.push(load::amplification(&*log, &fs.counts)?);
     }
     let place = "10 | 128 B | 1000 idle, 10 hot";
-    row("pages that reach the disk, bytes per byte", place, written[0].0, written[1].0, false);
-    row("bytes passed to write, per byte", place, written[0].1, written[1].1, false);
-    Ok(())
+    row(
+        "pages that reach the disk, bytes per byte",
+        place,
+        written[0].0,
+        written[1].0,
+        Unit::Times,
+    )?;
+    row("bytes passed to write, per byte", place, written[0].1, written[1].1, Unit::Times)
 }
 
-/// Prints a row; a ratio over 1 means that ours is better.
-fn row(measure: &str, place: &str, ours: f64, theirs: f64, more_is_better: bool) {
-    let ratio = if more_is_better { ours / theirs } else { theirs / ours };
+/// Prints and records a row; a ratio over 1 means that ours is better.
+fn row(measure: &str, place: &str, ours: f64, theirs: f64, unit: Unit) -> Result<()> {
+    let ratio = if unit.more_is_better() { ours / theirs } else { theirs / ours };
     println!("| {measure} | {place} | {ours:.2} | {theirs:.2} | {ratio:.2} |");
+    let variant =
+        format!("writers {}", place.replacen(" |", ", entry", 1).replacen(" |", ", groups", 1));
+    Sample::new(measure, &variant, "tinykv", unit, ours).record()?;
+    Sample::new(measure, &variant, "raft-engine", unit, theirs).record()
 }
 
 fn median(mut values: Vec<f64>) -> f64 {

@@ -20,11 +20,15 @@ struct PutRequest {
 #[derive(Clone, PartialEq, Message)]
 struct PutResponse {}
 
-/// Without further fields: one key, linearizable.
+/// A linearizable read: of one key if `range_end` is empty, of all from it on if that is a zero byte.
 #[derive(Clone, PartialEq, Message)]
 struct RangeRequest {
     #[prost(bytes = "bytes", tag = "1")]
     key: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    range_end: Bytes,
+    #[prost(int64, tag = "3")]
+    limit: i64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -35,6 +39,8 @@ struct RangeResponse {
 
 #[derive(Clone, PartialEq, Message)]
 struct KeyValue {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
     #[prost(int64, tag = "3")]
     mod_revision: i64,
     #[prost(bytes = "bytes", tag = "5")]
@@ -97,6 +103,13 @@ impl Etcd {
         Ok(self.read(key).await?.map(|it| it.value))
     }
 
+    pub(crate) async fn scan(&mut self, key: Bytes, limit: u32) -> Result<Vec<(Bytes, Bytes)>> {
+        let request =
+            RangeRequest { key, range_end: Bytes::from_static(&[0]), limit: limit.into() };
+        let response: RangeResponse = self.call(request, "/etcdserverpb.KV/Range").await?;
+        Ok(response.kvs.into_iter().map(|it| (it.key, it.value)).collect())
+    }
+
     /// Reads a key, and sets it unless it has changed meanwhile.
     pub(crate) async fn update(&mut self, key: Bytes, value: Bytes) -> Result<()> {
         let mod_revision = Some(self.read(key.clone()).await?.map_or(0, |it| it.mod_revision));
@@ -110,7 +123,7 @@ impl Etcd {
     }
 
     async fn read(&mut self, key: Bytes) -> Result<Option<KeyValue>> {
-        let request = RangeRequest { key };
+        let request = RangeRequest { key, ..RangeRequest::default() };
         let mut response: RangeResponse = self.call(request, "/etcdserverpb.KV/Range").await?;
         Ok(response.kvs.pop())
     }

@@ -7,15 +7,18 @@
 
 mod etcd;
 mod target;
+mod ycsb;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use benchkit::keys::{Picker, Popularity};
+use benchkit::latency::Recorder;
+use benchkit::ycsb::{Generator, Records, Workload};
 use bytes::Bytes;
 use clap::Parser;
-use hdrhistogram::Histogram;
 
 use target::{Kind, Op, Target};
 
@@ -31,6 +34,12 @@ struct Args {
     /// What is asked
     #[arg(long, value_enum, default_value = "put")]
     op: Op,
+    /// A workload of YCSB instead, on records that --load has written
+    #[arg(long, value_enum, ignore_case = true, conflicts_with = "op")]
+    ycsb: Option<Workload>,
+    /// Write the records of YCSB, and measure nothing
+    #[arg(long, requires = "ycsb")]
+    load: bool,
     /// Clients, each with one request in flight
     #[arg(long, default_value_t = 64)]
     clients: usize,
@@ -57,6 +66,7 @@ struct Args {
 /// What the clients share.
 struct Shared {
     args: Args,
+    records: Records,
     measuring: AtomicBool,
     stopping: AtomicBool,
     errors: AtomicU64,
@@ -76,15 +86,19 @@ async fn run(args: Args) -> Result<()> {
     for _ in 0..args.connections.min(args.clients).max(1) {
         connections.push(Target::connect(args.target, &args.addr).await?);
     }
-    if args.op == Op::Get {
-        fill(&args, &connections).await?;
-    }
     let shared = Arc::new(Shared {
+        records: Records::new(args.keys, args.value_size),
         args,
         measuring: AtomicBool::new(false),
         stopping: AtomicBool::new(false),
         errors: AtomicU64::new(0),
     });
+    if shared.args.load {
+        return fill(&shared, &connections).await;
+    }
+    if shared.args.op == Op::Get {
+        fill(&shared, &connections).await?;
+    }
     let clients: Vec<_> = (0..shared.args.clients)
         .map(|number| {
             let target = connections[number % connections.len()].clone();
@@ -99,20 +113,21 @@ async fn run(args: Args) -> Result<()> {
     let took = started.elapsed();
     let busy = processor_time(&shared.args.pids)? - busy_before;
     shared.stopping.store(true, Ordering::SeqCst);
-    let mut all = times();
+    let mut all = Recorder::start();
     for client in clients {
-        all.add(client.await?)?;
+        all.add(&client.await??);
     }
     let (args, errors) = (&shared.args, shared.errors.load(Ordering::SeqCst));
+    let (_, latency) = all.finish();
     println!(
-        "{:?} {:?} {} {:.0} {} {} {errors} {:.1}",
+        "{:?} {} {} {:.0} {:.0} {:.0} {errors} {:.1}",
         args.target,
-        args.op,
+        args.ycsb.map_or_else(|| format!("{:?}", args.op), |workload| format!("{workload:?}")),
         args.clients,
-        all.len() as f64 / took.as_secs_f64(),
-        all.value_at_quantile(0.5),
-        all.value_at_quantile(0.99),
-        busy.as_secs_f64() * 1e6 / all.len().max(1) as f64,
+        all.count() as f64 / took.as_secs_f64(),
+        latency.p50,
+        latency.p99,
+        busy.as_secs_f64() * 1e6 / all.count().max(1) as f64,
     );
     Ok(())
 }
@@ -134,15 +149,18 @@ fn processor_time(pids: &[u32]) -> Result<Duration> {
 }
 
 /// Writes all keys.
-async fn fill(args: &Args, connections: &[Target]) -> Result<()> {
-    let value = Bytes::from(vec![b'x'; args.value_size]);
+async fn fill(shared: &Arc<Shared>, connections: &[Target]) -> Result<()> {
     let tasks: Vec<_> = (0..256_u64)
         .map(|task| {
             let mut target = connections[task as usize % connections.len()].clone();
-            let (value, keys) = (value.clone(), args.keys);
+            let shared = Arc::clone(shared);
             tokio::spawn(async move {
-                for number in (task..keys).step_by(256) {
-                    target.run(Op::Put, key(number), value.clone()).await?;
+                let value = Bytes::from(vec![b'x'; shared.args.value_size]);
+                for number in (task..shared.args.keys).step_by(256) {
+                    match shared.args.ycsb {
+                        Some(_) => ycsb::write(&mut target, &shared.records, number, 0).await?,
+                        None => target.run(Op::Put, key(number), value.clone()).await?,
+                    }
                 }
                 Ok::<_, anyhow::Error>(())
             })
@@ -158,29 +176,28 @@ fn key(number: u64) -> Bytes {
     format!("key:{number:012}").into()
 }
 
-/// Room for times up to a minute, in microseconds.
-fn times() -> Histogram<u64> {
-    Histogram::new_with_bounds(1, 60_000_000, 3).expect("the bounds are in order")
-}
-
-/// Sends requests one after the other, and gives how long each took that was measured, in
-/// microseconds.
-async fn client(number: u64, mut target: Target, shared: Arc<Shared>) -> Histogram<u64> {
-    let mut times = times();
-    let value = Bytes::from(vec![b'x'; shared.args.value_size]);
-    // A generator of its own for each, so that no two send the same keys.
-    let mut random = number.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
+/// Sends requests one after the other, and returns the times of those that were measured. Under YCSB, an error ends
+/// the run, since it may be a wrong answer.
+async fn client(number: u64, mut target: Target, shared: Arc<Shared>) -> Result<Recorder> {
+    let Shared { args, records, .. } = &*shared;
+    let mut times = Recorder::start();
+    let value = Bytes::from(vec![b'x'; args.value_size]);
+    let mut picker = Picker::new(args.keys, Popularity::Uniform, number);
+    let mut generator = args.ycsb.map(|workload| Generator::new(workload, records, number));
     while !shared.stopping.load(Ordering::Relaxed) {
-        random =
-            random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let key = key((random >> 33) % shared.args.keys);
         let started = Instant::now();
-        let result = target.run(shared.args.op, key, value.clone()).await;
+        let result = match &mut generator {
+            Some(generator) => {
+                ycsb::execute(&mut target, records, generator.draw(records), times.count()).await
+            }
+            None => target.run(args.op, key(picker.pick()), value.clone()).await,
+        };
         if !shared.measuring.load(Ordering::Relaxed) {
             continue;
         }
         match result {
-            Ok(()) => times.saturating_record(started.elapsed().as_micros() as u64),
+            Ok(()) => times.record(1, started.elapsed()),
+            Err(error) if args.ycsb.is_some() => return Err(error),
             Err(error) => {
                 if shared.errors.fetch_add(1, Ordering::SeqCst) == 0 {
                     eprintln!("the first error: {error:#}");
@@ -188,5 +205,5 @@ async fn client(number: u64, mut target: Target, shared: Arc<Shared>) -> Histogr
             }
         }
     }
-    times
+    Ok(times)
 }

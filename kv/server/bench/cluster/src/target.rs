@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use clap::ValueEnum;
-use client::{Client, CommitProtocol, Options, TxnOptions};
+use client::{Client, CommitProtocol, Options, Scan, TxnOptions};
 use tikv_client::{CheckLevel, RawClient, TransactionClient, TransactionOptions};
 
 use crate::etcd::Etcd;
@@ -58,6 +58,29 @@ impl Target {
                 Target::Tikv(Arc::new((raw, TransactionClient::new(list).await?)))
             }
             Kind::Etcd => Target::Etcd(Etcd::connect(list[0]).await?),
+        })
+    }
+
+    /// Reads a key.
+    pub(crate) async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>> {
+        Ok(match self {
+            Target::Tinykv(client) => client.raw().get(key).await?,
+            Target::Tikv(clients) => clients.0.get(key.to_vec()).await?.map(Bytes::from),
+            Target::Etcd(etcd) => etcd.get(key).await?,
+        })
+    }
+
+    /// Reads up to `limit` pairs from a key on.
+    pub(crate) async fn scan(&mut self, start: Bytes, limit: u32) -> Result<Vec<(Bytes, Bytes)>> {
+        Ok(match self {
+            Target::Tinykv(client) => {
+                client.raw().scan(Scan { start, limit, ..Scan::default() }).await?
+            }
+            Target::Tikv(clients) => {
+                let pairs = clients.0.scan(start.to_vec().., limit).await?.into_iter();
+                pairs.map(|pair| (Vec::from(pair.0).into(), pair.1.into())).collect()
+            }
+            Target::Etcd(etcd) => etcd.scan(start, limit).await?,
         })
     }
 

@@ -1,8 +1,9 @@
-//! A comparison as a bar chart in SVG, with what the engines cannot promise below it.
+//! A comparison as a bar chart in SVG, with what the systems cannot promise below it.
 
 use std::fmt::Write;
 
-use super::{Group, human};
+use super::group::Group;
+use crate::unit::human;
 
 const WIDTH: f64 = 860.0;
 const LEFT: f64 = 110.0;
@@ -16,21 +17,12 @@ const TOP: f64 = 52.0;
 /// The height of a note's line.
 const NOTE: f64 = 18.0;
 
-/// One colour a backend, told apart by people who see no red or green too (Okabe and Ito).
-fn colour(backend: &str) -> &'static str {
-    match backend {
-        "bitcask" => "#D55E00",
-        "lsm" => "#56B4E9",
-        "rocksdb" => "#0072B2",
-        "fjall" => "#009E73",
-        "sled" => "#CC79A7",
-        "redb" => "#E69F00",
-        _ => "#999999",
-    }
-}
+/// Colours that people who see no red or green can tell apart too (Okabe and Ito).
+const COLOURS: [&str; 8] =
+    ["#D55E00", "#56B4E9", "#0072B2", "#009E73", "#CC79A7", "#E69F00", "#F0E442", "#999999"];
 
 /// Bars from zero on, grouped by variant.
-pub(super) fn svg(group: &Group) -> String {
+pub(super) fn svg(group: &Group<'_>) -> String {
     let notes = notes(group);
     let bars = group.cells.len() as f64;
     let notes_top = TOP + group.variants.len() as f64 * HEAD + bars * (BAR + GAP) + 14.0;
@@ -43,7 +35,7 @@ pub(super) fn svg(group: &Group) -> String {
 <text x="12" y="22" font-size="16" font-weight="bold">{}</text>
 <text x="12" y="42" fill="#555555">{better}</text>
 "##,
-        escape(&group.title())
+        escape(&group.of.title)
     );
     let mut y = TOP;
     for variant in &group.variants {
@@ -54,18 +46,18 @@ pub(super) fn svg(group: &Group) -> String {
             escape(variant)
         );
         y += HEAD;
-        for &name in &group.backends {
+        for (&name, colour) in group.systems.iter().zip(COLOURS.iter().cycle()) {
             let Some(cell) = group.cell(variant, name) else { continue };
             let room = WIDTH - LEFT - RIGHT;
             let length = (cell.figure / longest * room).clamp(1.0, room);
             let cut = if cell.figure > longest { gap(y) } else { String::new() };
             let _ = writeln!(
                 out,
-                r##"<text x="{}" y="{}" text-anchor="end">{name}{}</text><rect x="{LEFT}" y="{y}" width="{length:.1}" height="{BAR}" fill="{}"/>{cut}<text x="{:.1}" y="{}">{}</text>"##,
+                r##"<text x="{}" y="{}" text-anchor="end">{}{}</text><rect x="{LEFT}" y="{y}" width="{length:.1}" height="{BAR}" fill="{colour}"/>{cut}<text x="{:.1}" y="{}">{}</text>"##,
                 LEFT - 8.0,
                 y + 14.0,
+                escape(name),
                 marks(&notes, name),
-                colour(name),
                 LEFT + length + 6.0,
                 y + 14.0,
                 human(cell.figure, group.unit)
@@ -79,7 +71,7 @@ pub(super) fn svg(group: &Group) -> String {
             r##"<text x="12" y="{}" font-size="12" fill="#555555">{} {}: {}</text>"##,
             notes_top + (place + 1) as f64 * NOTE - 4.0,
             mark(place),
-            note.0.join(", "),
+            escape(&note.0.join(", ")),
             escape(note.1)
         );
     }
@@ -109,25 +101,23 @@ fn gap(y: f64) -> String {
     format!(r##"<path d="M{x} {bottom} l8 -{BAR} h6 l-8 {BAR} z" fill="#ffffff"/>"##)
 }
 
-/// A note, and the backends that it is about.
-type Note = (Vec<&'static str>, &'static str);
+/// A note, and the systems that it is about.
+type Note<'a> = (Vec<&'a str>, &'a str);
 
-/// Returns the caveats of a chart's backends, without duplicates.
-fn notes(group: &Group) -> Vec<Note> {
-    let mut notes: Vec<Note> = Vec::new();
-    for &name in &group.backends {
-        for caveat in group.caveats(name) {
-            match notes.iter_mut().find(|note| note.1 == caveat) {
-                Some(note) => note.0.push(name),
-                None => notes.push((vec![name], caveat)),
-            }
+/// Returns the caveats of a chart's systems, without duplicates.
+fn notes<'a>(group: &Group<'a>) -> Vec<Note<'a>> {
+    let mut notes: Vec<Note<'a>> = Vec::new();
+    for (name, caveat) in &group.of.caveats {
+        match notes.iter_mut().find(|note| note.1 == caveat) {
+            Some(note) => note.0.push(name),
+            None => notes.push((vec![name], caveat)),
         }
     }
     notes
 }
 
-/// The marks behind a backend's name: one for each of its notes.
-fn marks(notes: &[Note], name: &str) -> String {
+/// The marks behind a system's name: one for each of its notes.
+fn marks(notes: &[Note<'_>], name: &str) -> String {
     let own = notes.iter().enumerate().filter(|(_, note)| note.0.contains(&name));
     own.map(|(place, _)| mark(place).to_string()).collect::<Vec<_>>().join("\u{2009}")
 }
