@@ -15,7 +15,7 @@
 //! - [`manifest`] names the files, [`frame`] draws a log, [`table`] a table and [`block`] its blocks.
 //! - [`mod@replay`] decides after a crash which batches of the logs count.
 //! - [`rewrite`] decides which versions go when tables are written, [`mod@pick`] which are merged.
-//! - [`space`] reclaims space on a disk that is nearly full.
+//! - [`space`] reclaims space on a disk that is nearly full, and [`skipped`] removes tombstones that slow scans.
 //! - [`version`] is what a reader takes. Readers take no lock that a writer or a job holds.
 //!
 //! # Why a point read is linearizable
@@ -59,12 +59,14 @@ mod salt;
 mod salvage;
 mod scan;
 mod signal;
+mod skipped;
 mod source;
 mod space;
 mod table;
 mod throttle;
 mod varint;
 mod version;
+mod view;
 
 use std::fmt;
 use std::path::Path;
@@ -85,10 +87,7 @@ use crate::folder::Folder;
 use crate::index::Registry;
 use crate::plan::Plan;
 use crate::queue::Queue;
-use crate::{
-    Batch, Cf, CfStats, Direction, Durability, Engine, Entries, Error, Lookup, Pairs, Range,
-    Result, Stats, View,
-};
+use crate::{Batch, Cf, CfStats, Durability, Engine, Error, Lookup, Range, Result, Stats, View};
 use background::Threads;
 use cache::Cache;
 use frame::{Draft, LOG_HEAD};
@@ -98,10 +97,11 @@ use logfile::LogFile;
 use manifest::Manifest;
 use memtable::Memtable;
 use recover::{Recovered, recover};
-use scan::Scan;
 use signal::Signal;
+use skipped::Skipped;
 use table::Access;
 use version::{Version, Wanted};
+use view::LsmView;
 
 /// The version of the format that this code reads and writes.
 const VERSION: &str = "1";
@@ -161,6 +161,7 @@ struct Shared {
     failures: Mutex<Failures>,
     signal: Signal,
     cache: Arc<Cache>,
+    skipped: Skipped,
     poison: OnceLock<String>,
     counters: Counters,
     _lock: Box<dyn DirLock>,
@@ -211,6 +212,7 @@ impl Lsm {
             hand: Mutex::new(None),
             failures: Mutex::default(),
             signal: Signal::default(),
+            skipped: Skipped::default(),
             poison: OnceLock::new(),
             counters: Counters::default(),
             folder,
@@ -276,6 +278,7 @@ fn lookup(found: Result<Option<Bytes>>) -> Result<Lookup> {
 
 impl Drop for Lsm {
     fn drop(&mut self) {
+        self.shared.flush_before_close();
         self.threads.stop(&self.shared);
         if let Some(job) = self.shared.hand.lock().take() {
             let closing = Error::Invalid("the engine is being closed".to_owned());
@@ -410,8 +413,7 @@ impl Engine for Lsm {
     }
 
     fn view(&self) -> Result<Arc<dyn View>> {
-        let (place, seq) = self.shared.registry.register(&self.shared.visible);
-        Ok(Arc::new(LsmView { shared: Arc::clone(&self.shared), place, seq }))
+        Ok(Arc::new(LsmView::new(&self.shared)))
     }
 
     fn flush(&self) -> Result<()> {
@@ -427,63 +429,5 @@ impl Engine for Lsm {
 
     fn stats(&self) -> Stats {
         self.shared.stats()
-    }
-}
-
-/// A view of an [`Lsm`]: until it is dropped, versions that it sees stay.
-#[derive(Debug)]
-struct LsmView {
-    shared: Arc<Shared>,
-    place: usize,
-    /// The newest batch that the view sees.
-    seq: u64,
-}
-
-impl Drop for LsmView {
-    fn drop(&mut self) {
-        self.shared.registry.release(self.place);
-    }
-}
-
-impl LsmView {
-    fn read(&self, cf: Cf, key: &[u8], may_wait: bool) -> Result<Option<Bytes>> {
-        let version = self.shared.version.load();
-        version.get(Wanted { cf, key, seq: self.seq }, self.shared.access(may_wait))
-    }
-
-    fn scan(&self, cf: Cf, range: Range, direction: Direction) -> Result<Scan> {
-        let version = self.shared.version.load();
-        Scan::new(&version, &self.shared.cache, cf, range, direction, self.seq)
-    }
-}
-
-impl View for LsmView {
-    fn get(&self, cf: Cf, key: &[u8]) -> Result<Option<Bytes>> {
-        self.read(cf, key, true)
-    }
-
-    fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
-        lookup(self.read(cf, key, false))
-    }
-
-    fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        let scan = self.scan(cf, range, direction);
-        walk(scan, |scan| scan.next(|merger| merger.value().unwrap_or_default()))
-    }
-
-    fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        let scan = self.scan(cf, range, direction);
-        walk(scan, |scan| scan.next(|_| ()).map(|next| next.map(|(key, ())| key)))
-    }
-}
-
-/// The iterator of a walk, or of the error that there was instead.
-fn walk<'a, T: Send + 'a>(
-    scan: Result<Scan>,
-    mut next: impl FnMut(&mut Scan) -> Option<Result<T>> + Send + 'a,
-) -> Box<dyn Iterator<Item = Result<T>> + Send + 'a> {
-    match scan {
-        Ok(mut scan) => Box::new(std::iter::from_fn(move || next(&mut scan))),
-        Err(error) => Box::new(std::iter::once(Err(error))),
     }
 }

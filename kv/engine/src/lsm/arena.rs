@@ -9,6 +9,7 @@
 //! without a lock and without unsafe code. The words of a new node are written with relaxed
 //! stores; the link to it is a release store, which a reader loads with acquire.
 
+use std::ops::Range;
 use std::sync::OnceLock;
 use std::sync::atomic::AtomicU64;
 
@@ -18,12 +19,21 @@ const WORD_BITS: u32 = 17;
 /// Words of a chunk of the usual size.
 const CHUNK_WORDS: usize = 1 << WORD_BITS;
 
-/// Words of the first chunk; each one is twice as large as the one before, up to [`CHUNK_WORDS`].
+/// Words of the first chunk; each one is twice as large as the one before, up to [`SMALL_WORDS`].
 const FIRST_WORDS: usize = 512;
+
+/// The first [`SMALL_CHUNKS`] chunks have at most this many words, unless large values need more: the write that adds
+/// a chunk waits while it is zeroed.
+const SMALL_WORDS: usize = 16 << 10;
+const SMALL_CHUNKS: usize = 512;
 
 /// Maximum number of chunks. One chunk holds more than half of its size, or is full: this is enough for a table of 1
 /// GiB with a batch behind it of the largest size, 1.5 GiB.
-const CHUNKS_MAX: usize = 5_200;
+const CHUNKS_MAX: usize = 5_200 + SMALL_CHUNKS;
+
+/// A slab for dense allocations has this fraction of the arena's words, up to a maximum.
+const SLAB_PART: usize = 64;
+const SLAB_WORDS_MAX: usize = 2 << 10;
 
 /// Chunks of words.
 #[derive(Debug)]
@@ -44,6 +54,8 @@ pub(super) struct Tail {
     size: usize,
     /// Words of all chunks.
     words: usize,
+    /// The addresses that are left of the slab for dense allocations.
+    slab: Range<u32>,
 }
 
 impl Tail {
@@ -72,8 +84,11 @@ impl Arena {
             return address(self.add(tail, count), 0);
         }
         if tail.size - tail.used < count {
-            let size = (FIRST_WORDS << tail.chunks.min(WORD_BITS as usize)).min(CHUNK_WORDS);
-            let size = size.max(count);
+            let size = match FIRST_WORDS << tail.chunks.min(WORD_BITS as usize) {
+                size if size < SMALL_WORDS => size.max(count),
+                _ if tail.chunks < SMALL_CHUNKS => (8 * count).clamp(SMALL_WORDS, CHUNK_WORDS),
+                _ => CHUNK_WORDS,
+            };
             tail.current = self.add(tail, size);
             tail.used = 0;
             tail.size = size;
@@ -83,15 +98,32 @@ impl Arena {
         at
     }
 
+    /// Like [`Arena::take`], for words that are read often: they lie side by side, in few cache lines and pages.
+    pub(super) fn take_dense(&self, tail: &mut Tail, count: usize) -> u32 {
+        if tail.slab.len() < count {
+            let words = (tail.words / SLAB_PART).min(SLAB_WORDS_MAX).max(count);
+            let start = self.take(tail, words);
+            tail.slab = start..start + words as u32;
+        }
+        let at = tail.slab.start;
+        tail.slab.start += count as u32;
+        at
+    }
+
     /// Makes a chunk.
     fn add(&self, tail: &mut Tail, size: usize) -> usize {
         let chunk = tail.chunks;
         assert!(chunk < CHUNKS_MAX, "the table was ended before it had so many chunks");
-        self.chunks[chunk].get_or_init(|| (0..size).map(|_| AtomicU64::new(0)).collect());
+        self.chunks[chunk].get_or_init(|| zeroed(size));
         tail.chunks += 1;
         tail.words += size;
         chunk
     }
+}
+
+/// Returns words of zero. Pages that the allocator takes from the system are not touched before they are used.
+pub(super) fn zeroed(count: usize) -> Box<[AtomicU64]> {
+    vec![0; count].into_iter().map(AtomicU64::new).collect()
 }
 
 fn address(chunk: usize, word: usize) -> u32 {

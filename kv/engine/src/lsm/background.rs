@@ -74,6 +74,7 @@ fn flush(shared: &Shared) {
     let mut known = 0;
     while shared.signal.wait_work(&mut known) {
         shared.flush_removals_if_short();
+        shared.flush_for_scans();
         run(shared, || shared.begin_flush());
         if let Err(error) = shared.prepare_log() {
             log::warn!("a log was not made ahead of time"; "error" => error.to_string());

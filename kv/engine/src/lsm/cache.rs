@@ -2,6 +2,9 @@
 //!
 //! A block is known by its table and place, which never hold anything else: nothing has to be
 //! taken out when a key changes. The limit counts all that is kept, as it lies in memory.
+//!
+//! Flushes and merges of data that is being read put their blocks into free room here, so that readers do not fall back
+//! to the disk each time that their keys move.
 
 use std::sync::Arc;
 
@@ -40,6 +43,7 @@ impl Weighter<Key, Cached> for Weigh {
 #[derive(Debug)]
 pub(super) struct Cache {
     blocks: Option<quick_cache::sync::Cache<Key, Cached, Weigh>>,
+    capacity: u64,
 }
 
 impl Cache {
@@ -48,7 +52,7 @@ impl Cache {
         let items = bytes / (BLOCK_BYTES + block_bytes as u64);
         let blocks = (bytes > 0)
             .then(|| quick_cache::sync::Cache::with_weighter(items.max(1) as usize, bytes, Weigh));
-        Cache { blocks }
+        Cache { blocks, capacity: bytes }
     }
 
     pub(super) fn get(&self, table: u64, offset: u64) -> Option<Cached> {
@@ -58,6 +62,19 @@ impl Cache {
     pub(super) fn insert(&self, table: u64, offset: u64, block: Cached) {
         if let Some(blocks) = &self.blocks {
             blocks.insert((table, offset), block);
+        }
+    }
+
+    /// Whether a block of `bytes` fits without pushing another one out.
+    pub(super) fn has_room(&self, bytes: usize) -> bool {
+        // The shards of the cache fill unevenly.
+        self.bytes() + bytes as u64 + BLOCK_BYTES <= self.capacity - self.capacity / 8
+    }
+
+    /// Drops the blocks of tables that are gone.
+    pub(super) fn forget(&self, tables: &[u64]) {
+        if let Some(blocks) = &self.blocks {
+            blocks.retain(|(table, _), _| !tables.contains(table));
         }
     }
 

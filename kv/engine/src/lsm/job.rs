@@ -41,6 +41,8 @@ pub(super) struct Job {
     rewrite: Option<Rewrite>,
     /// The column families that a flush still has to write.
     cfs: Vec<Cf>,
+    /// Whether readers had searched the memtable when its flush began.
+    was_searched: bool,
     outputs: Vec<(usize, Arc<Table>)>,
 }
 
@@ -85,7 +87,8 @@ impl Shared {
             counts.puts + counts.deletes == 0 && mem.ranges(*cf).is_empty()
         };
         let cfs = Cf::ALL.into_iter().rev().filter(|cf| !is_empty(cf)).collect();
-        Some(Job { task: Task::Flush(Arc::clone(mem)), rewrite: None, cfs, outputs: Vec::new() })
+        let (task, was_searched) = (Task::Flush(Arc::clone(mem)), mem.was_searched());
+        Some(Job { task, rewrite: None, cfs, was_searched, outputs: Vec::new() })
     }
 
     /// Begins the most urgent merge, if there is one.
@@ -109,15 +112,23 @@ impl Shared {
             }
             running.merging += 1;
             let (task, cfs, outputs) = (Task::Merge { cf, pick }, Vec::new(), Vec::new());
-            return Some(Job { task, rewrite: None, cfs, outputs });
+            return Some(Job { task, rewrite: None, cfs, was_searched: false, outputs });
         }
         let picks = Cf::ALL.into_iter().filter_map(|cf| {
             let tree = version.tree(cf);
             let reclaiming = || reclaim(tree, &self.options, self.horizon().oldest());
             let reclaiming = needs_space.then(reclaiming).flatten();
-            Some((cf, reclaiming.or_else(|| pick(tree, &self.options))?))
+            let due = reclaiming.or_else(|| pick(tree, &self.options));
+            Some((cf, due.or_else(|| self.pick_for_scans(&version, cf))?))
         });
         let (cf, pick) = picks.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
+        if pick
+            .inputs
+            .iter()
+            .any(|input| version.tree(cf).level(0).iter().any(|it| it.id == input.id))
+        {
+            self.skipped.reset(cf);
+        }
         let job = self.merge_job(&version, cf, fit(pick, version.tree(cf), room));
         running.merging += 1;
         Some(job)
@@ -155,13 +166,20 @@ impl Shared {
         }
         let rewrite = (!pick.moves).then(|| self.merge_rewrite(version, cf, &pick));
         let outputs = Vec::new();
-        Job { task: Task::Merge { cf, pick }, rewrite, cfs: Vec::new(), outputs }
+        Job {
+            task: Task::Merge { cf, pick },
+            rewrite,
+            cfs: Vec::new(),
+            was_searched: false,
+            outputs,
+        }
     }
 
-    fn target(&self, cf: Cf, table_bytes: u64) -> Target {
+    fn target(&self, cf: Cf, table_bytes: u64, is_read: bool) -> Target {
         let Options { block_bytes, compress, .. } = self.options;
         let layout = Layout { block_bytes, compress };
-        Target { folder: self.folder.clone(), uid: self.uid, cf, layout, table_bytes, cut: None }
+        let (folder, cache) = (self.folder.clone(), is_read.then(|| Arc::clone(&self.cache)));
+        Target { folder, uid: self.uid, cf, layout, table_bytes, cut: None, cache }
     }
 
     fn merge_rewrite(&self, version: &Version, cf: Cf, pick: &Pick) -> Rewrite {
@@ -177,7 +195,9 @@ impl Shared {
                 _ => series.push(inputs.collect()),
             }
         }
-        let target = Target { cut: pick.cut.clone(), ..self.target(cf, self.options.table_bytes) };
+        let is_read = pick.inputs.iter().any(|table| table.was_cached());
+        let target = self.target(cf, self.options.table_bytes, is_read);
+        let target = Target { cut: pick.cut.clone(), ..target };
         Rewrite::new(target, Inputs::Tables(series), ranges, self.horizon(), below)
     }
 
@@ -194,7 +214,7 @@ impl Shared {
             let version = self.version.load();
             let below = Below { tree: Arc::clone(&version.trees[cf.index()]), level: 0 };
             let ranges = Ranges::clone(&mem.ranges(cf));
-            let target = self.target(cf, u64::MAX);
+            let target = self.target(cf, u64::MAX, job.was_searched);
             let inputs = Inputs::Mem(Arc::clone(mem), cf);
             job.rewrite = Some(Rewrite::new(target, inputs, ranges, self.horizon(), below));
         }
@@ -312,6 +332,9 @@ impl Shared {
             }
             Task::Merge { pick, .. } if !pick.moves => {
                 inputs.iter().for_each(|table| self.discard(table));
+                if inputs.iter().any(|table| table.was_cached()) {
+                    self.cache.forget(&gone);
+                }
                 self.counters.merges.fetch_add(1, Ordering::Relaxed);
                 self.counters.written_bytes.fetch_add(bytes, Ordering::Relaxed);
             }
@@ -359,6 +382,7 @@ impl Shared {
     pub(super) fn step(&self) -> Result<bool> {
         self.check_poison()?;
         self.flush_removals_if_short();
+        self.flush_for_scans();
         let mut hand = self.hand.lock();
         if hand.is_none() {
             *hand = self.begin_flush().or_else(|| self.begin_merge());

@@ -22,6 +22,14 @@ use crate::{Durability, Error, Result};
 /// Maximum number of bytes of the write buffer that are kept between groups.
 const BUFFER_BYTES_KEPT: usize = 8 << 20;
 
+/// A synced group up to this size has zeros written ahead of it, in pages, up to the next multiple of the step.
+const ZEROED_GROUP_BYTES_MAX: u64 = 16 << 10;
+const ZEROED_STEP: u64 = 128 << 10;
+const PAGE: [u8; 4 << 10] = [0; 4 << 10];
+
+/// A clean shutdown flushes a memtable of this size or more: its log would take longer to replay.
+const CLOSE_FLUSH_BYTES_MIN: usize = 4 << 20;
+
 /// Removals that the pieces of removed ranges have at most in a memtable: all are copied for the next one.
 const REMOVALS_MAX: usize = 1_000;
 
@@ -33,6 +41,8 @@ pub(super) struct Log {
     pub(super) end: u64,
     /// End offset of the allocated disk space.
     allocated: u64,
+    /// End offset of the zeros that were written ahead.
+    zeroed: u64,
     /// The sequence number of the newest batch.
     pub(super) last_seq: u64,
     /// The newest batch that is durable.
@@ -54,6 +64,7 @@ impl Log {
             file,
             end: LOG_HEAD as u64,
             allocated: LOG_HEAD as u64,
+            zeroed: 0,
             last_seq,
             durable: last_seq,
             told: false,
@@ -147,6 +158,9 @@ impl Shared {
         self.append(log, &drafts)?;
         let sync = group.iter().any(|request| request.durability == Durability::Always);
         let last = log.last_seq + drafts.len() as u64;
+        if sync && (1..=ZEROED_GROUP_BYTES_MAX).contains(&bytes) {
+            self.zero_ahead(log, log.end + bytes)?;
+        }
         if sync {
             self.sync_log(log, last)?;
         }
@@ -238,6 +252,7 @@ impl Shared {
         log.end = LOG_HEAD as u64;
         self.log_bytes.store(log.end, Ordering::Relaxed);
         log.told = false;
+        log.zeroed = 0;
         log.allocated = self.options.allocate_bytes.max(log.end);
         log.mem = Arc::clone(&mem);
         self.version.rcu(|version| {
@@ -284,6 +299,24 @@ impl Shared {
             return Err(self.poison(error));
         }
         Err(self.poison(error))
+    }
+
+    /// Writes zeros into the allocated space after `end`. The first sync of a block that was only allocated must also
+    /// write the file's metadata; this way, one sync does that for many.
+    fn zero_ahead(&self, log: &mut Log, end: u64) -> Result<()> {
+        if end <= log.zeroed {
+            return Ok(());
+        }
+        let page = PAGE.len() as u64;
+        log.zeroed = end.next_multiple_of(ZEROED_STEP);
+        for number in end.div_ceil(page)..log.zeroed.min(log.allocated) / page {
+            let written = log.file.file.write_all_at(&PAGE, number * page);
+            match written.map_err(|error| log.file.failed("write to the log", error)) {
+                Err(Error::DiskFull { .. }) => break,
+                written => written.map_err(|error| self.poison(error))?,
+            }
+        }
+        Ok(())
     }
 
     /// Syncs the logs, which makes all batches up to `seq` durable.
@@ -364,12 +397,25 @@ impl Shared {
         }
     }
 
+    /// Flushes the memtables if they are large, so that the next start has no log to replay. If that fails, it has one.
+    pub(super) fn flush_before_close(&self) {
+        let bytes: usize = self.version.load().mems.iter().map(|mem| mem.bytes()).sum();
+        if self.options.background && bytes >= CLOSE_FLUSH_BYTES_MIN && !self.is_short() {
+            let _ = self.rotate_now().and_then(|()| self.flush_full());
+        }
+    }
+
     /// Makes everything durable, and says so in the log with an empty frame: if the last batches
     /// are damaged later, the next start can tell that they were durable.
     pub(super) fn close(&self) -> Result<()> {
         let Some(log) = self.log.get() else { return Ok(()) };
         self.sync_all()?;
         let log = log.lock();
+        // No later start writes to an empty log. Its space is kept only where the next log may need it.
+        if log.end == LOG_HEAD as u64 && self.options.background && !self.is_short() {
+            let cut = log.file.file.set_len(log.end);
+            cut.map_err(|e| log.file.failed("shorten the log", e))?;
+        }
         if log.end + FRAME_HEAD as u64 > log.allocated || log.end == LOG_HEAD as u64 {
             return Ok(());
         }

@@ -9,12 +9,14 @@
 //!        1  key_len u16 | height u16 << 16 | value_len u32 << 32
 //!        2  links        two a word, the lowest level first; 0: the end
 //!        .  key          big-endian words, so that words compare as the keys do; zeros behind it
-//!        .  value        the same
+//!        .  value        the same; in a node of several levels, one word with its address
 //! ```
+//!
+//! A search mostly visits nodes of several levels. Without their values they are small, and lie together.
 //!
 //! A filter beside the lists (a Bloom filter with a word a key; Putze et al., "Cache-, Hash- and
 //! Space-Efficient Bloom Filters", 2007) says for most absent keys that no list need be searched, which
-//! costs a dozen cache misses.
+//! costs a dozen cache misses. Most keys that are there are found through [`Recent`] instead.
 //!
 //! # Invariants
 //!
@@ -22,19 +24,22 @@
 //! - A node is reachable only after all of it was written.
 //! - A reader at a sequence number below the newest published one sees all nodes up to it.
 
+mod recent;
+
 use std::cmp::Ordering;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering as Atomic};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering as Atomic};
 
 use arc_swap::{ArcSwap, Guard};
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::arena::{Arena, Tail};
+use super::arena::{Arena, Tail, zeroed};
 use super::filter;
 use super::ranges::Ranges;
 use crate::plan::Plan;
 use crate::{Cf, Direction, Range};
+use recent::Recent;
 
 /// Maximum number of levels of a list. A node is in the next level with a probability of a quarter: this is enough for
 /// 4^12 nodes.
@@ -57,12 +62,14 @@ pub(super) struct Probe {
     long: Vec<u64>,
     count: usize,
     len: usize,
+    hash: u64,
 }
 
 impl Probe {
     pub(super) fn new(key: &[u8]) -> Probe {
         let count = key.len().div_ceil(8);
-        let mut probe = Probe { short: [0; 8], long: Vec::new(), count, len: key.len() };
+        let (len, hash) = (key.len(), filter::hash(key));
+        let mut probe = Probe { short: [0; 8], long: Vec::new(), count, len, hash };
         let words = key.chunks(8).map(|chunk| {
             let mut word = [0; 8];
             word[..chunk.len()].copy_from_slice(chunk);
@@ -85,6 +92,7 @@ impl Probe {
 /// One list.
 #[derive(Debug)]
 struct List {
+    cf: Cf,
     /// The node before the first one.
     head: u32,
     height: AtomicUsize,
@@ -122,6 +130,9 @@ pub(super) struct Memtable {
     arena: Arena,
     lists: [List; Cf::ALL.len()],
     filter: Box<[AtomicU64]>,
+    recent: Recent,
+    /// Whether a reader has searched it.
+    searched: AtomicBool,
     writing: Mutex<Writing>,
     bytes: AtomicUsize,
     /// Total number of removals across the pieces of its removed ranges.
@@ -136,7 +147,8 @@ impl Memtable {
         let arena = Arena::new();
         let mut tail = Tail::default();
         let _null = arena.take(&mut tail, 1);
-        let lists = std::array::from_fn(|_| List {
+        let lists = std::array::from_fn(|cf| List {
+            cf: Cf::ALL[cf],
             head: arena.take(&mut tail, LINKS + HEIGHT_MAX / 2),
             height: AtomicUsize::new(1),
             ranges: ArcSwap::default(),
@@ -153,7 +165,9 @@ impl Memtable {
             log,
             arena,
             lists,
-            filter: (0..(bytes / FILTER_PART).max(1)).map(|_| AtomicU64::new(0)).collect(),
+            filter: zeroed((bytes / FILTER_PART).max(1)),
+            recent: Recent::new(bytes),
+            searched: AtomicBool::new(false),
             bytes: AtomicUsize::new(writing.tail.bytes()),
             removals: AtomicUsize::new(0),
             writing: Mutex::new(writing),
@@ -174,6 +188,11 @@ impl Memtable {
     /// The newest batch in it; 0 if there is none.
     pub(super) fn last_seq(&self) -> u64 {
         self.last_seq.load(Atomic::Acquire)
+    }
+
+    /// Whether a reader has searched it.
+    pub(super) fn was_searched(&self) -> bool {
+        self.searched.load(Atomic::Relaxed)
     }
 
     pub(super) fn counts(&self, cf: Cf) -> Counts {
@@ -211,11 +230,23 @@ impl Memtable {
 
     #[inline]
     fn node(&self, at: u32) -> Node<'_> {
-        Node { words: self.arena.words(at) }
+        Node { words: self.arena.words(at), arena: &self.arena }
     }
 
     /// The first node that is not before a key at a sequence number.
     fn seek(&self, list: &List, probe: &Probe, seq: u64) -> u32 {
+        if !self.was_searched() {
+            self.searched.store(true, Atomic::Relaxed);
+        }
+        let has_key = |&at: &u32| self.node(at).compare_key(probe) == Ordering::Equal;
+        match self.recent.candidates(list.cf, probe.hash).find(has_key) {
+            Some(newest) if self.node(newest).seq() <= seq => newest,
+            _ => self.search(list, probe, seq),
+        }
+    }
+
+    /// Like [`Memtable::seek`], by the list alone.
+    fn search(&self, list: &List, probe: &Probe, seq: u64) -> u32 {
         let mut level = list.height.load(Atomic::Relaxed) - 1;
         let mut node = self.node(list.head);
         let mut behind = END;
@@ -269,6 +300,7 @@ impl Memtable {
 #[derive(Clone, Copy)]
 struct Node<'a> {
     words: &'a [AtomicU64],
+    arena: &'a Arena,
 }
 
 impl<'a> Node<'a> {
@@ -309,11 +341,24 @@ impl<'a> Node<'a> {
         (self.word(1) >> 32) as usize
     }
 
+    #[inline]
+    fn height(self) -> usize {
+        usize::from((self.word(1) >> 16) as u16)
+    }
+
     /// The words of the key, and all behind them.
     #[inline]
     fn key_words(self) -> &'a [AtomicU64] {
-        let height = usize::from((self.word(1) >> 16) as u16);
-        &self.words[LINKS + height.div_ceil(2)..]
+        &self.words[LINKS + self.height().div_ceil(2)..]
+    }
+
+    /// The words of the value, and all behind them.
+    fn value_words(self) -> &'a [AtomicU64] {
+        let behind_key = &self.key_words()[self.key_len().div_ceil(8)..];
+        match self.height() > 1 && self.value_len() > 0 {
+            true => self.arena.words(behind_key[0].load(Atomic::Relaxed) as u32),
+            false => behind_key,
+        }
     }
 
     #[inline]
@@ -343,9 +388,8 @@ impl<'a> Node<'a> {
         if !self.is_put() {
             return None;
         }
-        let words = &self.key_words()[self.key_len().div_ceil(8)..];
         let mut bytes = Vec::new();
-        read(words, self.value_len(), &mut bytes);
+        read(self.value_words(), self.value_len(), &mut bytes);
         Some(Bytes::from(bytes))
     }
 }
@@ -421,20 +465,17 @@ impl Writer<'_> {
         let probe = Probe::new(key);
         let height = self.height();
         self.find(cf, list, &probe, seq);
-        let (word, bits) = table.filter_bits(cf, filter::hash(key));
+        let (word, bits) = table.filter_bits(cf, probe.hash);
         word.store(word.load(Atomic::Relaxed) | bits, Atomic::Relaxed);
         let value_len = value.map_or(0, <[u8]>::len);
-        let links = height.div_ceil(2);
-        let count = LINKS + links + key.len().div_ceil(8) + value_len.div_ceil(8);
-        let at = table.arena.take(&mut self.writing.tail, count);
+        let at = self.allocate(height, key.len(), value_len);
         let node = table.node(at);
         let kind = if value.is_some() { PUT } else { 0 };
         node.words[0].store(seq << 8 | kind, Atomic::Relaxed);
         let sizes = key.len() as u64 | (height as u64) << 16 | (value_len as u64) << 32;
         node.words[1].store(sizes, Atomic::Relaxed);
-        let key_words = node.key_words();
-        fill(key_words, key);
-        fill(&key_words[key.len().div_ceil(8)..], value.unwrap_or_default());
+        fill(node.key_words(), key);
+        fill(node.value_words(), value.unwrap_or_default());
         if height > list.height.load(Atomic::Relaxed) {
             list.height.store(height, Atomic::Relaxed);
         }
@@ -445,9 +486,25 @@ impl Writer<'_> {
             before.set_link(level, at, Atomic::Release);
             *finger = at;
         }
+        table.recent.insert(cf, probe.hash, at);
         let count = if value.is_some() { &list.puts } else { &list.deletes };
         count.fetch_add(1, Atomic::Relaxed);
         list.bytes.fetch_add((key.len() + value_len) as u64, Atomic::Relaxed);
+    }
+
+    /// Takes the words of a node and of its value, and returns the node's address.
+    fn allocate(&mut self, height: usize, key_len: usize, value_len: usize) -> u32 {
+        let (arena, tail) = (&self.table.arena, &mut self.writing.tail);
+        let head = LINKS + height.div_ceil(2) + key_len.div_ceil(8);
+        match (height, value_len.div_ceil(8)) {
+            (1, value_words) => arena.take(tail, head + value_words),
+            (_, 0) => arena.take_dense(tail, head),
+            (_, value_words) => {
+                let at = arena.take_dense(tail, head + 1);
+                arena.words(at)[head].store(arena.take(tail, value_words).into(), Atomic::Relaxed);
+                at
+            }
+        }
     }
 
     /// Sets the fingers to the nodes before a key at a sequence number.

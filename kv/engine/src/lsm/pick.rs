@@ -103,8 +103,13 @@ pub(super) fn reclaim(tree: &Tree, options: &Options, oldest: u64) -> Option<Pic
     if lowest.is_some() || !tree.level(0).iter().any(|table| wanted(table)) {
         return lowest;
     }
+    all_of_level0(tree, options)
+}
+
+/// Returns the merge of level 0, however few tables it has.
+pub(super) fn all_of_level0(tree: &Tree, options: &Options) -> Option<Pick> {
     let eager = Options { level0_tables: 1, ..options.clone() };
-    level0(tree, &eager, targets(tree, options).0, deepest)
+    level0(tree, &eager, targets(tree, options).0, tree.deepest()?)
 }
 
 /// Replaces a merge that needs more than `room` bytes by a step towards it.

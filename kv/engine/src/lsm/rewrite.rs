@@ -21,6 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::cache::Cache;
 use super::memtable::{MemCursor, Memtable};
 use super::merger::Merger;
 use super::ranges::{Piece, Ranges};
@@ -42,6 +43,8 @@ pub(super) struct Target {
     pub(super) table_bytes: u64,
     /// A key at which a new table must begin.
     pub(super) cut: Option<Bytes>,
+    /// The cache to warm with the new tables, if their data is being read.
+    pub(super) cache: Option<Arc<Cache>>,
 }
 
 /// The inputs of a rewrite.
@@ -191,8 +194,8 @@ impl Rewrite {
     }
 
     fn create(&self, id: u64) -> Result<TableWriter> {
-        let Target { folder, uid, cf, layout, .. } = &self.target;
-        TableWriter::create(folder, *uid, id, *cf, *layout)
+        let Target { folder, uid, cf, layout, cache, .. } = &self.target;
+        Ok(TableWriter::create(folder, *uid, id, *cf, *layout)?.warming(cache.clone()))
     }
 
     /// Ends the current table with the removed ranges before `end`, where the next table begins.

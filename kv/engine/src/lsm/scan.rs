@@ -24,6 +24,8 @@ pub(super) struct Scan {
     seq: u64,
     /// The key that was looked at last, where it is not returned.
     skipped: Vec<u8>,
+    /// The number of versions of deleted keys that were skipped.
+    pub(super) dead: u64,
     ended: bool,
 }
 
@@ -85,7 +87,7 @@ impl Scan {
         }
         let merger = Merger::new(sources, direction);
         let (skipped, ended) = (Vec::new(), false);
-        Ok(Scan { merger, removed, range, direction, seq, skipped, ended })
+        Ok(Scan { merger, removed, range, direction, seq, skipped, dead: 0, ended })
     }
 
     /// Returns the next live key, and the result of `take` for its version.
@@ -129,6 +131,7 @@ impl Scan {
             skipped.clear();
             skipped.extend_from_slice(key);
             while self.merger.is_valid() && self.merger.key() == &skipped[..] {
+                self.dead += 1;
                 self.merger.advance()?;
             }
             self.skipped = skipped;
@@ -145,7 +148,9 @@ impl Scan {
             // Versions arrive oldest first: the last visible one wins.
             let removed = self.newest_removal(&key);
             let mut newest = None;
+            let mut versions = 0;
             while self.merger.is_valid() && self.merger.key() == &key[..] {
+                versions += 1;
                 let seq = self.merger.seq();
                 if seq <= self.seq {
                     let lives = self.merger.is_put() && seq >= removed;
@@ -156,6 +161,7 @@ impl Scan {
             if let Some(taken) = newest {
                 return Ok(Some((key, taken)));
             }
+            self.dead += versions;
         }
         Ok(None)
     }

@@ -51,6 +51,8 @@ pub(super) struct Table {
     pub(super) busy: AtomicBool,
     /// Whether a part of it could not be read: it is left as it is until all in it is removed.
     pub(super) damaged: AtomicBool,
+    /// Whether the cache has been given entries of it.
+    cached: AtomicBool,
     file: Arc<dyn File>,
     salt: Salt,
     groups: Index,
@@ -90,8 +92,8 @@ impl Table {
         let parsed = meta::parse(&content);
         let (facts, groups) =
             parsed.ok_or_else(|| corrupt(&path, place.offset, "the table's meta is malformed"))?;
-        let (busy, damaged) = (AtomicBool::new(false), AtomicBool::new(false));
-        Ok(Table { id, path, facts, len, busy, damaged, file, salt, groups })
+        let [busy, damaged, cached] = [false; 3].map(AtomicBool::new);
+        Ok(Table { id, path, facts, len, busy, damaged, cached, file, salt, groups })
     }
 
     /// Bytes that it takes in memory, blocks aside.
@@ -174,6 +176,9 @@ impl Table {
         let entries = self.sound(place, Entries::new(content))?;
         if let Some(cache) = access.cache {
             cache.insert(self.id, place.offset, Cached::Entries(entries.clone()));
+            if !self.was_cached() {
+                self.cached.store(true, Ordering::Relaxed);
+            }
         }
         Ok(entries)
     }
@@ -213,6 +218,11 @@ impl Table {
 
     pub(super) fn release(&self) {
         self.busy.store(false, Ordering::Release);
+    }
+
+    /// Whether the cache has been given entries of it.
+    pub(super) fn was_cached(&self) -> bool {
+        self.cached.load(Ordering::Relaxed)
     }
 
     pub(super) fn is_damaged(&self) -> bool {

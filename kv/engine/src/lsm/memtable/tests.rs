@@ -1,7 +1,6 @@
 //! The memtable against a sorted list, and readers beside a writer.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::AtomicBool;
 
 use super::super::frame::NODE_BYTES;
 use super::*;
@@ -197,4 +196,24 @@ fn readers_beside_a_writer_see_all_that_was_published() {
         }
         done.store(true, Atomic::Release);
     });
+}
+
+/// Most buckets of so small a table are shared by keys, versions and column families.
+#[test]
+fn shortcuts_find_what_the_list_finds() {
+    let mut state = 1;
+    for bytes in [0, 1 << 10, 1 << 14] {
+        let table = Memtable::new(1, bytes);
+        for seq in 1..2_000 {
+            let mut draw = || {
+                let cf = Cf::ALL[random(&mut state, Cf::ALL.len() as u64) as usize];
+                (cf, vec![random(&mut state, 5) as u8], seq - random(&mut state, 8).min(seq))
+            };
+            let (cf, key, _) = draw();
+            table.write().apply(&plan(|batch| _ = batch.put(cf, key, "value")), seq);
+            let (cf, key, at) = draw();
+            let (list, probe) = (&table.lists[cf.index()], Probe::new(&key));
+            assert_eq!(table.seek(list, &probe, at), table.search(list, &probe, at), "at {seq}");
+        }
+    }
 }

@@ -8,7 +8,8 @@ use bytes::Bytes;
 use wal::{File, OpenMode};
 
 use super::super::block::{self, BlockKind, Place};
-use super::super::entries::EntriesBuilder;
+use super::super::cache::{Cache, Cached};
+use super::super::entries::{Entries, EntriesBuilder};
 use super::super::filter;
 use super::super::group::Group;
 use super::super::index::{Index, IndexBuilder};
@@ -48,6 +49,8 @@ pub(in super::super) struct TableWriter {
     file: Arc<dyn File>,
     salt: Salt,
     layout: Layout,
+    /// The cache that gets the blocks for which it has room.
+    cache: Option<Arc<Cache>>,
     /// Buffered bytes, and their offset in the file.
     buffer: Vec<u8>,
     offset: u64,
@@ -93,6 +96,7 @@ impl TableWriter {
             file,
             salt: Salt::new(uid, id),
             layout,
+            cache: None,
             buffer: Vec::with_capacity(WRITE_BYTES + layout.block_bytes * 2),
             offset: 0,
             synced: 0,
@@ -104,6 +108,12 @@ impl TableWriter {
             keys: None,
             finished: false,
         })
+    }
+
+    /// Also puts the entries into a cache, as long as it has free room.
+    pub(in super::super) fn warming(mut self, cache: Option<Arc<Cache>>) -> TableWriter {
+        self.cache = cache;
+        self
     }
 
     /// Adds a version, behind all that were added; the value is `None` for a removal.
@@ -165,7 +175,18 @@ impl TableWriter {
         let mut entries = std::mem::take(&mut self.entries);
         let last_key = self.keys.as_ref().map_or(&[][..], |(_, last)| &last[..]).to_vec();
         let compress = self.layout.compress;
-        let place = entries.finish(|content| self.block(BlockKind::Entries, content, compress));
+        let place = entries.finish(|content| {
+            let place = self.block(BlockKind::Entries, content, compress);
+            if let Some(cache) = self.cache.as_ref().filter(|cache| cache.has_room(content.len())) {
+                let entries = Entries::new(Bytes::copy_from_slice(content));
+                cache.insert(
+                    self.id,
+                    place.offset,
+                    Cached::Entries(entries.expect("they were just built")),
+                );
+            }
+            place
+        });
         self.entries = entries;
         self.blocks.push(&last_key, place);
     }
@@ -240,6 +261,7 @@ impl TableWriter {
             len: self.offset,
             busy: AtomicBool::new(false),
             damaged: AtomicBool::new(false),
+            cached: AtomicBool::new(self.cache.is_some()),
             file,
             salt: self.salt,
             groups,
