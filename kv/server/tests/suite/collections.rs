@@ -152,6 +152,20 @@ fn moves_between_regions_lose_and_repeat_no_element() {
     });
 }
 
+/// Celery records a job in this way just after it has popped it, and loses the job if that is refused.
+#[test]
+fn a_transaction_across_regions_waits_for_the_next_leader() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let leader = cluster.leader(&[1, 2, 3]);
+    let mut client = cluster.client(leader % 3 + 1);
+    check(&mut client, &[("HSET a first 1", "1"), ("ZADD z 1 first", "1")]);
+    check(&mut client, &[("MULTI", "OK"), ("HSET a job 2", "QUEUED"), ("ZADD z 2 job", "QUEUED")]);
+    cluster.signal(leader, "STOP");
+    let reply = client.run("EXEC");
+    assert!(!reply.contains("error"), "{reply}");
+    check(&mut client, &[("HLEN a", "2"), ("ZCARD z", "2")]);
+}
+
 #[test]
 fn databases_are_swapped_and_sorts_read_other_keys_across_regions() {
     check(

@@ -24,6 +24,8 @@ fn fill(client: &mut Resp, keys: Range<usize>, options: &str) -> usize {
 
 /// Reads keys. Returns how many exist.
 fn present(client: &mut Resp, keys: Range<usize>) -> usize {
+    // A write makes room first. Otherwise a tick might do that in the middle of the count.
+    assert_eq!(client.run("DEL absent"), "0");
     keys.filter(|key| client.run(&format!("GET {key}")) != "(nil)").count()
 }
 
