@@ -125,27 +125,14 @@ impl Server {
             metrics: Arc::clone(&base.metrics),
             deadline_ticks: u32::try_from(ticks).unwrap_or(u32::MAX / 2).max(1),
         };
-        let context = Context::new(
-            config,
-            users,
-            Arc::new(service),
-            engine,
-            mode,
-            base.halt,
-            base.removals.1,
-        );
+        let (service, removals) = (Arc::new(service), base.removals.1);
+        let context = Context::new(config, users, service, engine, mode, base.halt, removals);
         let context = Arc::new(context);
         if let Some(options) = scheduler {
             start_scheduling(&context, options)?;
         }
         if let Some(replica) = replica {
-            let _ = context.user_sync.set(UserSync::new(
-                replica,
-                &context.config,
-                &context.mode,
-                &context.service.clock,
-                context.scheduling.get().is_some(),
-            ));
+            start_user_sync(&context, replica);
         }
         let _ = context.addresses.set(addresses);
         warn_if_exposed(&context, addresses);
@@ -159,6 +146,17 @@ impl Server {
             control: Some(control),
         })
     }
+}
+
+/// Has the users of this process follow those of the cluster.
+fn start_user_sync(context: &Context, replica: Replica) {
+    let _ = context.user_sync.set(UserSync::new(
+        replica,
+        &context.config,
+        &context.mode,
+        &context.service.clock,
+        context.scheduling.get().is_some(),
+    ));
 }
 
 /// Starts a scheduler on the store of this process.

@@ -6,14 +6,10 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use node::{
-    Called, Chunk, Command, Expiry, Outcome, Read, RequestError, Response, Time, Ttl, Write,
-};
-use proto::outcome::each;
+use node::{Called, Command, Expiry, Read, Response, Time, Ttl, Write};
 use types::events::Event;
 use types::layout::Key;
 
-use super::session::Session;
 use crate::config::EventClasses;
 
 /// Commands with the reads that their events need.
@@ -21,7 +17,7 @@ use crate::config::EventClasses;
 pub(super) struct Observed {
     pub(super) commands: Vec<Command>,
     /// The place of each original command among them. Its reads lie between it and the one before.
-    places: Vec<usize>,
+    pub(super) places: Vec<usize>,
 }
 
 impl Observed {
@@ -73,7 +69,7 @@ impl Observed {
     }
 
     /// Returns the results of the original commands.
-    fn without_probes<T>(&self, results: Vec<T>) -> Vec<T> {
+    pub(super) fn without_probes<T>(&self, results: Vec<T>) -> Vec<T> {
         let is_original = |(at, _): &(usize, T)| self.places.binary_search(at).is_ok();
         results.into_iter().enumerate().filter(is_original).map(|(_, it)| it).collect()
     }
@@ -143,32 +139,5 @@ fn names(written: (&Write, &Response), now: Time) -> Vec<&'static str> {
         (Write::SetRange { part, .. }, _) if !part.is_empty() => vec!["setrange"],
         (Write::SetBit { .. }, _) => vec!["setbit"],
         _ => vec![],
-    }
-}
-
-/// Executes a chunk, and publishes its events.
-pub(super) async fn execute(session: &mut Session<'_>, chunk: &Chunk) -> Outcome {
-    let notifier = &session.context.hub.notifier;
-    let observed = Observed::new(&chunk.commands, notifier.classes());
-    let mut results = Vec::new();
-    // A node may answer only the first commands, and those may all be probes.
-    while results.len() <= observed.places[0] {
-        let commands = observed.commands[results.len()..].to_vec();
-        let len = commands.len();
-        match session.execute_now(Chunk { commands, is_atomic: chunk.is_atomic }.into()).await {
-            // It was refused, or ended at a condition, which has no probe before it.
-            Ok(responses) if responses.is_empty() || (chunk.is_atomic && responses.len() < len) => {
-                return Ok(responses);
-            }
-            Ok(responses) => results.extend(responses.into_iter().map(Ok)),
-            partial @ Err(RequestError::Partial(_)) => results.extend(each(partial, len)),
-            error => return error,
-        }
-    }
-    notifier.publish(observed.events(|at| results.get(at)?.as_ref().ok(), session.wall()));
-    let results = observed.without_probes(results);
-    match results.iter().all(Result::is_ok) {
-        true => results.into_iter().collect(),
-        false => Err(RequestError::Partial(results)),
     }
 }

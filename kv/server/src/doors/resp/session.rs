@@ -9,7 +9,7 @@ use proto::outcome::each;
 use proto::resp::{Command, Version, Writer};
 use proto::store::{outcome_bytes, response_bytes};
 
-use super::events;
+use super::events::Observed;
 use super::queued::Transaction;
 use super::render::{Render, write_error};
 use super::wakes::Wakes;
@@ -228,9 +228,38 @@ impl<'a> Session<'a> {
             Op::Commands(chunk)
                 if self.context.hub.notifier.classes().is_on() && !chunk.is_read() =>
             {
-                Box::pin(events::execute(self, &chunk)).await
+                Box::pin(self.execute_observed(&chunk)).await
             }
             op => self.execute_now(op).await,
+        }
+    }
+
+    /// Executes a chunk, and publishes its events.
+    async fn execute_observed(&mut self, chunk: &Chunk) -> Outcome {
+        let notifier = &self.context.hub.notifier;
+        let observed = Observed::new(&chunk.commands, notifier.classes());
+        let mut results = Vec::new();
+        // A node may answer only the first commands, and those may all be probes.
+        while results.len() <= observed.places[0] {
+            let commands = observed.commands[results.len()..].to_vec();
+            let len = commands.len();
+            match self.execute_now(Chunk { commands, is_atomic: chunk.is_atomic }.into()).await {
+                // It was refused, or ended at a condition, which has no probe before it.
+                Ok(responses)
+                    if responses.is_empty() || (chunk.is_atomic && responses.len() < len) =>
+                {
+                    return Ok(responses);
+                }
+                Ok(responses) => results.extend(responses.into_iter().map(Ok)),
+                partial @ Err(RequestError::Partial(_)) => results.extend(each(partial, len)),
+                error => return error,
+            }
+        }
+        notifier.publish(observed.events(|at| results.get(at)?.as_ref().ok(), self.wall()));
+        let results = observed.without_probes(results);
+        match results.iter().all(Result::is_ok) {
+            true => results.into_iter().collect(),
+            false => Err(RequestError::Partial(results)),
         }
     }
 
