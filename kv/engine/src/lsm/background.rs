@@ -21,6 +21,8 @@ impl Threads {
         if !shared.options.background {
             return Ok(threads);
         }
+        // Merges may be left from before the start.
+        shared.signal.work();
         let mut jobs = vec![("lsm-flush", flush as fn(&Shared)), ("lsm-sync", sync)];
         jobs.extend((0..shared.options.merge_threads).map(|_| ("lsm-merge", merge as _)));
         for (name, job) in jobs {
