@@ -148,7 +148,7 @@ impl Server {
     }
 }
 
-/// Has the users of this process follow those of the cluster.
+/// Keeps this process's users in sync with the cluster's.
 fn start_user_sync(context: &Context, replica: Replica) {
     let _ = context.user_sync.set(UserSync::new(
         replica,

@@ -40,7 +40,7 @@ pub struct Executed {
     pub changes: Changes,
     /// Present if it is a blocking command that found nothing.
     pub waiting: Option<Waiting>,
-    /// What it has done, if the call [asks for that](Call::with_events).
+    /// The call's keyspace events, if it [requests them](Call::with_events).
     pub events: Vec<Event>,
 }
 

@@ -20,7 +20,7 @@ pub const FILE_VARIABLE: &str = "BENCH_SAMPLES";
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Sample {
-    /// What was measured: the title of a chart.
+    /// The measured quantity, which becomes the title of a chart.
     pub question: String,
     /// The row of that chart, such as a number of clients.
     pub variant: String,

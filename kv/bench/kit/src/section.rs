@@ -26,7 +26,7 @@ pub struct Section {
     pub bounds: Vec<String>,
     /// The comparisons.
     pub comparisons: Vec<Comparison>,
-    /// What the harness printed.
+    /// The harness's standard output.
     pub output: String,
 }
 
@@ -38,7 +38,7 @@ pub struct Comparison {
     pub title: String,
     /// The name of the chart's file, without an extension.
     pub slug: String,
-    /// What the figures mean.
+    /// A paragraph that explains the figures.
     pub explanation: String,
     /// Systems, each with a guarantee that it lacks here.
     pub caveats: Vec<(String, String)>,

@@ -1,9 +1,9 @@
-//! What the report says about the method, and about each question.
+//! The report's explanations of the method and of each question.
 
 use crate::backend::SPACE;
 use crate::script::YCSB;
 
-/// What was kept equal, and what the words mean.
+/// Paragraphs on the conditions that all backends share, the durability levels and the data structures.
 pub(super) const METHOD: [&str; 3] = [
     "Every backend stands behind the same interface, runs in a process of its own, and gets the same keys, the same \
      values and the same memory for its cache. Every value that is read is checked. The backends take turns in every \

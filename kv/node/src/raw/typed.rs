@@ -30,7 +30,7 @@ pub struct Called {
     pub reply: Bytes,
     /// Present if it is a blocking command that found nothing.
     pub waiting: Option<Waiting>,
-    /// What it has done, if it was asked for that.
+    /// The call's keyspace events, if it requested them.
     pub events: Vec<Event>,
     /// For each key of the call, 1 if it has changed.
     changed: Bytes,
