@@ -7,6 +7,20 @@ use super::problem::{Problem, no_subcommand, wrong_arity};
 /// Subcommands of a command, with their arity as in [`Spec::arity`](super::spec::Spec::arity).
 pub(super) type Subcommands = &'static [(&'static str, i64)];
 
+/// The subcommands with which clients look for slots. Those that administer a Redis Cluster are unknown here.
+const CLUSTER: Subcommands = &[
+    ("countkeysinslot", 3),
+    ("getkeysinslot", 4),
+    ("help", 2),
+    ("info", 2),
+    ("keyslot", 3),
+    ("links", 2),
+    ("myid", 2),
+    ("nodes", 2),
+    ("shards", 2),
+    ("slots", 2),
+];
+
 /// Returns the subcommands of a command; none if it has no such form.
 pub(super) fn subcommands(name: &str) -> Subcommands {
     match name {
@@ -43,6 +57,7 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
             ("trackinginfo", 2),
             ("unblock", -3),
         ],
+        "cluster" => CLUSTER,
         "command" => {
             &[("count", 2), ("docs", -2), ("getkeys", -3), ("help", 2), ("info", -2), ("list", -2)]
         }
