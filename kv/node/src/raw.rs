@@ -8,6 +8,7 @@
 //! - [`hold`]: atomic chunks whose keys are in several regions. [`watch`]: keys that must not be written meanwhile.
 //! - [`typed`]: the commands on the collections of Redis. [`elements`]: removing what a collection leaves behind.
 //!   [`draft`]: commands that run away from their keys, and commit if these are unchanged.
+//! - [`ticket`], [`receipts`]: the outcome of a forwarded write whose leader is lost.
 //! - [`span`]: which keys a command touches. [`sweep`]: removing what has expired.
 //! - [`machine`]: the commands as the state machine of regions. [`measure`]: how large a region is.
 
@@ -25,9 +26,11 @@ pub(crate) mod machine;
 pub(crate) mod measure;
 pub(crate) mod overlay;
 pub(crate) mod read;
+mod receipts;
 pub(crate) mod scan;
 pub(crate) mod span;
 pub(crate) mod sweep;
+pub(crate) mod ticket;
 pub(crate) mod typed;
 pub(crate) mod walk;
 pub(crate) mod watch;

@@ -93,6 +93,7 @@ impl<M: StateMachine> Applier<M> {
             let Some((region, b'r')) = format::decode_region_key(&key?) else { continue };
             if let Some((applied, state)) = load(applier.engine.as_ref(), region)? {
                 let state = Arc::new(state);
+                applier.machine.skipped(applied.time);
                 applier.regions.insert(region, AppliedRegion { applied, state });
             }
         }
@@ -227,6 +228,7 @@ impl<M: StateMachine> Applier<M> {
             }
             Task::Install { meta } => {
                 self.install(meta)?;
+                self.machine.skipped(meta.time);
                 self.damaged.remove(&meta.state.region.id);
                 Ok(Some(Done::Installed(meta.clone())))
             }

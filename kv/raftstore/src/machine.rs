@@ -98,6 +98,10 @@ pub trait StateMachine: Debug + Send + 'static {
     /// If the engine cannot be read.
     fn reset(&mut self, engine: &dyn Engine) -> engine::Result<()>;
 
+    /// Reports that the engine has the effects of commands up to a region's `time` that this machine has not executed:
+    /// those from before the start, or those of a snapshot.
+    fn skipped(&mut self, _time: u64) {}
+
     /// Returns the pair that is derived from a pair of a region, such as an entry of an index.
     /// Snapshots do not contain it: the receiver derives it again. When a region's data is removed, its
     /// derived pairs stay, stale, until [`StateMachine::collect`] removes them.

@@ -12,7 +12,8 @@ use proto::peer::{Epoch, RegionId, StoreId};
 use proto::txn::Timestamp;
 
 use super::split::Target;
-use crate::raw::command::Chunk;
+use crate::raw::command::{Chunk, Command, Write};
+use crate::raw::ticket::Ticket;
 use crate::read_task::ScanProgress;
 
 /// A request in flight.
@@ -33,6 +34,31 @@ pub(super) struct Job<R> {
     pub(super) met_damage: bool,
     /// Whether it met a held key, and so has to queue at the leader.
     pub(super) met_hold: bool,
+    pub(super) tracking: Tracking,
+}
+
+/// Whether the outcome of a job can be found after its leader is lost.
+#[derive(Debug)]
+pub(super) enum Tracking {
+    /// It may get a ticket when it is forwarded.
+    Allowed,
+    /// It goes without a ticket, since one was refused.
+    Off,
+    On(Box<Ticket>),
+}
+
+impl Tracking {
+    pub(super) fn is_on(&self) -> bool {
+        matches!(self, Tracking::On(_))
+    }
+
+    /// Returns an encoded chunk with its ticket, if it has one.
+    pub(super) fn attach(&self, chunk: Bytes) -> Bytes {
+        match self {
+            Tracking::On(ticket) => ticket.attach(&chunk),
+            Tracking::Allowed | Tracking::Off => chunk,
+        }
+    }
 }
 
 /// Work of a job.
@@ -170,14 +196,6 @@ impl Work {
     pub(super) fn scan(progress: ScanProgress) -> Work {
         Work::Scan { progress: Box::new(progress), regions_max: 1 }
     }
-
-    /// Whether it is read-only.
-    pub(super) fn is_read(&self) -> bool {
-        match self {
-            Work::Commands { chunk, .. } => chunk.is_read(),
-            Work::Scan { .. } | Work::Count(_) | Work::Locate(_) => true,
-        }
-    }
 }
 
 impl From<Chunk> for Work {
@@ -197,6 +215,16 @@ impl Via {
 }
 
 impl<R> Job<R> {
+    /// Whether executing it twice does no harm, so that it is retried if its outcome is unknown.
+    pub(super) fn is_repeatable(&self) -> bool {
+        let Work::Commands { chunk, .. } = &self.work else { return true };
+        match (&self.tracking, &chunk.commands[..]) {
+            (Tracking::On(ticket), _) => ticket.is_inquiry,
+            (_, [Command::Write(Write::Hold(step))]) if step.is_cleanup() => true,
+            _ => chunk.is_read(),
+        }
+    }
+
     /// Returns the error of a job that missed its deadline without being executed.
     pub(super) fn late(&self) -> RequestError {
         if !self.met_damage {

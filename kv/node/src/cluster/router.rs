@@ -12,10 +12,10 @@
 //! | a timestamp that shows that its own were issued | [`timestamps`] |
 //! | a leader, or the region of a key | [`parking`] |
 //! | the answer of another store | [`questions`] |
-//! | its parts | [`wholes`], [`atomic`] |
+//! | its parts | [`wholes`], [`atomic`], [`tracked`] |
 //! | the views of several regions | [`gathers`] |
 //!
-//! [`topology`] knows the way to each region. The steps between these places are in [`route`], [`reads`] and [`remote`].
+//! [`topology`] knows the way to each region. [`route`], [`reads`], [`remote`] and [`steps`] move jobs between these places.
 
 mod atomic;
 mod gathers;
@@ -25,8 +25,10 @@ mod questions;
 mod reads;
 mod remote;
 mod route;
+mod steps;
 mod timestamps;
 mod topology;
+mod tracked;
 mod wholes;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -40,28 +42,24 @@ use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
 use proto::txn::Timestamp;
 
-use self::atomic::{AtomicChunk, Next};
 use self::gathers::Gathers;
 use self::parking::Parking;
 use self::questions::Questions;
 use self::timestamps::Issued;
 use self::topology::Topology;
-use self::wholes::{Joined, Whole, Wholes};
+use self::tracked::Tickets;
+use self::wholes::{Joined, Wholes};
 use super::directory::Directory;
 use super::heat::Heat;
-use super::job::{Job, Now, Numbers, Origin, Reader, Via, Work};
+use super::job::{Job, Now, Numbers, Origin, Reader, Tracking, Via, Work};
 use super::shards::{Event, Regions};
 use super::stores::Stores;
 use super::{Asks, ClusterOptions, Counts};
-use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
 use crate::raw::span::span_of;
 use crate::read_task::ReadTask;
 use crate::ready::Ready;
 
 pub(super) use self::route::Admission;
-
-/// Ticks for which this store tries to end the holds of a chunk without its client.
-const SETTLE_TICKS: u32 = 100;
 
 /// The requests of a store, except while they are in the shards.
 #[derive(Debug)]
@@ -80,6 +78,7 @@ pub(super) struct Router<R> {
     parking: Parking<R>,
     questions: Questions<R>,
     wholes: Wholes<R>,
+    tickets: Tickets,
     gathers: Gathers<R>,
     /// Jobs whose read task runs and comes back here, by arrival.
     reading: BTreeMap<u64, Job<R>>,
@@ -114,6 +113,7 @@ impl<R> Router<R> {
             parking: Parking::default(),
             questions: Questions::new(options.life),
             wholes: Wholes::default(),
+            tickets: Tickets::default(),
             gathers: Gathers::default(),
             reading: BTreeMap::new(),
             heat: Heat::default(),
@@ -200,18 +200,6 @@ impl<R> Router<R> {
         }
         while let Some(job) = self.queue.pop_front() {
             self.finish(job.origin, Err(RequestError::Stopped));
-        }
-    }
-
-    /// Finds out what became of chunks whose stores are lost, and ends their holds.
-    pub(super) fn resolve_abandoned(&mut self, abandoned: Vec<(Key, Hold)>) {
-        let mut chunks: BTreeMap<HoldId, (Key, Vec<Key>)> = BTreeMap::new();
-        for (key, Hold { id, first, .. }) in abandoned {
-            chunks.entry(id).or_insert((first, Vec::new())).1.push(key);
-        }
-        for (id, (first, keys)) in chunks {
-            mark!("the holds of a lost store are ended");
-            self.resolve(id, first, keys);
         }
     }
 
@@ -305,8 +293,19 @@ impl<R> Router<R> {
     /// Creates a job that names no region.
     fn job(&mut self, work: Work, origin: Origin<R>, via: Via, deadline: u64) -> Job<R> {
         let (named, may_redirect, met_damage, met_hold) = (None, false, false, false);
-        let arrival = self.numbers.next();
-        Job { work, origin, via, named, may_redirect, deadline, arrival, met_damage, met_hold }
+        let (arrival, tracking) = (self.numbers.next(), Tracking::Allowed);
+        Job {
+            work,
+            origin,
+            via,
+            named,
+            may_redirect,
+            deadline,
+            arrival,
+            met_damage,
+            met_hold,
+            tracking,
+        }
     }
 
     fn enqueue(&mut self, work: Work, origin: Origin<R>, via: Via, deadline: u64) {
@@ -342,7 +341,8 @@ impl<R> Router<R> {
             return self.finish(job.origin, Err(RequestError::Region(error)));
         }
         let has_split = matches!(error, RegionError::EpochNotMatch { .. });
-        match (refusal(error), &job.work) {
+        let is_repeated = matches!(error, RegionError::Undetermined { .. }) && job.is_repeatable();
+        match (refusal(error).filter(|_| !is_repeated), &job.work) {
             (Some(error), _) => self.finish(job.origin, Err(error)),
             // The region or its leader may have changed, so it waits under the present region of its keys.
             (None, Work::Commands { chunk, .. }) if !has_split => {
@@ -379,51 +379,16 @@ impl<R> Router<R> {
                 Some(Joined::Forwarded { store, id, outcomes }) => {
                     self.answer_store(store, id, outcomes)
                 }
-                Some(Joined::Step(mut atomic, outcome)) => {
-                    let next = atomic.chunk.step_done(outcome, &mut self.topology, self.now);
-                    self.continue_atomic(whole, atomic, next);
+                Some(Joined::Step(caller, mut chunk, outcome)) => {
+                    let next = chunk.step_done(outcome, &mut self.topology, self.now);
+                    self.continue_atomic(whole, caller, (chunk, next));
+                }
+                Some(Joined::Tracked(caller, write, outcome)) => {
+                    self.continue_tracked(whole, caller, write, outcome);
                 }
             },
         }
     }
-
-    /// Takes the next steps of an atomic chunk, or answers it.
-    fn continue_atomic(&mut self, whole: u64, atomic: wholes::Atomic<R>, next: Next) {
-        let (id, later) = (atomic.chunk.id(), self.now.after(SETTLE_TICKS));
-        match next {
-            Next::Steps(actions) => {
-                for action in actions {
-                    let origin = Origin::Part { whole, place: 0 };
-                    self.enqueue(step(id, action), origin, atomic.via, atomic.deadline);
-                }
-                self.wholes.add(whole, Whole::Atomic(atomic));
-            }
-            Next::End { outcome, release } => {
-                self.finish(atomic.origin, outcome);
-                for action in release {
-                    self.enqueue(step(id, action), Origin::Own, Via::Direct, later);
-                }
-            }
-            Next::Leave { first, error } => {
-                self.finish(atomic.origin, Err(error));
-                self.resolve(id, first, Vec::new());
-            }
-        }
-    }
-
-    /// Finds out what became of a chunk, and settles its keys, or at least those that are named.
-    fn resolve(&mut self, id: HoldId, first: Key, keys: Vec<Key>) {
-        if !self.is_stopped {
-            let (chunk, next) = AtomicChunk::resolve(id, first, keys);
-            let (origin, via, deadline) = (Origin::Own, Via::Direct, self.now.after(SETTLE_TICKS));
-            let whole = self.numbers.next();
-            self.continue_atomic(whole, wholes::Atomic { chunk, origin, via, deadline }, next);
-        }
-    }
-}
-
-fn step(id: HoldId, action: HoldAction) -> Work {
-    Work::from(crate::raw::command::Chunk::from(vec![HoldStep { id, action }.into()]))
 }
 
 /// Moves the items of one list to the end of another, without a copy if that one is empty.

@@ -110,6 +110,11 @@ impl HoldStep {
         }
     }
 
+    /// Whether it only ends the holds of its chunk, or finds out how to.
+    pub(crate) fn is_cleanup(&self) -> bool {
+        matches!(self.action, HoldAction::Settle { .. } | HoldAction::Resolve { .. })
+    }
+
     /// Whether it gives a key a new value; ending a hold or removing a key does not count.
     pub(crate) fn adds_data(&self) -> bool {
         let (HoldAction::Decide { changes, .. } | HoldAction::Settle { changes }) = &self.action

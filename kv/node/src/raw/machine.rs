@@ -26,8 +26,10 @@ use super::format::{
 };
 use super::hold::steps::count_held;
 use super::read::Source;
+use super::receipts::Receipts;
 use super::span::span_of;
 use super::sweep::{expiring, is_stale};
+use super::ticket::{NoReceipt, Ticket};
 use super::write::{GROUP_BYTES, Writer};
 
 /// Executes replicated commands of the raw API.
@@ -37,6 +39,39 @@ pub struct RawMachine {
     may_expire: [bool; Cf::ALL.len()],
     /// Number of held keys, or a few more: see [`super::hold`].
     held: usize,
+    receipts: Receipts,
+}
+
+impl RawMachine {
+    /// Executes a command, as far as its ticket allows.
+    fn execute_timed(
+        &self,
+        writer: &mut Writer<'_>,
+        region: &Region,
+        Timed { time, mut command, local, .. }: Timed<Arc<Chunk>>,
+    ) -> engine::Result<Result<Vec<Response>, RegionError>> {
+        let (now, ticket) = (Time(time), Ticket::detach(&mut command));
+        writer.now = now;
+        let result = match (&ticket, local) {
+            (Some(ticket), _) if ticket.is_inquiry => {
+                return Ok(Ok(self.receipts.find(ticket, now).unwrap_or_else(NoReceipt::encode)));
+            }
+            (Some(ticket), _) if !ticket.window.contains(&now) => {
+                return Ok(Ok(NoReceipt::Unexecuted(now).encode()));
+            }
+            (_, Some(chunk)) => {
+                if chunk.commands.iter().any(Command::is_read) {
+                    mark!("reads between writes are answered by the store that proposed them");
+                }
+                execute(writer, region, &chunk)?
+            }
+            (_, None) => execute_logged(writer, region, &command)?,
+        };
+        if let (Some(ticket), Ok(responses @ [_, ..])) = (ticket, result.as_deref()) {
+            self.receipts.record(ticket.id, now, responses);
+        }
+        Ok(result)
+    }
 }
 
 impl StateMachine for RawMachine {
@@ -70,17 +105,7 @@ impl StateMachine for RawMachine {
                     break;
                 }
             }
-            let Timed { time, command, local, .. } = timed;
-            writer.now = Time(time);
-            responses.push(match local {
-                Some(chunk) => {
-                    if chunk.commands.iter().any(Command::is_read) {
-                        mark!("reads between writes are answered by the store that proposed them");
-                    }
-                    execute(&mut writer, region, &chunk)?
-                }
-                None => execute_logged(&mut writer, region, &command)?,
-            });
+            responses.push(self.execute_timed(&mut writer, region, timed)?);
         }
         (self.may_expire, self.held) = (writer.may_expire, writer.held);
         let horizon = writer.safe_point.0;
@@ -88,7 +113,7 @@ impl StateMachine for RawMachine {
     }
 
     fn fork(&self) -> Option<RawMachine> {
-        Some(RawMachine { may_expire: self.may_expire, held: self.held })
+        Some(RawMachine { receipts: self.receipts.clone(), ..*self })
     }
 
     fn join(&mut self, forks: Vec<RawMachine>) {
@@ -104,6 +129,10 @@ impl StateMachine for RawMachine {
         let view = engine.view()?;
         (self.may_expire, self.held) = (expiring(&*view)?, count_held(&*view)?);
         Ok(())
+    }
+
+    fn skipped(&mut self, time: u64) {
+        self.receipts.missed(Time(time));
     }
 
     fn derive(cf: Cf, key: &Bytes, value: &Bytes) -> Option<(Cf, Bytes, Bytes)> {

@@ -33,3 +33,18 @@ fn commands_for_the_same_keys_are_served_in_their_order_without_a_tick() {
         assert_eq!(cluster.answers[&call], Ok(vec![Response::Value(Some(last))]));
     }
 }
+
+/// A collection's header and elements are in two column families.
+#[test]
+fn a_chunk_visits_each_region_once_whatever_its_column_families() {
+    let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
+    let entries = |it: &Cluster| STORES.map(|store| it.raft(store).metrics().entries_proposed);
+    let put = |cf, region| {
+        Write::Put { cf, key: key(region).into(), value: Bytes::new(), expiry: Expiry::Never }
+            .into()
+    };
+    let commands = [Cf::Default, Cf::Write].map(|cf| [put(cf, 1), put(cf, 2)]).concat();
+    let call = cluster.ask(1, Chunk { commands, is_atomic: true });
+    assert_eq!(cluster.answers[&call], Ok(vec![Response::Done; 4]));
+    assert_eq!(entries(&cluster).iter().sum::<u64>(), 6, "two takes, a decision, three to settle");
+}

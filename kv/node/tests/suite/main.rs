@@ -15,6 +15,7 @@ mod large;
 mod leaderless;
 mod links;
 mod lock_queue;
+mod lost_leader;
 mod machine;
 mod reports;
 mod room;

@@ -240,24 +240,32 @@ impl Cluster {
     /// Does all that can be done without a tick.
     pub fn settle(&mut self) {
         loop {
-            for store in STORES {
-                self.drain(store);
-            }
-            if self.messages.is_empty() && self.link_messages.is_empty() {
+            if !self.round() {
                 return;
             }
-            for (from, to, message) in std::mem::take(&mut self.messages) {
-                if self.arrives(from, to, &message) {
-                    self.node(to).step(StoreId(from), message);
-                }
-            }
-            for (from, to, message) in std::mem::take(&mut self.link_messages) {
-                assert!(self.linked.contains(&to), "store {to} cannot read {message:?}");
-                if self.is_heard(from, to) {
-                    self.node(to).step_link(StoreId(from), message);
-                }
+        }
+    }
+
+    /// Lets each store work, and delivers their messages. Returns whether there were any.
+    pub fn round(&mut self) -> bool {
+        for store in STORES {
+            self.drain(store);
+        }
+        if self.messages.is_empty() && self.link_messages.is_empty() {
+            return false;
+        }
+        for (from, to, message) in std::mem::take(&mut self.messages) {
+            if self.arrives(from, to, &message) {
+                self.node(to).step(StoreId(from), message);
             }
         }
+        for (from, to, message) in std::mem::take(&mut self.link_messages) {
+            assert!(self.linked.contains(&to), "store {to} cannot read {message:?}");
+            if self.is_heard(from, to) {
+                self.node(to).step_link(StoreId(from), message);
+            }
+        }
+        true
     }
 
     pub fn arrives(&self, from: u64, to: u64, message: &StoreMessage) -> bool {

@@ -15,8 +15,6 @@
 
 mod chunk;
 
-use std::collections::BTreeMap;
-
 use mark::mark;
 use proto::outcome::{Effect, Failure, Outcome, RequestError, Response};
 use proto::peer::RegionId;
@@ -29,7 +27,7 @@ use crate::raw::format::encode_key;
 use crate::raw::hold::{Change, HoldAction, HoldId, Key, decode_changes};
 use crate::raw::span::for_keys;
 use crate::raw::watch::guards;
-use chunk::Phase;
+use chunk::{Phase, rank};
 
 pub(super) use chunk::AtomicChunk;
 
@@ -40,6 +38,9 @@ pub(super) enum Next {
     Steps(Vec<HoldAction>),
     /// It is answered, and these steps end its remaining holds.
     End { outcome: Outcome, release: Vec<HoldAction> },
+    /// A step was lost before anything was decided. These steps end its holds, and its commands begin again under
+    /// another id, so that the lost step can do no harm if it arrives after all.
+    Restart { commands: Chunk, release: Vec<HoldAction> },
     /// It is decided, or may be. The client gets the error, and the first key is asked what became of it.
     Leave { first: Key, error: RequestError },
 }
@@ -52,24 +53,21 @@ impl AtomicChunk {
         directory: &Directory,
         now: Now,
     ) -> (Box<AtomicChunk>, Next) {
-        let mut keys = BTreeMap::new();
+        let mut keys = Vec::new();
         for command in &chunk.commands {
-            for_keys(command, &mut |cf, key| drop(keys.insert((cf, key.clone()), None)));
+            for_keys(command, &mut |cf, key| keys.push((cf, key.clone())));
         }
-        let mut atomic =
-            Box::new(AtomicChunk { id, chunk, keys, phase: Phase::Taking(Vec::new()) });
+        let mut atomic = AtomicChunk::new(id, chunk, keys, Phase::Taking(0));
         let next = atomic.take_next(directory, now);
         (atomic, next)
     }
 
     /// Begins to find out what became of a chunk, in order to settle its keys, or at least those that are named.
     pub(super) fn resolve(id: HoldId, first: Key, keys: Vec<Key>) -> (Box<AtomicChunk>, Next) {
-        let (keys, phase) = (
-            keys.into_iter().map(|key| (key, None)).collect(),
-            Phase::Resolving { first: first.clone() },
-        );
-        let atomic = AtomicChunk { id, chunk: Chunk::default(), keys, phase };
-        (Box::new(atomic), Next::Steps(vec![HoldAction::Resolve { first }]))
+        let phase = Phase::Resolving { first: first.clone() };
+        let mut atomic = AtomicChunk::new(id, Chunk::default(), keys, phase);
+        atomic.asked = atomic.keys.len();
+        (atomic, Next::Steps(vec![HoldAction::Resolve { first }]))
     }
 
     pub(super) fn id(&self) -> HoldId {
@@ -84,16 +82,17 @@ impl AtomicChunk {
         now: Now,
     ) -> Next {
         // The region of the keys was divided meanwhile, and has done nothing.
-        if let Phase::Taking(keys) = &self.phase
+        if let Phase::Taking(_) = self.phase
             && outcome == Ok(vec![Response::Failed(Failure::SeveralRegions)])
         {
-            topology.forget_if_remote(
-                &keys.first().map(|(_, key)| encode_key(key)).unwrap_or_default(),
-            );
+            topology.forget_if_remote(&encode_key(&self.keys[self.values.len()].1));
             return self.take_next(topology.directory(), now);
         }
         let directory = topology.directory();
-        let phase = std::mem::replace(&mut self.phase, Phase::Taking(Vec::new()));
+        if let Some(next) = self.decision_in_doubt(&outcome) {
+            return next;
+        }
+        let phase = std::mem::replace(&mut self.phase, Phase::Taking(0));
         match (phase, outcome.map(|mut responses| responses.pop())) {
             // A watched key was written.
             (Phase::Taking(_), Ok(Some(aborted @ Response::Changed(false)))) => {
@@ -102,12 +101,13 @@ impl AtomicChunk {
             (Phase::Confirming(responses), Ok(Some(Response::Changed(true)))) => {
                 self.give_up(Ok(responses), directory)
             }
-            (Phase::Taking(keys), Ok(Some(Response::Held { time, values }))) => {
-                let held = keys.into_iter().zip(values);
-                self.keys.extend(held.map(|(key, value)| (key, Some((time, value)))));
+            (Phase::Taking(count), Ok(Some(Response::Held { time, values })))
+                if values.len() == count =>
+            {
+                self.values.extend(values.into_iter().map(|value| (time, value)));
                 self.take_next(directory, now)
             }
-            (Phase::Deciding { changes, responses }, Ok(Some(Response::Changed(true)))) => {
+            (Phase::Deciding { changes, responses, .. }, Ok(Some(Response::Changed(true)))) => {
                 mark!("an atomic chunk over several regions is decided");
                 self.settle(changes, responses, directory)
             }
@@ -122,17 +122,10 @@ impl AtomicChunk {
                         self.settle(changes, Vec::new(), directory)
                     }
                     None => {
-                        self.keys.remove(&first);
+                        self.keys.retain(|key| *key != first);
                         self.give_up(Ok(Vec::new()), directory)
                     }
                 }
-            }
-            // Nobody knows whether it is decided, so its keys stay held until that is found out.
-            (Phase::Deciding { mut changes, .. }, Err(error))
-                if error.effect() == Effect::Unknown =>
-            {
-                mark!("nobody knows whether an atomic chunk is decided");
-                Next::Leave { first: changes.remove(0).key, error }
             }
             (Phase::Resolving { .. }, Err(error)) => {
                 Next::End { outcome: Err(error), release: Vec::new() }
@@ -142,7 +135,11 @@ impl AtomicChunk {
             }
             // Nothing is changed yet, whatever became of the step.
             (_, Err(error)) if error.effect() == Effect::Unknown => {
-                self.give_up(Err(RequestError::NoLeader), directory)
+                mark!("an atomic chunk loses a step, and begins again");
+                Next::Restart {
+                    release: self.release(directory),
+                    commands: std::mem::take(&mut self.chunk),
+                }
             }
             (_, Err(error)) => self.give_up(Err(error), directory),
             (_, Ok(_)) => {
@@ -152,14 +149,37 @@ impl AtomicChunk {
         }
     }
 
+    /// Handles the outcome of `Decide` if it leaves the decision in doubt. A lost one is repeated, which changes nothing
+    /// if it has arrived. A refusal of the repetition proves nothing: another store may have settled the chunk.
+    fn decision_in_doubt(&mut self, outcome: &Outcome) -> Option<Next> {
+        let Phase::Deciding { changes, lost, .. } = &mut self.phase else { return None };
+        let first = changes[0].key.clone();
+        match outcome.as_deref() {
+            Ok([Response::Changed(true)]) => None,
+            Err(error) if error.effect() == Effect::Unknown => {
+                *lost = Some(error.clone());
+                Some(Next::Steps(vec![HoldAction::Decide { first, changes: changes.clone() }]))
+            }
+            _ => lost.take().map(|error| {
+                mark!("nobody knows whether an atomic chunk is decided");
+                Next::Leave { first, error }
+            }),
+        }
+    }
+
     /// Holds the next keys that are in one region.
     fn take_next(&mut self, directory: &Directory, now: Now) -> Next {
-        let first = self.keys.keys().next().cloned();
-        let left = self.keys.iter().filter(|(_, held)| held.is_none()).map(|(key, _)| key.clone());
-        let keys = by_region(left, |key| key, directory).into_iter().next();
-        let (Some(first), Some(keys)) = (first, keys) else { return self.decide(directory, now) };
-        self.phase = Phase::Taking(keys.clone());
-        let watched = guards(&self.chunk).filter(|(key, _)| keys.binary_search(key).is_ok());
+        if self.has_conflict() {
+            return self.give_up(Ok(vec![Response::Failed(Failure::Conflict)]), directory);
+        }
+        let left = self.keys[self.values.len()..].iter().cloned();
+        let Some(keys) = by_region(left, |key| key, directory).into_iter().next() else {
+            return self.decide(directory, now);
+        };
+        (self.phase, self.asked) = (Phase::Taking(keys.len()), self.values.len() + keys.len());
+        let first = self.keys[0].clone();
+        let watched = guards(&self.chunk)
+            .filter(|(key, _)| keys.binary_search_by_key(&rank(key), rank).is_ok());
         let watched = watched.map(|(key, stamp)| (key.clone(), stamp)).collect();
         Next::Steps(vec![HoldAction::Take { first, keys, watched }])
     }
@@ -182,7 +202,7 @@ impl AtomicChunk {
             changes.truncate(1);
             self.phase = Phase::Confirming(responses);
         } else {
-            self.phase = Phase::Deciding { changes: changes.clone(), responses };
+            self.phase = Phase::Deciding { changes: changes.clone(), responses, lost: None };
         }
         Next::Steps(vec![HoldAction::Decide { first, changes }])
     }
@@ -224,8 +244,13 @@ impl AtomicChunk {
 
     /// Ends an undecided chunk: its keys are free again, with their values.
     fn give_up(&self, outcome: Outcome, directory: &Directory) -> Next {
-        let changes = self.keys.keys().map(|key| Change { key: key.clone(), value: None });
-        Next::End { outcome, release: settling(changes, directory) }
+        Next::End { outcome, release: self.release(directory) }
+    }
+
+    /// Returns the steps that free the keys which it has asked for.
+    fn release(&self, directory: &Directory) -> Vec<HoldAction> {
+        let keys = self.keys[..self.asked].iter();
+        settling(keys.map(|key| Change { key: key.clone(), value: None }), directory)
     }
 }
 

@@ -12,9 +12,10 @@ use super::Router;
 use super::places::Places;
 use super::questions::{ByRegion, Forwarded};
 use super::wholes::Whole;
-use crate::cluster::job::{Job, Origin, Via, Work};
+use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
 use crate::cluster::shards::Shards;
 use crate::raw::codec::{decode_chunk, decode_scan, encode_chunk, encode_scan};
+use crate::raw::ticket::Ticket;
 use crate::read_task::ScanProgress;
 
 /// Maximum bytes of outcomes in one message.
@@ -131,7 +132,8 @@ impl<R> Router<R> {
         let known = self.topology.directory().region(region);
         let (operation, behind) = match &job.work {
             Work::Commands { chunk, encoded } => {
-                (Operation::Commands(encoded.clone().unwrap_or_else(|| encode_chunk(chunk))), None)
+                let encoded = encoded.clone().unwrap_or_else(|| encode_chunk(chunk));
+                (Operation::Commands(job.tracking.attach(encoded)), None)
             }
             // Only the part in the leader's region.
             Work::Scan { progress, .. }
@@ -165,12 +167,16 @@ impl<R> Router<R> {
         if count > 1 {
             self.wholes.add(whole, Whole::Forwarded { store, id, parts: Places::new(count) });
         }
-        for (place, operation) in operations.into_iter().enumerate() {
+        for (place, mut operation) in operations.into_iter().enumerate() {
+            let tracking = take_tracking(&mut operation);
             let origin =
                 if count > 1 { Origin::Part { whole, place } } else { Origin::Store { store, id } };
             match work_of(operation, self.entry_bytes_max) {
                 _ if self.is_stopped => self.finish(origin, Err(RequestError::Stopped)),
-                Some(work) => self.enqueue(work, origin, via, self.now.after(ticks)),
+                Some(work) => {
+                    let job = self.job(work, origin, via, self.now.after(ticks));
+                    self.queue.push_back(Job { tracking, ..job });
+                }
                 None => {
                     let reason = "the leader cannot read it: update the older store".to_owned();
                     self.finish(origin, Err(RequestError::Refused(reason)));
@@ -232,7 +238,7 @@ impl<R> Router<R> {
     /// Takes a job of which it is unknown whether another store executes it.
     fn forward_lost(&mut self, Forwarded { job, region, to, .. }: Forwarded<R>) {
         self.topology.leads_no_more(region, to);
-        match job.work.is_read() {
+        match job.is_repeatable() {
             true => {
                 mark!("a forwarded read is lost, and asked for again");
                 self.parking.park(region, job);
@@ -278,7 +284,7 @@ impl<R> Router<R> {
         }
         let is_recalled = |it: &Forwarded<R>| {
             let is_lost = || !it.is_relayed && self.topology.is_silent(it.to, self.now.ticks);
-            it.region == region && it.to != leader && (it.job.work.is_read() || is_lost())
+            it.region == region && it.to != leader && (it.job.is_repeatable() || is_lost())
         };
         for forwarded in self.questions.abandon_forwards(is_recalled) {
             self.forward_lost(forwarded);
@@ -307,6 +313,12 @@ impl<R> Router<R> {
             self.fail_reader(reader, RequestError::Stopped);
         }
     }
+}
+
+/// Takes the ticket off a forwarded operation, if it has one.
+fn take_tracking(operation: &mut Operation) -> Tracking {
+    let Operation::Commands(bytes) = operation else { return Tracking::Allowed };
+    Ticket::detach(bytes).map_or(Tracking::Allowed, |ticket| Tracking::On(Box::new(ticket)))
 }
 
 /// Decodes an operation into the work of a job; `None` if this build does not understand it.

@@ -18,7 +18,7 @@ use super::atomic::AtomicChunk;
 use super::gathers::{Gather, Gathered};
 use super::places::Places;
 use super::topology::Topology;
-use super::wholes::{Atomic, Whole};
+use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, RoutedWrite, Via, Work};
 use crate::cluster::room::{Room, WriteDecision};
 use crate::cluster::shards::{Regions, Shards};
@@ -28,6 +28,7 @@ use crate::raw::format::encode_range;
 use crate::raw::hold::HoldId;
 use crate::raw::scan::Scan;
 use crate::raw::span::span_of;
+use crate::raw::ticket::NoReceipt;
 
 /// The conditions of the whole store under which writes are proposed.
 #[derive(Debug)]
@@ -101,17 +102,19 @@ impl<R> Router<R> {
     fn route_commands(&mut self, pass: &mut Pass<'_, R>, job: Job<R>, chunk: Arc<Chunk>) {
         match place(&chunk, |key| self.topology.directory().region_of(key)) {
             Ok(Place::One(target)) => self.route_to(pass, job, chunk, target),
+            Ok(_) if job.tracking.is_on() => {
+                self.finish(job.origin, Ok(NoReceipt::Divided.encode()))
+            }
             Ok(Place::Several(split)) => self.split(job, split),
             Ok(Place::Atomic(chunk)) => {
                 mark!("an atomic chunk has keys in several regions");
                 let id = HoldId { store: pass.shards.regions().id(), job: job.arrival };
-                let (chunk, next) =
-                    AtomicChunk::begin(id, chunk, self.topology.directory(), self.now);
+                let begun = AtomicChunk::begin(id, chunk, self.topology.directory(), self.now);
                 let Job { origin, via, deadline, arrival, .. } = job;
                 self.continue_atomic(
                     arrival,
-                    Atomic { chunk, origin, via: via.of_parts(), deadline },
-                    next,
+                    Caller { origin, via: via.of_parts(), deadline },
+                    begun,
                 );
             }
             Err(Unplaced(key)) => self.parking.park_unlocated(key, job),
@@ -183,7 +186,10 @@ impl<R> Router<R> {
         };
         match job.may_redirect.then(|| self.topology.redirect(next)).flatten() {
             Some(address) => self.finish(job.origin, Err(RequestError::NotLeader { address })),
-            None => self.forward(job, region, next),
+            None => {
+                let job = self.track(job, &chunk, (regions.id(), region));
+                self.forward(job, region, next);
+            }
         }
     }
 

@@ -7,6 +7,7 @@ use proto::peer::StoreId;
 
 use super::atomic::AtomicChunk;
 use super::places::Places;
+use super::tracked::TrackedWrite;
 use crate::cluster::job::{Origin, Via};
 use crate::cluster::split::Split;
 
@@ -22,13 +23,14 @@ pub(super) enum Whole<R> {
     /// Operations that another store has forwarded in one message.
     Forwarded { store: StoreId, id: u64, parts: Places<Outcome> },
     /// An atomic chunk, whose parts are its steps.
-    Atomic(Atomic<R>),
+    Atomic(Caller<R>, Box<AtomicChunk>),
+    /// A forwarded write, whose parts are itself and the inquiries about it.
+    Tracked(Caller<R>, TrackedWrite),
 }
 
-/// An atomic chunk, with the data for the jobs of its steps.
+/// The origin of a request that takes several steps, with the data for their jobs.
 #[derive(Debug)]
-pub(super) struct Atomic<R> {
-    pub(super) chunk: Box<AtomicChunk>,
+pub(super) struct Caller<R> {
     pub(super) origin: Origin<R>,
     pub(super) via: Via,
     pub(super) deadline: u64,
@@ -44,7 +46,8 @@ pub(super) enum Joined<R> {
         outcomes: Vec<Outcome>,
     },
     /// An atomic chunk, with the outcome of a step.
-    Step(Atomic<R>, Outcome),
+    Step(Caller<R>, Box<AtomicChunk>, Outcome),
+    Tracked(Caller<R>, TrackedWrite, Outcome),
 }
 
 impl<R> Default for Wholes<R> {
@@ -67,7 +70,8 @@ impl<R> Wholes<R> {
     ) -> Option<Joined<R>> {
         let mut whole = self.0.remove(&number).expect("a request outlives its parts");
         let parts = match whole {
-            Whole::Atomic(atomic) => return Some(Joined::Step(atomic, outcome)),
+            Whole::Atomic(caller, chunk) => return Some(Joined::Step(caller, chunk, outcome)),
+            Whole::Tracked(caller, write) => return Some(Joined::Tracked(caller, write, outcome)),
             Whole::Split { ref mut parts, .. } | Whole::Forwarded { ref mut parts, .. } => parts,
         };
         match (parts.set(place, outcome), whole) {
@@ -83,6 +87,6 @@ impl<R> Wholes<R> {
 
     /// Whether this store works on an atomic chunk without a client.
     pub(super) fn has_own(&self) -> bool {
-        self.0.values().any(|it| matches!(it, Whole::Atomic(Atomic { origin: Origin::Own, .. })))
+        self.0.values().any(|it| matches!(it, Whole::Atomic(Caller { origin: Origin::Own, .. }, _)))
     }
 }

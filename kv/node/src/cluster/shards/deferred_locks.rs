@@ -28,7 +28,7 @@ use proto::txn::{Mutation, Op, PessimisticLock, Target as Keys, Write as Step};
 use super::Regions;
 use super::commit_ts::{Leadership, leadership};
 use super::key_index::{KeyIndex, steps};
-use crate::cluster::job::{Job, Now, Origin, RoutedWrite, Via, Work};
+use crate::cluster::job::{Job, Now, Origin, RoutedWrite, Tracking, Via, Work};
 use crate::cluster::split::Target;
 use crate::raw::command::Chunk;
 
@@ -184,6 +184,7 @@ impl Deferred {
             arrival,
             met_damage: false,
             met_hold: false,
+            tracking: Tracking::Off,
         };
         RoutedWrite { job, chunk, target: self.target }
     }

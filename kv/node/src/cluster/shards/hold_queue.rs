@@ -184,7 +184,7 @@ mod tests {
     use raftstore::{KeySpan, StateMachine, Timed};
 
     use super::*;
-    use crate::cluster::job::{Job, Origin, Via, Work};
+    use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
     use crate::cluster::split::Target;
     use crate::raw::codec::encode_chunk;
     use crate::raw::hold::HoldStep;
@@ -209,6 +209,7 @@ mod tests {
             arrival,
             met_damage: false,
             met_hold: false,
+            tracking: Tracking::Off,
         };
         let target =
             Target { region: RegionId(1), epoch: Epoch::FIRST, keys: KeySpan::of(Bytes::new()) };

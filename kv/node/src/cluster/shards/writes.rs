@@ -207,10 +207,13 @@ impl<R> Writes<R> {
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
         self.pending_steps.proposes(tag, chunk, region);
-        // Only reads that are in the log wait for a hold. Others could see a part of another chunk's changes.
+        // Only reads that are in the log wait for a hold. Others could see a part of another chunk's changes, and
+        // would be missing from the receipts of the followers.
         let must_log_reads = has_reads
             && !chunk.is_atomic
-            && (self.pending_holds.may_be_in_log(&core.regions, region) || core.view.has_holds());
+            && (write.job.tracking.is_on()
+                || self.pending_holds.may_be_in_log(&core.regions, region)
+                || core.view.has_holds());
         let whole =
             must_log_reads.then(|| Arc::new(Chunk { is_atomic: true, ..(**chunk).clone() }));
         let chunk = whole.as_ref().unwrap_or(chunk);
@@ -225,7 +228,7 @@ impl<R> Writes<R> {
             }
             _ => None,
         };
-        let command = encoded.unwrap_or_else(|| encode_writes(chunk));
+        let command = write.job.tracking.attach(encoded.unwrap_or_else(|| encode_writes(chunk)));
         let (local, deadline_ticks) =
             (Some(Arc::clone(chunk)), core.now.ticks_until(write.job.deadline));
         core.regions.propose(Proposal { tag, region, epoch, keys, command, local, deadline_ticks });

@@ -1,7 +1,7 @@
 //! State of one connection: its settings, and the chunk in which pipelined commands are batched.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use node::{Chunk, Command as NodeCommand, Op, Outcome, RequestError, Response, Time};
@@ -269,10 +269,7 @@ impl<'a> Session<'a> {
             return Err(RequestError::NoLeader);
         }
         let chunk = if let Op::Commands(chunk) = &op { Some(Arc::clone(chunk)) } else { None };
-        let outcome = match &chunk {
-            Some(chunk) if chunk.is_atomic => Box::pin(self.run_atomic(chunk)).await,
-            _ => self.mailbox.run(op).await,
-        };
+        let outcome = self.mailbox.run(op).await;
         if let Some(chunk) = chunk {
             self.wakes.note(&self.context.hub.waiters, &chunk, &outcome);
         }
@@ -280,22 +277,6 @@ impl<'a> Session<'a> {
         self.is_leaderless = matches!(outcome, Err(RequestError::NoLeader));
         self.now = self.context.now();
         outcome
-    }
-
-    /// Runs an atomic chunk through a change of leader. One that spans regions is given up, without effect, as soon as
-    /// a leader is lost with one of its steps. Redis clients do not repeat a refused command, so the door does.
-    async fn run_atomic(&mut self, chunk: &Arc<Chunk>) -> Outcome {
-        const PAUSE: Duration = Duration::from_millis(10);
-        // A later refusal comes from a run that has waited for a leader in vain.
-        let last_start = Instant::now() + self.context.config.request_timeout.0 / 4 * 3;
-        loop {
-            match self.mailbox.run(Op::Commands(Arc::clone(chunk))).await {
-                Err(RequestError::NoLeader) if Instant::now() < last_start => {
-                    tokio::time::sleep(PAUSE).await;
-                }
-                outcome => return outcome,
-            }
-        }
     }
 
     /// Executes a read at once if it needs neither disk access nor another store, and no command is

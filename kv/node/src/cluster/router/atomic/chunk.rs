@@ -1,14 +1,13 @@
 //! Execution state of an atomic chunk: [`AtomicChunk`].
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Durability, Engine, Memory};
-use proto::outcome::{Failure, Response, Time};
+use proto::outcome::{RequestError, Response, Time};
 
 use crate::clock::conversion_ms;
-use crate::raw::command::{Chunk, Condition, Write};
+use crate::raw::command::{Chunk, Command, Condition, Write};
 use crate::raw::error::Error;
 use crate::raw::format::{
     CLUSTER_VALUE_BYTES_MAX, absent_value, decode_value, encode_key, encode_value,
@@ -24,35 +23,40 @@ pub(in crate::cluster::router) struct AtomicChunk {
     pub(super) id: HoldId,
     /// The commands; none if another store began to execute them, and was lost.
     pub(super) chunk: Chunk,
-    /// Its keys, with the values of those that are held, and the time of their region then.
-    pub(super) keys: BTreeMap<Key, Option<(Time, Option<Bytes>)>>,
+    /// Its keys, by [`rank`].
+    pub(super) keys: Vec<Key>,
+    /// The values of the first keys, which are held, each with the time of its region then.
+    pub(super) values: Vec<(Time, Option<Bytes>)>,
+    /// Number of the first keys that may be held.
+    pub(super) asked: usize,
     pub(super) phase: Phase,
 }
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// These keys are about to be held.
-    Taking(Vec<Key>),
+    /// This number of further keys is about to be held.
+    Taking(usize),
     Deciding {
         changes: Vec<Change>,
         responses: Vec<Response>,
+        /// The error of an earlier attempt, whose outcome is unknown.
+        lost: Option<RequestError>,
     },
     /// The chunk changes nothing. Its responses are of one moment if its holds still stand, which the first key tells.
     Confirming(Vec<Response>),
     /// The chunk is decided. `left` regions have still to answer.
-    Settling {
-        left: usize,
-        is_settled: bool,
-        first: Change,
-        responses: Vec<Response>,
-    },
+    Settling { left: usize, is_settled: bool, first: Change, responses: Vec<Response> },
     /// The first key is asked what was decided.
-    Resolving {
-        first: Key,
-    },
+    Resolving { first: Key },
 }
 
 impl AtomicChunk {
+    pub(super) fn new(id: HoldId, chunk: Chunk, mut keys: Vec<Key>, phase: Phase) -> Box<Self> {
+        keys.sort_unstable_by(|one, other| rank(one).cmp(&rank(other)));
+        keys.dedup();
+        Box::new(AtomicChunk { id, chunk, keys, values: Vec::new(), asked: 0, phase })
+    }
+
     /// Executes the commands on the values of the held keys, at the time of the last region. Returns the responses,
     /// and what becomes of each key. `now` is `ahead_ms` ahead of the wall clock.
     pub(super) fn execute(
@@ -63,13 +67,10 @@ impl AtomicChunk {
         let held: Vec<(&Key, Time, &Option<Bytes>)> = self
             .keys
             .iter()
-            .filter_map(|(key, held)| held.as_ref().map(|(time, value)| (key, *time, value)))
+            .zip(&self.values)
+            .map(|(key, (time, value))| (key, *time, value))
             .collect();
-        let Some(checked) = self.checked()? else {
-            let unchanged =
-                held.iter().map(|(key, ..)| Change { key: (*key).clone(), value: None });
-            return Ok((vec![Response::Failed(Failure::Conflict)], unchanged.collect()));
-        };
+        let checked = self.without_checks();
         let time = held.iter().map(|(_, time, _)| *time).max().unwrap_or(now);
         let ahead = |time: Time, of: Time| time.0.checked_signed_diff(of.0).unwrap_or(0);
         let (engine, mut batch) = (Memory::new(), Batch::new());
@@ -105,22 +106,34 @@ impl AtomicChunk {
         Ok((responses, changes))
     }
 
-    /// Checks what a draft has read, by the times of the regions. Returns the chunk with conditions that always hold in
-    /// place of these steps; `None` if a key has changed.
-    fn checked(&self) -> engine::Result<Option<Chunk>> {
+    /// Whether a held key has changed since a draft read it, by the time of its region. A value that cannot be decoded
+    /// is left to [`AtomicChunk::execute`], which reports it.
+    pub(super) fn has_conflict(&self) -> bool {
+        let is_changed = |command: &Command| {
+            let Typed::Unchanged { key, digest, .. } = command.typed()? else { return None };
+            let (time, value) =
+                self.values.get(self.keys.binary_search_by_key(&rank(key), rank).ok()?)?;
+            let value = value.as_ref().map(decode_value).transpose().ok()?;
+            Some(digest_of(value.filter(|it| it.is_alive(*time)).as_ref()) != digest)
+        };
+        self.chunk.commands.iter().any(|command| is_changed(command) == Some(true))
+    }
+
+    /// Returns the chunk with conditions that always hold in place of the checks of a draft.
+    fn without_checks(&self) -> Chunk {
         let mut chunk = self.chunk.clone();
         for command in &mut chunk.commands {
-            let Some(Typed::Unchanged { key, digest, .. }) = command.typed() else { continue };
-            let Some(Some((time, value))) = self.keys.get(key) else { return Ok(None) };
-            let value = value.as_ref().map(decode_value).transpose()?;
-            if digest_of(value.filter(|it| it.is_alive(*time)).as_ref()) != digest {
-                return Ok(None);
-            }
+            let Some(Typed::Unchanged { key, .. }) = command.typed() else { continue };
             let (cf, key) = key.clone();
             *command = Write::Expect { cf, key, condition: Condition::Always }.into();
         }
-        Ok(Some(chunk))
+        chunk
     }
+}
+
+/// Returns the place of a key in the order of holds. It is that of the regions, whatever the column families are.
+pub(super) fn rank((cf, key): &Key) -> (&Bytes, Cf) {
+    (key, *cf)
 }
 
 /// Returns an engine's value as a region has it whose time is ahead by `ms`.

@@ -1,0 +1,134 @@
+//! The jobs of requests that take one step after another: [atomic chunks](super::atomic) and
+//! [tracked writes](super::tracked).
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use mark::mark;
+use proto::outcome::Outcome;
+use proto::peer::{RegionId, StoreId};
+
+use super::Router;
+use super::atomic::{AtomicChunk, Next};
+use super::tracked::{Sequel, TrackedWrite};
+use super::wholes::{Caller, Whole};
+use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
+use crate::raw::command::Chunk;
+use crate::raw::format::encode_key;
+use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
+
+/// Ticks for which this store tries to end the holds of a chunk without its client.
+const SETTLE_TICKS: u32 = 100;
+
+impl<R> Router<R> {
+    /// Takes the next steps of an atomic chunk, or answers it.
+    pub(super) fn continue_atomic(
+        &mut self,
+        whole: u64,
+        caller: Caller<R>,
+        (chunk, next): (Box<AtomicChunk>, Next),
+    ) {
+        let id = chunk.id();
+        match next {
+            Next::Steps(actions) => {
+                for action in actions {
+                    let origin = Origin::Part { whole, place: 0 };
+                    self.enqueue(step(id, action), origin, caller.via, caller.deadline);
+                }
+                self.wholes.add(whole, Whole::Atomic(caller, chunk));
+            }
+            Next::End { outcome, release } => {
+                self.finish(caller.origin, outcome);
+                self.release(id, release);
+            }
+            Next::Restart { commands, release } => {
+                self.release(id, release);
+                self.enqueue(commands.into(), caller.origin, caller.via, caller.deadline);
+            }
+            Next::Leave { first, error } => {
+                self.finish(caller.origin, Err(error));
+                self.resolve(id, first, Vec::new());
+            }
+        }
+    }
+
+    fn release(&mut self, id: HoldId, steps: Vec<HoldAction>) {
+        for action in steps {
+            self.enqueue(step(id, action), Origin::Own, Via::Direct, self.now.after(SETTLE_TICKS));
+        }
+    }
+
+    /// Finds out what became of chunks whose stores are lost, and ends their holds.
+    pub(in crate::cluster) fn resolve_abandoned(&mut self, abandoned: Vec<(Key, Hold)>) {
+        let mut chunks: BTreeMap<HoldId, (Key, Vec<Key>)> = BTreeMap::new();
+        for (key, Hold { id, first, .. }) in abandoned {
+            chunks.entry(id).or_insert((first, Vec::new())).1.push(key);
+        }
+        for (id, (first, keys)) in chunks {
+            mark!("the holds of a lost store are ended");
+            self.resolve(id, first, keys);
+        }
+    }
+
+    /// Finds out what became of a chunk, and settles its keys, or at least those that are named.
+    fn resolve(&mut self, id: HoldId, first: Key, keys: Vec<Key>) {
+        if !self.is_stopped {
+            let (whole, deadline) = (self.numbers.next(), self.now.after(SETTLE_TICKS));
+            let caller = Caller { origin: Origin::Own, via: Via::Direct, deadline };
+            self.continue_atomic(whole, caller, AtomicChunk::resolve(id, first, keys));
+        }
+    }
+
+    /// Returns the job to forward for these commands: with a ticket of this `store`, if they are to be tracked.
+    pub(super) fn track(
+        &mut self,
+        job: Job<R>,
+        chunk: &Arc<Chunk>,
+        (store, region): (StoreId, RegionId),
+    ) -> Job<R> {
+        let Tracking::Allowed = job.tracking else { return job };
+        let id = HoldId { store, job: job.arrival };
+        let Some(write) = self.tickets.issue(id, chunk, region, self.now.time) else { return job };
+        let Job { origin, via, deadline, arrival, .. } = job;
+        self.ask(arrival, Caller { origin, via, deadline }, write)
+    }
+
+    /// Handles the outcome of a tracked write, or of an inquiry about it.
+    pub(super) fn continue_tracked(
+        &mut self,
+        whole: u64,
+        caller: Caller<R>,
+        mut write: TrackedWrite,
+        outcome: Outcome,
+    ) {
+        let tracking = match write.answered(outcome, &mut self.tickets, self.now.time) {
+            Sequel::Answer(outcome) => return self.finish(caller.origin, outcome),
+            Sequel::Ask(parked_for) => {
+                let job = self.ask(whole, caller, write);
+                return match parked_for {
+                    Some(region) => self.parking.park(region, job),
+                    None => self.queue.push_back(job),
+                };
+            }
+            Sequel::Repeat(tracking) => tracking,
+            Sequel::Divided((_, key)) => {
+                self.topology.forget_if_remote(&encode_key(&key));
+                Tracking::Off
+            }
+        };
+        let job = self.job(write.work(), caller.origin, caller.via, caller.deadline);
+        self.queue.push_back(Job { tracking, ..job });
+    }
+
+    /// Returns the job of a tracked write's next request, for which the write then waits.
+    fn ask(&mut self, whole: u64, caller: Caller<R>, write: TrackedWrite) -> Job<R> {
+        let (work, tracking) = write.request();
+        let job = self.job(work, Origin::Part { whole, place: 0 }, caller.via, caller.deadline);
+        self.wholes.add(whole, Whole::Tracked(caller, write));
+        Job { tracking, ..job }
+    }
+}
+
+fn step(id: HoldId, action: HoldAction) -> Work {
+    Work::from(Chunk::from(vec![HoldStep { id, action }.into()]))
+}
