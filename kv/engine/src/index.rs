@@ -39,13 +39,14 @@
 //!
 //! # When versions are dropped
 //!
-//! Only when a leaf is copied anyway. A version stays if it is above `visible`, or if it is the
+//! When a leaf is copied for a write, or for a [`purge`]. A version stays if it is above `visible`, or if it is the
 //! newest one for some registered view or for `visible`. A removal with nothing older goes too.
 
 mod cursor;
 mod horizon;
 mod keys;
 mod leaf;
+mod purge;
 mod tree;
 
 use std::sync::Arc;
@@ -58,7 +59,8 @@ pub(crate) use horizon::{Horizon, Registry};
 pub(crate) use leaf::{Change, Move};
 
 use crate::{Cf, Direction, Range};
-use tree::{Builder, Tree};
+use purge::PurgeQueue;
+use tree::{Builder, Edit, Tree};
 
 /// An index; see the module.
 #[derive(Debug)]
@@ -66,7 +68,7 @@ pub(crate) struct Index<V> {
     trees: [Tree<V>; Cf::ALL.len()],
     visible: AtomicU64,
     registry: horizon::Registry,
-    writer: Mutex<()>,
+    writer: Mutex<[PurgeQueue; Cf::ALL.len()]>,
 }
 
 impl<V: Clone> Index<V> {
@@ -79,7 +81,7 @@ impl<V: Clone> Index<V> {
             trees,
             visible: AtomicU64::new(visible),
             registry: horizon::Registry::new(),
-            writer: Mutex::new(()),
+            writer: Mutex::default(),
         }
     }
 
@@ -147,8 +149,11 @@ impl<V: Clone> Index<V> {
 
     /// Waits for other writers, and starts to write.
     pub(crate) fn write(&self) -> Writer<'_, V> {
-        let guard = self.writer.lock();
-        Writer { index: self, horizon: self.horizon(), _guard: guard }
+        let (mut purges, horizon) = (self.writer.lock(), self.horizon());
+        for (tree, queue) in self.trees.iter().zip(purges.iter_mut()) {
+            queue.take_due(horizon.oldest()).for_each(|low| tree.purge(&low, &horizon));
+        }
+        Writer { index: self, horizon, purges }
     }
 }
 
@@ -172,7 +177,7 @@ impl<V> Drop for Pin<V> {
 pub(crate) struct Writer<'a, V> {
     index: &'a Index<V>,
     horizon: Horizon,
-    _guard: MutexGuard<'a, ()>,
+    purges: MutexGuard<'a, [PurgeQueue; Cf::ALL.len()]>,
 }
 
 impl<V: Clone> Writer<'_, V> {
@@ -186,7 +191,7 @@ impl<V: Clone> Writer<'_, V> {
         seq: u64,
         mut effect: impl FnMut(&[u8], Option<&V>, bool),
     ) {
-        self.index.tree(cf).apply(changes, seq, &self.horizon, &mut effect);
+        self.index.tree(cf).apply(changes, self.edit(cf, seq), &mut effect);
     }
 
     /// Removes the live keys of a range as part of the write `seq`.
@@ -198,7 +203,11 @@ impl<V: Clone> Writer<'_, V> {
         mut effect: impl FnMut(&[u8], Option<&V>, bool),
     ) {
         let (start, end) = (&range.start[..], range.end.as_deref());
-        self.index.tree(cf).delete_range(start, end, seq, &self.horizon, &mut effect);
+        self.index.tree(cf).delete_range(start, end, self.edit(cf, seq), &mut effect);
+    }
+
+    fn edit(&mut self, cf: Cf, seq: u64) -> Edit<'_> {
+        Edit { seq, horizon: &self.horizon, purges: &mut self.purges[cf.index()] }
     }
 
     /// Lets readers see all writes up to `seq`.

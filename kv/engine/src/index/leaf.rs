@@ -229,6 +229,11 @@ impl<V: Clone> Leaf<V> {
         out.finish()
     }
 
+    /// Whether most of its keys are removed.
+    pub(super) fn is_sparse(&self) -> bool {
+        self.removed as usize * 2 > self.len()
+    }
+
     /// Whether the leaf should be split.
     pub(super) fn is_large(&self) -> bool {
         self.len() > LEAF_KEYS_MAX || (self.len() > 1 && self.keys.bytes() > LEAF_BYTES_MAX)

@@ -215,3 +215,24 @@ fn a_search_agrees_with_a_sorted_list() {
         assert!(sorted.iter().enumerate().all(|(i, key)| keys.get(i) == key));
     }
 }
+
+#[test]
+fn a_queue_leaves_no_leaves_behind() {
+    let index = Arc::new(Index::new());
+    let leaves = || {
+        let root = index.tree(Cf::Default).root();
+        (0..root.len()).map(|chunk| root.child(chunk).page.load().len()).sum::<usize>()
+    };
+    let keys: Vec<_> = (0..40_000).map(key).collect();
+    keys.chunks(100).for_each(|keys| put(&index, keys, Some(1)));
+    let (early, late) = keys.split_at(20_000);
+    let view = index.view();
+    early.chunks(100).for_each(|keys| put(&index, keys, None));
+    assert_eq!(all(&index, view.seq, Direction::Forward).len(), keys.len());
+    drop(view);
+    late.chunks(7).for_each(|keys| put(&index, keys, None));
+    assert!(leaves() <= 3, "{} leaves are left", leaves());
+
+    put(&index, &keys, Some(2));
+    assert_eq!(all(&index, index.visible(), Direction::Backward).len(), keys.len());
+}

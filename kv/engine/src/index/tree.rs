@@ -8,6 +8,7 @@ use arc_swap::ArcSwap;
 use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
 use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
+use super::purge::PurgeQueue;
 
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 256;
@@ -98,6 +99,22 @@ impl<V> fmt::Debug for Chunk<V> {
     }
 }
 
+/// A write to a tree.
+pub(super) struct Edit<'a> {
+    pub(super) seq: u64,
+    pub(super) horizon: &'a Horizon,
+    pub(super) purges: &'a mut PurgeQueue,
+}
+
+impl Edit<'_> {
+    /// Queues a new leaf for a purge if it needs one. The only leaf of a tree is copied by every write anyway.
+    fn note<V: Clone>(&mut self, path: &Path<V>, leaf: &Leaf<V>) {
+        if leaf.is_sparse() && (path.page.len() > 1 || path.root.len() > 1) {
+            self.purges.add(path.page.lows.get(path.leaf), self.seq);
+        }
+    }
+}
+
 /// The root page.
 pub(super) type Root<V> = Fan<Chunk<V>>;
 
@@ -155,12 +172,11 @@ impl<V: Clone> Tree<V> {
         read(&leaf)
     }
 
-    /// Applies changes, ascending by key, all of the write `seq`. Only one thread may write.
+    /// Applies changes, ascending by key, all of one write. Only one thread may write.
     pub(super) fn apply(
         &self,
         mut changes: &[Change<'_, V>],
-        seq: u64,
-        horizon: &Horizon,
+        mut edit: Edit<'_>,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) {
         while let Some(first) = changes.first() {
@@ -168,20 +184,20 @@ impl<V: Clone> Tree<V> {
             let count = path.count(changes, |change| change.key);
             let (now, later) = changes.split_at(count);
             let old = path.place().load();
-            let new = old.rewrite(now, seq, horizon, effect);
+            let new = old.rewrite(now, edit.seq, edit.horizon, effect);
+            edit.note(&path, &new);
             let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
             self.store(&path, new, ascending);
             changes = later;
         }
     }
 
-    /// Removes the live keys of a range, as part of the write `seq`.
+    /// Removes the live keys of a range, as part of one write.
     pub(super) fn delete_range(
         &self,
         start: &[u8],
         end: Option<&[u8]>,
-        seq: u64,
-        horizon: &Horizon,
+        mut edit: Edit<'_>,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) {
         let mut next = Some(start.to_vec());
@@ -199,9 +215,19 @@ impl<V: Clone> Tree<V> {
                 .collect();
             next = path.high();
             if !changes.is_empty() {
-                let new = leaf.rewrite(&changes, seq, horizon, effect);
+                let new = leaf.rewrite(&changes, edit.seq, edit.horizon, effect);
+                edit.note(&path, &new);
                 self.store(&path, new, false);
             }
+        }
+    }
+
+    /// Drops the tombstones that no reader needs from the leaf of a key, and the leaf if nothing else is in it.
+    pub(super) fn purge(&self, key: &[u8], horizon: &Horizon) {
+        let path = self.path(key);
+        let old = path.place().load();
+        if old.is_sparse() {
+            self.store(&path, old.rewrite(&[], 0, horizon, &mut |_, _, _| {}), false);
         }
     }
 
@@ -217,6 +243,8 @@ impl<V: Clone> Tree<V> {
     fn store(&self, path: &Path<V>, new: Leaf<V>, ascending: bool) {
         if new.len() == 0 && path.page.len() > 1 {
             self.store_page(path, path.page.without(path.leaf));
+        } else if new.len() == 0 && path.chunk > 0 {
+            self.root.store(Arc::new(path.root.without(path.chunk)));
         } else if new.is_large() {
             let leaves = new.split(ascending);
             let with = leaves.into_iter().enumerate().map(|(i, leaf)| {
