@@ -29,6 +29,7 @@ mod range;
 pub mod rocksdb;
 mod scrub;
 mod usage;
+mod zeros;
 
 pub use batch::{Batch, Write};
 pub use cf::Cf;

@@ -17,6 +17,7 @@ use super::segment::Segment;
 use super::segment_head::{Listed, Origin, SEGMENT_HEAD, SegmentHead};
 use crate::index::Change;
 use crate::queue::Request;
+use crate::zeros::Zeros;
 use crate::{Durability, Error, Result};
 
 /// The tail of the newest segment; locked by the current writer.
@@ -27,6 +28,7 @@ pub(super) struct Log {
     pub(super) end: u64,
     /// End offset of the allocated disk space.
     pub(super) allocated: u64,
+    zeros: Zeros,
     /// The sequence number of the newest batch.
     pub(super) last_seq: u64,
     /// The newest batch that is durable.
@@ -49,16 +51,7 @@ impl Log {
     /// Appends to an existing segment, all of which is durable.
     pub(super) fn open(segment: Arc<Segment>, end: u64, last_seq: u64) -> Result<Log> {
         let allocated = segment.file.len().map_err(|e| segment.failed("read the segment", e))?;
-        Ok(Log {
-            segment,
-            end,
-            allocated,
-            last_seq,
-            durable: last_seq,
-            sync_begun: end,
-            waiting_since: None,
-            buffer: Vec::new(),
-        })
+        Ok(Log { end, sync_begun: end, ..Log::new(segment, allocated, last_seq, last_seq) })
     }
 
     /// Appends to a segment that was just made.
@@ -71,6 +64,7 @@ impl Log {
             last_seq,
             durable,
             sync_begun: end,
+            zeros: Zeros::default(),
             waiting_since: None,
             buffer: Vec::new(),
         }
@@ -114,15 +108,30 @@ impl Shared {
     /// sync if much is unsynced.
     fn try_commit(&self, group: &[Arc<Request<Draft>>]) -> Result<()> {
         let mut log = self.log.lock();
+        let is_synced = group.iter().any(|request| request.durability == Durability::Always);
+        if is_synced {
+            self.zero_ahead(&mut log, group)?;
+        }
         self.commit_group(&mut log, group)?;
         log.buffer.shrink_to(BUFFER_BYTES_KEPT);
-        if group.iter().any(|request| request.durability == Durability::Always) {
+        if is_synced {
             log.sync_begun = log.end;
         } else if log.end - log.sync_begun > SYNC_AHEAD_BYTES {
             log.sync_begun = log.end;
             self.signal.sync_ahead();
         }
         Ok(())
+    }
+
+    /// Writes zeros ahead of a group, unless the disk is full.
+    fn zero_ahead(&self, log: &mut Log, group: &[Arc<Request<Draft>>]) -> Result<()> {
+        self.check_poison()?;
+        let bytes: u64 = group.iter().filter_map(|it| it.draft.as_ref()).map(Draft::len).sum();
+        let written = log.zeros.write(&*log.segment.file, log.end..log.end + bytes, log.allocated);
+        match written.map_err(|error| log.segment.failed("write to the segment", error)) {
+            Err(Error::DiskFull { .. }) => Ok(()),
+            written => written.map_err(|error| self.poison(error)),
+        }
     }
 
     /// Commits a group of requests with one write and at most one sync.

@@ -17,15 +17,11 @@ use super::frame::{Draft, FRAME_HEAD, LOG_HEAD, Stamp};
 use super::logfile::LogFile;
 use super::memtable::Memtable;
 use crate::queue::Request;
+use crate::zeros::Zeros;
 use crate::{Durability, Error, Result};
 
 /// Maximum number of bytes of the write buffer that are kept between groups.
 const BUFFER_BYTES_KEPT: usize = 8 << 20;
-
-/// A synced group up to this size has zeros written ahead of it, in pages, up to the next multiple of the step.
-const ZEROED_GROUP_BYTES_MAX: u64 = 16 << 10;
-const ZEROED_STEP: u64 = 128 << 10;
-const PAGE: [u8; 4 << 10] = [0; 4 << 10];
 
 /// A clean shutdown flushes a memtable of this size or more: its log would take longer to replay.
 const CLOSE_FLUSH_BYTES_MIN: usize = 4 << 20;
@@ -41,8 +37,7 @@ pub(super) struct Log {
     pub(super) end: u64,
     /// End offset of the allocated disk space.
     allocated: u64,
-    /// End offset of the zeros that were written ahead.
-    zeroed: u64,
+    zeros: Zeros,
     /// The sequence number of the newest batch.
     pub(super) last_seq: u64,
     /// The newest batch that is durable.
@@ -64,7 +59,7 @@ impl Log {
             file,
             end: LOG_HEAD as u64,
             allocated: LOG_HEAD as u64,
-            zeroed: 0,
+            zeros: Zeros::default(),
             last_seq,
             durable: last_seq,
             told: false,
@@ -158,10 +153,8 @@ impl Shared {
         self.append(log, &drafts)?;
         let sync = group.iter().any(|request| request.durability == Durability::Always);
         let last = log.last_seq + drafts.len() as u64;
-        if sync && (1..=ZEROED_GROUP_BYTES_MAX).contains(&bytes) {
-            self.zero_ahead(log, log.end + bytes)?;
-        }
         if sync {
+            self.zero_ahead(log, bytes)?;
             self.sync_log(log, last)?;
         }
         if !sync && group.iter().any(|request| request.durability == Durability::Interval) {
@@ -252,7 +245,7 @@ impl Shared {
         log.end = LOG_HEAD as u64;
         self.log_bytes.store(log.end, Ordering::Relaxed);
         log.told = false;
-        log.zeroed = 0;
+        log.zeros = Zeros::default();
         log.allocated = self.options.allocate_bytes.max(log.end);
         log.mem = Arc::clone(&mem);
         self.version.rcu(|version| {
@@ -301,22 +294,13 @@ impl Shared {
         Err(self.poison(error))
     }
 
-    /// Writes zeros into the allocated space after `end`. The first sync of a block that was only allocated must also
-    /// write the file's metadata; this way, one sync does that for many.
-    fn zero_ahead(&self, log: &mut Log, end: u64) -> Result<()> {
-        if end <= log.zeroed {
-            return Ok(());
+    /// Writes zeros ahead of a group of `bytes`, unless the disk is full.
+    fn zero_ahead(&self, log: &mut Log, bytes: u64) -> Result<()> {
+        let written = log.zeros.write(&*log.file.file, log.end..log.end + bytes, log.allocated);
+        match written.map_err(|error| log.file.failed("write to the log", error)) {
+            Err(Error::DiskFull { .. }) => Ok(()),
+            written => written.map_err(|error| self.poison(error)),
         }
-        let page = PAGE.len() as u64;
-        log.zeroed = end.next_multiple_of(ZEROED_STEP);
-        for number in end.div_ceil(page)..log.zeroed.min(log.allocated) / page {
-            let written = log.file.file.write_all_at(&PAGE, number * page);
-            match written.map_err(|error| log.file.failed("write to the log", error)) {
-                Err(Error::DiskFull { .. }) => break,
-                written => written.map_err(|error| self.poison(error))?,
-            }
-        }
-        Ok(())
     }
 
     /// Syncs the logs, which makes all batches up to `seq` durable.
