@@ -345,8 +345,11 @@ impl Client {
         stage: &mut Stage,
     ) -> Option<Result<Answer>> {
         let Inner { servers, regions, .. } = &*self.inner;
+        let mut refused = None;
         for _ in 0..REDIRECTS_MAX {
-            let (region, leader) = self.raw_leader(key, stage).await?;
+            // The store that is asked for the region may know no better one yet.
+            let way = self.raw_leader(key, stage).await.filter(|way| Some(way) != refused.as_ref());
+            let (region, leader) = way?;
             let request = Request::InRegion(InRegion { region, request: request.clone() });
             match self.attempt(&servers.at(&leader), &request.into(), call, stage).await {
                 Err(Error::Region { refusal, .. }) => regions.refused(key, &leader, *refusal),
@@ -356,6 +359,7 @@ impl Client {
                 }
                 result => return Some(result),
             }
+            refused = Some((region, leader));
         }
         None
     }

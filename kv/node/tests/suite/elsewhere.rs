@@ -247,3 +247,43 @@ fn an_answer_to_an_earlier_life_answers_nothing() {
     store.hears(2, done(new, Response::Value(None)));
     assert_eq!(store.answers, [("other read", Ok(vec![Response::Value(None)]))]);
 }
+
+fn sent_back(id: u64, region: u64, leader: u64) -> StoreMessage {
+    let leader = Some(LeaderHint { peer: Peer::voter(leader, leader), address: None });
+    let refusal = RegionError::NotLeader { region: RegionId(region), leader };
+    StoreMessage::Forwarded { id, outcomes: vec![Err(RequestError::Region(refusal))] }
+}
+
+/// The keys from "a" on have split off into region 2, which store 2 leads.
+fn split_off() -> StoreMessage {
+    let StoreMessage::Located { mut regions } = located(Some(2)) else { unreachable!() };
+    let region = &mut regions[0].0;
+    (region.id, region.start) = (RegionId(2), encode_key(b"a"));
+    region.epoch.version += 1;
+    StoreMessage::Located { regions }
+}
+
+#[test]
+fn a_refusal_that_is_no_news_costs_no_tick() {
+    for (region, news) in [(1, located(Some(2))), (2, split_off())] {
+        let mut store = Store::open(0);
+        store.hears(1, located(Some(1)));
+        store.asks("write", put());
+        let (_, id, _) = store.forwarded();
+        store.hears(2, news);
+        store.hears(1, sent_back(id, region, 2));
+        assert_eq!(store.forwarded().0, 2, "region {region}");
+    }
+}
+
+/// Forwarded requests succeed after a split, so only clients that name the region notice that it is stale.
+#[test]
+fn the_lookup_of_a_client_refreshes_a_region_that_is_elsewhere() {
+    let mut store = Store::open(0);
+    store.hears(1, located(Some(1)));
+    let lookup = Op::Admin(proto::admin::Request::Locate { key: "k".into() });
+    store.node.request(Request::new(lookup, 20, "lookup"));
+    store.drain();
+    assert_eq!(store.answers.len(), 1, "the client does not wait for other stores");
+    assert_eq!(located_at(&mut store), [1], "only the leader is asked");
+}

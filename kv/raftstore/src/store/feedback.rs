@@ -107,6 +107,7 @@ impl<M: StateMachine> Store<M> {
         }
         let Some(peer) = self.peers.get_mut(&region) else { return };
         peer.hand_over_if_demoted(0);
+        let has_handed_over = !peer.node.is_leader() && peer.change.is_some_and(|it| it.0 == id);
         if let Some((proposed, tag)) = peer.change.take_if(|(it, _)| it.index <= id.index) {
             let result = match (proposed == id, refused) {
                 (true, None) => Ok(now.clone()),
@@ -128,7 +129,11 @@ impl<M: StateMachine> Store<M> {
         self.tell_removed(&now);
         self.set_region(now);
         if let ChangeKind::Split(new) = kind {
+            // The next leader may have applied the split as a follower, and then nobody else campaigns.
+            let orphans: Vec<RegionId> =
+                new.iter().filter(|_| has_handed_over).map(|it| it.id).collect();
             self.begin_parts(region, new);
+            orphans.into_iter().for_each(|part| self.campaign(part));
         }
     }
 

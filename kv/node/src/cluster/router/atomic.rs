@@ -65,8 +65,7 @@ impl AtomicChunk {
     /// Begins to find out what became of a chunk, in order to settle its keys, or at least those that are named.
     pub(super) fn resolve(id: HoldId, first: Key, keys: Vec<Key>) -> (Box<AtomicChunk>, Next) {
         let phase = Phase::Resolving { first: first.clone() };
-        let mut atomic = AtomicChunk::new(id, Chunk::default(), keys, phase);
-        atomic.asked = atomic.keys.len();
+        let atomic = AtomicChunk::new(id, Chunk::default(), keys, phase);
         (atomic, Next::Steps(vec![HoldAction::Resolve { first }]))
     }
 
@@ -123,6 +122,7 @@ impl AtomicChunk {
                     }
                     None => {
                         self.keys.retain(|key| *key != first);
+                        self.asked = self.keys.len();
                         self.give_up(Ok(Vec::new()), directory)
                     }
                 }

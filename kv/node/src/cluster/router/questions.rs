@@ -30,6 +30,8 @@ pub(super) type ByRegion<R> = Vec<(RegionId, Vec<Reader<R>>)>;
 pub(super) struct Forwarded<R> {
     pub(super) job: Job<R>,
     pub(super) region: RegionId,
+    /// Version of the region when the job left.
+    pub(super) version: u64,
     pub(super) to: StoreId,
     /// Whether that store is a relay, which looks for the leader itself.
     pub(super) is_relayed: bool,

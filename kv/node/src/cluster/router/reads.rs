@@ -82,6 +82,9 @@ impl<R> Router<R> {
             for reader in readers.extract_if(.., |reader| reader.deadline <= now) {
                 self.fail_reader(reader, RequestError::NoLeader);
             }
+            for reader in readers.extract_if(.., |it| is_early(shards.regions(), region, it)) {
+                self.parking.park_reader(region, reader);
+            }
             if shards.regions().is_leader(region) {
                 shards.confirm(region, readers);
                 continue;
@@ -108,7 +111,7 @@ impl<R> Router<R> {
         is_here: bool,
         readers: Vec<Reader<R>>,
     ) -> Vec<Reader<R>> {
-        let version = self.topology.directory().region(region).map(|known| known.epoch.version);
+        let version = self.topology.version(region);
         let mut served = Vec::with_capacity(readers.len());
         for reader in readers {
             if self.needs_leader(&reader) {
@@ -142,8 +145,16 @@ impl<R> Router<R> {
             return self.fail_reader(reader, RequestError::Region(error));
         }
         match refusal(error) {
-            None => self.parking.park_reader(region, reader),
+            None => self.retry_reader(region, reader, self.topology.own()),
             Some(error) => self.fail_reader(reader, error),
+        }
+    }
+
+    /// Routes a reader that a store has refused: at once if there is another way, and otherwise on news.
+    pub(super) fn retry_reader(&mut self, region: RegionId, reader: Reader<R>, store: StoreId) {
+        match self.topology.has_new_way((region, reader.version), store) {
+            true => self.readers.entry(region).or_default().push(reader),
+            false => self.parking.park_reader(region, reader),
         }
     }
 
@@ -274,4 +285,15 @@ impl<R> Router<R> {
             UnreadableRead::Scan(progress) => (first_of(&progress), Work::scan(progress)),
         }
     }
+}
+
+/// Whether another store asks for a read index that this one is about to have: it is taking the region over, or leads and
+/// has still to apply a split. The other store has had that news already, so it would ask again only at its next tick.
+fn is_early<R>(regions: &Regions, region: RegionId, reader: &Reader<R>) -> bool {
+    let is_behind = || regions.region(region).is_some_and(|it| it.epoch.version < reader.version);
+    matches!(reader.of, ReaderOf::Index(_))
+        && match regions.is_leader(region) {
+            true => is_behind(),
+            false => regions.is_candidate(region) && regions.silent_ticks(region) <= 1,
+        }
 }

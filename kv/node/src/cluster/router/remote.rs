@@ -151,7 +151,8 @@ impl<R> Router<R> {
             return self.finish(job.origin, Err(RequestError::Refused(error.to_string())));
         }
         let is_relayed = self.topology.relay(region) == Some(to);
-        let forwarded = Forwarded { job, region, to, is_relayed, behind };
+        let version = known.map_or(0, |it| it.epoch.version);
+        let forwarded = Forwarded { job, region, version, to, is_relayed, behind };
         self.out.messages.push((to, self.questions.forward(forwarded, operation, self.now)));
     }
 
@@ -206,11 +207,12 @@ impl<R> Router<R> {
         let Ok([outcome]) = <[Outcome; 1]>::try_from(outcomes) else {
             return self.forward_lost(forwarded);
         };
-        let Forwarded { mut job, region, to, behind, .. } = forwarded;
+        let Forwarded { mut job, region, version, to, behind, .. } = forwarded;
         match (outcome, &mut job.work) {
             (Err(RequestError::Region(error)), _) => {
                 mark!("a forwarded request is sent back");
-                match self.topology.refused(region, to, error) {
+                self.topology.refused((region, version), to, error);
+                match self.topology.has_new_way((region, version), to) {
                     true => self.queue.push_back(job),
                     false => self.parking.park(region, job),
                 }
@@ -265,7 +267,7 @@ impl<R> Router<R> {
                 Some(index) => shards.await_index(region, index, readers),
                 None => {
                     self.topology.leads_no_more(region, from);
-                    readers.into_iter().for_each(|reader| self.parking.park_reader(region, reader));
+                    readers.into_iter().for_each(|reader| self.retry_reader(region, reader, from));
                 }
             }
         }

@@ -10,6 +10,7 @@ use proto::admin::Response as AdminResponse;
 use proto::outcome::{RequestError, Response};
 use proto::peer::{Epoch, Region, RegionError, RegionId};
 use proto::region::{Located, RegionRange};
+use proto::store::StoreMessage;
 use proto::txn::Read as TxnRead;
 use raftstore::KeySpan;
 
@@ -167,7 +168,7 @@ impl<R> Router<R> {
         pass.shards.regions_mut().wake(region);
         let regions = pass.shards.regions();
         if job.via == Via::Store {
-            if regions.is_candidate(region) {
+            if expects_leader(regions, region) {
                 mark!("a forwarded request waits for votes");
                 return self.parking.park(region, job);
             }
@@ -187,7 +188,7 @@ impl<R> Router<R> {
         match job.may_redirect.then(|| self.topology.redirect(next)).flatten() {
             Some(address) => self.finish(job.origin, Err(RequestError::NotLeader { address })),
             None => {
-                let job = self.track(job, &chunk, (regions.id(), region));
+                let job = self.track(job, &chunk, region);
                 self.forward(job, region, next);
             }
         }
@@ -330,6 +331,10 @@ impl<R> Router<R> {
         let Some(region) = self.topology.directory().region_of(&key) else {
             return self.parking.park_unlocated(key, job);
         };
+        // Clients ask when the region that they know was refused, and this store may know no better one.
+        for store in self.topology.informants(region) {
+            self.out.messages.push((store, StoreMessage::Locate { keys: vec![key.clone()] }));
+        }
         let leader = self.topology.leader_for_clients(region.id);
         let outcome = match RegionRange::of(region) {
             Some(region) => {
@@ -359,6 +364,13 @@ pub(super) fn serves_reads(
 /// Returns the error of a request for the leader of a region, which this store is not.
 pub(super) fn not_leader(regions: &Regions, region: RegionId) -> RegionError {
     RegionError::NotLeader { region, leader: regions.leader(region) }
+}
+
+/// Whether a region is about to have a leader: this store waits for votes, or the region has just split off or is being
+/// handed over. A request that was sent back without a leader would wait for the other store's next tick.
+fn expects_leader(regions: &Regions, region: RegionId) -> bool {
+    let is_between = regions.region(region).is_some() && regions.leading_peer(region).is_none();
+    regions.is_candidate(region) || is_between && regions.silent_ticks(region) <= 1
 }
 
 /// Whether a job met damaged data of a region, which is not repaired yet.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use mark::mark;
 use proto::outcome::Outcome;
-use proto::peer::{RegionId, StoreId};
+use proto::peer::RegionId;
 
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
@@ -79,15 +79,10 @@ impl<R> Router<R> {
         }
     }
 
-    /// Returns the job to forward for these commands: with a ticket of this `store`, if they are to be tracked.
-    pub(super) fn track(
-        &mut self,
-        job: Job<R>,
-        chunk: &Arc<Chunk>,
-        (store, region): (StoreId, RegionId),
-    ) -> Job<R> {
+    /// Returns the job to forward for these commands: with a ticket, if they are to be tracked.
+    pub(super) fn track(&mut self, job: Job<R>, chunk: &Arc<Chunk>, region: RegionId) -> Job<R> {
         let Tracking::Allowed = job.tracking else { return job };
-        let id = HoldId { store, job: job.arrival };
+        let id = HoldId { store: self.topology.own(), job: job.arrival };
         let Some(write) = self.tickets.issue(id, chunk, region, self.now.time) else { return job };
         let Job { origin, via, deadline, arrival, .. } = job;
         self.ask(arrival, Caller { origin, via, deadline }, write)

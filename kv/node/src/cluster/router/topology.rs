@@ -70,6 +70,10 @@ impl Topology {
         topology
     }
 
+    pub(super) fn own(&self) -> StoreId {
+        self.own
+    }
+
     pub(super) fn directory(&self) -> &Directory {
         &self.directory
     }
@@ -187,18 +191,53 @@ impl Topology {
         }
     }
 
-    /// Learns from a store's refusal of a request for a region. Returns whether there is a new way.
-    pub(super) fn refused(&mut self, region: RegionId, store: StoreId, error: RegionError) -> bool {
-        self.leads_no_more(region, store);
+    /// Returns the version of a region in the directory.
+    pub(super) fn version(&self, region: RegionId) -> Option<u64> {
+        self.directory.region(region).map(|it| it.epoch.version)
+    }
+
+    /// Whether a request that went to a store for this version of a region would take another way now.
+    pub(super) fn has_new_way(&self, (region, version): (RegionId, u64), store: StoreId) -> bool {
+        self.version(region) != Some(version)
+            || self.directory.leading_store(region).is_some_and(|leader| leader != store)
+    }
+
+    /// Learns from a store's refusal of a request for a version of a region.
+    pub(super) fn refused(
+        &mut self,
+        (id, version): (RegionId, u64),
+        store: StoreId,
+        error: RegionError,
+    ) {
         match error {
+            // The refusal is older than the directory.
+            _ if self.version(id) != Some(version) => {}
             // Of a region that is here the raft group itself knows better.
-            RegionError::NotLeader { region, leader: Some(hint) } if !self.is_local(region) => {
-                self.told_leader(region, hint.peer)
+            _ if self.is_local(id) => self.leads_no_more(id, store),
+            // The region has split, or was merged.
+            RegionError::NotLeader { region, .. } if region != id => self.directory.forget(id),
+            error => {
+                self.leads_no_more(id, store);
+                match error {
+                    RegionError::NotLeader { leader: Some(hint), .. } => {
+                        _ = self.told_leader(id, hint.peer)
+                    }
+                    RegionError::EpochNotMatch { current } => {
+                        current.into_iter().for_each(|region| _ = self.directory.learn(region));
+                    }
+                    _ => {}
+                }
             }
-            RegionError::EpochNotMatch { current } => {
-                current.into_iter().fold(false, |is_news, it| self.directory.learn(it) | is_news)
-            }
-            _ => false,
+        }
+    }
+
+    /// Returns the stores that can tell whether a remote region has changed: its leader, or without that its peers.
+    pub(super) fn informants(&self, region: &Region) -> Vec<StoreId> {
+        let is_connected = |store: &StoreId| self.stores.is_connected(*store);
+        match self.other_leader(region.id).filter(is_connected) {
+            _ if self.is_local(region.id) => Vec::new(),
+            Some(leader) => vec![leader],
+            None => region.peers.iter().map(|peer| peer.store).filter(is_connected).collect(),
         }
     }
 
