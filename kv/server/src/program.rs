@@ -1,5 +1,7 @@
 //! Body of `tinykv-server` and `tinyscheduler-server` around a server: log, signals, exit status.
 
+mod panics;
+
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
@@ -54,8 +56,9 @@ enum End {
 }
 
 /// Runs a server until a signal or a failure ends it.
-fn run(name: &str, config: Config, scheduler: Option<scheduler::Options>) -> Result<()> {
+fn run(name: &'static str, config: Config, scheduler: Option<scheduler::Options>) -> Result<()> {
     let log = log::init(log_options(&config)?).context("cannot start the log")?;
+    panics::exit_on_vital(name);
     let (engine, path) = (config.engine, config.path.clone());
     // The memory engine does not use the folder.
     let keeps = engine != EngineKind::Memory;
