@@ -339,7 +339,7 @@ bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/etcd.sh
 
-bench-cluster-ycsb: ## the same under YCSB's workloads (WORKLOADS='a b c f d e' CLIENTS=64 KEYS=100000)
+bench-cluster-ycsb: ## the same under YCSB's workloads (WORKLOADS=a,b,c,f,d,e CLIENTS=64 KEYS=100000)
 	$(CARGO) build --release --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	WORKLOADS="$${WORKLOADS:-a b c f d e}" kv/server/bench/etcd.sh

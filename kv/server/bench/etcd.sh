@@ -121,7 +121,7 @@ for count in $REGIONS; do
     start_cluster 3 "$count" --advertise-peer-addr= $TINYKV_FLAGS
     if [ -n "$WORKLOADS" ]; then
         for target in tinykv etcd; do measure $target load 64; done
-        for workload in $WORKLOADS; do
+        for workload in $(echo "$WORKLOADS" | tr , ' '); do
             for clients in $CLIENTS; do row "$workload" "$clients"; done
         done
     else

@@ -19,9 +19,11 @@ pub const FOLDER_VARIABLE: &str = "BENCH_REPORT";
 /// # Errors
 /// If the harness fails or records something malformed. The report then keeps the suite's earlier results.
 pub fn run(suite: &Suite, quick: bool, folder: &Path) -> Result<()> {
-    report::save(folder, "samples.tsv", "")?;
+    // Several runners may share the folder.
+    let name = format!("samples-{}.tsv", std::process::id());
+    report::save(folder, &name, "")?;
     let folder = &std::path::absolute(folder)?;
-    let samples = folder.join("samples.tsv");
+    let samples = folder.join(name);
     // A variable that the user has set wins over the quick form's.
     let is_unset = |name: &str| std::env::var_os(name).is_none_or(|it| it.is_empty());
     let settings = suite.quick.iter().filter(|(name, _)| quick && is_unset(name));
@@ -30,9 +32,10 @@ pub fn run(suite: &Suite, quick: bool, folder: &Path) -> Result<()> {
         .args(settings.map(|(name, value)| format!("{name}={value}")))
         .env(FILE_VARIABLE, &samples)
         .env(FOLDER_VARIABLE, folder);
-    let output = tee(&mut make).with_context(|| format!("the suite {} failed", suite.name))?;
+    let output = tee(&mut make).with_context(|| format!("the suite {} failed", suite.name));
     let recorded = std::fs::read_to_string(&samples)?;
     std::fs::remove_file(&samples)?;
+    let output = output?;
     if suite.reports_itself() {
         return Ok(());
     }
