@@ -326,6 +326,9 @@ impl Session {
             let value = (*value != ast::Expr::Default)
                 .then(|| self.evaluate(value, request))
                 .transpose()?;
+            let value = value.or_else(|| {
+                Variables::with_idle_seconds(self.instance.idle_seconds()).assigned(name)
+            });
             let was_autocommit = self.variables.is_on("autocommit");
             match is_once {
                 true if self.txn.is_some() => bail!(

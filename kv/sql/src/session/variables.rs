@@ -133,6 +133,11 @@ impl Variables {
         Some(self.0.get(name).cloned().unwrap_or_else(|| domain.default()))
     }
 
+    /// Returns the value of a variable, unless it has never been set.
+    pub(super) fn assigned(&self, name: &str) -> Option<Value> {
+        self.0.get(name).cloned()
+    }
+
     /// Sets a variable; `None` means its default.
     pub(super) fn set(&mut self, name: &str, value: Option<Value>) -> Result<()> {
         let (name, value) = match (find(name), value) {

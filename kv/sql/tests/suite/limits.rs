@@ -167,4 +167,8 @@ fn sessions_begin_with_the_idle_timeout_of_their_server() {
     assert_eq!(run(&mut connect(&server), "SELECT @@wait_timeout"), "28800");
     server.set_idle_timeout(std::time::Duration::from_secs(90));
     assert_eq!(run(&mut connect(&server), "SELECT @@wait_timeout"), "90");
+    let mut session = connect(&server);
+    run(&mut session, "SET wait_timeout = 5");
+    run(&mut session, "SET wait_timeout = DEFAULT");
+    assert_eq!(run(&mut session, "SELECT @@wait_timeout"), "90");
 }
