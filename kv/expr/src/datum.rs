@@ -2,6 +2,7 @@
 
 pub mod charset;
 mod collation;
+pub mod double;
 pub mod json;
 pub mod notation;
 pub mod number;
@@ -14,6 +15,7 @@ mod zone;
 mod context;
 mod convert;
 mod packed;
+mod store;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -124,6 +126,8 @@ impl Value {
         match self {
             Value::Int(int) => *int,
             Value::Double(double) => double.round_ties_even() as i128,
+            Value::DateTime(_, 1..) => Type::DateTime(0).cast(self.clone()).to_int(),
+            Value::Time(_, 1..) => Type::Time(0).cast(self.clone()).to_int(),
             other => {
                 let rounded = other.to_decimal().with_scale_round(0, RoundingMode::HalfUp);
                 rounded.to_i128().unwrap_or_else(|| other.to_double() as i128)
@@ -159,7 +163,7 @@ impl Value {
                 self.to_string().replace(['-', ' ', ':'], "").into()
             }
             Value::Time(..) => self.to_string().replace(':', "").into(),
-            Value::Json(document) => document.to_scalar().digits().into_owned().into(),
+            Value::Json(document) => document.to_numeric().digits().into_owned().into(),
             other => other.to_text(),
         }
     }
@@ -220,7 +224,8 @@ impl Value {
             }),
             _ if self.is_zero_date() => Value::Time(0, 0).read_time(),
             Value::Json(document) => {
-                Some(document.to_scalar()).filter(|it| !it.is_number())?.read_time()
+                let is_time = |it: &Value| it.moment().is_none() && it.to_text().contains(':');
+                Some(document.to_scalar()).filter(is_time)?.read_time()
             }
             Value::Text(..) | Value::Bytes(_) => notation::time(&self.to_text()),
             number if number.is_number() && number.to_double().abs() < 1e10 => {
@@ -309,14 +314,7 @@ impl fmt::Display for Value {
             Value::Null => f.write_str("NULL"),
             Value::Int(int) => write!(f, "{int}"),
             Value::Decimal(decimal) => decimal.write_plain_string(f),
-            Value::Double(double)
-                if *double == 0.0
-                    || (1e-15..1e15).contains(&double.abs())
-                    || (double.abs() > 1.0 && double.fract() != 0.0) =>
-            {
-                write!(f, "{double}")
-            }
-            Value::Double(double) => write!(f, "{double:e}"),
+            Value::Double(double) => f.write_str(&double::shortest(*double)),
             Value::Text(..) | Value::Bytes(_) | Value::Json(_) => f.write_str(&self.to_text()),
             Value::Date(_) if self.is_zero_date() => f.write_str("0000-00-00"),
             Value::Date(date) => write!(f, "{date}"),

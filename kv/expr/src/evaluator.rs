@@ -7,6 +7,7 @@ use crate::datum::{Type, Value, truncated};
 use crate::error::{Error, Kind, error};
 use crate::expr::Expr;
 use crate::function::{Function, arithmetic};
+use crate::operator::Arithmetic;
 
 /// The surroundings of an expression: a statement of the SQL server, or a row in a store.
 pub trait Evaluator<F, S>: Sized {
@@ -64,8 +65,11 @@ pub trait Evaluator<F, S>: Sized {
                 return self.truth(expr).map(Value::from);
             }
             Expr::Arithmetic(operator, pair, ty) => {
-                match arithmetic::apply(*operator, &self.eval(&pair[0])?, &self.eval(&pair[1])?, ty)
-                {
+                let left = self.eval(&pair[0])?;
+                if left.is_null() && *operator == Arithmetic::IntegerDivide {
+                    return Ok(left);
+                }
+                match arithmetic::apply(*operator, &left, &self.eval(&pair[1])?, ty) {
                     Err(error) if error.kind == Kind::DivisionByZero => (Value::Null, Some(error)),
                     result => (result?, None),
                 }
@@ -77,17 +81,25 @@ pub trait Evaluator<F, S>: Sized {
                     let holds = self.truth(condition)? == Some(true);
                     rest = if holds { std::slice::from_ref(result) } else { others };
                 }
-                (ty.cast(self.eval(&rest[0])?), None)
+                (ty.computed().cast(self.eval(&rest[0])?), None)
             }
             Expr::Cast(operand, ty) => {
                 let value = self.eval(operand)?;
                 let (converted, loss) = ty.convert(value.clone());
-                (converted, loss.map(|_| truncated(ty, &value)))
+                (converted, loss.map(|kind| cast_loss(kind, ty, &value)))
             }
             Expr::Collate(operand, ty, _) => {
                 return Ok(self.eval(operand)?.with_collation(ty.collation()));
             }
             Expr::Read(operand, context, _) => context.read(self.eval(operand)?),
+            // The arguments after the first value are not evaluated, so they cannot fail.
+            Expr::Call(function, arguments, ty) if function.is_coalesce() => {
+                let first = arguments
+                    .iter()
+                    .map(|it| self.eval(it))
+                    .find(|it| !matches!(it, Ok(Value::Null)));
+                function.apply(first.transpose()?.as_slice(), ty)?
+            }
             Expr::Call(function, arguments, ty) => self.call(function, arguments, ty)?,
             Expr::Subquery(subquery, row) => return self.subquery(subquery, row),
             Expr::Sleep(seconds) => {
@@ -108,12 +120,22 @@ pub trait Evaluator<F, S>: Sized {
             Expr::Compare(comparison, pair) => {
                 let ordering = match (self.peek(&pair[0]), self.peek(&pair[1])) {
                     (Some(left), Some(right)) => left.compare(right),
-                    _ => self.eval(&pair[0])?.compare(&self.eval(&pair[1])?),
+                    _ => match self.eval(&pair[0])? {
+                        Value::Null => None,
+                        left => left.compare(&self.eval(&pair[1])?),
+                    },
                 };
                 Ok(ordering.map(|it| comparison.holds(it)))
             }
             _ => Ok(self.eval(condition)?.truth()),
         }
+    }
+}
+
+fn cast_loss(kind: Kind, ty: &Type, value: &Value) -> Error {
+    match kind {
+        Kind::OutOfRange => error!(OutOfRange, "Out of range value for {ty}"),
+        _ => truncated(ty, value),
     }
 }
 

@@ -2,7 +2,9 @@
 
 pub mod aggregate;
 pub mod arithmetic;
+mod bitwise;
 mod date;
+mod date_pattern;
 pub mod json;
 mod logic;
 mod math;
@@ -10,6 +12,7 @@ mod regexp;
 mod session;
 mod signature;
 mod text;
+mod week;
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -30,6 +33,7 @@ const INT: Returns = |_| Type::INT;
 const UNSIGNED: Returns = |_| Type::UNSIGNED;
 const DOUBLE: Returns = |_| Type::Double;
 const TEXT: Returns = |_| Type::TEXT;
+const BYTES: Returns = |_| Type::BYTES;
 
 /// Bytes if an argument is, and otherwise text. The planner chooses its collation.
 const STRING: Returns = |arguments| arguments.iter().fold(Type::TEXT, |ty, it| ty.unify(&it.0));
@@ -87,10 +91,18 @@ impl Function {
     /// Finds a function by its name in lower case.
     pub fn named(name: &str) -> Option<&'static Function> {
         static BY_NAME: LazyLock<HashMap<&str, &Function>> = LazyLock::new(|| {
-            let all =
-                [logic::ALL, math::ALL, text::ALL, regexp::ALL, date::ALL, json::ALL, session::ALL]
-                    .into_iter()
-                    .flatten();
+            let all = [
+                logic::ALL,
+                math::ALL,
+                bitwise::ALL,
+                text::ALL,
+                regexp::ALL,
+                date::ALL,
+                json::ALL,
+                session::ALL,
+            ]
+            .into_iter()
+            .flatten();
             all.flat_map(|it| it.names.split(' ').map(move |name| (name, it))).collect()
         });
         BY_NAME.get(name).copied()
@@ -142,6 +154,10 @@ impl Function {
         signature::compares_text(self.name())
     }
 
+    pub fn is_coalesce(&self) -> bool {
+        self.names.starts_with("coalesce")
+    }
+
     pub fn is_volatile(&self) -> bool {
         self.class == Class::Volatile
     }
@@ -168,7 +184,7 @@ impl Function {
             && arguments.iter().any(|it| matches!(it, Value::Bytes(_)));
         let result =
             if is_bytewise { self.call_bytewise(arguments) } else { (self.call)(arguments) };
-        match ty.convert(result?) {
+        match ty.computed().convert(result?) {
             (_, Some(Kind::OutOfRange)) => {
                 bail!(Overflow, "{ty} value is out of range in '{}'", self.name())
             }

@@ -64,6 +64,8 @@ pub enum Strength {
     System,
     /// A column, or a cast.
     Column,
+    /// A mixture of columns with different collations, which cannot be compared.
+    Mixed,
     /// A `COLLATE` clause.
     Explicit,
 }

@@ -5,7 +5,7 @@
 //! leave any row to the server. It does so with each row that causes a warning or an error, which the server then reports.
 //!
 //! ```text
-//!  program   01  MessagePack
+//!  program   03  MessagePack
 //!  pair      key, or nothing  ->  row  |  ff  MessagePack of a group's first row and its partial results
 //! ```
 //!
@@ -21,7 +21,7 @@ use crate::datum::{Length, Type, Value};
 use crate::expr::{Column, Nested, Slot};
 use crate::function::aggregate::{Aggregate, Partial};
 
-const VERSION: u8 = 2;
+const VERSION: u8 = 3;
 
 /// First byte of a group. That of a row is its version.
 const GROUP: u8 = 0xff;

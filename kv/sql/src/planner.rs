@@ -3,12 +3,18 @@
 //! and otherwise by rules. [`reuse`] tells for which later executions a plan is right.
 
 mod access;
+mod assignment;
 mod collation;
+mod comparison;
 mod cost;
+mod destination;
+mod folding;
 mod grouping;
 mod join;
 mod operand;
 mod order;
+mod overload;
+mod quotient;
 mod reuse;
 mod scope;
 mod system;
@@ -16,10 +22,12 @@ mod system;
 mod call;
 mod expression;
 mod load;
+mod predicate;
 mod query;
 mod rollup;
 mod select;
 mod source;
+mod subquery;
 mod view;
 mod write;
 mod zone;
@@ -35,6 +43,7 @@ use crate::error::{Result, bail};
 use crate::mode::SqlMode;
 use crate::plan::{Expr, Field, Slot, TableRef};
 use crate::syntax::ast::Strength;
+use destination::Destination;
 use scope::{CteEntry, Scope};
 
 pub(crate) use reuse::{Dependencies, Guard};
@@ -102,6 +111,8 @@ pub(crate) struct Planner<'a> {
     is_in_catalog: bool,
     /// Collects the meaning of names while a view is created.
     expansion: Option<view::Expansion>,
+    /// The receiver of the rows of the next `SELECT` that is planned.
+    destination: Destination,
     depth: usize,
     nodes: usize,
     queries: usize,
@@ -124,6 +135,7 @@ impl<'a> Planner<'a> {
             view: None,
             is_in_catalog: false,
             expansion: None,
+            destination: Destination::Query,
             depth: 0,
             nodes: 0,
             queries: 0,

@@ -11,30 +11,47 @@ pub enum Context {
     /// A condition. It differs from `Real` only for JSON, which has a truth of its own.
     Truth,
     Real,
+    /// Like `Real`, without a report. MySQL reads `TEXT` and `BLOB` columns so.
+    UncheckedReal,
     Integer,
+    /// An exact number with the digits that the operand has.
+    Decimal,
     /// A date, with or without a time of day.
     Moment,
+    /// Like `Moment`, but the number 0 is the zero date.
+    DateParts,
+    /// A date in an intermediate table of a write, where the zero date is reported.
+    BufferedMoment,
     /// A duration or a time of day.
     Time,
-    /// A string that is compared with a date. An invalid one is less than any date.
+    /// A string that is compared with a date. An invalid one is the zero date, and an offset from UTC is ignored.
     ComparedMoment,
+    /// Like `ComparedMoment`, but an offset applies.
+    CastMoment,
     /// A number that is compared with a date or a time, but is not a valid one. It stays a number.
     MisplacedNumber,
 }
 
 impl Context {
     pub fn is_numeric(self) -> bool {
-        matches!(self, Context::Truth | Context::Real | Context::Integer)
+        matches!(self, Context::Truth | Context::Real | Context::Integer | Context::Decimal)
     }
 
     /// Returns the type to which an operand is converted; `None` if it can be read as it is.
     pub fn target(self, operand: &Type) -> Option<Type> {
         let is_parsed = operand.is_string() || (*operand == Type::Json && self != Context::Truth);
         match self {
-            Context::Truth | Context::Real if is_parsed => Some(Type::Double),
-            Context::Integer if is_parsed => Some(Type::decimal(0)),
-            Context::MisplacedNumber => Some(operand.clone()),
-            Context::Moment | Context::ComparedMoment if is_parsed || operand.is_number() => {
+            Context::Truth | Context::Real | Context::UncheckedReal if is_parsed => {
+                Some(Type::Double)
+            }
+            Context::Integer | Context::Decimal if is_parsed => Some(Type::decimal(0)),
+            Context::MisplacedNumber | Context::BufferedMoment => Some(operand.clone()),
+            Context::Moment
+            | Context::DateParts
+            | Context::ComparedMoment
+            | Context::CastMoment
+                if is_parsed || operand.is_number() =>
+            {
                 Some(Type::DateTime(6))
             }
             Context::Time if is_parsed || operand.is_number() => Some(Type::Time(6)),
@@ -47,7 +64,7 @@ impl Context {
         let (name, converted, is_lossy) = match (self, &value) {
             (Context::Any, _) | (_, Value::Null) => return (value, None),
             (_, Value::Json(document)) if self.is_numeric() => {
-                let (number, loss) = self.read(document.to_scalar());
+                let (number, loss) = self.read(document.to_numeric());
                 return (
                     number,
                     loss.map(|it| error!(InvalidValue, "Invalid JSON value for a number: {it}")),
@@ -62,13 +79,19 @@ impl Context {
                 ("INTEGER", Value::Int(int), !is_exact)
             }
             (Context::Integer, _) => return (Value::Int(value.to_int()), None),
+            (Context::UncheckedReal, _) => return (value.to_double().into(), None),
+            (Context::Decimal, _) => return read_decimal(&value),
+            (Context::BufferedMoment, _) => ("datetime", value.clone(), value.is_zero_date()),
+            (Context::DateParts, Value::Int(0)) => return (Type::Date.zero(), None),
+            (Context::DateParts, _) => return Context::Moment.read(value),
             (Context::MisplacedNumber, _) => {
-                ("date or time", value.clone(), value.to_double() != 0.0)
+                ("date or time", value.clone(), !(0.0..1.0).contains(&value.to_double()))
             }
-            (Context::ComparedMoment, _) if value.to_datetime().is_none() => {
-                ("datetime", Type::DateTime(6).cast("0000-01-01".into()), true)
+            (Context::ComparedMoment, _) => return Context::CastMoment.read(without_offset(value)),
+            (Context::CastMoment, _) if value.to_datetime().is_none() => {
+                ("datetime", Type::DateTime(6).zero(), true)
             }
-            (Context::Moment | Context::ComparedMoment, _) => {
+            (Context::Moment | Context::CastMoment, _) => {
                 // The result keeps the form of the operand, which decides that of a sum with an interval.
                 let ty = match value.read_datetime() {
                     Some(read) if !read.has_time && self == Context::Moment => Type::Date,
@@ -85,6 +108,22 @@ impl Context {
         };
         (converted, is_lossy.then(|| truncated(name, &value)))
     }
+}
+
+fn without_offset(value: Value) -> Value {
+    if !value.read_datetime().is_some_and(|it| it.has_offset) {
+        return value;
+    }
+    value.to_text().rsplit_once(['+', '-']).map(|it| it.0).into()
+}
+
+fn read_decimal(value: &Value) -> (Value, Option<Error>) {
+    let loss =
+        value.is_string().then(|| value.to_text()).and_then(|text| match number::prefix(&text) {
+            "" => Some(error!(InvalidValue, "Incorrect DECIMAL value: '{text:.128}'")),
+            digits => (digits != text.trim()).then(|| truncated("DECIMAL", value)),
+        });
+    (value.to_decimal().into_owned().into(), loss)
 }
 
 /// Returns MySQL's message for a value that a type cannot hold.

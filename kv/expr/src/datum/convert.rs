@@ -11,7 +11,7 @@ use super::{Collation, Length, Type, Value, Words, notation, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
-type Converted = (Value, Option<Kind>);
+pub(super) type Converted = (Value, Option<Kind>);
 
 impl Type {
     /// Returns the nearest value of this type; null if there is none.
@@ -29,9 +29,11 @@ impl Type {
             Type::Bytes(length) => to_bytes(&value, *length),
             Type::Enum(words) => {
                 let word = position(words, &value).map(|at| words[at].as_str());
+                let names_empty =
+                    || value.is_string() && value.to_text().trim().parse() == Ok(0_u8);
                 (
                     Value::Text(word.unwrap_or("").into(), words.collation),
-                    word.is_none().then_some(Kind::Truncated),
+                    (word.is_none() && !names_empty()).then_some(Kind::Truncated),
                 )
             }
             Type::Set(words) => to_set(words, &value),
@@ -42,7 +44,7 @@ impl Type {
             _ if let Value::Json(document) = &value
                 && self.is_number() =>
             {
-                let (converted, loss) = self.convert(document.to_scalar());
+                let (converted, loss) = self.convert(document.to_numeric());
                 (
                     converted,
                     loss.map(|it| if it == Kind::Truncated { Kind::InvalidValue } else { it }),
@@ -76,11 +78,7 @@ impl Type {
     fn to_temporal(&self, value: &Value) -> Option<(Value, bool)> {
         let digits = self.scale();
         if let Type::Time(_) = self {
-            let Some(read) = value.read_time() else {
-                let size = Some(value.to_double())
-                    .filter(|it| value.is_number() && it.abs() > 8_385_959.0)?;
-                return Some((Value::Time(time::TIME_MAX * size.signum() as i64, digits), true));
-            };
+            let read = value.read_time()?;
             let micros = read.value.signum() * time::round(read.value.abs(), digits);
             let nearest = micros.clamp(-time::TIME_MAX, time::TIME_MAX);
             return Some((Value::Time(nearest, digits), read.is_truncated || nearest != micros));
@@ -227,7 +225,7 @@ fn to_set(words: &Words, value: &Value) -> Converted {
         text.split_terminator(',').map(|word| find(words, word)).collect();
     let mask = match value.is_number() {
         true => Some(Value::from(value.to_decimal().with_scale(0)).to_int() as u64),
-        false => text.parse::<u64>().ok().filter(|_| named.contains(&None)),
+        false => text.trim_start().parse::<u64>().ok().filter(|_| named.contains(&None)),
     };
     let (chosen, is_lossy): (BTreeSet<usize>, _) = match mask {
         Some(mask) if mask.unbounded_shr(words.len() as u32) != 0 && !value.is_number() => {

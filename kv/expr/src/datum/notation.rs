@@ -142,6 +142,15 @@ pub fn time(text: &str) -> Option<Reading<i64>> {
     if let Some(moment) = moment_with_time(text) {
         return Some(moment.map(of_day));
     }
+    // A date with an invalid time is not read as the digits of its year.
+    if text
+        .trim()
+        .split_once(' ')
+        .is_some_and(|(day, _)| day.contains('-') && datetime(day).is_some())
+        && datetime(text).is_none()
+    {
+        return None;
+    }
     let mut rest = Scanner(text.as_bytes().trim_ascii_start());
     let sign = if rest.eat(b'-') { -1 } else { 1 };
     let (first, len) = rest.number(usize::MAX);
@@ -159,7 +168,11 @@ pub fn time(text: &str) -> Option<Reading<i64>> {
         (minutes, seconds) => (hours, minutes.unwrap_or(0), seconds.unwrap_or(0)),
     };
     let (micros, digits) = rest.fraction();
-    if minutes > 59 || seconds > 59 {
+    let has_exponent = matches!(
+        rest.0,
+        [b'e' | b'E', b'0'..=b'9', ..] | [b'e' | b'E', b'+' | b'-', b'0'..=b'9', ..]
+    );
+    if minutes > 59 || seconds > 59 || has_exponent {
         return None;
     }
     let value =

@@ -169,9 +169,15 @@ impl Type {
         }
     }
 
+    /// Returns the type in which a result is held. A computed `FLOAT` loses its digits only when it is shown or stored.
+    pub(crate) fn computed(&self) -> &Type {
+        if matches!(self, Type::Float) { &Type::Double } else { self }
+    }
+
     /// Returns the type as an operand of arithmetic: an integer, a decimal or a double.
     pub fn numeric(&self) -> Type {
         match self.widened() {
+            _ if *self == Type::Year => Type::UNSIGNED,
             Type::Text(..) | Type::Bytes(_) | Type::Json => Type::Double,
             Type::Null | Type::Date | Type::DateTime(0) | Type::Time(0) => Type::INT,
             Type::DateTime(digits) | Type::Time(digits) => Type::decimal(digits),
@@ -182,6 +188,7 @@ impl Type {
     /// Returns a type for the values of both, as in the branches of `CASE` and `UNION`.
     pub fn unify(&self, other: &Type) -> Type {
         let scale = self.scale().max(other.scale());
+        let has = |test: fn(&Type) -> bool| test(self) || test(other);
         match (self.widened(), other.widened()) {
             _ if self == other => self.clone(),
             (Type::Null, _) => other.clone(),
@@ -192,9 +199,18 @@ impl Type {
                 Type::DateTime(scale)
             }
             (Type::Time(_), Type::Time(_)) => Type::Time(scale),
+            (a, b)
+                if (!a.is_number() || !b.is_number()) && has(|it| matches!(it, Type::Bit(_))) =>
+            {
+                Type::BYTES
+            }
             (a, b) if !a.is_number() || !b.is_number() => {
                 Type::Text(Length::ANY, a.collation().max(b.collation()))
             }
+            _ if matches!(*self, Type::INT | Type::UNSIGNED) && *other == Type::Float => {
+                Type::Double
+            }
+            _ if has(|it| *it == Type::Float) && has(Type::yields_to_float) => Type::Float,
             (Type::Double, _) | (_, Type::Double) => Type::Double,
             (a, b)
                 if a.is_integer()
@@ -205,6 +221,16 @@ impl Type {
             }
             _ => Type::decimal(scale),
         }
+    }
+
+    /// Whether its common type with `FLOAT` is `FLOAT`. In MySQL that holds for a `BIGINT` that comes second, but not for `INT`.
+    fn yields_to_float(&self) -> bool {
+        self.is_integer() && !matches!(self, Type::Int(32) | Type::Unsigned(32) | Type::Bit(_))
+    }
+
+    /// Returns an `ENUM` or a `SET` as plain text, which is what a choice among its values results in.
+    pub fn without_words(self) -> Type {
+        if matches!(self, Type::Enum(_) | Type::Set(_)) { self.widened() } else { self }
     }
 
     /// Whether values of both types are equal exactly if their keys are.
@@ -240,6 +266,15 @@ impl Type {
 
     pub fn is_time(&self) -> bool {
         matches!(self, Type::Time(_))
+    }
+
+    pub fn is_temporal(&self) -> bool {
+        self.is_moment() || self.is_time()
+    }
+
+    /// Whether it is a kind of `TEXT` or `BLOB`.
+    pub fn is_blob(&self) -> bool {
+        matches!(self, Type::Text(Length::Large(_), _) | Type::Bytes(Length::Large(_)))
     }
 
     pub fn is_string(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::math::bits;
+use super::bitwise::bits;
 use super::{arithmetic, json, text};
 use crate::datum::{Context, Type, Value};
 use crate::error::Result;

@@ -84,8 +84,16 @@ fn decimal(operator: Arithmetic, a: &BigDecimal, b: &BigDecimal) -> BigDecimal {
         Add => a + b,
         Subtract => a - b,
         Multiply => (a * b).with_scale(scales),
-        // MySQL computes in words of nine digits.
-        Divide => quotient(a, b, (scales + i64::from(DIVISION_DIGITS) + 8) / 9 * 9),
+        Divide => {
+            // MySQL computes in words of nine digits, and pads each operand to whole words.
+            let padded = |digits: i64| (digits.max(0) + 8) / 9 * 9;
+            let operands = padded(a.fractional_digit_count()) + padded(b.fractional_digit_count());
+            quotient(
+                a,
+                b,
+                padded(scales + i64::from(DIVISION_DIGITS)).max(operands.min(WORKING_SCALE_MAX)),
+            )
+        }
         IntegerDivide => quotient(a, b, 0),
         Remainder => a % b,
     }

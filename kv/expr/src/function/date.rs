@@ -1,47 +1,52 @@
 //! Functions of dates and times. An invalid date results in null, and in a warning.
 
-use std::fmt::Write;
-
 use bigdecimal::BigDecimal;
-use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
-use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime, Weekday};
+
+use chrono::{Datelike, Days, Months, NaiveDate, NaiveDateTime};
 
 use super::Class::Strict;
-use super::text::check_size;
+use super::date_pattern::{OF_DATES, format, format_duration, has_any, parse};
+use super::week::{WEEK_FROM_ONE, week};
 use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
-use crate::datum::{Type, Value, Zone, notation};
-use crate::error::{Error, Result};
+use crate::datum::{Context, Type, Value, Zone, notation};
+use crate::error::Result;
 
 const DATE: Returns = |_| Type::Date;
 const TIME: Returns = |a| Type::Time(a.iter().map(digits).max().unwrap_or(0));
-const DATETIME: Returns = |a| Type::DateTime(digits(&a[0]));
+const DATETIME: Returns = |a| Type::DateTime(moment_digits(&a[0]));
 
 /// A date stays a date if whole days are added. Only its value tells whether a string is one.
 const SHIFTED: Returns = |a| {
-    if a[0].1.is_none() && !a[0].0.is_moment() && !a[0].0.is_time() {
+    if !a[0].0.is_temporal() {
         return Type::TEXT;
     }
-    let is_date = a[0].0 == Type::Date
-        || a[0].1.and_then(Value::read_datetime).is_some_and(|it| !it.has_time);
+    let is_date = a[0].0 == Type::Date;
     let digits = match a[2].1.map(Unit::named) {
         Some(Unit::Micros(1)) => 6,
-        Some(Unit::Micros(SECOND)) => digits(&a[0]).max(digits(&a[1])),
+        Some(Unit::Micros(SECOND)) if a[2].1.is_some_and(|it| it.to_text() == "second") => {
+            digits(&a[0]).max(type_digits(&a[1].0))
+        }
         Some(Unit::Months(_) | Unit::Micros(DAY..)) if is_date => return Type::Date,
         _ => digits(&a[0]),
     };
     if a[0].0.is_time() { Type::Time(digits) } else { Type::DateTime(digits) }
 };
 
-/// A time stays a time if a duration is added.
+/// A time stays a time if a duration is added. Only its value tells whether a string is one.
 const MOVED: Returns = |a| {
-    let is_time =
-        matches!(a[0].0, Type::Time(_)) || a[0].1.is_some_and(|it| moment_of(it).is_none());
+    if !a[0].0.is_temporal() {
+        return Type::TEXT;
+    }
     let digits = digits(&a[0]).max(digits(&a[1]));
-    if is_time { Type::Time(digits) } else { Type::DateTime(digits) }
+    if a[0].0.is_time() { Type::Time(digits) } else { Type::DateTime(digits) }
 };
 
-const SECONDS: Returns = |a| match digits(&a[0]) {
+/// A time whose seconds are the last argument.
+const OF_SECONDS: Returns = |a| Type::Time(type_digits(&a[a.len() - 1].0));
+const SINCE_EPOCH: Returns = |a| Type::DateTime(type_digits(&a[0].0));
+
+const SECONDS: Returns = |a| match moment_digits(&a[0]) {
     0 => Type::INT,
     digits => Type::decimal(digits),
 };
@@ -56,12 +61,6 @@ const PARSED: Returns = |a| {
         (_, false) => Type::Date,
     }
 };
-
-/// The specifiers for parts of a date.
-const OF_DATES: &str = "abcDdejMmUvWwxYy";
-
-/// The bit of a mode of `WEEK` with which there is no week 0: those days belong to the year before.
-const WEEK_FROM_ONE: i64 = 2;
 
 pub(super) static ALL: &[Function] = &[
     Strict.of("date", 1..=1, DATE, |a| ok(a[0].clone())),
@@ -92,7 +91,7 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("makedate", 2..=2, DATE, |a| {
         ok(day_of_year(notation::full_year(a[0].to_i64()), a[1].to_i64()))
     }),
-    Strict.of("maketime", 3..=3, TIME, |a| {
+    Strict.of("maketime", 3..=3, OF_SECONDS, |a| {
         let (hours, minutes, micros) =
             (a[0].to_i64().clamp(-999, 999), a[1].to_i64(), seconds(&a[2]));
         let is_valid = (0..60).contains(&minutes) && (0..MINUTE).contains(&micros);
@@ -121,17 +120,23 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("minute", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / MINUTE % 60))),
     Strict.of("second", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() / SECOND % 60))),
     Strict.of("microsecond", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it.abs() % SECOND))),
-    Strict.of("time_to_sec", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it / SECOND))),
-    Strict.of("sec_to_time", 1..=1, TIME, |a| ok(duration(seconds(&a[0])))),
-    Strict.of("unix_timestamp", 1..=1, SECONDS, |a| {
-        field(a, |it| {
-            BigDecimal::new(
-                Some(to_micros(it)).filter(|it| UNIX_TIMES.contains(it)).unwrap_or(0).into(),
-                6,
-            )
-        })
+    // Unlike the four above, EXTRACT keeps the sign.
+    Strict.of("extract_time", 2..=2, INT, |a| {
+        ok(a[0].to_time().map(|it| match Unit::named(&a[1]) {
+            Unit::Micros(HOUR) => it / HOUR,
+            Unit::Micros(unit @ (MINUTE | SECOND)) => it / unit % 60,
+            _ => it % SECOND,
+        }))
     }),
-    Strict.of("from_unixtime", 1..=1, DATETIME, |a| {
+    Strict.of("time_to_sec", 1..=1, INT, |a| ok(a[0].to_time().map(|it| it / SECOND))),
+    Strict.of("sec_to_time", 1..=1, OF_SECONDS, |a| ok(duration(seconds(&a[0])))),
+    Strict
+        .of("unix_timestamp", 1..=1, SECONDS, |a| {
+            let micros = a[0].to_datetime().map(to_micros).filter(|it| UNIX_TIMES.contains(it));
+            ok(BigDecimal::new(micros.unwrap_or(0).into(), 6))
+        })
+        .warning_if(|a, _| Context::DateParts.read(a[0].clone()).1.is_some()),
+    Strict.of("from_unixtime", 1..=1, SINCE_EPOCH, |a| {
         ok(from_micros(seconds(&a[0]))
             .filter(|it| UNIX_TIMES.contains(&to_micros(*it)))
             .map(|it| Value::DateTime(it, 6)))
@@ -147,7 +152,9 @@ pub(super) static ALL: &[Function] = &[
         ok(both(a).map(|(end, start)| Unit::named(&a[2]).between(start, end)))
     }),
     Strict.of("timediff", 2..=2, TIME, |a| {
-        ok(match (moment_of(&a[0]), moment_of(&a[1])) {
+        let has_date = a.iter().any(|it| Type::of(it).is_moment());
+        let read = if has_date { Value::to_datetime } else { moment_of };
+        ok(match (read(&a[0]), read(&a[1])) {
             (Some(_), Some(_)) if has_time(&a[0]) != has_time(&a[1]) => None,
             (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
             (None, None) => {
@@ -222,16 +229,23 @@ impl Unit {
     }
 }
 
-/// Returns the number of fractional digits of an argument.
-fn digits(argument: &Argument<'_>) -> u8 {
-    match argument {
-        (_, Some(text @ Value::Text(..))) => {
-            let of_moment = moment_of(text).and(text.read_datetime()).map(|it| it.digits);
-            of_moment.or_else(|| Some(text.read_time()?.digits)).unwrap_or(0)
-        }
-        (ty, _) if ty.numeric() == Type::Double => 6,
-        (ty, _) => ty.scale().min(6),
+/// Returns the number of fractional digits of an argument that is read as a time.
+fn digits((ty, constant): &Argument<'_>) -> u8 {
+    let read = constant.filter(|it| it.is_string()).and_then(Value::read_time);
+    read.map_or_else(|| type_digits(ty), |it| it.digits)
+}
+
+/// Returns the number of fractional digits of an argument that is read as a date.
+fn moment_digits((ty, constant): &Argument<'_>) -> u8 {
+    match constant.filter(|it| it.is_string()) {
+        Some(text) if text.means_zero_date() => 0,
+        Some(text) if let Some(read) = text.read_datetime() => read.digits,
+        _ => type_digits(ty),
     }
+}
+
+fn type_digits(ty: &Type) -> u8 {
+    if ty.numeric() == Type::Double { 6 } else { ty.scale().min(6) }
 }
 
 fn part<T: Into<Value>>(a: &[Value], extract: impl Fn(NaiveDateTime) -> T) -> Result<Value> {
@@ -252,11 +266,10 @@ fn duration(micros: i64) -> Value {
     Value::Time(micros.clamp(-2 * time::TIME_MAX, 2 * time::TIME_MAX), 6)
 }
 
-/// Returns the moment of a value, unless it is written as a time alone.
+/// Returns the moment of a value where a time could stand as well. Text is one only if it has a day and a time.
 fn moment_of(value: &Value) -> Option<NaiveDateTime> {
-    let text = value.to_text();
     value.to_datetime().filter(|_| {
-        text.trim_start_matches('-').contains('-') || notation::moment_with_time(&text).is_some()
+        Type::of(value).is_moment() || notation::moment_with_time(&value.to_text()).is_some()
     })
 }
 
@@ -265,10 +278,15 @@ fn has_time(value: &Value) -> bool {
 }
 
 fn add_time(start: &Value, micros: i64) -> Option<Value> {
-    match moment_of(start) {
-        Some(moment) => Some(Value::DateTime(from_micros(to_micros(moment) + micros)?, 6)),
-        None => Some(duration(start.to_time()? + micros)),
+    let digits = |end: i64| if end % SECOND == 0 { 0 } else { 6 };
+    if let Some(end) = moment_of(start).map(|it| to_micros(it) + micros) {
+        return Some(Value::DateTime(from_micros(end)?, digits(end)));
     }
+    let end = start.to_time()? + micros;
+    Some(match start {
+        Value::Time(..) => duration(end),
+        _ => Type::Time(digits(end)).cast(duration(end)),
+    })
 }
 
 /// Returns a day by its number from 1, which may lie in a later year.
@@ -276,20 +294,6 @@ fn day_of_year(year: i64, day: i64) -> Option<Value> {
     let first = NaiveDate::from_yo_opt(year.try_into().ok()?, 1)?;
     let date = first.checked_add_days(Days::new(u64::try_from(day).ok()?.checked_sub(1)?))?;
     (0..=9999).contains(&date.year()).then_some(Value::Date(date))
-}
-
-/// Returns the year and the number of a date's week, in one of the eight modes of `WEEK`.
-fn week(date: NaiveDate, mode: i64) -> (i32, i64) {
-    let first_day = if mode & 1 == 0 { Weekday::Sun } else { Weekday::Mon };
-    // Week 1 is the first with four days in its year, or the first whole one.
-    let day_in_first = if matches!(mode & 7, 1 | 3 | 4 | 6) { 4 } else { 7 };
-    let number = |year| {
-        let day = NaiveDate::from_yo_opt(year, day_in_first).expect("years have four digits");
-        (year, (date - day.week(first_day).first_day()).num_days().div_euclid(7) + 1)
-    };
-    let mut neighbours = [1, 0, -1].into_iter().map(|shift| number(date.year() + shift));
-    let from_one = neighbours.find(|(_, week)| mode & WEEK_FROM_ONE != 0 && *week > 0);
-    from_one.unwrap_or_else(|| number(date.year()))
 }
 
 /// Returns the length of an interval as a number of one unit.
@@ -349,134 +353,4 @@ fn shift(a: &[Value], sign: i64) -> Option<Value> {
         }
         _ => Value::DateTime(moment, if has_fraction { 6 } else { 0 }),
     })
-}
-
-/// A piece of a pattern of `DATE_FORMAT` or `STR_TO_DATE`.
-#[derive(Clone, Copy, PartialEq)]
-enum Piece {
-    Literal(char),
-    /// The letter after a percent sign.
-    Specifier(char),
-}
-
-fn pieces(pattern: &str) -> impl Iterator<Item = Piece> {
-    let mut letters = pattern.chars();
-    std::iter::from_fn(move || match letters.next()? {
-        '%' => Some(letters.next().map_or(Piece::Literal('%'), Piece::Specifier)),
-        other => Some(Piece::Literal(other)),
-    })
-}
-
-fn has_any(pattern: &str, specifiers: &str) -> bool {
-    pieces(pattern).any(|it| matches!(it, Piece::Specifier(letter) if specifiers.contains(letter)))
-}
-
-impl Piece {
-    /// Translates it for `strftime`, which has no ordinal suffix for `%D`.
-    fn to_strftime(self) -> Result<String> {
-        let specifier = match self {
-            Piece::Specifier(same) if "abdHIjmprSTUwYy".contains(same) => &format!("%{same}"),
-            Piece::Specifier('c') => "%-m",
-            Piece::Specifier('e' | 'D') => "%-d",
-            Piece::Specifier('f') => "%6f",
-            Piece::Specifier('h') => "%I",
-            Piece::Specifier('i') => "%M",
-            Piece::Specifier('k') => "%-H",
-            Piece::Specifier('l') => "%-I",
-            Piece::Specifier('M') => "%B",
-            Piece::Specifier('s') => "%S",
-            Piece::Specifier('v') => "%V",
-            Piece::Specifier('W') => "%A",
-            Piece::Specifier('x') => "%G",
-            Piece::Specifier(other @ ('u' | 'V' | 'X')) => {
-                return Err(Error::unsupported(&format!("%{other} in the pattern of a date")));
-            }
-            Piece::Specifier('%') | Piece::Literal('%') => "%%",
-            Piece::Specifier(other) | Piece::Literal(other) => &other.to_string(),
-        };
-        Ok(specifier.to_owned())
-    }
-}
-
-fn format(value: &Value, pattern: &str) -> Result<Value> {
-    let is_zero = value.is_zero_date() && !has_any(pattern, "abDjMUuVvWwXx");
-    let Some(moment) = value.to_datetime().or(is_zero.then_some(time::ZERO)) else {
-        return ok(Value::Null);
-    };
-    let mut text = String::new();
-    for piece in pieces(pattern) {
-        match piece {
-            Piece::Specifier('Y') if is_zero => write!(text, "0000"),
-            Piece::Specifier('y' | 'm' | 'd') if is_zero => write!(text, "00"),
-            Piece::Specifier('c' | 'e') if is_zero => write!(text, "0"),
-            Piece::Specifier('u') => write!(text, "{:02}", week(moment.date(), 1).1),
-            Piece::Specifier('V') => write!(text, "{:02}", week(moment.date(), WEEK_FROM_ONE).1),
-            Piece::Specifier('X') => write!(text, "{:04}", week(moment.date(), WEEK_FROM_ONE).0),
-            _ => write!(text, "{}", moment.format(&piece.to_strftime()?)),
-        }
-        .expect("the specifier is valid");
-        if piece == Piece::Specifier('D') {
-            text += match moment.day() {
-                1 | 21 | 31 => "st",
-                2 | 22 => "nd",
-                3 | 23 => "rd",
-                _ => "th",
-            };
-        }
-        check_size(text.len())?;
-    }
-    ok(text)
-}
-
-/// Formats a time, whose hours may exceed a day.
-fn format_duration(micros: i64, pattern: &str) -> Result<Value> {
-    let (hours, mut clock) = (micros.abs() / HOUR, String::from(if micros < 0 { "-" } else { "" }));
-    for piece in pieces(pattern) {
-        clock += &match piece {
-            Piece::Specifier('H') => format!("{hours:02}"),
-            Piece::Specifier('k') => hours.to_string(),
-            Piece::Specifier('T') => format!("{hours:02}:%i:%s"),
-            Piece::Specifier(letter) | Piece::Literal(letter @ '%') => format!("%{letter}"),
-            Piece::Literal(letter) => letter.to_string(),
-        };
-    }
-    format(&from_micros(micros.abs() % DAY).map(|it| Value::DateTime(it, 6)).into(), &clock)
-}
-
-/// Parses a moment or a time of day. Missing parts of the time are zero.
-/// Also returns whether all of the text was valid.
-fn parse(mut text: &str, pattern: &str) -> Result<(Value, bool)> {
-    let (mut parsed, mut micros) = (Parsed::new(), 0);
-    for piece in pieces(pattern) {
-        text = text.trim_start();
-        if text.is_empty() {
-            break;
-        }
-        if piece == Piece::Specifier('f') {
-            let digits = text.bytes().take(6).take_while(u8::is_ascii_digit).count();
-            micros = format!("{:0<6}", &text[..digits]).parse().unwrap_or(0);
-            text = &text[digits..];
-            continue;
-        }
-        let is_short_year = piece == Piece::Specifier('Y')
-            && text.bytes().take_while(u8::is_ascii_digit).count() <= 2;
-        let piece = if is_short_year { Piece::Specifier('y') } else { piece };
-        match parse_and_remainder(&mut parsed, text, StrftimeItems::new(&piece.to_strftime()?)) {
-            Ok(rest) if piece == Piece::Specifier('D') => text = rest.get(2..).unwrap_or_default(),
-            Ok(rest) => text = rest,
-            Err(_) => return Ok((Value::Null, false)),
-        }
-    }
-    let [half, hour, minute, second] =
-        [parsed.hour_div_12(), parsed.hour_mod_12(), parsed.minute(), parsed.second()]
-            .map(|it| i64::from(it.unwrap_or(0)));
-    let time = (12 * half + hour) * HOUR + minute * MINUTE + second * SECOND + micros;
-    let moment = || from_micros(to_micros(parsed.to_naive_date().ok()?.into()) + time);
-    let value = match has_any(pattern, OF_DATES) {
-        _ if second > 59 => None,
-        true => moment().map(|it| Value::DateTime(it, 6)),
-        false => Some(duration(time)),
-    };
-    let is_valid = value.is_some() && text.trim().is_empty();
-    Ok((value.into(), is_valid))
 }

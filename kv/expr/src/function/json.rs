@@ -20,7 +20,11 @@ pub(super) static ALL: &[Function] = &[
     }),
     Total.of("json_array", 0..=MANY, JSON, array),
     Total.of("json_object", 0..=MANY, JSON, object),
-    Strict.of("json_quote", 1..=1, EXACT_TEXT, |a| value_of(&Json::string(&a[0].to_text()))),
+    Strict.of("json_quote", 1..=1, EXACT_TEXT, |a| match &a[0] {
+        Value::Text(text, _) => value_of(&Json::string(text)),
+        Value::Bytes(_) => bail!(InvalidJson, "Cannot create a JSON value from a binary string"),
+        _ => bail!(ArgumentType, "Incorrect type for argument 1 in function json_quote."),
+    }),
     Strict.of("json_unquote", 1..=1, EXACT_TEXT, |a| match a[0].to_text() {
         text if text.len() > 1 && text.starts_with('"') && text.ends_with('"') => {
             match Json::read(&(*text).into())? {
@@ -171,7 +175,10 @@ fn at_path(
 
 fn contains(whole: &Json, part: &Json) -> bool {
     match (whole, part) {
-        (Json::Array(_), Json::Array(parts)) => parts.iter().all(|part| contains(whole, part)),
+        (Json::Array(items), Json::Array(parts)) => parts.iter().all(|part| match part {
+            Json::Array(_) => items.iter().any(|item| contains(item, part)),
+            _ => contains(whole, part),
+        }),
         (Json::Array(items), _) => items.iter().any(|item| contains(item, part)),
         (Json::Object(members), Json::Object(parts)) => {
             parts.iter().all(|(key, part)| members.get(key).is_some_and(|it| contains(it, part)))
@@ -222,7 +229,15 @@ fn append(json: &mut Json, new: Json) {
 fn remove(a: &[Value]) -> Result<Value> {
     let mut json = Json::read(&a[0])?;
     for text in a[1..].iter().map(Value::to_text) {
-        let steps = path(&text)?;
+        let mut steps = path(&text)?;
+        // The first element of a value that is no array is that value.
+        while let [parent @ .., Step::Index(at)] = &steps[..]
+            && !parent.is_empty()
+            && at.index(1) == Some(0)
+            && !matches!(follow(&mut json, parent), Some(Json::Array(_)))
+        {
+            steps.pop();
+        }
         let Some((last, parent)) = steps.split_last() else {
             bail!(WrongArguments, "The path '$' is not allowed in json_remove")
         };

@@ -1,12 +1,15 @@
-//! Functions of numbers and bits.
+//! Functions of numbers.
 
 use bigdecimal::RoundingMode;
 use bigdecimal::num_bigint::BigInt;
 
 use super::Class::{Strict, Volatile};
-use super::{DOUBLE, Function, INT, IS_NULL, Returns, TEXT, UNSIGNED, ok};
-use crate::datum::{Type, Value, number};
+use super::{DOUBLE, Function, INT, IS_NULL, Returns, TEXT, ok};
+use crate::datum::{Type, Value, double, number};
 use crate::error::{Result, bail};
+
+/// Maximum length of a computed double within a string.
+const DOUBLE_CHARS_MAX: usize = 22;
 
 const SIGNED: Returns = |a| match a[0].0.numeric() {
     Type::UNSIGNED if a[0].1.is_some() => Type::decimal(0),
@@ -40,8 +43,10 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("floor", 1..=1, ROUNDED, |a| round(a, RoundingMode::Floor)),
     Strict.of("ceil ceiling", 1..=1, ROUNDED, |a| round(a, RoundingMode::Ceiling)),
     Strict.of("format", 2..=2, TEXT, |a| ok(with_commas(&a[0], a[1].to_i64().clamp(0, 30)))),
-    // The planner applies it where a FLOAT becomes text.
+    // The planner applies these where a FLOAT or a computed DOUBLE becomes text.
     Strict.of("float_text", 1..=1, TEXT, |a| ok(number::printed_float(a[0].to_double()))),
+    Strict
+        .of("double_text", 1..=1, TEXT, |a| ok(double::fitted(a[0].to_double(), DOUBLE_CHARS_MAX))),
     Strict.of("conv", 3..=3, TEXT, |a| ok(convert(&a[0].to_text(), a[1].to_i64(), a[2].to_i64()))),
     Strict
         .of("pow power", 2..=2, DOUBLE, |a| finite("pow", a[0].to_double().powf(a[1].to_double()))),
@@ -70,19 +75,6 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("degrees", 1..=1, DOUBLE, |a| ok(a[0].to_double().to_degrees())),
     Strict.of("pi", 0..=0, DOUBLE, |_| ok(std::f64::consts::PI)),
     Volatile.of("rand", 0..=0, DOUBLE, |_| ok(rand::random::<f64>())),
-    Strict.of("~", 1..=1, UNSIGNED, |a| ok(!bits(&a[0]))),
-    Strict.of("&", 2..=2, UNSIGNED, |a| ok(bits(&a[0]) & bits(&a[1]))),
-    Strict.of("|", 2..=2, UNSIGNED, |a| ok(bits(&a[0]) | bits(&a[1]))),
-    Strict.of("^", 2..=2, UNSIGNED, |a| ok(bits(&a[0]) ^ bits(&a[1]))),
-    Strict.of("<<", 2..=2, UNSIGNED, |a| ok(bits(&a[0]).unbounded_shl(bits(&a[1]).min(64) as u32))),
-    Strict.of(">>", 2..=2, UNSIGNED, |a| ok(bits(&a[0]).unbounded_shr(bits(&a[1]).min(64) as u32))),
-    Strict.of("bit_count", 1..=1, INT, |a| ok(bits(&a[0]).count_ones())),
-    // CAST between integers wraps around.
-    Strict.of("signed", 1..=1, INT, |a| match a[0] {
-        Value::Int(_) => ok(bits(&a[0]).cast_signed()),
-        _ => ok(a[0].to_i64()),
-    }),
-    Strict.of("unsigned", 1..=1, UNSIGNED, |a| ok(bits(&a[0]))),
 ];
 
 fn finite(function: &str, result: f64) -> Result<Value> {
@@ -102,10 +94,26 @@ fn negate(value: &Value) -> Value {
 
 fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
     let digits = arguments.get(1).map_or(0, Value::to_i64).clamp(-400, 400);
-    let rounded = Value::from(arguments[0].to_decimal().with_scale_round(digits, mode));
-    match arguments[0] {
-        Value::Double(double) if rounded.truth() == Some(false) => ok(0.0_f64.copysign(double)),
-        _ => ok(rounded),
+    match &arguments[0] {
+        Value::Double(double) => finite("round", round_double(*double, digits, mode)),
+        exact => ok(exact.to_decimal().with_scale_round(digits, mode)),
+    }
+}
+
+/// Rounds in floating-point arithmetic, as MySQL does: `TRUNCATE(19.99e0, 2)` is 19.98.
+fn round_double(double: f64, digits: i64, mode: RoundingMode) -> f64 {
+    let whole = match mode {
+        RoundingMode::Down => f64::trunc,
+        RoundingMode::Floor => f64::floor,
+        RoundingMode::Ceiling => f64::ceil,
+        _ => f64::round_ties_even,
+    };
+    let unit = 10_f64.powf(digits.abs() as f64);
+    match digits {
+        ..0 if unit.is_finite() => whole(double / unit) * unit,
+        ..0 => 0.0,
+        _ if (double * unit).is_finite() => whole(double * unit) / unit,
+        _ => double,
     }
 }
 
@@ -113,8 +121,13 @@ fn round(arguments: &[Value], mode: RoundingMode) -> Result<Value> {
 fn with_commas(value: &Value, scale: i64) -> String {
     let mut text = match value {
         Value::Double(double) => {
-            let digits = value.to_decimal().abs().with_scale_round(scale, RoundingMode::HalfEven);
-            format!("{}{}", if *double < 0.0 { "-" } else { "" }, digits.to_plain_string())
+            let rounded = Value::Double(round_double(*double, scale, RoundingMode::HalfEven));
+            let digits = rounded.to_decimal().abs().with_scale_round(scale, RoundingMode::HalfEven);
+            format!(
+                "{}{}",
+                if double.is_sign_negative() { "-" } else { "" },
+                digits.to_plain_string()
+            )
         }
         exact => exact.to_decimal().with_scale_round(scale, RoundingMode::HalfUp).to_plain_string(),
     };
@@ -139,13 +152,4 @@ fn convert(text: &str, from: i64, to: i64) -> Option<String> {
     let is_negative = to < 0 && number.cast_signed() < 0;
     let number = if is_negative { BigInt::from(number.cast_signed()) } else { number.into() };
     Some(number.to_str_radix(to_radix).to_uppercase())
-}
-
-/// Returns a number in two's complement. A string loses its fraction, while a number is rounded.
-pub(super) fn bits(value: &Value) -> u64 {
-    let int = match value {
-        Value::Text(..) => Value::from(value.to_decimal().with_scale(0)).to_int(),
-        other => other.to_int(),
-    };
-    int.clamp(i64::MIN.into(), u64::MAX.into()) as u64
 }

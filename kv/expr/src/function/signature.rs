@@ -1,6 +1,6 @@
 //! The contexts in which functions read their arguments, and their use of collations.
 
-use crate::datum::Context::{self, Any, Integer, Moment, Real, Time, Truth};
+use crate::datum::Context::{self, Any, DateParts, Integer, Moment, Real, Time, Truth};
 
 /// Returns the context of an argument of a function, which is given by its first name.
 pub(super) fn context(function: &str, position: usize) -> Context {
@@ -13,7 +13,9 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         "round" | "truncate" | "format" => &[Real, Integer],
         "~" | "&" | "|" | "^" | "<<" | ">>" | "bit_count" | "signed" | "unsigned" | "space"
         | "char" | "inet_ntoa" | "from_days" | "makedate" => &[Integer],
-        "conv" | "left" | "right" | "substring" | "repeat" | "sha2" => &[Any, Integer],
+        "binary<<" | "binary>>" | "conv" | "left" | "right" | "substring" | "repeat" | "sha2" => {
+            &[Any, Integer]
+        }
         "substring_index" | "locate" => &[Any, Any, Integer],
         "lpad" | "rpad" => &[Any, Integer, Any],
         "insert" => &[Any, Integer, Integer, Any],
@@ -24,16 +26,16 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         "regexp_instr" => &[Any, Any, Integer, Integer, Integer, Any],
         "regexp_replace" => &[Any, Any, Any, Integer, Integer, Any],
         "maketime" => &[Integer, Integer, Real],
-        "date" | "timestamp" | "year" | "quarter" | "month" | "day" | "dayofyear" | "dayofweek"
-        | "weekday" | "weekofyear" | "to_days" | "last_day" | "year_month" | "dayname"
-        | "monthname" | "unix_timestamp" | "datediff" => &[Moment],
+        "year" | "quarter" | "month" | "day" | "year_month" | "date_format" => &[DateParts, Any],
+        "date" | "dayofyear" | "dayofweek" | "weekday" | "weekofyear" | "to_days" | "last_day"
+        | "dayname" | "monthname" | "datediff" => &[Moment],
         "week" | "yearweek" => &[Moment, Integer],
-        "date_format" | "date_add" | "date_sub" | "convert_tz" | "from_utc" | "to_utc" => {
+        "timestamp" | "date_add" | "date_sub" | "convert_tz" | "from_utc" | "to_utc" => {
             &[Moment, Any]
         }
         "timestampdiff" => &[Moment, Moment, Any],
         "time" | "hour" | "minute" | "second" | "microsecond" | "time_to_sec" => &[Time],
-        "time_format" => &[Time, Any],
+        "time_format" | "extract_time" => &[Time, Any],
         "addtime" | "subtime" => &[Any, Time],
         _ => &[Any],
     };
@@ -70,6 +72,8 @@ pub(super) fn inherits_collation(function: &str) -> bool {
             | "nullif"
             | "least"
             | "greatest"
+            | "least_date"
+            | "greatest_date"
     )
 }
 
@@ -87,6 +91,8 @@ pub(super) fn compares_text(function: &str) -> bool {
                 | "nullif"
                 | "least"
                 | "greatest"
+                | "least_date"
+                | "greatest_date"
         )
 }
 
@@ -103,6 +109,8 @@ pub(super) fn reads_text(function: &str) -> bool {
                 | "instr"
                 | "find_in_set"
                 | "crc32"
+                | "ascii"
+                | "ord"
         )
 }
 

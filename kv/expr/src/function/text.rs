@@ -11,12 +11,10 @@ use sha1::Sha1;
 use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::Class::{Characters, Strict, Total, Volatile};
-use super::math::bits;
-use super::{Function, INT, IS_NULL, MANY, Returns, STRING, TEXT, UNSIGNED, ok};
+use super::bitwise::bits;
+use super::{BYTES, Function, INT, IS_NULL, MANY, STRING, TEXT, UNSIGNED, ok};
 use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail};
-
-const BYTES: Returns = |_| Type::BYTES;
 
 static CRC32: Crc<u32> = Crc::<u32>::new(&CRC_32_ISO_HDLC);
 
@@ -61,7 +59,12 @@ pub(super) static ALL: &[Function] = &[
         let (word, set, collation) = (a[0].to_text(), a[1].to_text(), collation(a));
         // Trailing spaces count here in every collation.
         let is_word = |it: &str| collation.compare(&format!("{it},"), &format!("{word},")).is_eq();
-        ok(set.split(',').position(is_word).filter(|_| !set.is_empty()).map_or(0, |at| at + 1))
+        // MySQL does not search a set that has fewer bytes than the word.
+        ok(set
+            .split(',')
+            .position(is_word)
+            .filter(|_| set.len() >= word.len().max(1))
+            .map_or(0, |at| at + 1))
     }),
     // The number of a SET value, given all members of its type.
     Strict.of("set_bits", 2..=2, UNSIGNED, |a| {
@@ -92,7 +95,8 @@ pub(super) static ALL: &[Function] = &[
         ok(like(&a[0].to_text(), &a[1].to_text(), escape, collation(a)))
     }),
     Characters.of("insert", 4..=4, STRING, |a| match count(&a[1]).checked_sub(1) {
-        Some(kept) if kept < length(&a[0]) => {
+        // MySQL checks the position against the length in bytes.
+        Some(kept) if kept <= length(&a[0]) && kept < a[0].to_bytes().len() => {
             let rest =
                 usize::try_from(a[2].to_i64()).map_or(usize::MAX, |it| kept.saturating_add(it));
             let parts = [slice(&a[0], 0, kept)?, a[3].clone(), slice(&a[0], rest, usize::MAX)?];
@@ -120,7 +124,7 @@ pub(super) static ALL: &[Function] = &[
         ok(bytes.iter().take(width).fold(0, |code, byte| code << 8 | u32::from(*byte)))
     }),
     Strict.of("bit_length", 1..=1, INT, |a| ok(8 * a[0].to_bytes().len())),
-    Strict.of("oct", 1..=1, TEXT, |a| ok(format!("{:o}", bits(&a[0])))),
+    Strict.of("oct", 1..=1, TEXT, |a| ok(format!("{:o}", whole_bits(&a[0])))),
     Strict.of("crc32", 1..=1, INT, |a| ok(CRC32.checksum(&a[0].to_bytes()))),
     Strict.of("to_base64", 1..=1, TEXT, |a| {
         check_size(a[0].to_bytes().len() / 2 * 3)?;
@@ -143,7 +147,7 @@ pub(super) static ALL: &[Function] = &[
         })
         .warning_if(IS_NULL),
     Strict.of("ascii", 1..=1, INT, |a| ok(a[0].to_bytes().first().copied().unwrap_or(0))),
-    Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", bits(&a[0])))),
+    Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", whole_bits(&a[0])))),
     Strict.of("hex", 1..=1, TEXT, |a| {
         if Type::of(&a[0]).is_number() {
             return ok(format!("{:X}", bits(&a[0])));
@@ -190,6 +194,11 @@ pub(super) fn check_size(bytes: usize) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Returns the bits of a number without its fraction.
+fn whole_bits(value: &Value) -> u64 {
+    bits(&value.to_string().into())
 }
 
 fn count(value: &Value) -> usize {
@@ -273,6 +282,9 @@ fn substring_index(a: &[Value]) -> Result<Value> {
 fn pad(a: &[Value]) -> Result<Option<(String, String)>> {
     let Ok(width) = usize::try_from(a[1].to_i64()) else { return Ok(None) };
     check_size(width)?;
+    if width > length(&a[0]) && a[2].to_text().is_empty() {
+        return Ok(Some(Default::default()));
+    }
     let fill = a[2].to_text().chars().cycle().take(width.saturating_sub(length(&a[0]))).collect();
     Ok(Some((a[0].to_text().chars().take(width).collect(), fill)))
 }
@@ -299,8 +311,12 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
         let rest = &haystack[offsets.next()?..];
         return Some(start + rest[..rest.find(&*needle)?].chars().count());
     }
+    // Trailing spaces count here in every collation.
+    let spaces = |text: &str| text.len() - text.trim_end_matches(' ').len();
     let is_match = |at: usize| {
-        haystack.get(at..at + needle.len()).is_some_and(|it| collation.compare(it, &needle).is_eq())
+        haystack.get(at..at + needle.len()).is_some_and(|it| {
+            collation.compare(it, &needle).is_eq() && spaces(it) == spaces(&needle)
+        })
     };
     Some(start + offsets.position(is_match)?)
 }

@@ -309,9 +309,7 @@ impl Column {
 
     /// Returns the nearest value that it can hold, and the error that storing it causes in strict mode.
     pub(crate) fn convert(&self, value: Value) -> (Value, Option<Kind>) {
-        // Unlike `CAST`, a column rounds the seconds before it drops the time.
-        let first = if self.ty == Type::Date { &Type::DateTime(0) } else { &self.ty };
-        let (mut value, mut loss) = first.convert(value);
+        let (mut value, mut loss) = self.ty.store(value);
         if let (Some((precision, scale)), Value::Double(double)) = (self.limits.digits, &value) {
             let (unit, whole) = (10_f64.powi(scale.into()), double.floor());
             let rounded = whole + ((double - whole) * unit).round_ties_even() / unit;
@@ -323,7 +321,7 @@ impl Column {
         if self.limits.is_unsigned && !value.is_null() && value.to_double() < 0.0 {
             return (self.ty.zero(), Some(Kind::OutOfRange));
         }
-        (if self.ty == Type::Date { self.ty.cast(value) } else { value }, loss)
+        (value, loss)
     }
 
     /// Returns its value in rows that are older than the column.

@@ -14,13 +14,13 @@ use std::sync::Arc;
 
 use super::batch::{backfill, in_batches};
 use super::cleanup::settle;
-use super::draft::Draft;
+use super::draft::{Draft, is_widening};
 use super::edit::Editor;
 use super::references::{Transition, announce, check_rows};
 use super::{Ddl, check_free};
 use crate::catalog::{self, Column, Index, IndexState, Link, Object, Privilege, Table};
 use crate::codec::key;
-use crate::datum::Zone;
+use crate::datum::{Type, Zone};
 use crate::error::{Cause, Result, bail, error};
 use crate::executor::Executor;
 use crate::plan::{Expr, Insert, Plan};
@@ -184,13 +184,17 @@ impl Ddl<'_> {
         let insert = Insert {
             target: planner.target(source.clone(), false)?,
             rows: Plan::unit(),
+            missing: Vec::new(),
             order: (0..new.columns.len()).collect(),
             new: source,
             replace: false,
         };
         // MySQL's number for a null depends on whether it could change the table in place.
-        let is_retyped =
-            |it: &Column| old.columns.iter().any(|old| old.id == it.id && old.ty != it.ty);
+        let is_in_place =
+            |old: &Type, new: &Type| old == new || (old.is_text() && is_widening(old, new));
+        let is_retyped = |it: &Column| {
+            old.columns.iter().any(|old| old.id == it.id && !is_in_place(&old.ty, &it.ty))
+        };
         let is_converted =
             new.columns.iter().any(is_retyped) || new.checks.len() > old.checks.len();
         let mut resources = self.resources;
@@ -202,6 +206,7 @@ impl Ddl<'_> {
             txn.depend_on(old)?;
             let (mut executor, mut rows) =
                 (Executor::new(resources, Some(txn), planner.slots), Vec::new());
+            executor.start_writing(false);
             for pair in pairs {
                 rows.push(executor.eval_on(&old_source, Row::decode(old, pair)?, &cells)?);
             }

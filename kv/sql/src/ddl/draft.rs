@@ -3,6 +3,7 @@
 //! As in MySQL, the clauses apply at once. One that changes or drops something names it as the old table does, and
 //! each old column or key can be named once. Positions, new keys and new checks name the new columns.
 
+mod blobs;
 mod keys;
 
 use std::collections::{BTreeMap, HashSet};
@@ -49,6 +50,7 @@ impl Draft {
                 _ => {}
             }
         }
+        blobs::check_defaults(old, changes)?;
         draft.change_columns(old, changes)?;
         if changes.iter().any(|it| matches!(it, Change::Convert(_))) {
             draft.convert_columns();
@@ -58,9 +60,13 @@ impl Draft {
         draft.drop_hidden_columns(old);
         draft.carry_keys(old);
         draft.carry_checks(old, checked)?;
+        if let Some(name) = repeated(draft.table.columns.iter().map(|it| it.name.as_str()))? {
+            bail!(DuplicateColumn, "Duplicate column name '{name}'");
+        }
         changes.iter().try_for_each(|it| draft.add_constraint(it))?;
         draft.drop_implicit_indexes();
-        draft.validate().map(|()| draft)
+        draft.validate()?;
+        blobs::check_keys(old, &draft.table, changes).map(|()| draft)
     }
 
     /// Builds the new list of columns. The keys still have positions in the old one.
@@ -273,9 +279,6 @@ impl Draft {
 
     fn validate(&mut self) -> Result<()> {
         let table = &mut self.table;
-        if let Some(name) = repeated(table.columns.iter().map(|it| it.name.as_str()))? {
-            bail!(DuplicateColumn, "Duplicate column name '{name}'");
-        }
         let indexes = repeated(table.indexes.iter().map(|it| it.name.as_str()).chain(["PRIMARY"]))?;
         if let Some(name) = indexes.or(repeated(table.checks.iter().map(|it| it.name.as_str()))?) {
             bail!(DuplicateIndex, "Duplicate key name '{name}'");
@@ -341,7 +344,7 @@ fn repeated<'a>(names: impl Iterator<Item = &'a str> + Clone) -> Result<Option<&
 }
 
 /// Whether all stored values and keys of one type are valid for another one as they are.
-fn is_widening(old: &Type, new: &Type) -> bool {
+pub(super) fn is_widening(old: &Type, new: &Type) -> bool {
     match (old, new, old.range().zip(new.range())) {
         (_, Type::Int(_) | Type::Unsigned(_), Some((old, new))) => {
             new.contains(old.start()) && new.contains(old.end())

@@ -74,10 +74,12 @@ impl Ddl<'_> {
                 }
                 (converted, default.is_volatile())
             }
-            // Copying fails if there are rows, and the mode forbids their zero dates.
-            None if column.is_not_null && !column.is_auto_increment => {
-                (column.ty.zero(), column.ty.is_moment() && resources.mode.rejects_zero_dates)
-            }
+            // Copying fails if there are rows, and the mode forbids their zero dates. MySQL exempts `TIMESTAMP`.
+            None if column.is_not_null && !column.is_auto_increment => (
+                column.ty.zero(),
+                matches!(column.ty, Type::Date | Type::DateTime(_))
+                    && resources.mode.rejects_zero_dates,
+            ),
             None => (Value::Null, false),
         };
         if is_new && !initial.is_null() {

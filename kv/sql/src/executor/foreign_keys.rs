@@ -70,10 +70,7 @@ impl<'a> Executor<'a> {
         let mark = self.txn()?.mark();
         match self.cascade(references, table, versions, rank_max, &mut Path::new()) {
             Err(error)
-                if matches!(
-                    error.cause,
-                    Cause::RowIsReferenced | Cause::NoReferencedRow | Cause::DuplicateInChild
-                ) =>
+                if matches!(error.cause, Cause::RowIsReferenced | Cause::NoReferencedRow) =>
             {
                 self.txn()?.undo_to(mark);
                 self.reject(error).map(|()| false)

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::write::{BATCH_ROWS, Changes};
 use super::{Evaluator, Executor};
 use crate::catalog::{Column, Table, floor_key};
-use crate::datum::Value;
+use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
 use crate::store::rows::{Duplicate, Row, checked};
@@ -19,10 +19,7 @@ impl Executor<'_> {
         let (slots, mut changes): (Vec<_>, _) =
             (insert.new.columns().collect(), Changes::default());
         // Drivers compute the ids of a list of rows from the first one.
-        if let Plan::Unary(input, Operator::Project(others)) = &insert.rows
-            && let Plan::Values { rows, slots } = &**input
-            && slots.iter().all(|it| insert.new.columns().contains(it))
-        {
+        if let Some((rows, slots, others)) = listed(insert) {
             self.is_single_insert = rows.len() == 1;
             let complete = |executor: &mut Self, row: &Vec<Expr>, number| {
                 let cells = slots.iter().zip(row).chain(others.iter().map(|(slot, it)| (slot, it)));
@@ -53,6 +50,9 @@ impl Executor<'_> {
     ) -> Result<()> {
         let complete = |executor: &mut Self, mut row: Vec<Value>, number| {
             for at in insert.order.iter().copied() {
+                if let Some((_, default)) = insert.missing.iter().find(|it| it.0 == at) {
+                    row[at] = executor.eval(default)?;
+                }
                 row[at] = executor.new_cell(
                     std::mem::take(&mut row[at]),
                     &insert.new.table.columns[at],
@@ -101,6 +101,19 @@ impl Executor<'_> {
         self.step()?;
         for (at, expr) in cells.map(|(slot, it)| (slot - insert.new.first, it)) {
             let value = self.eval(expr)?;
+            // MySQL has another number for the null of a JSON function.
+            if value.is_null()
+                && columns[at].is_not_null
+                && self.is_strict
+                && !self.is_single_insert
+                && expr.ty() == Type::Json
+            {
+                bail!(
+                    Truncated,
+                    "Data truncated for column '{}' at row {number}",
+                    columns[at].name
+                );
+            }
             row[at] = self.new_cell(value, &columns[at], number)?;
             self.memory.add(row[at].memory_bytes())?;
         }
@@ -249,7 +262,11 @@ impl Executor<'_> {
             let old = Row::decode(table, (key, stored))?;
             if !insert.replace {
                 self.slots[insert.new.columns()].clone_from_slice(&row.values);
+                // After a `SELECT`, no mode lets the update assign an invalid null.
+                let was_single = self.is_single_insert;
+                self.is_single_insert |= listed(insert).is_none();
                 let new = self.assigned(target, &old, changes.rows)?;
+                self.is_single_insert = was_single;
                 if self.replace(target, &old, &new)? {
                     changes.affected += 2;
                     changes.last_id = id_of(table, &new);
@@ -268,6 +285,15 @@ impl Executor<'_> {
         }
         Ok(true)
     }
+}
+
+/// The rows of `VALUES`, their slots, and the values of the other columns.
+type Listed<'a> = (&'a [Vec<Expr>], &'a [Slot], &'a [(Slot, Expr)]);
+
+fn listed(insert: &Insert) -> Option<Listed<'_>> {
+    let Plan::Unary(input, Operator::Project(others)) = &insert.rows else { return None };
+    let Plan::Values { rows, slots } = &**input else { return None };
+    slots.iter().all(|it| insert.new.columns().contains(it)).then_some((rows, slots, others))
 }
 
 fn id_of(table: &Table, row: &Row) -> u64 {

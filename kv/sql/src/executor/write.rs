@@ -7,8 +7,8 @@ use std::sync::Arc;
 use super::sorter::{Sorted, Sorter};
 use super::{Evaluator, Executor};
 use crate::catalog::Table;
-use crate::datum::Value;
-use crate::error::{Result, bail, error};
+use crate::datum::{Context, Value};
+use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Selection, TableRef, Target};
 use crate::store::rows::{Row, checked};
 
@@ -47,16 +47,25 @@ impl Executor<'_> {
         targets.iter().try_for_each(|it| self.will_write(&it.source.table, it.ignore))?;
         let (sources, mut changes): (Vec<_>, _) =
             (targets.iter().map(|it| &it.source).collect(), Changes::default());
+        // An invalid value is reported after the earlier rows, whose errors come first.
+        let mut invalid = None;
         let mut found = self.find(rows, &sources, |executor, at, old, found| {
+            if invalid.is_some() {
+                return Ok(());
+            }
             changes.rows += 1;
-            let new = executor.assigned(&targets[at], &old, changes.rows)?;
-            found.add(Vec::new(), pack(at, [old, new]))
+            match executor.assigned(&targets[at], &old, changes.rows) {
+                Err(error) if is_of_value(error.kind) => invalid = Some(error),
+                new => found.add(Vec::new(), pack(at, [old, new?]))?,
+            }
+            Ok(())
         })?;
         loop {
             let updates = found.by_ref().take(BATCH_ROWS).map(|it| Ok(unpack(it?.1)));
             let updates: Vec<(usize, [Row; 2])> = updates.collect::<Result<_>>()?;
             if updates.is_empty() {
-                return Ok(Changes { unchanged: changes.rows - changes.affected, ..changes });
+                changes.unchanged = changes.rows - changes.affected;
+                return invalid.map_or(Ok(changes), Err);
             }
             let claims = updates
                 .iter()
@@ -127,6 +136,9 @@ impl Executor<'_> {
     ) -> Result<Sorted> {
         let (mut found, mut seen, mut memory) =
             (self.sorter(None), HashSet::new(), self.memory.sibling());
+        if self.is_strict {
+            self.check_constants(&rows.conditions, false)?;
+        }
         self.for_each(&rows.plan, |executor| {
             for (at, source) in sources.iter().enumerate() {
                 let Some(row) = executor.current(source) else { continue };
@@ -143,7 +155,29 @@ impl Executor<'_> {
         found.finish()
     }
 
-    pub(super) fn start_writing(&mut self, ignore: bool) {
+    /// Evaluates the constant parts of some conditions, until one has the `decisive` truth. An invalid number there fails a
+    /// write even if no row is read.
+    fn check_constants(&mut self, conditions: &[Expr], decisive: bool) -> Result<()> {
+        for condition in conditions {
+            match condition {
+                _ if condition.slots().is_empty() => {
+                    if self.truth(condition)? == Some(decisive) {
+                        break;
+                    }
+                }
+                _ if decisive => {}
+                Expr::And(parts) => self.check_constants(parts, false)?,
+                Expr::Or(parts) => self.check_constants(parts, true)?,
+                _ => {
+                    let is_number = |it: &&Expr| matches!(it, Expr::Read(operand, Context::Real, _) if operand.as_constant().is_some());
+                    self.eval_all(condition.children().iter().filter(is_number))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn start_writing(&mut self, ignore: bool) {
         (self.is_strict, self.ignores) = (self.resources.mode.is_strict && !ignore, ignore);
     }
 
@@ -185,7 +219,10 @@ impl Executor<'_> {
         assignments: &[(usize, Expr)],
         number: u64,
     ) -> Result<()> {
-        for (at, expr) in assignments {
+        // A column that is assigned to itself is not checked again.
+        for (at, expr) in
+            assignments.iter().filter(|(at, it)| it.as_slot() != Some(source.first + at))
+        {
             let value = self.eval(expr)?;
             self.slots[source.first + at] =
                 self.convert(&value, &source.table.columns[*at], number)?;
@@ -230,6 +267,26 @@ impl Executor<'_> {
             },
         )
     }
+}
+
+/// Whether an error is caused by a value, so that the transaction can go on writing.
+fn is_of_value(kind: Kind) -> bool {
+    use Kind::{
+        DivisionByZero, InvalidJson, InvalidTime, InvalidValue, NotNull, OutOfRange, Overflow,
+        TooLong, Truncated,
+    };
+    [
+        DivisionByZero,
+        InvalidJson,
+        InvalidTime,
+        InvalidValue,
+        NotNull,
+        OutOfRange,
+        Overflow,
+        TooLong,
+        Truncated,
+    ]
+    .contains(&kind)
 }
 
 /// Turns versions of a row into one list: for each its values and its key, and then the position of their table.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::{Query, Slot};
 use crate::catalog::Table;
-use crate::datum::Type;
+use crate::datum::{Type, Value};
 use crate::syntax::ast::{Comparison, Strength};
 
 pub(crate) type Expr = expr::Expr<Field, Subquery>;
@@ -24,6 +24,8 @@ pub(crate) struct Field {
     pub(crate) keeps_name: bool,
     pub(crate) is_not_null: bool,
     pub(crate) strength: Strength,
+    /// The value that it shows, if that is a constant. An outer join can still make it null.
+    pub(crate) literal: Option<Value>,
     /// The stored column that it shows.
     pub(crate) origin: Option<(Arc<Table>, usize)>,
 }

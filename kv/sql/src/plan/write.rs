@@ -44,6 +44,8 @@ pub(crate) struct Insert {
     pub(crate) rows: Plan,
     /// The positions of all columns, in the order in which their values are converted.
     pub(crate) order: Vec<usize>,
+    /// The columns without a default that a `SELECT` leaves out. They are reported after the values of the first row.
+    pub(crate) missing: Vec<(usize, Expr)>,
     pub(crate) new: TableRef,
     pub(crate) replace: bool,
 }

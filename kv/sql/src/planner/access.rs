@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::Environment;
 use super::cost::{Estimator, UNKNOWN_SHARE};
 use crate::catalog::IndexState;
-use crate::datum::Type;
+use crate::datum::{Context, Type};
 use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TableRef, Test};
 use crate::syntax::ast::Comparison;
 
@@ -206,7 +206,8 @@ impl KeyColumn<'_> {
                 if subquery.test == Test::Any(Comparison::Eq)
                     && subquery.outer.is_empty()
                     && matches!(&row[..], [operand] if is_this(operand))
-                    && self.keeps_order(&subquery.query.fields[0].ty) =>
+                    && self.keeps_order(&subquery.query.fields[0].ty)
+                    && !self.is_finer_than(&subquery.query.fields[0].ty) =>
             {
                 Some(Bounds::Among(subquery.clone()))
             }
@@ -232,7 +233,27 @@ impl KeyColumn<'_> {
         let is_known = !value.is_volatile()
             && !value.slots().iter().any(|it| self.source.columns().contains(it));
         let is_usable = comparison != Comparison::Ne && is_known && self.keeps_order(&value.ty());
-        is_usable.then(|| Bounds::Compare(comparison, value.clone()))
+        is_usable.then(|| {
+            Bounds::Compare(
+                comparison,
+                match value {
+                    // As a double, the text of a large id would lead to the key of a neighbour. A `CASE` converts it without a report.
+                    Expr::Read(text, Context::Real | Context::UncheckedReal, _)
+                        if comparison == Comparison::Eq
+                            && self.ty.widened() != Type::Double
+                            && text.as_constant().is_none() =>
+                    {
+                        Expr::Case(vec![Expr::clone(text)], Type::decimal(self.ty.scale()))
+                    }
+                    _ => value.clone(),
+                },
+            )
+        })
+    }
+
+    /// Whether several integers of the column can equal one value of a type, so that a lookup would miss some.
+    fn is_finer_than(&self, other: &Type) -> bool {
+        matches!(*self.ty, Type::INT | Type::UNSIGNED) && *other == Type::Double
     }
 
     /// Whether the column is compared with values of a type in the order of its keys. Text is not, with numbers.

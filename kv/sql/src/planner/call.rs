@@ -2,11 +2,11 @@
 
 use std::mem::replace;
 
-use super::Planner;
 use super::collation::{self, constant, has_collation};
+use super::comparison::{check_dates, comparable};
+use super::{Planner, overload};
 
-use super::expression::operand_columns;
-use super::operand::{self, argument_count, as_json, as_number, comparable, compare, read};
+use super::operand::{self, argument_count, as_json, as_number, operand_columns, read};
 use super::scope::{Clause, Scope};
 use super::source::table_fields;
 use super::zone::stored_timestamp;
@@ -16,7 +16,7 @@ use crate::function::Function;
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
 use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
-use crate::syntax::ast::{self, Arithmetic, Comparison, Frame, Strength};
+use crate::syntax::ast::{self, Arithmetic, Frame, Strength};
 
 impl Planner<'_> {
     pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
@@ -55,13 +55,7 @@ impl Planner<'_> {
         if name == "grouping" {
             return self.grouping(&call.arguments);
         }
-        let mut arguments = match name {
-            "-" | "~" | "&" | "|" | "^" | "<<" | ">>" | "round" | "truncate" | "floor" | "ceil"
-            | "ceiling" => {
-                call.arguments.iter().map(|it| self.operand(it)).collect::<Result<_>>()?
-            }
-            _ => self.arguments(call)?,
-        };
+        let mut arguments = self.arguments(call)?;
         if let Some(value) = self.session_function(name, &arguments) {
             self.environment.dependencies.note_transient();
             return Ok(constant(value, Strength::System));
@@ -75,9 +69,9 @@ impl Planner<'_> {
                 .unwrap_or_default();
             let keeps_time = matches!(function.name(), "date_add" | "date_sub")
                 && ["hour", "minute", "second"].iter().any(|it| unit.ends_with(it));
-            for at in (0..arguments.len())
-                .filter(|at| function.context(*at) == Context::Moment && !keeps_time)
-            {
+            for at in (0..arguments.len()).filter(|at| {
+                matches!(function.context(*at), Context::Moment | Context::DateParts) && !keeps_time
+            }) {
                 arguments[at] = self.dated(arguments[at].clone(), &Type::Date)?;
             }
         }
@@ -102,7 +96,13 @@ impl Planner<'_> {
                     if has_collation(operand) { operand.ty().collation().name() } else { "binary" };
                 Ok(constant(name.into(), Strength::System))
             }
-            ("unix_timestamp", [local]) => operand::call(name, vec![self.in_utc(local.clone())?]),
+            ("unix_timestamp", [local]) => {
+                operand::call(name, vec![self.in_utc(self.dated(local.clone(), &Type::Date)?)?])
+            }
+            ("timestamp", [day, time]) => operand::call(
+                "addtime",
+                vec![operand::call(name, vec![day.clone()])?, time.clone()],
+            ),
             ("from_unixtime", [_]) => self.in_local_time(operand::call(name, arguments)?),
             ("json_valid", [value])
                 if !(value.ty().is_string() || matches!(value.ty(), Type::Json | Type::Null)) =>
@@ -122,22 +122,24 @@ impl Planner<'_> {
                 ))
             }
             ("<=>", [left, right]) => {
-                operand::check_dates(left, right)?;
+                check_dates(left, right)?;
                 operand::call(name, comparable(left.clone(), right.clone())?.into())
             }
-            ("least" | "greatest", _) => operand::call(name, operand::ranked(arguments)?),
-            ("nullif", [value, other]) if !value.is_volatile() => {
-                operand::check_dates(value, other)?;
-                let is_equal = compare(Comparison::Eq, self.copy(value)?, other.clone())?;
-                Ok(Expr::Case(
-                    vec![is_equal, Expr::Constant(Value::Null), value.clone()],
-                    value.ty(),
-                ))
+            ("least" | "greatest", _) => overload::extreme(name, arguments),
+            ("~" | "&" | "|" | "^" | "<<" | ">>" | "bit_count", _) => {
+                overload::bitwise(name, arguments)
             }
-            ("field", _) if arguments.iter().any(|it| it.ty().is_number()) => operand::call(
-                name,
-                arguments.into_iter().map(|it| read(it, Context::Real)).collect(),
-            ),
+            ("hex", [number]) if number.ty().is_number() => {
+                operand::call(name, vec![read(arguments.remove(0), Context::Integer)])
+            }
+            ("nullif", [value, other]) if !value.is_volatile() => {
+                overload::null_if(self.copy(value)?, other.clone())
+            }
+            ("find_in_set", [word, set @ Expr::Field(_)]) if let Type::Set(words) = set.ty() => {
+                overload::find_member(self.copy(word)?, set.clone(), &words)
+            }
+            ("elt", _) => overload::element(arguments),
+            ("field", _) => overload::field(arguments),
             (
                 "date_add" | "adddate" | "timestampadd" | "date_sub" | "subdate",
                 [_, amount, unit],
@@ -158,8 +160,19 @@ impl Planner<'_> {
         let convert = |(position, expr)| {
             if is_json_value(&call.name, position) { as_json(expr) } else { Ok(expr) }
         };
-        let arguments = self.exprs(&call.arguments)?.into_iter();
-
+        let function = Function::named(&call.name);
+        let argument = |(at, it)| match function {
+            Some(function) if function.context(at).is_numeric() => self.operand(it),
+            _ if matches!(&*call.name, "<=>" | "as_real") => self.comparand(it),
+            _ => self.expr(it),
+        };
+        let arguments = call
+            .arguments
+            .iter()
+            .enumerate()
+            .map(argument)
+            .collect::<Result<Vec<_>>>()?
+            .into_iter();
         match call.name.as_str() {
             "json_arrayagg" if call.arguments.len() == 1 => Ok(vec![operand::call(
                 "json_array",
@@ -221,10 +234,26 @@ impl Planner<'_> {
                 bits if matches!(bits.ty(), Type::Bit(_)) => vec![bits],
                 other => vec![operand::as_text(other)],
             },
-            (_, [argument]) => vec![read(self.expr(argument)?, function.context())],
+            (_, [argument]) => match (self.expr(argument)?, function.context()) {
+                (bytes, Context::Integer)
+                    if collation::is_binary(&bytes) && bytes.as_constant().is_none() =>
+                {
+                    return Err(Error::unsupported(
+                        "BIT_AND, BIT_OR and BIT_XOR of binary strings",
+                    ));
+                }
+                (other, context) => vec![read(other, context)],
+            },
             _ => return Err(argument_count(&call.name)),
         };
-        let (order, slots) = (self.sort_keys(&call.order)?, arguments[0].slots());
+        let (mut order, slots): (Vec<_>, _) = (
+            self.sort_keys(&call.order)?.into_iter().map(null_as_zero).collect(),
+            arguments[0].slots(),
+        );
+        // Applications rely on the order that MySQL's removal of duplicates leaves.
+        if call.is_distinct && order.is_empty() && matches!(function, Aggregate::Concat(_)) {
+            order.push(sort_key(self.copy(&arguments[0])?, false));
+        }
         let result = self.field(
             &call.name,
             collation::derived(function.result_type(&arguments[0].ty()), &arguments[..1], false)?,
@@ -315,6 +344,16 @@ pub(super) fn sort_key(expr: Expr, is_descending: bool) -> SortKey {
         stored_timestamp(&expr).cloned().unwrap_or(expr)
     };
     SortKey { expr, is_descending }
+}
+
+/// Converts a key of `GROUP_CONCAT`, which sorts a null as the empty string or as 0.
+fn null_as_zero(key: SortKey) -> SortKey {
+    let ty = key.expr.ty();
+    if !ty.is_string() && !ty.is_integer() {
+        return key;
+    }
+    let coalesce = Function::named("coalesce").expect("it is a function");
+    SortKey { expr: Expr::Call(coalesce, vec![key.expr, Expr::Constant(ty.zero())], ty), ..key }
 }
 
 /// Adds to a window the clauses of those that it extends.

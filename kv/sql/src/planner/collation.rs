@@ -3,27 +3,75 @@
 //! The operand with the greatest [`Strength`] decides, and the others are given its collation. So the executor only
 //! compares text of one collation, and an index is used exactly if its column has kept its own.
 
-use std::cmp::Reverse;
-
-use crate::datum::{Collation, Length, Type, Value};
+use super::folding;
+use crate::datum::{Charset, Collation, Length, Type, Value};
 use crate::error::{Result, bail};
 use crate::function::Function;
 use crate::plan::{Expr, Test};
 use crate::syntax::ast::Strength;
 
+/// The collation that an operand brings along.
+#[derive(Clone, Copy)]
+struct Claim {
+    collation: Collation,
+    strength: Strength,
+    is_bytes: bool,
+    /// Whether it comes from version 0.1.0, whose collations stood for any name.
+    is_legacy: bool,
+}
+
+impl Claim {
+    /// Bytes win a tie, then a larger character set, and then a binary collation.
+    fn rank(self) -> impl Ord {
+        let Claim { collation, strength, is_bytes, is_legacy } = self;
+        (strength, is_bytes, collation.charset(), collation.is_binary(), !is_legacy)
+    }
+}
+
+fn claims<'a>(operands: impl IntoIterator<Item = &'a Expr>) -> Vec<Claim> {
+    let claim = |it: &Expr| Claim {
+        collation: it.ty().collation(),
+        strength: strength(it),
+        is_bytes: is_binary(it),
+        is_legacy: is_legacy(it),
+    };
+    operands.into_iter().filter(|it| has_collation(it) || is_binary(it)).map(claim).collect()
+}
+
+fn is_legacy(expr: &Expr) -> bool {
+    match (expr.ty().collation(), expr) {
+        (Collation::Binary, Expr::Field(field)) => {
+            field.origin.as_ref().is_some_and(|it| it.0.collation == Collation::Legacy)
+        }
+        (Collation::Binary, _) => expr.children().iter().any(is_legacy),
+        (collation, _) => collation == Collation::Legacy,
+    }
+}
+
+/// Returns the strongest claim. Columns that tie result in a mixture, which has the binary collation.
+fn winner(claims: &[Claim]) -> Option<Claim> {
+    let best = *claims.iter().max_by_key(|it| (it.rank(), it.collation))?;
+    let is_tied =
+        claims.iter().any(|it| it.collation != best.collation && it.rank() == best.rank());
+    if is_tied && best.strength == Strength::Column {
+        let collation = Collation::bin_of(best.collation.charset());
+        return Some(Claim { collation, strength: Strength::Mixed, ..best });
+    }
+    Some(best)
+}
+
 /// Returns how firmly an expression holds its collation.
 pub(super) fn strength(expr: &Expr) -> Strength {
-    let greatest = |parts: &mut dyn Iterator<Item = &Expr>| {
-        parts.filter(|it| has_collation(it)).map(strength).max().unwrap_or(Strength::Literal)
-    };
+    let greatest =
+        |parts: &[Expr]| winner(&claims(parts)).map_or(Strength::Literal, |it| it.strength);
     match expr {
         Expr::Field(field) => field.strength,
         Expr::Collate(.., strength) => *strength,
-        Expr::Cast(..) => Strength::Column,
+        Expr::Cast(..) | Expr::Call(.., Type::Json) => Strength::Column,
         Expr::Call(function, arguments, _) if function.inherits_collation() => {
-            greatest(&mut arguments.iter())
+            greatest(function.subject().map_or(arguments, |at| &arguments[at..=at]))
         }
-        Expr::Case(parts, _) => greatest(&mut parts.iter()),
+        Expr::Case(parts, _) => greatest(parts),
         Expr::Subquery(subquery, _) if subquery.test == Test::Scalar => {
             subquery.query.fields[0].strength
         }
@@ -44,24 +92,19 @@ pub(super) fn common<'a>(
     operands: impl IntoIterator<Item = &'a Expr>,
     is_compared: bool,
 ) -> Result<Option<(Collation, Strength)>> {
-    let operands: Vec<&Expr> = operands.into_iter().filter(|it| has_collation(it)).collect();
-    let mut texts: Vec<_> = operands.iter().map(|it| (it.ty().collation(), strength(it))).collect();
-    // A larger character set wins a tie, and then a binary collation. The order of version 0.1.0 stood for any name.
-    let rank = |&(it, strength): &(Collation, Strength)| {
-        (strength, it.charset(), it.is_binary(), it != Collation::Legacy)
-    };
-    texts.sort_by_key(|it| Reverse((rank(it), it.0)));
-    let Some(best @ &(collation, strength)) = texts.first() else { return Ok(None) };
-    let is_rival = |other: &(Collation, Strength)| match strength {
-        Strength::Explicit => other.1 == strength,
-        Strength::Column => is_compared && !collation.is_binary() && rank(other) == rank(best),
-        Strength::System | Strength::Literal => false,
-    };
-    let is_foreign = |it: &&&Expr| matches!(it.as_constant(), Some(Value::Text(text, _)) if collation.charset().restrict(text) != **text);
-    let foreign = operands.iter().find(is_foreign).map(|it| it.ty().collation());
-    if let Some(other) =
-        texts.iter().find(|it| it.0 != collation && is_rival(it)).map(|it| it.0).or(foreign)
-    {
+    let (bytes, texts): (Vec<&Expr>, Vec<_>) = operands.into_iter().partition(|it| is_binary(it));
+    let claims = claims(texts.iter().copied());
+    let Some(Claim { collation, strength, .. }) = winner(&claims) else { return Ok(None) };
+    if is_compared && strength == Strength::Mixed {
+        bail!(MixedCollations, "Illegal mix of collations; choose one with COLLATE");
+    }
+    let rival =
+        claims.iter().find(|it| it.strength == Strength::Explicit && it.collation != collation);
+    let foreign = texts
+        .iter()
+        .find(|it| is_foreign(it, collation.charset()))
+        .filter(|_| bytes.iter().all(|it| self::strength(it) < strength));
+    if let Some(other) = rival.map(|it| it.collation).or(foreign.map(|it| it.ty().collation())) {
         bail!(
             MixedCollations,
             "Illegal mix of collations ({}) and ({}); choose one with COLLATE",
@@ -72,15 +115,32 @@ pub(super) fn common<'a>(
     Ok(Some((collation, strength)))
 }
 
+/// Whether an operand is constant text that a character set cannot hold.
+fn is_foreign(operand: &Expr, charset: Charset) -> bool {
+    charset != Charset::Utf8mb4
+        && matches!(folding::string(operand), Some(Value::Text(text, _)) if charset.restrict(&text) != *text)
+}
+
 /// Returns the type and the strength of a result that is one of some operands, or is made of them.
 pub(super) fn derived<'a>(
     ty: Type,
     operands: impl IntoIterator<Item = &'a Expr>,
     is_compared: bool,
 ) -> Result<(Type, Strength)> {
-    Ok(match common(operands, is_compared)? {
+    let operands: Vec<&Expr> = operands.into_iter().collect();
+    let mut bytes = operands.iter().filter(|it| is_binary(it) || matches!(it.ty(), Type::Bit(_)));
+    let is_text_literal = |it: &&Expr| {
+        strength(it) == Strength::Literal
+            && folding::string(it).is_some_and(|it| str::from_utf8(&it.to_bytes()).is_ok())
+    };
+    Ok(match common(operands.iter().copied(), is_compared)? {
+        Some((collation, strength))
+            if ty == Type::BYTES && strength >= Strength::Column && bytes.all(is_text_literal) =>
+        {
+            (Type::TEXT.with_collation(collation), strength)
+        }
         Some((collation, strength)) => (ty.with_collation(collation), strength),
-        None => (ty, Strength::Literal),
+        None => (ty, bytes.map(|it| strength(it)).max().unwrap_or_default()),
     })
 }
 
@@ -88,43 +148,54 @@ pub(super) fn derived<'a>(
 pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
     let Some((collation, strongest)) = common(&*operands, true)? else { return Ok(()) };
     for operand in operands {
-        if let Some(Value::Bytes(bytes)) = operand.as_constant()
+        if is_binary(operand)
             && strongest > strength(operand)
+            && let Some(Value::Bytes(bytes)) = &folding::value(operand)
         {
             *operand = Expr::Constant(Value::of_string(bytes).with_collation(collation));
         } else if (operand.ty().is_text() && operand.ty().collation() != collation)
             || (is_binary(operand) && strongest == Strength::Explicit)
         {
-            *operand = collate(operand.clone(), collation, strength(operand));
+            *operand = collate(
+                narrowed(operand.clone(), collation.charset())?,
+                collation,
+                strength(operand),
+            );
         }
     }
     Ok(())
 }
 
 /// Converts the text among some operands to the collation of one of them.
-pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) {
+pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) -> Result<()> {
     if !has_collation(&operands[subject]) {
-        return;
+        return Ok(());
     }
     let collation = operands[subject].ty().collation();
     for operand in operands
         .iter_mut()
         .filter(|it| is_binary(it) || (has_collation(it) && it.ty().collation() != collation))
     {
-        let (mut converted, charset) = (operand.clone(), collation.charset());
-        if is_binary(operand) || operand.ty().collation().charset() > charset {
-            let check = Function::named("within_charset").expect("it is a function");
-            converted = Expr::Call(
-                check,
-                vec![converted, Expr::Constant(charset.name().into())],
-                Type::TEXT,
-            );
-        }
-        *operand = collate(converted, collation, Strength::Literal);
+        *operand =
+            collate(narrowed(operand.clone(), collation.charset())?, collation, Strength::Literal);
+    }
+    Ok(())
+}
+
+/// Adds a check that a string fits a character set, unless that is certain. A constant is checked at once.
+fn narrowed(operand: Expr, charset: Charset) -> Result<Expr> {
+    if !is_binary(&operand) && operand.ty().collation().charset() <= charset {
+        return Ok(operand);
+    }
+    let (check, name) =
+        (Function::named("within_charset").expect("it is a function"), charset.name().into());
+    match folding::value(&operand) {
+        Some(value) => Ok(check.apply(&[value, name], &Type::TEXT).map(|_| operand)?),
+        None => Ok(Expr::Call(check, vec![operand, Expr::Constant(name)], Type::TEXT)),
     }
 }
 
-fn is_binary(expr: &Expr) -> bool {
+pub(super) fn is_binary(expr: &Expr) -> bool {
     matches!(expr.ty(), Type::Bytes(_))
 }
 
@@ -140,6 +211,9 @@ pub(super) fn align_with<'a>(
     let are_strings = all().all(|it| it.ty().is_string() || it.ty() == Type::Null);
     let firmest = all().filter(|it| has_collation(it)).map(strength).max();
     if are_strings && all().any(|it| is_binary(it) && Some(strength(it)) >= firmest) {
+        // MySQL goes from left to right, so bytes do not resolve an earlier conflict.
+        let earlier = others.clone().map(|it| it as &Expr).take_while(|it| !is_binary(it));
+        common(earlier.chain([&*operand]).filter(|it| strength(it) >= Strength::Column), true)?;
         *operand = operand.clone().cast(&Type::BYTES);
     } else if let Some((collation, strongest)) = common(all(), true)?
         && (are_strings || strongest == Strength::Explicit)
@@ -163,9 +237,9 @@ pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
     operands.into_iter().map(adopt).collect()
 }
 
-/// Fails if only one of a subject and its regular expression is binary.
+/// Fails if only one of a subject and its regular expression is binary. MySQL exempts a `BLOB` subject.
 pub(super) fn check_pattern(function: &str, subject: &Expr, pattern: &Expr) -> Result<()> {
-    if (is_binary(subject) && pattern.ty().is_text())
+    if (is_binary(subject) && !subject.ty().is_blob() && pattern.ty().is_text())
         || (is_binary(pattern) && subject.ty().is_text())
     {
         bail!(

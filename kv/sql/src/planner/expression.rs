@@ -1,23 +1,18 @@
-//! Names and types of expressions. `BETWEEN`, `IN` and comparisons of rows become `AND` and `OR`.
+//! Names and types of expressions.
 
-use std::cmp::Ordering;
-use std::sync::Arc;
-
-use super::Planner;
-use super::collation::{self, collate, constant, strength};
+use super::collation::{self, collate, constant};
+use super::comparison::{Rule, without_json};
 use super::operand::{
-    as_json, as_number, as_text, bounded, call, check_dates, check_kinds, comparable, compare,
-    read, without_json,
+    as_json, as_number, as_text, before_text, call, map_results, operand_columns, read,
 };
+use super::quotient::{is_rounding, unrounded};
 use super::scope::Scope;
+use super::{Planner, folding};
 use crate::datum::{Collation, Context, Type, Value};
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Result, bail};
 use crate::function::arithmetic;
-use crate::plan::{Expr, Operator, Query, Subquery, Test};
-use crate::syntax::ast::{self, Comparison, Strength};
-
-/// Maximum number of columns of rows that are compared by order.
-const ORDERED_COLUMNS_MAX: usize = 64;
+use crate::plan::Expr;
+use crate::syntax::ast::{self, Arithmetic, Comparison, Strength};
 
 impl Planner<'_> {
     /// Plans an expression whose values are exactly of its type.
@@ -40,16 +35,25 @@ impl Planner<'_> {
     }
 
     pub(super) fn condition(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        Ok(read(self.expr(expr)?, Context::Truth))
+        Ok(read(self.comparand(expr)?, Context::Truth))
     }
 
+    /// Plans the parts of `AND` or `OR`. Constants come first, since MySQL evaluates them before it reads a row.
     pub(super) fn conditions(&mut self, exprs: &[ast::Expr]) -> Result<Vec<Expr>> {
-        exprs.iter().map(|it| self.condition(it)).collect()
+        let mut parts: Vec<Expr> =
+            exprs.iter().map(|it| self.condition(it)).collect::<Result<_>>()?;
+        parts.sort_by_key(|it| !folding::is_constant(it));
+        Ok(parts)
+    }
+
+    /// Plans an operand of a comparison, which sees the extra digits of a quotient.
+    pub(super) fn comparand(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        if matches!(expr, ast::Expr::Arithmetic(..)) { self.operand(expr) } else { self.expr(expr) }
     }
 
     /// Plans an operand that is read as a number.
     pub(super) fn number(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        Ok(read(self.operand(expr)?, Context::Real))
+        Ok(read(unrounded(self.operand(expr)?), Context::Real))
     }
 
     /// Plans an operand of arithmetic, which keeps the extra digits of a quotient.
@@ -95,15 +99,7 @@ impl Planner<'_> {
             ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
             ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
             ast::Expr::Compare(comparison, pair) => self.comparison(*comparison, pair.each_ref()),
-            ast::Expr::Arithmetic(operator, sources) => {
-                let mut pair = [self.number(&sources[0])?, self.number(&sources[1])?];
-                sources
-                    .iter()
-                    .zip(&mut pair)
-                    .for_each(|(source, it)| self.refer_integer(source, it));
-                let ty = arithmetic::result_type(*operator, &pair[0].ty(), &pair[1].ty());
-                Ok(Expr::Arithmetic(*operator, Box::new(pair), ty))
-            }
+            ast::Expr::Arithmetic(operator, sources) => self.arithmetic(*operator, sources),
             ast::Expr::Between(parts) => self.between(parts),
             ast::Expr::In(operand, list) if let [only] = &list[..] => {
                 self.comparison(Comparison::Eq, [operand, only])
@@ -113,24 +109,32 @@ impl Planner<'_> {
                 self.case(operand.as_deref(), branches, otherwise)
             }
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
+            ast::Expr::Call(not)
+                if let ("not", [ast::Expr::Any(comparison, operand, query)]) =
+                    (&*not.name, &not.arguments[..]) =>
+            {
+                call("not", vec![self.any(*comparison, operand, query, true)?])
+            }
             ast::Expr::Call(call) => self.call(call),
-            ast::Expr::Subquery(query) => self.subquery(query, Test::Scalar, Vec::new()),
+            ast::Expr::Subquery(query) => self.scalar_subquery(query),
             ast::Expr::Exists(query) => self.exists(query),
             ast::Expr::Any(comparison, operand, query) => {
-                let row = self.row(operand)?;
-                self.subquery(query, Test::Any(*comparison), row)
+                self.any(*comparison, operand, query, false)
             }
         }
     }
 
-    fn comparison(&mut self, comparison: Comparison, pair: [&ast::Expr; 2]) -> Result<Expr> {
-        let (left, right) = (self.row(pair[0])?, self.row(pair[1])?);
-        let is_zero = |it: &Expr| self.is_zero_date(it);
-        let mut pairs = left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
-        pairs.try_for_each(|(left, right)| check_dates(left, right))?;
-        let mut planned = self.compare_rows(comparison, &left, &right)?;
-        self.refer_compared(pair, &mut planned);
-        Ok(planned)
+    fn arithmetic(&mut self, operator: Arithmetic, sources: &[ast::Expr; 2]) -> Result<Expr> {
+        let context =
+            if operator == Arithmetic::IntegerDivide { Context::Decimal } else { Context::Real };
+        let mut pair =
+            [self.operand(&sources[0])?, self.operand(&sources[1])?].map(|it| match it {
+                Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
+                _ => read(unrounded(it), context),
+            });
+        sources.iter().zip(&mut pair).for_each(|(source, it)| self.refer_integer(source, it));
+        let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
+        Ok(Expr::Arithmetic(operator, Box::new(pair), ty))
     }
 
     fn collated(&mut self, operand: &ast::Expr, collation: Collation) -> Result<Expr> {
@@ -165,7 +169,15 @@ impl Planner<'_> {
             Type::Json => call("cast_as_json", vec![as_json(self.expr(operand)?)?]),
             Type::Bytes(_) => Ok(Expr::Cast(Box::new(as_text(self.expr(operand)?)), ty.clone())),
             _ if ty.is_number() => {
-                Ok(Expr::Cast(Box::new(as_number(self.operand(operand)?)), ty.clone()))
+                let convert = |it| Expr::Cast(Box::new(as_number(it)), ty.clone());
+                let cast = convert(match self.operand(operand)? {
+                    Expr::Case(parts, own) if own.is_text() => {
+                        Expr::Case(map_results(parts, |it| convert(before_text(it))), ty.clone())
+                    }
+                    other => other,
+                });
+                // A second cast tells it from an implicit rounding, which may be removed.
+                Ok(if is_rounding(&cast) { convert(cast) } else { cast })
             }
             _ => {
                 let operand = self.expr(operand)?;
@@ -175,9 +187,10 @@ impl Planner<'_> {
     }
 
     /// Whether an expression is a string for the zero date, and the mode allows that.
-    fn is_zero_date(&self, expr: &Expr) -> bool {
+    pub(super) fn is_zero_date(&self, expr: &Expr) -> bool {
         !self.environment.mode.rejects_zero_dates
-            && expr.as_constant().is_some_and(|it| it.is_string() && it.means_zero_date())
+            && expr.ty().is_string()
+            && folding::value(expr).is_some_and(|it| it.means_zero_date())
     }
 
     /// Completes a value that is used as one of a type with a day: a time gets the current day, and zeros the zero date.
@@ -210,112 +223,6 @@ impl Planner<'_> {
         }
     }
 
-    /// Plans a row; a scalar is a row of one column.
-    pub(super) fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
-        self.exprs(if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) })
-    }
-
-    /// Plans a row that is evaluated for several comparisons.
-    fn repeated(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
-        let row = self.row(expr)?;
-        if row.iter().any(Expr::is_volatile) {
-            return Err(Error::unsupported(
-                "RAND() and the like as the operand of BETWEEN, IN or CASE; select it in a derived table",
-            ));
-        }
-        Ok(row)
-    }
-
-    fn compare_rows(
-        &mut self,
-        comparison: Comparison,
-        left: &[Expr],
-        right: &[Expr],
-    ) -> Result<Expr> {
-        if left.len() != right.len() || left.len() > ORDERED_COLUMNS_MAX {
-            return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
-        }
-        let mut pair = |comparison, at: usize| {
-            let (left, right) = (self.copy(&left[at])?, self.copy(&right[at])?);
-            let types = (left.ty(), right.ty());
-            self.compared_in_utc(compare(
-                comparison,
-                self.dated(left, &types.1)?,
-                self.dated(right, &types.0)?,
-            )?)
-        };
-        let mut rest = pair(comparison, left.len() - 1)?;
-        for at in (0..left.len() - 1).rev() {
-            let strict =
-                if comparison.holds(Ordering::Less) { Comparison::Lt } else { Comparison::Gt };
-            rest = match comparison {
-                Comparison::Eq => Expr::And(vec![pair(comparison, at)?, rest]),
-                Comparison::Ne => Expr::Or(vec![pair(comparison, at)?, rest]),
-                _ => Expr::Or(vec![
-                    pair(strict, at)?,
-                    Expr::And(vec![pair(Comparison::Eq, at)?, rest]),
-                ]),
-            };
-        }
-        Ok(rest)
-    }
-
-    fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
-        let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
-        if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
-            [*operand, *low, *high] = bounded([operand.clone(), low.clone(), high.clone()])?;
-        }
-        let mut tests = Vec::new();
-        for (comparison, source, bound) in
-            [(Comparison::Ge, low, &parts[1]), (Comparison::Le, high, &parts[2])]
-        {
-            let mut test = self.compare_rows(comparison, &parts[0], bound)?;
-            // A parameter as the operand is in both tests, and stays a constant.
-            self.refer_compared([&ast::Expr::Default, source], &mut test);
-            tests.push(test);
-        }
-        Ok(Expr::And(tests))
-    }
-
-    fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
-        let mut operand = self.repeated(operand)?;
-        let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
-        if let [single] = &mut operand[..] {
-            check_kinds(single, items.iter().flatten())?;
-            collation::align_with(single, items.iter().flatten())?;
-        }
-        let tests: Vec<Expr> = items
-            .iter()
-            .map(|it| self.compare_rows(Comparison::Eq, &operand, it))
-            .collect::<Result<_>>()?;
-        let ty = operand[0].ty();
-        let constant = |test: &Expr| match test {
-            Expr::Compare(_, pair)
-                if ty != Type::Json && pair[0].ty() == ty && pair[1].ty().has_keys_of(&ty) =>
-            {
-                pair[1].as_constant().cloned()
-            }
-            _ => None,
-        };
-        let (mut values, mut others) = (Vec::new(), Vec::new());
-        for test in tests {
-            match constant(&test) {
-                Some(value) => values.push(value),
-                None => others.push(test),
-            }
-        }
-        if values.is_empty() {
-            return Ok(Expr::Or(others));
-        }
-        values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
-        let search = Expr::In(Box::new(operand.remove(0)), values.into());
-        Ok(if others.is_empty() {
-            search
-        } else {
-            Expr::Or([search].into_iter().chain(others).collect())
-        })
-    }
-
     fn case(
         &mut self,
         operand: Option<&ast::Expr>,
@@ -324,13 +231,13 @@ impl Planner<'_> {
     ) -> Result<Expr> {
         let (operand, otherwise) =
             (operand.map(|it| self.repeated(it)).transpose()?, self.expr(otherwise)?);
-        let (mut parts, mut ty) = (Vec::new(), otherwise.ty());
+        let (mut parts, mut ty) = (Vec::new(), Type::Null);
         for (condition, result) in branches {
             let condition = match &operand {
                 Some(operand) => {
                     let (mut operand, mut value) = (operand.clone(), self.row(condition)?);
                     without_json(&mut [&mut operand[0], &mut value[0]]);
-                    self.compare_rows(Comparison::Eq, &operand, &value)?
+                    self.compare_rows(Comparison::Eq, Rule::Pairs, &operand, &value)?
                 }
                 None => self.condition(condition)?,
             };
@@ -338,58 +245,12 @@ impl Planner<'_> {
             ty = ty.unify(&result.ty());
             parts.extend([condition, result]);
         }
+        ty = ty.unify(&otherwise.ty());
         parts.push(otherwise);
-        let last = parts.len() - 1;
-        for (_, result) in parts.iter_mut().enumerate().filter(|(at, _)| at % 2 == 1 || *at == last)
-        {
-            if ty.is_string() {
-                *result = as_text(result.clone());
-                ty = ty.unify(&result.ty());
-            }
+        if ty.is_string() {
+            parts = map_results(parts, as_text);
         }
-        let (ty, _) = collation::derived(ty, &parts, false)?;
+        let (ty, _) = collation::derived(ty.without_words(), &parts, false)?;
         Ok(Expr::Case(parts, ty))
     }
-
-    fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let planned = self.subquery(query, Test::Exists, Vec::new())?;
-        if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
-            && let [ast::Item::All(_, span)] = &select.items[..]
-            && !select.is_distinct
-        {
-            expansion.keep_star(span);
-        }
-        Ok(planned)
-    }
-
-    fn subquery(&mut self, query: &ast::Query, test: Test, row: Vec<Expr>) -> Result<Expr> {
-        let (query, outer) = self.correlated(|planner| planner.query(query))?;
-        let columns = if test == Test::Any(Comparison::Eq) { row.len() } else { 1 };
-        if test != Test::Exists && (query.fields.len() != columns || row.len() > columns) {
-            return Err(operand_columns(columns));
-        }
-        let (query, row) = if row.is_empty() { (query, row) } else { self.compared(query, row)? };
-        Ok(Expr::Subquery(Arc::new(Subquery { query, test, outer }), row))
-    }
-
-    /// Converts a row, and the columns of the subquery with which it is compared.
-    fn compared(&mut self, mut query: Query, row: Vec<Expr>) -> Result<(Query, Vec<Expr>)> {
-        let (mut converted, mut computed) = (Vec::new(), Vec::new());
-        for (operand, field) in row.into_iter().zip(&mut query.fields) {
-            let [operand, column] = comparable(operand, Expr::Field(field.clone()))?;
-            if column.as_slot().is_none() {
-                *field = self.field(&field.name, (column.ty(), strength(&column)));
-                computed.push((field.slot, column));
-            }
-            converted.push(operand);
-        }
-        if !computed.is_empty() {
-            query.plan = query.plan.then(Operator::Project(computed));
-        }
-        Ok((query, converted))
-    }
-}
-
-pub(super) fn operand_columns(count: usize) -> Error {
-    error!(OperandColumns, "Operand should contain {count} column(s)")
 }

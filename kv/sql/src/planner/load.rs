@@ -48,6 +48,7 @@ impl Planner<'_> {
         let file = Plan::File { format: load.format.clone(), slots: slots_of(&fields), defaults };
         let rows = file.then(Operator::Project(new.columns().zip(values).collect()));
         Ok(Insert {
+            missing: Vec::new(),
             target: self.target(source, true)?,
             rows,
             order: (0..table.columns.len()).collect(),

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use super::Planner;
 use super::call::sort_key;
 use super::collation::derived;
 use super::operand::as_text;
 use super::scope::{CteEntry, Scope, renamed};
+use super::{Planner, folding};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail};
 use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, SortKey, slots_of};
@@ -97,7 +97,9 @@ impl Planner<'_> {
             )?;
             Ok(sort_key(expr, order.is_descending))
         };
-        order.iter().map(key).collect()
+        // A constant key is not even evaluated.
+        let keys = order.iter().map(key);
+        keys.filter(|it| !it.as_ref().is_ok_and(|it| folding::is_constant(&it.expr))).collect()
     }
 
     pub(super) fn slice(&mut self, limit: Option<&ast::Limit>) -> Result<Slice> {
@@ -250,7 +252,8 @@ impl Planner<'_> {
 /// Returns the position of the column that a number in `ORDER BY` or `GROUP BY` means.
 pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>> {
     let ast::Expr::Literal(Value::Int(number)) = expr else { return Ok(None) };
-    match usize::try_from(number - 1) {
+    // MySQL reads 32 bits of a position.
+    match usize::try_from(i64::from(*number as u32) - 1) {
         Ok(at) if at < columns => Ok(Some(at)),
         _ => bail!(UnknownColumn, "Unknown column '{number}'"),
     }

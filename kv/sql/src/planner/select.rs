@@ -7,15 +7,16 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::Planner;
 use super::access::Wanted;
 use super::collation::strength;
+use super::destination::Destination;
 use super::grouping::Grouping;
 use super::join::Join;
 use super::operand::call;
 use super::query::{Slice, ordinal};
 use super::rollup::group_fields;
 use super::scope::{Clause, Scope};
+use super::{Planner, folding};
 use crate::error::{Result, bail};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{
@@ -81,11 +82,12 @@ impl Planner<'_> {
         slice: Slice,
         lock: Option<&ast::Lock>,
     ) -> Result<Query> {
+        let destination = std::mem::take(&mut self.destination);
         let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
         let rollup = select.has_rollup.then(Vec::new);
         let scope = Scope { named_windows: select.windows.clone(), rollup, ..Scope::of(fields) };
         let (clauses, Scope { aggregates, windows, rollup, .. }) =
-            self.within(scope, |planner| planner.clauses(select, order))?;
+            self.within(scope, |planner| planner.clauses(select, order, destination))?;
         let is_grouped = !clauses.group.is_empty() || !aggregates.is_empty();
         if self.environment.mode.checks_grouping {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
@@ -118,12 +120,7 @@ impl Planner<'_> {
             plan = plan.then(Operator::Group { keys: group, aggregates, kept: kept.clone() });
             kept.extend(results);
         }
-        plan = plan.filter(having);
-        for call in windows {
-            let result = call.result.slot;
-            plan = plan.then(Operator::Window { call: Box::new(call), kept: kept.clone() });
-            kept.push(result);
-        }
+        plan = windowed(plan.filter(having), windows, &mut kept);
         if !computed.is_empty() {
             plan = plan.then(Operator::Project(computed));
         }
@@ -197,7 +194,12 @@ impl Planner<'_> {
         scope
     }
 
-    fn clauses(&mut self, select: &ast::Select, order: &[ast::Order]) -> Result<Clauses> {
+    fn clauses(
+        &mut self,
+        select: &ast::Select,
+        order: &[ast::Order],
+        destination: Destination,
+    ) -> Result<Clauses> {
         let (mut items, mut clauses) = (self.items(&select.items)?, Clauses::default());
         self.enter(Clause::Row).items.clone_from(&items);
         for key in &select.group {
@@ -226,18 +228,13 @@ impl Planner<'_> {
             items = self.items(&select.items)?;
             self.enter(Clause::Output).items.clone_from(&items);
         }
-        for (name, expr) in &items {
-            let is_own = |slot, scope: &Scope| scope.fields.iter().any(|it| it.slot == slot);
-            clauses.outputs.push(match expr {
-                Expr::Field(field) if is_own(field.slot, self.enter(Clause::Output)) => {
-                    Arc::new(Field { name: name.clone(), ..Field::clone(field) })
-                }
-                _ => {
-                    let field = self.field(name, (expr.ty(), strength(expr)));
-                    clauses.computed.push((field.slot, expr.clone()));
-                    field
-                }
-            });
+        // Groups and windows pass through an intermediate table in MySQL.
+        let is_direct = !select.is_distinct
+            && select.group.is_empty()
+            && self.enter(Clause::Output).windows.is_empty();
+        for (name, expr) in items {
+            let expr = if is_direct { destination.convert(expr) } else { expr };
+            clauses.outputs.push(self.output(name, expr, &mut clauses.computed));
         }
         self.enter(Clause::Having).grouped =
             clauses.group.iter().filter_map(Expr::as_slot).collect();
@@ -254,6 +251,19 @@ impl Planner<'_> {
         }
         clauses.order = self.output_order(order, &clauses.outputs)?;
         Ok(clauses)
+    }
+
+    /// Returns the column of the result for an item, and adds the item to `computed` unless a slot has it already.
+    fn output(&mut self, name: String, item: Expr, computed: &mut Vec<(Slot, Expr)>) -> Arc<Field> {
+        if let Expr::Field(field) = &item
+            && self.enter(Clause::Output).fields.iter().any(|it| it.slot == field.slot)
+        {
+            return Arc::new(Field { name, ..Field::clone(field) });
+        }
+        let mut field = self.field(&name, (item.ty(), strength(&item)));
+        Arc::make_mut(&mut field).literal = folding::value(&item);
+        computed.push((field.slot, item));
+        field
     }
 
     /// Plans the select list.
@@ -297,6 +307,16 @@ impl Planner<'_> {
         }
         Ok(planned)
     }
+}
+
+/// Adds window functions to a plan, and their results to the slots that are `kept`.
+fn windowed(mut plan: Plan, windows: Vec<WindowCall>, kept: &mut Vec<Slot>) -> Plan {
+    for call in windows {
+        let result = call.result.slot;
+        plan = plan.then(Operator::Window { call: Box::new(call), kept: kept.clone() });
+        kept.push(result);
+    }
+    plan
 }
 
 fn reads(exprs: &[Expr], field: &Field) -> bool {

@@ -3,8 +3,8 @@
 use std::slice;
 use std::sync::Arc;
 
+use super::comparison::compare;
 use super::join::{Join, RELATIONS_MAX, Relation};
-use super::operand::compare;
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
@@ -253,6 +253,7 @@ pub(super) fn table_fields(source: &TableRef) -> Vec<Arc<Field>> {
         keeps_name: false,
         is_not_null: column.is_not_null,
         strength: ast::Strength::Column,
+        literal: None,
         origin: Some((source.table.clone(), at)),
     });
     fields.map(Arc::new).collect()

@@ -4,7 +4,9 @@ use std::mem::{replace, take};
 use std::sync::Arc;
 
 use super::Planner;
-use super::operand::{as_value_of, call, read};
+use super::assignment::{assigned, retyped};
+use super::destination::Destination;
+use super::operand::{call, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
 use crate::catalog::{Check, Column, Name, Privilege, Table};
@@ -20,11 +22,13 @@ impl Planner<'_> {
         match data {
             ast::Data::Query(query) if query.body.counts_rows() => {
                 let slice = self.slice(query.limit.as_ref())?;
-                let Query { plan, fields } =
-                    self.query(&ast::Query { limit: None, ..query.clone() })?;
+                let Query { plan, fields } = self
+                    .query_for(Destination::Client, &ast::Query { limit: None, ..query.clone() })?;
                 Ok(Statement::Query(Query { plan: plan.then(slice.counting()), fields }))
             }
-            ast::Data::Query(query) => self.query(query).map(Statement::Query),
+            ast::Data::Query(query) => {
+                self.query_for(Destination::Client, query).map(Statement::Query)
+            }
             ast::Data::Load(load) => self.load(load).map(|it| Statement::Insert(Box::new(it))),
             ast::Data::Insert(insert) => {
                 self.insert(insert).map(|it| Statement::Insert(Box::new(it)))
@@ -50,6 +54,13 @@ impl Planner<'_> {
                 Ok(Statement::Delete { rows, targets, ignore: *ignore })
             }
         }
+    }
+
+    fn query_for(&mut self, destination: Destination, query: &ast::Query) -> Result<Query> {
+        if matches!(query.body, ast::Body::Select(_)) {
+            self.destination = destination;
+        }
+        self.query(query)
     }
 
     pub(super) fn require(&self, privilege: Privilege, table: &Name) -> Result<()> {
@@ -125,7 +136,7 @@ impl Planner<'_> {
             }
             if let Some(it) = &column.generated {
                 let expr = self.of_row(&source, &it.expression)?;
-                generated.push((at, as_value_of(expr, &column.ty)));
+                generated.push((at, assigned(expr, &column.ty)));
             }
         }
         for check in &source.table.checks {
@@ -169,7 +180,7 @@ impl Planner<'_> {
         let local =
             match (old.table.columns.iter().position(|it| it.id == column.id), &column.default) {
                 (Some(at), _) => {
-                    self.shown(assignable(table_fields(old).swap_remove(at), column))?
+                    retyped(self.shown(Expr::Field(table_fields(old).swap_remove(at)))?, &column.ty)
                 }
                 (None, Some(text)) => self.default_of(column, text)?,
                 (None, None) => return Ok(Expr::Constant(column.initial_value())),
@@ -179,7 +190,7 @@ impl Planner<'_> {
 
     /// Plans an expression of the catalog that gives a column its value.
     pub(crate) fn constant_for(&mut self, column: &Column, text: &str) -> Result<Expr> {
-        Ok(as_value_of(self.stored(text, Vec::new())?, &column.ty))
+        Ok(assigned(self.stored(text, Vec::new())?, &column.ty))
     }
 
     /// Plans the default of a column. A constant one of a `TIMESTAMP` is stored in UTC.
@@ -210,10 +221,8 @@ impl Planner<'_> {
             {
                 Ok(Expr::Constant(Value::Null))
             }
-            (ast::Expr::Default, None)
-                if column.is_not_null && matches!(column.ty, Type::Enum(_)) =>
-            {
-                Ok(Expr::Constant(column.ty.zero()))
+            (ast::Expr::Default, None) if matches!(column.ty, Type::Enum(_)) => {
+                Ok(Expr::Constant(column.is_not_null.then(|| column.ty.zero()).into()))
             }
             (ast::Expr::Default, None) => {
                 let implicit = column.is_not_null.then(|| column.ty.zero());
@@ -230,7 +239,7 @@ impl Planner<'_> {
                     true => self.operand(value)?,
                     false => self.expr(value).and_then(|it| self.dated(it, &column.ty))?,
                 };
-                planned = as_value_of(planned, &column.ty);
+                planned = assigned(planned, &column.ty);
                 self.refer(value, &mut planned);
                 Ok(planned)
             }
@@ -248,7 +257,8 @@ impl Planner<'_> {
             self.table_ref(table, &name.table),
             self.table_ref(table, insert.alias.as_deref().unwrap_or("")),
         );
-        let (rows, order) = self.new_rows(insert, &new)?;
+        let (mut rows, order) = self.new_rows(insert, &new)?;
+        let missing = take_missing(&mut rows, &new);
         let target = if insert.on_duplicate.is_empty() {
             self.target(source, insert.ignore)?
         } else {
@@ -259,7 +269,7 @@ impl Planner<'_> {
             self.inserted = Some(new.clone());
             self.assignments(&insert.on_duplicate, &[source], fields, insert.ignore)?.remove(0)
         };
-        Ok(Insert { target, rows, order, new, replace: insert.replace })
+        Ok(Insert { target, rows, order, missing, new, replace: insert.replace })
     }
 
     /// Returns a plan that fills all columns of `new`, and their positions in the order of the statement.
@@ -282,33 +292,40 @@ impl Planner<'_> {
         };
         let (slots, mut computed): (Vec<Slot>, _) =
             (given.iter().map(|at| new.first + at).collect(), Vec::new());
-        let plan = if let ast::Query { body: ast::Body::Values(values), limit: None, .. } =
-            &insert.rows
-        {
-            let mut rows = Vec::new();
-            for row in values {
-                check_width(row.len(), rows.len() + 1)?;
-                row.iter()
+        let plan =
+            if let ast::Query { body: ast::Body::Values(values), limit: None, .. } = &insert.rows {
+                let mut rows = Vec::new();
+                for row in values {
+                    check_width(row.len(), rows.len() + 1)?;
+                    row.iter()
+                        .zip(&given)
+                        .try_for_each(|(value, at)| require_writable(&new.table, *at, value))?;
+                    let cells = row
+                        .iter()
+                        .zip(&given)
+                        .map(|(value, at)| self.column_value(value, &columns[*at]));
+                    rows.push(cells.collect::<Result<_>>()?);
+                }
+                Plan::Values { rows, slots }
+            } else {
+                let destination = self
+                    .environment
+                    .mode
+                    .rejects_zero_dates
+                    .then_some(Destination::Table(new.table.id));
+                let query = self.query_for(destination.unwrap_or_default(), &insert.rows)?;
+                check_width(query.fields.len(), 1)?;
+                given.iter().try_for_each(|at| {
+                    require_writable(&new.table, *at, &ast::Expr::Boolean(true))
+                })?;
+                let cells = query
+                    .fields
+                    .into_iter()
                     .zip(&given)
-                    .try_for_each(|(value, at)| require_writable(&new.table, *at, value))?;
-                let cells = row
-                    .iter()
-                    .zip(&given)
-                    .map(|(value, at)| self.column_value(value, &columns[*at]));
-                rows.push(cells.collect::<Result<_>>()?);
-            }
-            Plan::Values { rows, slots }
-        } else {
-            let query = self.query(&insert.rows)?;
-            check_width(query.fields.len(), 1)?;
-            given
-                .iter()
-                .try_for_each(|at| require_writable(&new.table, *at, &ast::Expr::Boolean(true)))?;
-            let cells =
-                query.fields.into_iter().zip(&given).map(|(it, at)| assignable(it, &columns[*at]));
-            computed.extend(slots.into_iter().zip(cells));
-            query.plan
-        };
+                    .map(|(it, at)| assigned(Expr::Field(it), &columns[*at].ty));
+                computed.extend(slots.into_iter().zip(cells));
+                query.plan
+            };
         let others: Vec<usize> = (0..columns.len()).filter(|at| !given.contains(at)).collect();
         for at in others.iter().copied() {
             computed.push((new.first + at, self.column_value(&ast::Expr::Default, &columns[at])?));
@@ -329,9 +346,15 @@ pub(super) fn require_writable(table: &Table, at: usize, value: &ast::Expr) -> R
     Ok(())
 }
 
-/// Returns a field as the value for a column.
-fn assignable(field: Arc<Field>, column: &Column) -> Expr {
-    as_value_of(Expr::Field(field), &column.ty)
+/// Removes the columns that lack a default from the plan of selected rows. A list of `VALUES` reports them in order.
+fn take_missing(rows: &mut Plan, new: &TableRef) -> Vec<(usize, Expr)> {
+    let is_missing = |(_, it): &mut (Slot, Expr)| matches!(it, Expr::Call(function, ..) if function.name() == "missing_default");
+    match rows {
+        Plan::Unary(input, Operator::Project(cells)) if !matches!(**input, Plan::Values { .. }) => {
+            cells.extract_if(.., is_missing).map(|(slot, it)| (slot - new.first, it)).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 fn not_updatable() -> Error {

@@ -55,7 +55,6 @@ impl Parser<'_> {
             ),
             "count" if self.eat_any(&["*", "ALL *"]) => Expr::call(name, [Expr::literal(1)]),
             "position" => Expr::call("locate", [self.term()?, self.after("IN", Self::expr)?]),
-            "extract" if self.eat("YEAR_MONTH FROM") => Expr::call("year_month", [self.expr()?]),
             "char" => self.characters()?,
             "from_unixtime" => {
                 let moment = Expr::call(name, [self.expr()?]);
@@ -64,7 +63,7 @@ impl Parser<'_> {
                     None => moment,
                 }
             }
-            "extract" => Expr::call(self.unit()?, [self.after("FROM", Self::expr)?]),
+            "extract" => self.extract()?,
             "trim" => self.trim()?,
             "substring" | "substr" => {
                 let mut arguments = self.list(Self::expr)?;
@@ -114,6 +113,17 @@ impl Parser<'_> {
 
     fn unit(&mut self) -> Result<&'static str> {
         self.choose(UNITS.map(|it| (it, it))).ok_or_else(|| self.error())
+    }
+
+    fn extract(&mut self) -> Result<Expr> {
+        let unit = if self.eat("YEAR_MONTH") { "year_month" } else { self.unit()? };
+        let operand = self.after("FROM", Self::expr)?;
+        Ok(match unit {
+            "hour" | "minute" | "second" | "microsecond" => {
+                Expr::call("extract_time", [operand, Expr::literal(unit)])
+            }
+            _ => Expr::call(unit, [operand]),
+        })
     }
 
     fn convert(&mut self) -> Result<Expr> {

@@ -77,6 +77,14 @@ impl Document {
             _ => self.text().into(),
         }
     }
+
+    /// Returns the value from which a number is read. A date or a time is no number in JSON.
+    pub(crate) fn to_numeric(&self) -> Value {
+        match self.to_scalar() {
+            Value::Date(_) | Value::DateTime(..) | Value::Time(..) => self.text().into(),
+            other => other,
+        }
+    }
 }
 
 /// Lists the scalars that text does not preserve, and checks the depth. `count` is the number of scalars so far.

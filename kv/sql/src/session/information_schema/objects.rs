@@ -79,8 +79,8 @@ pub(super) fn columns(visible: &Visible<'_>) -> Rows {
         let primary =
             table.keys().next().filter(|it| it.2 && is_primary(it.1)).map_or(&[][..], |it| it.1);
         for (number, at) in table.visible().enumerate() {
-            let led = table.keys().filter(|it| it.1[0] == at);
-            let key = match led.map(|(_, key, is_unique)| is_unique && key.len() == 1).max() {
+            let led = table.keys().filter(|it| it.1[0] == at).min_by_key(|it| !it.2);
+            let key = match led.map(|(_, key, is_unique)| is_unique && key.len() == 1) {
                 _ if primary.contains(&at) => "PRI",
                 Some(true) => "UNI",
                 Some(false) => "MUL",

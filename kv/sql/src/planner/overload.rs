@@ -1,0 +1,134 @@
+//! Functions whose implementation depends on the types of their arguments.
+
+use super::collation::{collate, is_binary};
+use super::comparison::{as_string, check_dates, comparable};
+use super::operand::{as_text, call, read, result_type};
+use crate::datum::{Context, Type, Value, Words};
+use crate::error::{Error, Result};
+use crate::function::Function;
+use crate::plan::Expr;
+use crate::syntax::ast::{Arithmetic, Comparison, Strength};
+
+/// Plans `LEAST` or `GREATEST`. One date among the arguments makes all of them compare as dates.
+pub(super) fn extreme(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    let types: Vec<Type> = arguments.iter().map(Expr::ty).collect();
+    let common = types.iter().fold(Type::Null, |a, b| a.unify(b));
+    if common == Type::Float {
+        return call(name, arguments);
+    }
+    if !common.is_string() && common != Type::Json {
+        return call(name, arguments.into_iter().map(|it| it.cast(&common.widened())).collect());
+    }
+    let form = date_form(&arguments);
+    let strings = arguments.into_iter().map(as_text).map(|it| match it.ty() {
+        ty if ty.is_string() => it,
+        Type::Json => it.cast(&Type::TEXT.unify(&Type::Json)),
+        ty => collate(it, ty.collation(), Strength::Literal),
+    });
+    match form {
+        None => call(name, strings.collect()),
+        Some(_) if types.iter().any(|it| it.is_time() || *it == Type::Json) => {
+            Err(Error::unsupported(
+                "LEAST or GREATEST of a date and a TIME or JSON; convert them with CAST",
+            ))
+        }
+        Some(form) => call(
+            &format!("{name}_date"),
+            [Expr::Constant(form.zero())].into_iter().chain(strings).collect(),
+        ),
+    }
+}
+
+/// Returns the type of the most precise date among some arguments, with the fractional digits of all of them.
+fn date_form(arguments: &[Expr]) -> Option<Type> {
+    let dates =
+        arguments.iter().map(Expr::ty).filter(Type::is_moment).reduce(|a, b| a.unify(&b))?;
+    let timestamp = Function::named("timestamp").expect("it is a function");
+    let digits = arguments.chunks(1).map(|it| result_type(timestamp, it).scale()).max()?;
+    Some(if dates == Type::Date { dates } else { Type::DateTime(digits) })
+}
+
+/// Plans `FIELD`, which compares numbers if an argument is one, and otherwise strings.
+pub(super) fn field(arguments: Vec<Expr>) -> Result<Expr> {
+    let has_number = arguments.iter().any(|it| it.ty().is_number());
+    let convert = |it| if has_number { read(it, Context::Real) } else { as_string(it) };
+    match call("field", arguments.into_iter().map(convert).collect())? {
+        Expr::Call(_, arguments, ty) if is_simple(&arguments[0]) => {
+            let branches = arguments[1..].iter().cloned().zip((1..).map(number));
+            Ok(switch(&arguments[0], branches, number(0), ty))
+        }
+        other => Ok(other),
+    }
+}
+
+/// Plans `ELT`.
+pub(super) fn element(arguments: Vec<Expr>) -> Result<Expr> {
+    match call("elt", arguments)? {
+        Expr::Call(_, arguments, ty)
+            if is_simple(&arguments[0]) && arguments[0].ty().is_integer() =>
+        {
+            let branches = (1..).map(number).zip(arguments[1..].iter().cloned());
+            Ok(switch(&arguments[0], branches, Expr::Constant(Value::Null), ty))
+        }
+        other => Ok(other),
+    }
+}
+
+/// Whether evaluating an expression for each branch costs nothing.
+fn is_simple(expr: &Expr) -> bool {
+    matches!(expr, Expr::Field(_) | Expr::Constant(_))
+}
+
+fn number(position: usize) -> Expr {
+    Expr::Constant(position.into())
+}
+
+/// Returns the result of the first branch whose key equals an operand. Unlike a call, it evaluates nothing beyond that.
+fn switch(
+    operand: &Expr,
+    branches: impl Iterator<Item = (Expr, Expr)>,
+    otherwise: Expr,
+    ty: Type,
+) -> Expr {
+    let test = |key| Expr::Compare(Comparison::Eq, Box::new([operand.clone(), key]));
+    Expr::Case(
+        branches.flat_map(|(key, result)| [test(key), result]).chain([otherwise]).collect(),
+        ty,
+    )
+}
+
+/// Plans an operation on bits. It works on binary strings, unless those are all hexadecimal literals.
+pub(super) fn bitwise(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    let mut operands = arguments.iter().take(if matches!(name, "<<" | ">>") { 1 } else { 2 });
+    let is_bytewise =
+        operands.clone().all(is_binary) && operands.any(|it| !matches!(it, Expr::Constant(_)));
+    match name {
+        "bit_count" if is_bytewise => call("binary_bit_count", arguments),
+        _ if is_bytewise => call(&format!("binary{name}"), arguments),
+        _ => call(name, arguments),
+    }
+}
+
+/// Plans `NULLIF`. A date or a time becomes a string, and a literal takes the collation in which it is compared.
+pub(super) fn null_if(value: Expr, other: Expr) -> Result<Expr> {
+    check_dates(&value, &other)?;
+    let pair = comparable(value.clone(), other)?;
+    let is_converted = value.as_constant().is_some()
+        && pair[0].ty().is_text()
+        && pair[0].ty().collation().charset() != value.ty().collation().charset();
+    let ty = match value.ty() {
+        ty if ty.is_temporal() => Type::TEXT,
+        _ if is_converted => pair[0].ty(),
+        ty => ty.without_words(),
+    };
+    let is_equal = Expr::Compare(Comparison::Eq, Box::new(pair));
+    Ok(Expr::Case(vec![is_equal, Expr::Constant(Value::Null), value], ty))
+}
+
+/// Plans `FIND_IN_SET` for a `SET` column, where the position is that in the column's definition.
+pub(super) fn find_member(word: Expr, column: Expr, words: &Words) -> Result<Expr> {
+    let all = collate(Expr::Constant(words.join(",").into()), words.collation, Strength::Column);
+    let position = call("find_in_set", vec![word.clone(), all])?;
+    let is_member = call("sign", vec![call("find_in_set", vec![word, column])?])?;
+    Ok(Expr::Arithmetic(Arithmetic::Multiply, Box::new([is_member, position]), Type::INT))
+}

@@ -1,0 +1,175 @@
+//! Comparisons of scalars and of rows. `BETWEEN`, `IN` and comparisons of rows become `AND` and `OR`.
+
+use std::cmp::Ordering;
+
+use super::comparison::{Rule, bounded, check_dates, compare};
+use super::operand::{operand_columns, read};
+use super::scope::Clause;
+use super::{Planner, collation};
+use crate::datum::{Context, Type, Value};
+use crate::error::{Error, Result};
+use crate::plan::Expr;
+use crate::syntax::ast::{self, Comparison};
+
+/// Maximum number of columns of rows that are compared by order.
+const ORDERED_COLUMNS_MAX: usize = 64;
+
+impl Planner<'_> {
+    pub(super) fn comparison(
+        &mut self,
+        comparison: Comparison,
+        pair: [&ast::Expr; 2],
+    ) -> Result<Expr> {
+        let has_subquery = pair.iter().any(|it| matches!(it, ast::Expr::Subquery(_)));
+        let plan = if has_subquery { Self::rounded_row } else { Self::row };
+        let (left, right) = (plan(self, pair[0])?, plan(self, pair[1])?);
+        let is_zero = |it: &Expr| self.is_zero_date(it);
+        let mut pairs = left.iter().zip(&right).filter(|it| !is_zero(it.0) && !is_zero(it.1));
+        pairs.try_for_each(|(left, right)| check_dates(left, right))?;
+        let mut planned = self.compare_rows(
+            comparison,
+            if left.len() > 1 { Rule::Row } else { Rule::Operator },
+            &left,
+            &right,
+        )?;
+        self.refer_compared(pair, &mut planned);
+        Ok(planned)
+    }
+
+    /// Plans a row; a scalar is a row of one column.
+    pub(super) fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+        let row = if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) };
+        row.iter().map(|it| self.comparand(it)).collect()
+    }
+
+    /// Plans a row that is compared with the values of a subquery, whose quotients are rounded.
+    pub(super) fn rounded_row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+        self.exprs(if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) })
+    }
+
+    /// Plans a row that is evaluated for several comparisons.
+    pub(super) fn repeated(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
+        let row = self.row(expr)?;
+        if row.iter().any(Expr::is_volatile) {
+            return Err(Error::unsupported(
+                "RAND() and the like as the operand of BETWEEN, IN or CASE; select it in a derived table",
+            ));
+        }
+        Ok(row)
+    }
+
+    pub(super) fn compare_rows(
+        &mut self,
+        comparison: Comparison,
+        rule: Rule,
+        left: &[Expr],
+        right: &[Expr],
+    ) -> Result<Expr> {
+        if left.len() != right.len() || left.len() > ORDERED_COLUMNS_MAX {
+            return Err(operand_columns(left.len().min(ORDERED_COLUMNS_MAX)));
+        }
+        let mut pair = |comparison, at: usize| {
+            let (left, right) = (self.copy(&left[at])?, self.copy(&right[at])?);
+            let types = (left.ty(), right.ty());
+            let [left, right] =
+                rule.apply([self.beside(left, &types.1)?, self.beside(right, &types.0)?]);
+            self.compared_in_utc(compare(comparison, left, right)?)
+        };
+        let mut rest = pair(comparison, left.len() - 1)?;
+        for at in (0..left.len() - 1).rev() {
+            let strict =
+                if comparison.holds(Ordering::Less) { Comparison::Lt } else { Comparison::Gt };
+            rest = match comparison {
+                Comparison::Eq => Expr::And(vec![pair(comparison, at)?, rest]),
+                Comparison::Ne => Expr::Or(vec![pair(comparison, at)?, rest]),
+                _ => Expr::Or(vec![
+                    pair(strict, at)?,
+                    Expr::And(vec![pair(Comparison::Eq, at)?, rest]),
+                ]),
+            };
+        }
+        Ok(rest)
+    }
+
+    /// Completes an operand that is compared with one of a type. Only a filter applies the offset of a constant date.
+    fn beside(&self, operand: Expr, other: &Type) -> Result<Expr> {
+        let operand = self.dated(operand, other)?;
+        let is_shown = self.scopes.last().is_some_and(|it| it.clause == Clause::Output);
+        let has_offset =
+            || operand.as_constant().and_then(Value::read_datetime).is_some_and(|it| it.has_offset);
+        Ok(if is_shown && other.is_moment() && has_offset() {
+            read(operand, Context::ComparedMoment)
+        } else {
+            operand
+        })
+    }
+
+    pub(super) fn between(&mut self, [operand, low, high]: &[ast::Expr; 3]) -> Result<Expr> {
+        let mut parts = [self.repeated(operand)?, self.row(low)?, self.row(high)?];
+        let mut rule = Rule::Operator;
+        if let [[operand], [low], [high]] = parts.each_mut().map(Vec::as_mut_slice) {
+            // MySQL turns equal bounds into an equation.
+            if low.as_constant().is_some_and(|it| Some(it) == high.as_constant())
+                && !self.is_zero_date(low)
+            {
+                check_dates(operand, low)?;
+            }
+            let mut scalars = [operand.clone(), low.clone(), high.clone()];
+            rule = bounded(&mut scalars)?;
+            [*operand, *low, *high] = scalars;
+        }
+        let mut tests = Vec::new();
+        for (comparison, source, bound) in
+            [(Comparison::Ge, low, &parts[1]), (Comparison::Le, high, &parts[2])]
+        {
+            let mut test = self.compare_rows(comparison, rule, &parts[0], bound)?;
+            // A parameter as the operand is in both tests, and stays a constant.
+            self.refer_compared([&ast::Expr::Default, source], &mut test);
+            tests.push(test);
+        }
+        // MySQL reads both bounds, so one that can be invalid must not be skipped.
+        let can_fail = |test: &Expr| matches!(test.children(), [_, Expr::Read(..)]);
+        tests.sort_by_key(|it| !can_fail(it));
+        Ok(Expr::And(tests))
+    }
+
+    pub(super) fn membership(&mut self, operand: &ast::Expr, list: &[ast::Expr]) -> Result<Expr> {
+        let mut operand = self.repeated(operand)?;
+        let items: Vec<Vec<Expr>> = list.iter().map(|it| self.row(it)).collect::<Result<_>>()?;
+        let mut rule = Rule::Operator;
+        if let [single] = &mut operand[..] {
+            rule = Rule::of_list(single, &items.iter().flatten().collect::<Vec<_>>());
+            collation::align_with(single, items.iter().flatten())?;
+        }
+        let tests: Vec<Expr> = items
+            .iter()
+            .map(|it| self.compare_rows(Comparison::Eq, rule, &operand, it))
+            .collect::<Result<_>>()?;
+        let ty = operand[0].ty();
+        let constant = |test: &Expr| match test {
+            Expr::Compare(_, pair)
+                if ty != Type::Json && pair[0].ty() == ty && pair[1].ty().has_keys_of(&ty) =>
+            {
+                pair[1].as_constant().cloned()
+            }
+            _ => None,
+        };
+        let (mut values, mut others) = (Vec::new(), Vec::new());
+        for test in tests {
+            match constant(&test) {
+                Some(value) => values.push(value),
+                None => others.push(test),
+            }
+        }
+        if values.is_empty() {
+            return Ok(Expr::Or(others));
+        }
+        values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
+        let search = Expr::In(Box::new(operand.remove(0)), values.into());
+        Ok(if others.is_empty() {
+            search
+        } else {
+            Expr::Or([search].into_iter().chain(others).collect())
+        })
+    }
+}

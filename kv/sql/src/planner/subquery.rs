@@ -1,0 +1,77 @@
+//! Subqueries within expressions.
+
+use std::sync::Arc;
+
+use super::Planner;
+use super::collation::strength;
+use super::comparison::{Rule, check_dates, comparable};
+use super::operand::operand_columns;
+use crate::error::Result;
+use crate::plan::{Expr, Operator, Subquery, Test};
+use crate::syntax::ast::{self, Comparison};
+
+impl Planner<'_> {
+    pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {
+        let subquery = self.subquery(query, Test::Scalar)?;
+        if subquery.query.fields.len() != 1 {
+            return Err(operand_columns(1));
+        }
+        Ok(Expr::Subquery(Arc::new(subquery), Vec::new()))
+    }
+
+    pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
+        let subquery = self.subquery(query, Test::Exists)?;
+        if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
+            && let [ast::Item::All(_, span)] = &select.items[..]
+            && !select.is_distinct
+        {
+            expansion.keep_star(span);
+        }
+        Ok(Expr::Subquery(Arc::new(subquery), Vec::new()))
+    }
+
+    /// Plans a comparison with any row of a subquery. `is_negated` means that it is the operand of `NOT`.
+    pub(super) fn any(
+        &mut self,
+        comparison: Comparison,
+        operand: &ast::Expr,
+        query: &ast::Query,
+        is_negated: bool,
+    ) -> Result<Expr> {
+        let (row, mut subquery) =
+            (self.rounded_row(operand)?, self.subquery(query, Test::Any(comparison))?);
+        let columns = if comparison == Comparison::Eq { row.len() } else { 1 };
+        if subquery.query.fields.len() != columns || row.len() > columns {
+            return Err(operand_columns(columns));
+        }
+        let (mut converted, mut computed) = (Vec::new(), Vec::new());
+        for (operand, field) in row.into_iter().zip(&mut subquery.query.fields) {
+            let [operand, column] =
+                self.compared([operand, Expr::Field(field.clone())], is_negated)?;
+            if column.as_slot().is_none() {
+                *field = self.field(&field.name, (column.ty(), strength(&column)));
+                computed.push((field.slot, column));
+            }
+            converted.push(operand);
+        }
+        if !computed.is_empty() {
+            subquery.query.plan = subquery.query.plan.then(Operator::Project(computed));
+        }
+        Ok(Expr::Subquery(Arc::new(subquery), converted))
+    }
+
+    fn subquery(&mut self, query: &ast::Query, test: Test) -> Result<Subquery> {
+        let (query, outer) = self.correlated(|planner| planner.query(query))?;
+        Ok(Subquery { query, test, outer })
+    }
+
+    /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.
+    fn compared(&self, pair: [Expr; 2], is_negated: bool) -> Result<[Expr; 2]> {
+        if !pair.iter().any(|it| self.is_zero_date(it)) {
+            check_dates(&pair[0], &pair[1])?;
+        }
+        let is_list = is_negated && Rule::of_list(&pair[0], &[&pair[1]]) == Rule::Dates;
+        let [operand, column] = if is_list { Rule::Dates.apply(pair) } else { pair };
+        comparable(operand, column)
+    }
+}
