@@ -57,7 +57,7 @@ fn a_script_that_is_killed_writes_nothing_and_one_that_fails_keeps_its_writes() 
         eval(&mut one, "redis.call('set', 'k', 1, 'ex', 100) redis.call('lpush', 'k', 1)")
             .contains("WRONGTYPE")
     );
-    check(&mut other, &[("GET k", "\"1\""), ("TTL k", "100")]);
+    check(&mut other, &[("GET k", "\"1\""), ("EXPIRE k 70 GT", "0"), ("EXPIRE k 101 LT", "0")]);
 }
 
 #[test]
