@@ -4,7 +4,7 @@ use bytes::Bytes;
 use engine::{Batch, Direction, Range, View};
 use types::layout::{self, ELEMENTS, FAMILIES, element_bounds};
 
-use crate::raw::format::{decode_key, decode_value, encode_key, encode_range};
+use crate::raw::format::{decode_key, decode_value, encode_key, encode_range, split_held};
 
 /// Number of elements up to which they are removed one by one: many small range tombstones would slow reads down.
 const SINGLY_MAX: usize = 128;
@@ -60,12 +60,36 @@ pub(super) fn orphans(view: &dyn View, start: &[u8], end: Option<&[u8]>) -> engi
     Ok(batch)
 }
 
+/// Whether elements have a header, or may be about to get one: that of a held key is not written yet.
 fn has_header(view: &dyn View, key: &[u8], generation: u64) -> engine::Result<bool> {
     for cf in FAMILIES {
-        let value = view.get(cf, &encode_key(key))?.and_then(|it| decode_value(&it).ok());
-        if value.and_then(|it| layout::generation(&it.data)) == Some(generation) {
+        let Some(value) = view.get(cf, &encode_key(key))? else { continue };
+        let present = decode_value(&value).ok().and_then(|it| layout::generation(&it.data));
+        if present == Some(generation) || split_held(&value).is_some() {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{Durability, Engine, Memory};
+
+    use super::*;
+    use crate::raw::format::encode_held;
+
+    /// `FLUSHDB` of database 0 runs while a script over several regions creates a list in database 1.
+    #[test]
+    fn the_elements_of_a_collection_that_is_being_created_are_no_orphans() {
+        let (engine, (cf, key)) = (Memory::new(), layout::key(1, &"list".into()));
+        let orphans_after_holding = |cf, key: &[u8]| {
+            let mut batch = Batch::new();
+            batch.put(cf, encode_key(key), encode_held(&[0; 32], None));
+            engine.write(batch, Durability::Never).unwrap();
+            orphans(&*engine.view().unwrap(), b"", None).unwrap().len()
+        };
+        assert_eq!(orphans_after_holding(ELEMENTS, &layout::element_key(&key, 1, b"0")), 1);
+        assert_eq!(orphans_after_holding(cf, &key), 0);
+    }
 }
