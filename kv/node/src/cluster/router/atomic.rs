@@ -172,10 +172,11 @@ impl AtomicChunk {
         if self.has_conflict() {
             return self.give_up(Ok(vec![Response::Failed(Failure::Conflict)]), directory);
         }
-        let left = self.keys[self.values.len()..].iter().cloned();
-        let Some(keys) = by_region(left, |key| key, directory).into_iter().next() else {
-            return self.decide(directory, now);
-        };
+        let left = &self.keys[self.values.len()..];
+        let Some((next, others)) = left.split_first() else { return self.decide(directory, now) };
+        let region = region_of(next, directory);
+        let is_there = |key: &&Key| region.is_some() && region_of(key, directory) == region;
+        let keys = left[..=others.iter().take_while(is_there).count()].to_vec();
         (self.phase, self.asked) = (Phase::Taking(keys.len()), self.values.len() + keys.len());
         let first = self.keys[0].clone();
         let watched = guards(&self.chunk)
@@ -254,27 +255,32 @@ impl AtomicChunk {
     }
 }
 
-/// Returns the steps that settle changes, one for each region. So a collection becomes free with its elements.
+/// Returns the steps that settle changes, one for each region. Keys whose regions are unknown share a step, which is
+/// divided once they are known: a collection must become free together with its elements.
 fn settling(changes: impl IntoIterator<Item = Change>, directory: &Directory) -> Vec<HoldAction> {
     let mut changes: Vec<Change> = changes.into_iter().collect();
     changes.sort_by(|one, other| one.key.1.cmp(&other.key.1));
-    let parts = by_region(changes, |change| &change.key, directory);
-    parts.into_iter().map(|changes| HoldAction::Settle { changes }).collect()
+    let region = |change: &Change| region_of(&change.key, directory);
+    let parts = changes.chunk_by(|one, next| region(one) == region(next));
+    parts.map(|changes| HoldAction::Settle { changes: changes.to_vec() }).collect()
 }
 
-/// Divides items in the order of their keys where their regions end, as far as these are known.
-fn by_region<T>(
-    items: impl IntoIterator<Item = T>,
-    key: impl Fn(&T) -> &Key,
-    directory: &Directory,
-) -> Vec<Vec<T>> {
-    let mut parts: Vec<(Option<RegionId>, Vec<T>)> = Vec::new();
-    for item in items {
-        let region = directory.region_of(&encode_key(&key(&item).1)).map(|it| it.id);
-        match parts.last_mut() {
-            Some((last, part)) if last.is_some() && *last == region => part.push(item),
-            _ => parts.push((region, vec![item])),
-        }
+fn region_of((_, key): &Key, directory: &Directory) -> Option<RegionId> {
+    directory.region_of(&encode_key(key)).map(|region| region.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::Cf;
+    use types::layout::{ELEMENTS, element_key};
+
+    use super::*;
+
+    #[test]
+    fn a_collection_in_an_unknown_region_is_settled_with_its_elements() {
+        let keys = [(Cf::Default, "list".into()), (ELEMENTS, element_key(b"list", 1, b"0"))];
+        let changes = keys.map(|key| Change { key, value: None }).to_vec();
+        let steps = settling(changes.clone(), &Directory::default());
+        assert_eq!(steps, [HoldAction::Settle { changes }]);
     }
-    parts.into_iter().map(|(_, part)| part).collect()
 }
