@@ -21,6 +21,7 @@ pub(crate) struct Zeros(u64);
 
 impl Zeros {
     /// Writes zeros after the place of a group that is about to be synced, within the `allocated` bytes of the file.
+    /// A full disk is no error, since the zeros only save time.
     pub(crate) fn write(
         &mut self,
         file: &dyn File,
@@ -33,6 +34,9 @@ impl Zeros {
         self.0 = group.end.next_multiple_of(STEP);
         let page = PAGE.len() as u64;
         let mut pages = group.end.div_ceil(page)..self.0.min(allocated) / page;
-        pages.try_for_each(|number| file.write_all_at(&PAGE, number * page))
+        match pages.try_for_each(|number| file.write_all_at(&PAGE, number * page)) {
+            Err(error) if wal::is_exhausted(&error) => Ok(()),
+            written => written,
+        }
     }
 }

@@ -128,10 +128,7 @@ impl Shared {
         self.check_poison()?;
         let bytes: u64 = group.iter().filter_map(|it| it.draft.as_ref()).map(Draft::len).sum();
         let written = log.zeros.write(&*log.segment.file, log.end..log.end + bytes, log.allocated);
-        match written.map_err(|error| log.segment.failed("write to the segment", error)) {
-            Err(Error::DiskFull { .. }) => Ok(()),
-            written => written.map_err(|error| self.poison(error)),
-        }
+        written.map_err(|error| self.poison(log.segment.failed("write to the segment", error)))
     }
 
     /// Commits a group of requests with one write and at most one sync.

@@ -1,11 +1,11 @@
 //! Leaves that consist mostly of tombstones: [`PurgeQueue`].
 //!
-//! A tombstone goes when its leaf is copied again. A queue or a removed range leaves its leaves behind for good, so
+//! A tombstone goes when its leaf is copied again. No write returns to the leaves of a drained queue or a removed range, so
 //! without a purge they would keep their memory, and every scan from the front would step over all of them.
 
 use std::collections::BTreeSet;
 
-/// Number of leaves that a write purges at least, and the divisor for its share of a larger backlog.
+/// Each write purges up to `STEP + backlog / STEP` leaves.
 const STEP: usize = 32;
 
 /// The leaves of one tree that are to be purged, each by the lowest key that it may hold.

@@ -297,10 +297,7 @@ impl Shared {
     /// Writes zeros ahead of a group of `bytes`, unless the disk is full.
     fn zero_ahead(&self, log: &mut Log, bytes: u64) -> Result<()> {
         let written = log.zeros.write(&*log.file.file, log.end..log.end + bytes, log.allocated);
-        match written.map_err(|error| log.file.failed("write to the log", error)) {
-            Err(Error::DiskFull { .. }) => Ok(()),
-            written => written.map_err(|error| self.poison(error)),
-        }
+        written.map_err(|error| self.poison(log.file.failed("write to the log", error)))
     }
 
     /// Syncs the logs, which makes all batches up to `seq` durable.
