@@ -347,7 +347,7 @@ impl Client {
         let Inner { servers, regions, .. } = &*self.inner;
         let mut refused = None;
         for _ in 0..REDIRECTS_MAX {
-            // The store that is asked for the region may know no better one yet.
+            // Stop redirecting if the lookup returns the route that was just refused.
             let way = self.raw_leader(key, stage).await.filter(|way| Some(way) != refused.as_ref());
             let (region, leader) = way?;
             let request = Request::InRegion(InRegion { region, request: request.clone() });

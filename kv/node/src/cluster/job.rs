@@ -40,9 +40,9 @@ pub(super) struct Job<R> {
 /// Whether the outcome of a job can be found after its leader is lost.
 #[derive(Debug)]
 pub(super) enum Tracking {
-    /// It may get a ticket when it is forwarded.
+    /// The job may get a ticket when it is forwarded.
     Allowed,
-    /// It goes without a ticket, since one was refused.
+    /// The job gets no ticket, for example because a region has refused its first one.
     Off,
     On(Box<Ticket>),
 }

@@ -103,6 +103,9 @@ impl AtomicChunk {
             (Phase::Taking(count), Ok(Some(Response::Held { time, values })))
                 if values.len() == count =>
             {
+                if self.has_conflict(time, &values) {
+                    return self.give_up(Ok(vec![Response::Failed(Failure::Conflict)]), directory);
+                }
                 self.values.extend(values.into_iter().map(|value| (time, value)));
                 self.take_next(directory, now)
             }
@@ -169,9 +172,6 @@ impl AtomicChunk {
 
     /// Holds the next keys that are in one region.
     fn take_next(&mut self, directory: &Directory, now: Now) -> Next {
-        if self.has_conflict() {
-            return self.give_up(Ok(vec![Response::Failed(Failure::Conflict)]), directory);
-        }
         let left = &self.keys[self.values.len()..];
         let Some((next, others)) = left.split_first() else { return self.decide(directory, now) };
         let region = region_of(next, directory);

@@ -331,7 +331,7 @@ impl<R> Router<R> {
         let Some(region) = self.topology.directory().region_of(&key) else {
             return self.parking.park_unlocated(key, job);
         };
-        // Clients ask when the region that they know was refused, and this store may know no better one.
+        // A client asks because its cached region was stale. This store's copy may be stale too, so refresh it.
         for store in self.topology.informants(region) {
             self.out.messages.push((store, StoreMessage::Locate { keys: vec![key.clone()] }));
         }

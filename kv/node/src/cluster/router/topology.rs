@@ -216,18 +216,15 @@ impl Topology {
             _ if self.is_local(id) => self.leads_no_more(id, store),
             // The region has split, or was merged.
             RegionError::NotLeader { region, .. } if region != id => self.directory.forget(id),
-            error => {
+            RegionError::NotLeader { leader: Some(hint), .. } => {
                 self.leads_no_more(id, store);
-                match error {
-                    RegionError::NotLeader { leader: Some(hint), .. } => {
-                        _ = self.told_leader(id, hint.peer)
-                    }
-                    RegionError::EpochNotMatch { current } => {
-                        current.into_iter().for_each(|region| _ = self.directory.learn(region));
-                    }
-                    _ => {}
-                }
+                self.told_leader(id, hint.peer);
             }
+            RegionError::EpochNotMatch { current } => {
+                self.leads_no_more(id, store);
+                current.into_iter().for_each(|region| _ = self.directory.learn(region));
+            }
+            _ => self.leads_no_more(id, store),
         }
     }
 

@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Commands on collections and the commits of scripts are tracked: a client cannot repeat a pop, and the element is gone
-//! with a lost answer. See [`crate::raw::ticket`] for the part of the regions.
+//! with a lost answer. See [`crate::raw::ticket`] for how a region handles tickets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -53,9 +53,9 @@ pub(super) enum Sequel {
     Answer(Outcome),
     /// Its [next request](TrackedWrite::request) is sent at once, or once it has been parked for this region.
     Ask(Option<RegionId>),
-    /// It was not executed, and begins again.
+    /// The write was not executed, and is sent again.
     Repeat(Tracking),
-    /// The same without a ticket, since the region of this key has split.
+    /// The region of this key has split, so the write is sent again without a ticket.
     Divided(Key),
 }
 

@@ -28,7 +28,7 @@ pub(super) enum Whole<R> {
     Tracked(Caller<R>, TrackedWrite),
 }
 
-/// The origin of a request that takes several steps, with the data for their jobs.
+/// The origin, route and deadline that all steps of a request share.
 #[derive(Debug)]
 pub(super) struct Caller<R> {
     pub(super) origin: Origin<R>,

@@ -60,7 +60,7 @@ pub(super) fn orphans(view: &dyn View, start: &[u8], end: Option<&[u8]>) -> engi
     Ok(batch)
 }
 
-/// Whether elements have a header, or may be about to get one: that of a held key is not written yet.
+/// Whether a collection has a header of this generation. A held key counts, since its holder may be about to write one.
 fn has_header(view: &dyn View, key: &[u8], generation: u64) -> engine::Result<bool> {
     for cf in FAMILIES {
         let Some(value) = view.get(cf, &encode_key(key))? else { continue };

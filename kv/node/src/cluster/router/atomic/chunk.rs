@@ -25,16 +25,16 @@ pub(in crate::cluster::router) struct AtomicChunk {
     pub(super) chunk: Chunk,
     /// Its keys, by [`rank`].
     pub(super) keys: Vec<Key>,
-    /// The values of the first keys, which are held, each with the time of its region then.
+    /// The values of the keys held so far, in the order of `keys`, each with its region's time when it was read.
     pub(super) values: Vec<(Time, Option<Bytes>)>,
-    /// Number of the first keys that may be held.
+    /// Number of keys, from the front of `keys`, for which a hold has been requested.
     pub(super) asked: usize,
     pub(super) phase: Phase,
 }
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// This number of further keys is about to be held.
+    /// The chunk waits for the holds on this many more keys.
     Taking(usize),
     Deciding {
         changes: Vec<Change>,
@@ -106,15 +106,15 @@ impl AtomicChunk {
         Ok((responses, changes))
     }
 
-    /// Whether a held key has changed since a draft read it, by the time of its region. A value that cannot be decoded
-    /// is left to [`AtomicChunk::execute`], which reports it.
-    pub(super) fn has_conflict(&self) -> bool {
+    /// Whether the `values` of the keys that a region has just held differ, at its `time`, from what a draft read.
+    /// A value that cannot be decoded is left to [`AtomicChunk::execute`], which reports it.
+    pub(super) fn has_conflict(&self, time: Time, values: &[Option<Bytes>]) -> bool {
+        let keys = &self.keys[self.values.len()..];
         let is_changed = |command: &Command| {
             let Typed::Unchanged { key, digest, .. } = command.typed()? else { return None };
-            let (time, value) =
-                self.values.get(self.keys.binary_search_by_key(&rank(key), rank).ok()?)?;
+            let value = values.get(keys.binary_search_by_key(&rank(key), rank).ok()?)?;
             let value = value.as_ref().map(decode_value).transpose().ok()?;
-            Some(digest_of(value.filter(|it| it.is_alive(*time)).as_ref()) != digest)
+            Some(digest_of(value.filter(|it| it.is_alive(time)).as_ref()) != digest)
         };
         self.chunk.commands.iter().any(|command| is_changed(command) == Some(true))
     }
@@ -131,7 +131,7 @@ impl AtomicChunk {
     }
 }
 
-/// Returns the place of a key in the order of holds. It is that of the regions, whatever the column families are.
+/// Returns the sort key by which holds are taken. The column family comes last, so each region is visited once.
 pub(super) fn rank((cf, key): &Key) -> (&Bytes, Cf) {
     (key, *cf)
 }
