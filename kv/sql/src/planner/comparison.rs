@@ -31,7 +31,7 @@ pub(super) fn comparable(left: Expr, right: Expr) -> Result<[Expr; 2]> {
     Ok(pair)
 }
 
-/// Fails if a date is compared with a constant string that is none. `BETWEEN` and `IN` only warn of that.
+/// Fails if a date is compared with a constant string that is not a date. `BETWEEN` and `IN` only warn of that.
 pub(super) fn check_dates(left: &Expr, right: &Expr) -> Result<()> {
     for (date, other) in [(left, right), (right, left)] {
         if date.ty().is_moment()
@@ -99,7 +99,7 @@ fn varies(expr: &Expr) -> bool {
     !expr.slots().is_empty() && !matches!(expr, Expr::Field(field) if field.literal.is_some())
 }
 
-/// Converts an operand that is compared as a number. A year then no longer completes the constants beside it.
+/// Converts an operand that is compared as a number. A `YEAR` is cast, so that 99 beside it is not read as 1999.
 fn as_real(expr: Expr) -> Expr {
     match expr.ty() {
         ty if ty.is_temporal() || ty == Type::Year => expr.cast(&ty.numeric()),
@@ -125,7 +125,7 @@ pub(super) fn as_string(expr: Expr) -> Expr {
 pub(super) enum Rule {
     /// As by an operator.
     Operator,
-    /// As by an operator, but a year does not complete a constant.
+    /// As by an operator, but 99 beside a `YEAR` is not read as 1999.
     Row,
     /// All are dates.
     Dates,
@@ -223,7 +223,7 @@ fn check_bounds([column, bounds @ ..]: &[Expr; 3]) -> Result<()> {
         && !bounds.iter().all(folding::is_constant)
     {
         return Err(Error::unsupported(
-            "a date BETWEEN a number and a string  that are not both constant; convert them with CAST",
+            "a date BETWEEN a number and a string that are not both constant; convert them with CAST",
         ));
     }
     Ok(())

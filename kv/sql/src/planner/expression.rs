@@ -176,7 +176,7 @@ impl Planner<'_> {
                     }
                     other => other,
                 });
-                // A second cast tells it from an implicit rounding, which may be removed.
+                // The cast is doubled so that `unrounded` does not take it for an implicit rounding and remove it.
                 Ok(if is_rounding(&cast) { convert(cast) } else { cast })
             }
             _ => {

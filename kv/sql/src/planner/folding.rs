@@ -26,7 +26,7 @@ pub(super) fn value(expr: &Expr) -> Option<Value> {
     folder.fold(expr).filter(|_| !folder.is_lossy)
 }
 
-/// Returns the string that an expression or a column of a subquery always is, even if computing it loses data.
+/// Returns the value of a constant string, or of a subquery column that selects one, even if computing it loses data.
 pub(super) fn string(expr: &Expr) -> Option<Value> {
     match expr {
         Expr::Field(field) => field.literal.clone().filter(Value::is_string),

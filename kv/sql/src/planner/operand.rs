@@ -161,7 +161,7 @@ pub(super) fn as_text(expr: Expr) -> Expr {
     }
 }
 
-/// Returns the number of which [`as_text`] has made a string.
+/// Undoes [`as_text`] for a number.
 pub(super) fn before_text(expr: Expr) -> Expr {
     match expr {
         Expr::Call(function, mut arguments, _)

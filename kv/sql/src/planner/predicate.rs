@@ -38,13 +38,12 @@ impl Planner<'_> {
 
     /// Plans a row; a scalar is a row of one column.
     pub(super) fn row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
-        let row = if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) };
-        row.iter().map(|it| self.comparand(it)).collect()
+        columns(expr).iter().map(|it| self.comparand(it)).collect()
     }
 
     /// Plans a row that is compared with the values of a subquery, whose quotients are rounded.
     pub(super) fn rounded_row(&mut self, expr: &ast::Expr) -> Result<Vec<Expr>> {
-        self.exprs(if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) })
+        self.exprs(columns(expr))
     }
 
     /// Plans a row that is evaluated for several comparisons.
@@ -91,7 +90,7 @@ impl Planner<'_> {
         Ok(rest)
     }
 
-    /// Completes an operand that is compared with one of a type. Only a filter applies the offset of a constant date.
+    /// Prepares an operand for comparison with the type `other`. In the select list, a constant date loses its UTC offset.
     fn beside(&self, operand: Expr, other: &Type) -> Result<Expr> {
         let operand = self.dated(operand, other)?;
         let is_shown = self.scopes.last().is_some_and(|it| it.clause == Clause::Output);
@@ -172,4 +171,8 @@ impl Planner<'_> {
             Expr::Or([search].into_iter().chain(others).collect())
         })
     }
+}
+
+fn columns(expr: &ast::Expr) -> &[ast::Expr] {
+    if let ast::Expr::Row(row) = expr { row } else { std::slice::from_ref(expr) }
 }
