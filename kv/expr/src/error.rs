@@ -181,10 +181,8 @@ kinds! {
     ;
     NotGrouped = 1055 "42000" is MisplacedAggregate,
     CannotGroup = 1056 "42000" is MisplacedAggregate,
-    DefaultOfBlob = 1101 "42000" is InvalidDefault,
     TableFull = 1114 "HY000" is OutOfMemory,
     InvalidNull = 1138 "22004" is NotNull,
-    BlobKeyWithoutLength = 1170 "42000" is KeyTooLong,
     UnknownKey = 1176 "42000" is CannotDrop,
     CannotAddForeignKey = 1215 "HY000" is Unsupported,
     ForeignKeyColumnCount = 1239 "42000" is ColumnCount,

@@ -3,7 +3,6 @@
 //! As in MySQL, the clauses apply at once. One that changes or drops something names it as the old table does, and
 //! each old column or key can be named once. Positions, new keys and new checks name the new columns.
 
-mod blobs;
 mod keys;
 
 use std::collections::{BTreeMap, HashSet};
@@ -50,7 +49,6 @@ impl Draft {
                 _ => {}
             }
         }
-        blobs::check_defaults(old, changes)?;
         draft.change_columns(old, changes)?;
         if changes.iter().any(|it| matches!(it, Change::Convert(_))) {
             draft.convert_columns();
@@ -66,7 +64,7 @@ impl Draft {
         changes.iter().try_for_each(|it| draft.add_constraint(it))?;
         draft.drop_implicit_indexes();
         draft.validate()?;
-        blobs::check_keys(old, &draft.table, changes).map(|()| draft)
+        draft.check_json_keys(old).map(|()| draft)
     }
 
     /// Builds the new list of columns. The keys still have positions in the old one.

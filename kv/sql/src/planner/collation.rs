@@ -40,9 +40,11 @@ fn claims<'a>(operands: impl IntoIterator<Item = &'a Expr>) -> Vec<Claim> {
 
 fn is_legacy(expr: &Expr) -> bool {
     match (expr.ty().collation(), expr) {
-        (Collation::Binary, Expr::Field(field)) => {
-            field.origin.as_ref().is_some_and(|it| it.0.collation == Collation::Legacy)
-        }
+        // A table of that version has one of these two as its default.
+        (Collation::Binary, Expr::Field(field)) => field
+            .origin
+            .as_ref()
+            .is_some_and(|it| matches!(it.0.collation, Collation::Legacy | Collation::Binary)),
         (Collation::Binary, _) => expr.children().iter().any(is_legacy),
         (collation, _) => collation == Collation::Legacy,
     }

@@ -12,6 +12,9 @@ from server_pair import REFUSED, ConnectionLostError, Pair, connected, disagreem
 from shrinking import Difference, Shrinker
 from sql_tree import Describe, Effect, Step
 
+# MySQL's errors for defaults and keys of TEXT columns, which the server accepts because version 0.1.0 did.
+TOLERATED = (1101, 1170)
+
 
 @dataclasses.dataclass(frozen=True)
 class Family:
@@ -37,6 +40,7 @@ class Outcome:
     number: int
     agreed: int = 0
     agreed_errors: int = 0  # those of the agreed statements that both servers rejected
+    tolerated: int = 0  # changes of a table that MySQL rejected with an error in TOLERATED
     refusals: list[str] = dataclasses.field(default_factory=list)  # the messages
     differences: list[Difference] = dataclasses.field(default_factory=list)
     history: list[Step] = dataclasses.field(default_factory=list)  # the steps that were agreed on
@@ -59,6 +63,9 @@ def take(pair: Pair, step: Step, outcome: Outcome) -> bool:
         outcome.refusals.append(actual.message)
         if step.effect is Effect.SCHEMA and not expected.error:
             pair.restore(outcome.history)
+    elif step.effect is Effect.SCHEMA and expected.error in TOLERATED:
+        outcome.tolerated += 1
+        pair.restore(outcome.history)
     else:
         outcome.differences.append(Shrinker(pair, outcome.history, step, (expected, actual)).difference())
     return is_write or not step.is_setup or (agrees and not expected.error)

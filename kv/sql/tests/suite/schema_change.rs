@@ -138,8 +138,7 @@ fn deleting_a_duplicate_keeps_the_entry_of_its_twin() {
 
 #[test]
 fn a_server_may_die_at_any_step_of_a_change() {
-    for change in ["CREATE UNIQUE INDEX k ON t (k)", "ALTER TABLE t MODIFY k TEXT, ADD KEY (k(9))"]
-    {
+    for change in ["CREATE UNIQUE INDEX k ON t (k)", "ALTER TABLE t MODIFY k TEXT, ADD KEY (k)"] {
         for steps in 0.. {
             let ((stores, mut session), left) = (filled(6), Arc::new(AtomicI64::new(steps)));
             let counter = left.clone();

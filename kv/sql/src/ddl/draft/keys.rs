@@ -9,6 +9,16 @@ use crate::error::{Error, Result, bail};
 use crate::syntax::ast::{ForeignKeyClause, IndexClause, KeyPart};
 
 impl Draft {
+    /// Fails if a column of a key has become `JSON`. Tables of version 0.1.0 keep the ones that they have.
+    pub(super) fn check_json_keys(&self, old: &Table) -> Result<()> {
+        let was_json = |id| old.columns.iter().any(|it| it.id == id && it.ty == Type::Json);
+        let mut keyed = self.table.keys().flat_map(|it| it.1).map(|at| &self.table.columns[*at]);
+        match keyed.find(|it| it.ty == Type::Json && !was_json(it.id)) {
+            Some(it) => Err(Error::unsupported(&format!("keys on the JSON column '{}'", it.name))),
+            None => Ok(()),
+        }
+    }
+
     /// Adds a foreign key, and an index for it unless there is one.
     pub(super) fn add_foreign_key(&mut self, clause: &ForeignKeyClause) -> Result<()> {
         let (table, reference) = (&mut self.table, &clause.reference);
