@@ -32,8 +32,11 @@ pub(crate) use solo::{SoloDrive, WriteThread};
 use std::sync::Arc;
 
 /// The driver of a store, for inspection and shutdown.
+///
+/// It must not contain the node. The compiler walks every type that the doors' `Context` contains again for each future
+/// that must be `Send`, and with the node that takes a third of the time to compile this crate.
 #[derive(Debug)]
 pub(crate) enum Mode {
-    Solo(Arc<SoloDrive>),
+    Solo,
     Cluster(Arc<Cluster>),
 }

@@ -134,7 +134,7 @@ fn unready(context: &Context, inspection: Option<&Inspection>) -> Option<String>
         return Some("the store is being stopped".to_owned());
     }
     context.halt.reason().or_else(|| match (&context.mode, inspection) {
-        (Mode::Solo(_), _) => None,
+        (Mode::Solo, _) => None,
         (Mode::Cluster(_), Some(inspection)) => inspection.status.unready.clone(),
         (Mode::Cluster(_), None) => Some("the raft thread does not answer".to_owned()),
     })
@@ -149,7 +149,7 @@ async fn status(State(observed): State<Observed>) -> Response {
 /// Returns the status of raft; `None` for a stand-alone store, or if the raft thread does not answer.
 async fn inspect(context: &Context) -> Option<Inspection> {
     match &context.mode {
-        Mode::Solo(_) => None,
+        Mode::Solo => None,
         Mode::Cluster(cluster) => cluster.inspect().await,
     }
 }

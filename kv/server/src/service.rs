@@ -43,6 +43,16 @@ pub(crate) trait Driver: Debug + Send + Sync {
 
     /// Passes the result of a read to the node.
     fn report(&self, result: ReadResult<Reply>);
+
+    /// Returns the number of requests that wait for the write thread of a stand-alone store.
+    fn queued(&self) -> usize {
+        0
+    }
+
+    /// Returns the error of the last write, if it failed without stopping the store.
+    fn failure(&self) -> Option<String> {
+        None
+    }
 }
 
 /// The requests of one round of a worker.

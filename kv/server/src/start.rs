@@ -163,7 +163,7 @@ fn start_user_sync(context: &Context, replica: Replica) {
 fn start_scheduling(context: &Context, options: scheduler::Options) -> io::Result<()> {
     let cluster = match &context.mode {
         Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
-        Mode::Solo(_) => None,
+        Mode::Solo => None,
     };
     let client = context.config.client_options();
     let service = Arc::clone(&context.service);
@@ -253,8 +253,7 @@ impl Base {
         memory.set_bytes_max(config.maxmemory.0);
         memory.set_policy(config.maxmemory_policy);
         let write_thread = Some(WriteThread::start(Arc::clone(&drive))?);
-        let (driver, mode) = (Arc::clone(&drive) as Arc<dyn Driver>, Mode::Solo(drive));
-        Ok(Parts { driver, mode, engine, direct, memory, write_thread })
+        Ok(Parts { driver: drive, mode: Mode::Solo, engine, direct, memory, write_thread })
     }
 
     /// Opens a store of a cluster. A scheduler completes the configuration.
@@ -325,7 +324,7 @@ impl Running {
         self.context.drain();
         let cluster = match &self.context.mode {
             Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
-            Mode::Solo(_) => None,
+            Mode::Solo => None,
         };
         if let Some(cluster) = &cluster {
             // While clients are served still, so that none of them waits for an election.

@@ -136,11 +136,7 @@ impl Context {
 
     /// Returns the reason why writes fail, if they do.
     pub(crate) fn failure(&self) -> Option<String> {
-        let of_drive = || match &self.mode {
-            Mode::Solo(drive) => drive.failure(),
-            Mode::Cluster(_) => None,
-        };
-        self.halt.reason().or_else(of_drive)
+        self.halt.reason().or_else(|| self.service.driver.failure())
     }
 
     /// Whether the data is beyond `maxmemory` and nothing can be evicted, or the limit leaves no room for any key.

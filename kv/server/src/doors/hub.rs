@@ -56,7 +56,7 @@ impl Hub {
     ) -> Hub {
         let cluster = match mode {
             Mode::Cluster(cluster) => Some(Arc::clone(cluster)),
-            Mode::Solo(_) => None,
+            Mode::Solo => None,
         };
         let relay = Arc::new(Relay::new(cluster, config.store_id, Arc::clone(clock)));
         let (channels, classes) = (Arc::default(), config.notify_keyspace_events);

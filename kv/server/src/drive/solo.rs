@@ -133,11 +133,6 @@ impl SoloDrive {
         self.owned.lock().node.report_removals(listener);
     }
 
-    /// Returns the error of the last write, if it failed.
-    pub(crate) fn failure(&self) -> Option<String> {
-        self.failure.lock().clone()
-    }
-
     /// Records and logs the result of a write, and returns it.
     fn note_result(&self, result: engine::Result<()>) -> engine::Result<()> {
         let failure = result.as_ref().err().map(ToString::to_string);
@@ -151,11 +146,6 @@ impl SoloDrive {
         }
         *last = failure;
         result
-    }
-
-    /// Returns the number of requests that wait for the write thread.
-    pub(crate) fn queued(&self) -> usize {
-        self.queue.lock().requests
     }
 
     fn group_time(&self) -> Duration {
@@ -339,6 +329,14 @@ impl Driver for SoloDrive {
 
     fn report(&self, _: ReadResult<Reply>) {
         // Reads of a stand-alone store are answered directly, without a report to the node.
+    }
+
+    fn queued(&self) -> usize {
+        self.queue.lock().requests
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.failure.lock().clone()
     }
 }
 

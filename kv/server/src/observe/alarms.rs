@@ -54,7 +54,7 @@ pub(super) fn alarms(context: &Context, inspection: Option<&Inspection>) -> Vec<
 /// Describes the damaged data, if there is any.
 pub(super) fn damage(context: &Context, inspection: Option<&Inspection>) -> Option<String> {
     let (count, unit) = match &context.mode {
-        Mode::Solo(_) => (context.metrics.data.damaged_keys(), "keys"),
+        Mode::Solo => (context.metrics.data.damaged_keys(), "keys"),
         Mode::Cluster(_) => (inspection?.status.raft.damaged, "regions"),
     };
     (count > 0).then(|| format!("data of {count} {unit} is damaged: see the log"))

@@ -16,7 +16,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{Registry, Unit};
 
 use crate::doors::{COMMANDS, Context};
-use crate::drive::{Inspection, Mode};
+use crate::drive::Inspection;
 use crate::histogram::Histogram;
 
 pub(super) use scheduler::Overview;
@@ -179,10 +179,7 @@ impl Facts {
         gauge(out, "inflight_requests", "Requests that wait or run", inflight)?;
         let bytes = service.admission.bytes() as u64;
         gauge(out, "inflight_write_bytes", "Bytes of writes that wait or run", bytes)?;
-        let queued = match &self.context.mode {
-            Mode::Solo(drive) => drive.queued() as u64,
-            Mode::Cluster(_) => 0,
-        };
+        let queued = service.driver.queued() as u64;
         gauge(out, "write_queue_chunks", "Chunks that wait for the write thread", queued)?;
         let jobs = service.pool.jobs() as u64;
         gauge(out, "read_pool_jobs", "Reads that wait for the disk or run", jobs)

@@ -29,7 +29,7 @@ pub(super) fn status(context: &Context, inspection: Option<&Inspection>) -> Valu
     json!({
         "version": env!("CARGO_PKG_VERSION"),
         "mode": match &context.mode {
-            Mode::Solo(_) => "solo",
+            Mode::Solo => "solo",
             Mode::Cluster(_) if config.is_leaderless() => "leaderless",
             Mode::Cluster(_) => "cluster",
         },

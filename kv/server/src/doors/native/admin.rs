@@ -35,7 +35,7 @@ pub(super) fn reshape(
 fn with_queues(stores: &[StoreInfo], context: &Context) -> Vec<StoreStatus> {
     let peers = match &context.mode {
         Mode::Cluster(cluster) => cluster.peers.status(),
-        Mode::Solo(_) => Vec::new(),
+        Mode::Solo => Vec::new(),
     };
     let queued = |id| peers.iter().find(|peer| peer.id == id).map_or(0, |peer| peer.queued_bytes);
     stores.iter().map(|store| StoreStatus::new(store.clone(), queued(store.id) as u64)).collect()
