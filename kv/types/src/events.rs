@@ -70,6 +70,7 @@ fn name_of(command: &'static str, words: &[Bytes]) -> &'static str {
         "bitop" => "set",
         "hmset" | "hsetnx" => "hset",
         "lpushx" => "lpush",
+        "pfmerge" => "pfadd",
         "rpushx" => "rpush",
         "lmpop" | "blmpop" if pops_at("left") => "lpop",
         "lmpop" | "blmpop" => "rpop",

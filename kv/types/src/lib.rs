@@ -1,4 +1,4 @@
-//! The data types of Redis: hashes, sets, lists, sorted sets and streams, and the commands on bits.
+//! The data types of Redis: hashes, sets, lists, sorted sets, streams and HyperLogLogs, and the commands on bits.
 //!
 //! A command is a function from a [`View`] to [`Changes`] and a reply:
 //!
@@ -19,6 +19,7 @@ pub mod decimal;
 pub mod events;
 pub mod glob;
 mod hash;
+mod hyperloglog;
 mod keys;
 pub mod layout;
 mod list;

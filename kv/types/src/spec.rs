@@ -69,6 +69,7 @@ pub enum Group {
     PubSub,
     Scripting,
     Geo,
+    HyperLogLog,
 }
 
 impl Group {
@@ -90,6 +91,7 @@ impl Group {
             Group::PubSub => "pubsub",
             Group::Scripting => "scripting",
             Group::Geo => "geo",
+            Group::HyperLogLog => "hyperloglog",
         }
     }
 }

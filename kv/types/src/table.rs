@@ -7,7 +7,7 @@ use crate::stream::{claim, groups, info, pending, read};
 use crate::zset::algebra::{self, Output};
 use crate::zset::geo::{self, search, search::Form};
 use crate::zset::range::{self, By, Query};
-use crate::{bits, hash, keys, list, set, sort, stream, zset};
+use crate::{bits, hash, hyperloglog, keys, list, set, sort, stream, zset};
 
 const R: &[&str] = &["readonly"];
 const RF: &[&str] = &["readonly", "fast"];
@@ -91,6 +91,9 @@ commands! {
     "lset", 4, WM, ONE, List, "1.0.0", list::lset, "Sets the element at an index.";
     "ltrim", 4, W, ONE, List, "1.0.0", list::ltrim, "Keeps only a range of elements.";
     "move", 3, WF, ONE, Generic, "1.0.0", keys::move_key, "Moves a key to another database.";
+    "pfadd", -2, WMF, ONE, HyperLogLog, "2.8.9", hyperloglog::pfadd, "Adds elements to a HyperLogLog.";
+    "pfcount", -2, R, ALL, HyperLogLog, "2.8.9", hyperloglog::pfcount, "Estimates the number of different elements.";
+    "pfmerge", -2, WM, ALL, HyperLogLog, "2.8.9", hyperloglog::pfmerge, "Stores the union of HyperLogLogs.";
     "rename", 3, W, TWO, Generic, "1.0.0", |s, w| keys::rename(s, w, true), "Renames a key.";
     "renamenx", 3, WF, TWO, Generic, "1.0.0", |s, w| keys::rename(s, w, false), "Renames a key if the new name is free.";
     "rpop", -2, WF, ONE, List, "1.0.0", |s, w| list::pop_some(s, w, true), "Pops the last elements.";

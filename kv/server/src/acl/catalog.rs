@@ -14,8 +14,8 @@ pub(crate) const CATEGORIES: [&str; 21] = [
 /// any other unknown name is refused, since a misspelled `-flushall` would forbid nothing.
 const ABSENT: &str = "\
     asking bgrewriteaof bgsave client|pause client|unpause command|getkeysandflags debug dump failover \
-    fcall fcall_ro function lastsave latency lcs lolwut memory migrate module monitor object pfadd pfcount \
-    pfdebug pfmerge pfselftest psync readonly readwrite replconf replicaof restore restore-asking role save \
+    fcall fcall_ro function lastsave latency lcs lolwut memory migrate module monitor object \
+    pfdebug pfselftest psync readonly readwrite replconf replicaof restore restore-asking role save \
     script|debug slaveof sync wait";
 
 /// A command or subcommand.

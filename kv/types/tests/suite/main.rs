@@ -191,3 +191,37 @@ fn the_rows_of_a_collection_assemble_to_the_same() {
         assert_eq!(Header::decode(&patch.value.unwrap().data).unwrap().len, header.len);
     }
 }
+
+/// The sizes and counts are those of Redis 7.0.
+#[test]
+fn a_hyperloglog_has_the_size_and_the_estimate_that_it_has_in_redis() {
+    let (mut keys, mut added) = (Keys::default(), 0);
+    let value = |keys: &Keys, name: &'static str| {
+        keys.value(&layout::key(0, &name.into())).unwrap().unwrap().data
+    };
+    let add = |keys: &mut Keys, name: &str, elements: Vec<String>| {
+        keys.run(&format!("pfadd {name} {}", elements.join(" ")))
+    };
+    for (elements, bytes, count) in [
+        (1, 21, ":1"),
+        (100, 285, ":99"),
+        (1_000, 1_897, ":997"),
+        (2_000, 12_304, ":2004"),
+        (100_000, 12_304, ":100039"),
+    ] {
+        let new = (added..elements).map(|it| format!("element:{it}")).collect();
+        assert_eq!(add(&mut keys, "a", new), ":1");
+        assert_eq!((value(&keys, "a").len(), &*keys.run("pfcount a")), (bytes, count));
+        added = elements;
+    }
+    assert_eq!(keys.run("pfadd a element:7"), ":0");
+    add(&mut keys, "b", (0..500).map(|it| it.to_string()).collect());
+    assert_eq!(keys.run("pfcount b absent"), ":503");
+    assert_eq!(keys.run("pfcount a b"), ":100520");
+    keys.run("pfmerge b a");
+    assert_eq!(keys.run("pfcount b"), ":100520");
+    keys.run("pfadd c a b c");
+    assert_eq!(value(&keys, "c"), b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80`\xf3\x80P\xb1\x84K\xfb\x80BZ"[..]);
+    keys.run("bitfield text set u8 200 1");
+    assert!(keys.run("pfadd text a").starts_with("-WRONGTYPE Key is not a valid HyperLogLog"));
+}

@@ -178,6 +178,8 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
                 KeyAccess::WRITE
             }
         }
+        "pfmerge" if is_first => KeyAccess::BOTH,
+        "pfmerge" => KeyAccess::READ,
         name if name.contains("pop") => KeyAccess::BOTH,
         name if (name.ends_with("store") || name == "bitop") && !is_first => KeyAccess::READ,
         "copy" | "georadius" | "georadiusbymember" | "sort" if is_first => KeyAccess::READ,
