@@ -23,9 +23,9 @@ const CHUNK_WORDS: usize = 1 << WORD_BITS;
 const FIRST_WORDS: usize = 512;
 
 /// The first [`SMALL_CHUNKS`] chunks have at most this many words, unless large values need more: the write that adds
-/// a chunk waits while it is zeroed.
-const SMALL_WORDS: usize = 16 << 10;
-const SMALL_CHUNKS: usize = 512;
+/// a chunk waits while it is zeroed, with a page fault for each 4 KiB.
+const SMALL_WORDS: usize = 4 << 10;
+const SMALL_CHUNKS: usize = 2048;
 
 /// Maximum number of chunks. One chunk holds more than half of its size, or is full: this is enough for a table of 1
 /// GiB with a batch behind it of the largest size, 1.5 GiB.
@@ -33,7 +33,7 @@ const CHUNKS_MAX: usize = 5_200 + SMALL_CHUNKS;
 
 /// A slab for dense allocations has this fraction of the arena's words, up to a maximum.
 const SLAB_PART: usize = 64;
-const SLAB_WORDS_MAX: usize = 2 << 10;
+const SLAB_WORDS_MAX: usize = 512;
 
 /// Chunks of words.
 #[derive(Debug)]
