@@ -4,6 +4,9 @@
 //! requests from the front of the queue, commits them as one group, wakes their writers, and hands the lead to the
 //! writer at the front, if there is one.
 //!
+//! A writer that needs no sync is only *offered* the lead, and a new writer may take it first. That is mostly the last
+//! leader, whose core has the engine's data in its cache. It then writes both batches as one group.
+//!
 //! # When a leader waits
 //!
 //! Writers that write again as soon as they are answered come back just after a sync ended. A
@@ -25,9 +28,14 @@ use crate::{Durability, Error, Result};
 const WAITING: u8 = 0;
 const LEADING: u8 = 1;
 const DONE: u8 = 2;
+const OFFERED: u8 = 3;
 
 /// Times that a writer yields before it parks: a group without a sync takes less time than to wake a thread.
 const YIELDS: u32 = 32;
+
+/// Time for which a writer spins before it accepts the lead: about what the last leader needs to come back. It does not
+/// yield, since on a busy machine nobody would lead for a whole time slice.
+const OFFER_TIME: Duration = Duration::from_micros(3);
 
 /// A batch that waits to be written.
 #[derive(Debug)]
@@ -49,8 +57,8 @@ impl<D> Request<D> {
         *self.result.lock() = Some(error);
     }
 
-    /// Waits until it is committed, or its writer is to lead.
-    fn wait(&self) {
+    /// Waits until it is committed, or its writer may lead. Returns its state.
+    fn wait(&self) -> u8 {
         let mut yields = if self.durability == Durability::Always { 0..0 } else { 0..YIELDS };
         while self.state.load(Ordering::Acquire) == WAITING {
             match yields.next() {
@@ -58,6 +66,11 @@ impl<D> Request<D> {
                 None => thread::park(),
             }
         }
+        let offered = Instant::now();
+        while self.state.load(Ordering::Acquire) == OFFERED && offered.elapsed() < OFFER_TIME {
+            std::hint::spin_loop();
+        }
+        self.state.load(Ordering::Acquire)
     }
 
     fn release(&self, state: u8) {
@@ -133,24 +146,45 @@ impl<D> Queue<D> {
             if waiting.wanted > 0 && waiting.requests.len() >= waiting.wanted {
                 self.arrived.notify_one();
             }
-            !std::mem::replace(&mut waiting.led, true)
+            // A leader's own request must be in its group.
+            let fits =
+                || waiting.requests.iter().map(|it| it.bytes.max(1)).sum::<usize>() <= group_bytes;
+            let leads = !waiting.led && (waiting.requests.len() == 1 || fits());
+            waiting.led |= leads;
+            leads
         };
-        if !leads {
-            request.wait();
-            if request.state.load(Ordering::Acquire) == DONE {
-                return request.result();
-            }
+        if !leads && !self.await_lead(&request) {
+            return request.result();
         }
         let group = self.take(group_bytes);
-        debug_assert!(Arc::ptr_eq(&group[0], &request), "the leader is first in its group");
+        let is_own = |it: &&Arc<Request<D>>| Arc::ptr_eq(it, &request);
+        debug_assert!(group.iter().any(|it| is_own(&it)), "the leader is in its group");
         let syncs = group.iter().any(|request| request.durability == Durability::Always);
         let start = syncs.then(Instant::now);
         commit(&group);
         self.hand_over(group.len(), start.map(|start| start.elapsed()));
-        for follower in &group[1..] {
+        for follower in group.iter().filter(|it| !is_own(it)) {
             follower.release(DONE);
         }
         request.result()
+    }
+
+    /// Waits until a request is committed or its writer leads. Returns whether it leads.
+    fn await_lead(&self, request: &Arc<Request<D>>) -> bool {
+        loop {
+            match request.wait() {
+                OFFERED => {}
+                state => return state == LEADING,
+            }
+            let mut waiting = self.waiting.lock();
+            let is_first = waiting.requests.front().is_some_and(|it| Arc::ptr_eq(it, request));
+            if is_first && !std::mem::replace(&mut waiting.led, true) {
+                return true;
+            }
+            // Another writer has taken the lead, and this request with it. It may be done already.
+            let order = Ordering::Relaxed;
+            _ = request.state.compare_exchange(OFFERED, WAITING, order, order);
+        }
     }
 
     /// Takes requests from the front, as many as fit into a group, and one at least.
@@ -194,8 +228,49 @@ impl<D> Queue<D> {
             waiting.sync_time = (waiting.sync_time * 7 + time) / 8;
         }
         match waiting.requests.front() {
-            Some(next) => next.release(LEADING),
+            Some(next) if next.durability == Durability::Always => next.release(LEADING),
+            Some(next) => {
+                next.release(OFFERED);
+                waiting.led = false;
+            }
             None => waiting.led = false,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Sizes around the limit of a group make a new writer lead in some rounds, and wait in others.
+    #[test]
+    fn each_request_is_committed_once_and_alone_before_its_writer_returns() {
+        const WRITES: usize = 1_000;
+        let (queue, written) = (Queue::default(), Mutex::new([0; 5]));
+        let commit = |group: &[Arc<Request<(usize, usize)>>]| {
+            let mut written = written.try_lock().expect("there is one leader at a time");
+            assert!(group.len() == 1 || group.iter().map(|it| it.bytes).sum::<usize>() <= 10);
+            for (writer, number) in group.iter().filter_map(|it| it.draft) {
+                assert_eq!(std::mem::replace(&mut written[writer], number), number - 1);
+            }
+            for request in group.iter().filter(|it| it.draft.is_some_and(|it| it.1 % 2 == 1)) {
+                request.fail(Error::Invalid("odd".to_owned()));
+            }
+        };
+        thread::scope(|scope| {
+            for writer in 0..5 {
+                let queue = &queue;
+                scope.spawn(move || {
+                    for number in 1..=WRITES {
+                        let is_synced = writer == 0 && number % 7 == 0;
+                        let level = if is_synced { Durability::Always } else { Durability::Never };
+                        let result =
+                            queue.write(Some((writer, number)), number % 12, level, 10, commit);
+                        assert_eq!(result.is_err(), number % 2 == 1);
+                    }
+                });
+            }
+        });
+        assert_eq!(*written.lock(), [WRITES; 5]);
     }
 }
