@@ -87,6 +87,15 @@ pub fn run(new: New<'_>) {
     each(CASES, |case| case(&new()));
 }
 
+/// Runs the cases of [`run`] until one fails, and returns its name.
+#[must_use]
+pub fn first_failure(new: New<'_>) -> Option<&'static str> {
+    CASES
+        .iter()
+        .find(|(_, case)| catch_unwind(AssertUnwindSafe(|| case(&new()))).is_err())
+        .map(|it| it.0)
+}
+
 /// Runs all cases on engines that keep their data, and those that close and open them. `new` creates an empty data
 /// folder and returns a function that opens it.
 ///

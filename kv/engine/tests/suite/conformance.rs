@@ -124,9 +124,8 @@ fn memory_and_lsm_agree() {
 #[test]
 fn the_suite_finds_every_bug() {
     for bug in Bug::ALL {
-        let run = || conformance::run(&|| Arc::new(Naive::new(Some(bug))));
-        let failure = catch_unwind(AssertUnwindSafe(run)).expect_err(&format!("{bug:?} is found"));
-        println!("{bug:?}: {}", failure.downcast_ref::<String>().expect("a text"));
+        let failure = conformance::first_failure(&|| Arc::new(Naive::new(Some(bug))));
+        assert!(failure.is_some(), "{bug:?} is found");
     }
 }
 
