@@ -446,11 +446,21 @@ impl<R> Raft<R> {
 
     pub(crate) fn status(&self) -> ClusterStatus {
         let store = self.store();
+        let regions = store.regions().filter_map(|id| store.status(id)).collect();
+        self.status_with(self.router.unready(), regions)
+    }
+
+    pub(crate) fn summary(&mut self) -> ClusterStatus {
+        let unready = self.router.unready_cached();
+        self.status_with(unready, Vec::new())
+    }
+
+    fn status_with(&self, unready: Option<String>, regions: Vec<RegionStatus>) -> ClusterStatus {
         ClusterStatus {
             halted: self.halted.clone(),
-            unready: self.halted.clone().or_else(|| self.router.unready()),
-            regions: store.regions().filter_map(|id| store.status(id)).collect(),
-            raft: store.metrics(),
+            unready: self.halted.clone().or(unready),
+            regions,
+            raft: self.store().metrics(),
             counts: self.router.counts().0,
             requests: self.requests() as u64,
             parked: self.router.parked() as u64,

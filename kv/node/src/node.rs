@@ -236,6 +236,15 @@ impl<R> Node<R> {
         }
     }
 
+    /// Returns the [status](Node::status) without the list of regions. While no region, leader or connection changes,
+    /// its cost does not grow with their number.
+    pub fn summary(&mut self) -> Option<ClusterStatus> {
+        match self {
+            Node::Raft(raft) => Some(raft.summary()),
+            Node::Solo(_) | Node::Dynamo(_) => self.status(),
+        }
+    }
+
     /// Turns on the check that refuses timestamps which the scheduler has not issued. The driver must
     /// then answer the store's requests for timestamps.
     pub fn bound_timestamps(&mut self) {

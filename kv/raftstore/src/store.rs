@@ -120,6 +120,8 @@ pub struct Store<M: StateMachine> {
     pub(crate) active: RegionSet,
     /// Regions that this store led at their last output.
     led: BTreeSet<RegionId>,
+    /// Regions in which damaged data was found since the start, repaired or not.
+    once_damaged: BTreeSet<RegionId>,
     /// The region from which on those that hibernate are asked next whether they are still members.
     check_from: RegionId,
     /// Regions with data on this store, by their first key.
@@ -183,6 +185,7 @@ impl<M: StateMachine> Store<M> {
             peers: Peers::new(1),
             active: RegionSet::new(1),
             led: BTreeSet::new(),
+            once_damaged: BTreeSet::new(),
             check_from: RegionId(0),
             ranges: BTreeMap::new(),
             tombstones: BTreeMap::new(),
@@ -421,7 +424,8 @@ impl<M: StateMachine> Store<M> {
         let leaders = self.led.len() as u64;
         let regions = self.peers.ids().len() as u64;
         let hibernating = regions - self.active.len() as u64;
-        let damaged = self.peers.values().filter(|peer| peer.repair.is_some()).count() as u64;
+        let damaged =
+            self.once_damaged.iter().filter(|it| self.is_data_damaged(**it)).count() as u64;
         Metrics { regions, leaders, hibernating, damaged, ..self.metrics }
     }
 

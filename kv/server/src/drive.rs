@@ -25,7 +25,7 @@ mod shards;
 pub(crate) mod solo;
 mod write;
 
-pub(crate) use inbox::Inspection;
+pub(crate) use inbox::{Detail, Inspection};
 pub(crate) use raft::Cluster;
 pub(crate) use solo::{SoloDrive, WriteThread};
 

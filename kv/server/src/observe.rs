@@ -28,7 +28,7 @@ use proto::monitor::{Health, Verdict};
 use tokio::net::TcpListener;
 
 use crate::doors::{Context, Remote};
-use crate::drive::{Inspection, Mode};
+use crate::drive::{Detail, Inspection, Mode};
 use listener::Bounded;
 
 pub(crate) use recorder::record;
@@ -76,7 +76,7 @@ fn recovering() -> Response {
 
 async fn metrics(State(observed): State<Observed>) -> Response {
     let Some(context) = observed.get() else { return recovering() };
-    let inspection = inspect(context).await;
+    let inspection = inspect(context, Detail::Summary).await;
     match collect::text(context, inspection, placement::overview(&observed).await) {
         Ok(text) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
@@ -85,12 +85,12 @@ async fn metrics(State(observed): State<Observed>) -> Response {
 
 async fn ready(State(observed): State<Observed>) -> Response {
     let Some(context) = observed.get() else { return recovering() };
-    answer(unready(context, inspect(context).await.as_ref()))
+    answer(unready(context, inspect(context, Detail::Summary).await.as_ref()))
 }
 
 async fn health(State(observed): State<Observed>) -> Response {
     let Some(context) = observed.get() else { return recovering() };
-    let inspection = inspect(context).await;
+    let inspection = inspect(context, Detail::Summary).await;
     let refuses = || match &inspection {
         None => context.failure(),
         Some(Inspection { status, .. }) => status
@@ -142,14 +142,14 @@ fn unready(context: &Context, inspection: Option<&Inspection>) -> Option<String>
 
 async fn status(State(observed): State<Observed>) -> Response {
     let Some(context) = observed.get() else { return recovering() };
-    let inspection = inspect(context).await;
+    let inspection = inspect(context, Detail::Regions).await;
     axum::Json(json::status(context, inspection.as_ref())).into_response()
 }
 
 /// Returns the status of raft; `None` for a stand-alone store, or if the raft thread does not answer.
-async fn inspect(context: &Context) -> Option<Inspection> {
+async fn inspect(context: &Context, detail: Detail) -> Option<Inspection> {
     match &context.mode {
         Mode::Solo => None,
-        Mode::Cluster(cluster) => cluster.inspect().await,
+        Mode::Cluster(cluster) => cluster.inspect(detail).await,
     }
 }

@@ -288,6 +288,10 @@ impl<R> Router<R> {
         self.topology.unready()
     }
 
+    pub(super) fn unready_cached(&mut self) -> Option<String> {
+        self.topology.unready_cached()
+    }
+
     // Jobs.
 
     /// Creates a job that names no region.

@@ -201,6 +201,33 @@ fn a_leader_is_ready_while_a_majority_is_connected() {
     }
 }
 
+/// The summary keeps its verdict between calls, so each kind of change must reach it.
+#[test]
+fn a_summary_agrees_with_the_status_through_lost_connections_and_an_election() {
+    let mut cluster = Cluster::hibernating(1, ReadMode::Lease);
+    let old = cluster.leader(1);
+    let [store, other] = others(old);
+    let mut verdicts = Vec::new();
+    let mut compare = |cluster: &mut Cluster| {
+        let (summary, status) =
+            (cluster.node(store).summary().unwrap(), cluster.node(store).status().unwrap());
+        assert_eq!((&summary.unready, summary.raft), (&status.unready, status.raft));
+        assert!(summary.regions.is_empty());
+        verdicts.push(summary.unready.is_none());
+    };
+    compare(&mut cluster);
+    cluster.silent.insert(old);
+    for store in [store, other] {
+        cluster.node(store).report(Report::Disconnected(StoreId(old)));
+    }
+    for _ in 0..100 {
+        compare(&mut cluster);
+        cluster.tick();
+    }
+    verdicts.dedup();
+    assert_eq!(verdicts, [true, false, true]);
+}
+
 #[test]
 fn a_lost_connection_in_one_direction_deposes_nobody() {
     let mut cluster = Cluster::hibernating(1, ReadMode::Lease);

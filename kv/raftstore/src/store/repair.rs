@@ -59,6 +59,7 @@ impl<M: StateMachine> Store<M> {
         let is_repeated =
             peer.repaired_at.is_some_and(|at| self.tick < at + u64::from(attempt) * 10);
         peer.repair = Some(Box::new(Repair::new(damage, is_repeated, attempt)));
+        self.once_damaged.insert(region);
         self.metrics.regions_damaged += 1;
         self.out.damage.push((region, DataState::Damaged(reason)));
         self.wake(region);

@@ -39,11 +39,20 @@ pub(super) enum Event {
     /// Old entries were read for a follower.
     LogRead(raftstore::LogReadDone),
     /// Request for the status.
-    Inspect(oneshot::Sender<Inspection>),
+    Inspect(Detail, oneshot::Sender<Inspection>),
     /// Request to transfer leadership of all regions, answered by the number of started transfers.
     HandOver(oneshot::Sender<usize>),
     /// Request to stop.
     Stop,
+}
+
+/// Extent of an [`Inspection`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// Counters and readiness.
+    Summary,
+    /// Also each region. No request is served while they are listed.
+    Regions,
 }
 
 /// Status at one moment.

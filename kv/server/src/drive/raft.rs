@@ -37,7 +37,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, oneshot};
 
 use super::apply;
-use super::inbox::{Event, Inbox, Inspection, deliver};
+use super::inbox::{Detail, Event, Inbox, Inspection, deliver};
 use super::metrics::ClusterMetrics;
 use super::open::{Opened, native_address};
 use super::pulse::{Leaderless, Pulses};
@@ -219,16 +219,16 @@ impl Cluster {
     }
 
     /// Returns the present state; `None` if the raft thread has ended.
-    pub(crate) async fn inspect(&self) -> Option<Inspection> {
+    pub(crate) async fn inspect(&self, detail: Detail) -> Option<Inspection> {
         let (answer, inspection) = oneshot::channel();
-        self.inbox.push(Event::Inspect(answer));
+        self.inbox.push(Event::Inspect(detail, answer));
         tokio::time::timeout(self.request_timeout, inspection).await.ok()?.ok()
     }
 
     /// Whether this store leads its first region; otherwise the `HOST:PORT` of the native protocol of the
     /// store that does, if it is known.
     pub(crate) async fn leader(&self) -> Result<(), Option<String>> {
-        let inspection = self.inspect().await.ok_or(None)?;
+        let inspection = self.inspect(Detail::Regions).await.ok_or(None)?;
         let leader =
             inspection.status.regions.first().and_then(|region| region.leader).ok_or(None)?;
         if leader.store == self.store_id {
@@ -242,17 +242,13 @@ impl Cluster {
     /// [`HAND_OVER_MAX`].
     pub(crate) fn hand_over(&self) {
         let Ok(runtime) = Builder::new_current_thread().enable_all().build() else { return };
-        let leads = |inspection: &Inspection| {
-            let leaders = inspection.status.regions.iter().filter_map(|region| region.leader);
-            leaders.into_iter().any(|peer| peer.store == self.store_id)
-        };
         let hand_over = async {
             let mut look = tokio::time::interval(Duration::from_millis(10));
             let mut is_asked = false;
             loop {
                 look.tick().await;
-                match self.inspect().await {
-                    Some(inspection) if leads(&inspection) => {}
+                match self.inspect(Detail::Summary).await {
+                    Some(inspection) if inspection.status.raft.leaders > 0 => {}
                     _ => return,
                 }
                 if !std::mem::replace(&mut is_asked, true) {

@@ -32,6 +32,9 @@ const URGENT_ROUNDS_MAX: u32 = 4;
 /// Minimum number of ticks after which a leader or a store is taken for silent.
 const SILENCE_TICKS_MIN: u32 = 3;
 
+/// A counter of the directory and the connected stores. While both stay the same, so does the result of a search.
+type Known = (u64, Vec<StoreId>);
+
 /// A store's knowledge of the regions, their leaders and the other stores.
 #[derive(Debug)]
 pub(super) struct Topology {
@@ -46,7 +49,9 @@ pub(super) struct Topology {
     /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does not hear.
     relays: BTreeMap<RegionId, StoreId>,
     /// The directory's changes and the connected stores at the last search that found nothing to look up.
-    found_whole: Option<(u64, Vec<StoreId>)>,
+    found_whole: Option<Known>,
+    /// The last result of [`Topology::unready`], with the directory's revision and the connected stores of that time.
+    readiness: Option<(Known, Option<String>)>,
     /// The keys that were asked for at the last tick or since, and the number of rounds since.
     asked: BTreeSet<Bytes>,
     urgent_rounds: u32,
@@ -63,6 +68,7 @@ impl Topology {
             local: BTreeSet::new(),
             relays: BTreeMap::new(),
             found_whole: None,
+            readiness: None,
             asked: BTreeSet::new(),
             urgent_rounds: 0,
         };
@@ -160,7 +166,7 @@ impl Topology {
     /// Records that a region has come to this store, has changed or has left.
     pub(super) fn region_changed(&mut self, regions: &Regions, id: RegionId) {
         self.local.remove(&id);
-        self.found_whole = None;
+        (self.found_whole, self.readiness) = (None, None);
         match regions.region(id) {
             None => self.directory.forget(id),
             Some(region) => {
@@ -384,6 +390,14 @@ impl Topology {
             return Some("it is not known yet which stores have the regions".to_owned());
         }
         regions.into_iter().find_map(|region| self.unreachable(region))
+    }
+
+    /// Returns the same, and visits the regions only if something has changed since the last call.
+    pub(super) fn unready_cached(&mut self) -> Option<String> {
+        let known = (self.directory.revision(), self.stores.connected().collect());
+        let kept = self.readiness.take().filter(|it| it.0 == known);
+        let readiness = kept.unwrap_or_else(|| (known, self.unready()));
+        self.readiness.insert(readiness).1.clone()
     }
 
     /// Returns the reason why requests for a region would fail.

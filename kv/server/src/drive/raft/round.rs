@@ -24,7 +24,7 @@ use super::notices;
 use super::sender::Sender;
 use crate::clock::{Clock, running};
 use crate::drive::apply::Tasks;
-use crate::drive::inbox::{Event, Inbox, Inspection};
+use crate::drive::inbox::{Detail, Event, Inbox, Inspection};
 use crate::drive::metrics::ClusterMetrics;
 use crate::drive::pulse::Leaderless;
 use crate::drive::scrub::{DataScrub, LogScrub, Scrubber};
@@ -190,8 +190,12 @@ impl RaftThread {
                 node.report(done);
             }
             Event::LogRead(done) => node.log_read(done),
-            Event::Inspect(answer) => {
-                if let Some(status) = node.status() {
+            Event::Inspect(detail, answer) => {
+                let status = match detail {
+                    Detail::Summary => node.summary(),
+                    Detail::Regions => node.status(),
+                };
+                if let Some(status) = status {
                     let (asks, log_bytes) =
                         (node.asks(), self.log.as_ref().map_or(0, LogQueue::bytes));
                     let _ = answer.send(Inspection { status, asks, log_bytes });
