@@ -33,7 +33,10 @@ pub(super) fn of_strings(name: &str, command: &Command) -> Option<Answer> {
     Some(write(Write::CopyKey { cf: CF, from, to, replaces, moves }, render))
 }
 
-pub(super) fn type_(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+pub(super) fn type_(session: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+    if session.context.config.is_leaderless() {
+        return super::objects::read(command, super::object_render::ObjectRender::Type);
+    }
     read(Read::Get { cf: CF, key: bytes(command, 1) }, Render::Type)
 }
 

@@ -24,6 +24,8 @@ pub(crate) enum ObjectRender {
     Field(Bytes),
     /// The value of a field, as a number.
     Number(Bytes),
+    /// The name of the object's type.
+    Type,
 }
 
 impl ObjectRender {
@@ -33,7 +35,7 @@ impl ObjectRender {
         let (members, fields): (&[Bytes], &[(Bytes, Bytes)]) = match &object.content {
             Content::Set(members) => (members, &[]),
             Content::Hash(fields) => (&[], fields),
-            Content::Values(values) if values.is_empty() => (&[], &[]),
+            Content::Values(values) if values.is_empty() || *self == Self::Type => (&[], &[]),
             Content::Values(_) => return wrong_type(out),
         };
         let of_set =
@@ -64,6 +66,12 @@ impl ObjectRender {
                 let number = value(name).and_then(|value| parse_integer(value));
                 out.integer(number.unwrap_or_default());
             }
+            ObjectRender::Type => out.simple(match &object.content {
+                Content::Values(values) if !values.is_empty() => "string",
+                _ if !members.is_empty() => "set",
+                _ if !fields.is_empty() => "hash",
+                _ => "none",
+            }),
         }
         true
     }

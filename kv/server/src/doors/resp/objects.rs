@@ -29,7 +29,7 @@ pub(super) fn by_name(name: &str) -> Option<Run> {
     })
 }
 
-fn read(command: &Command, render: ObjectRender) -> Answer {
+pub(super) fn read(command: &Command, render: ObjectRender) -> Answer {
     let request = Request::Get { key: bytes(command, 1), level: Level::Quorum };
     Ok(Step::Object(request, render))
 }
