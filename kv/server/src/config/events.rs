@@ -32,7 +32,8 @@ impl EventClasses {
             b"evicted" => 'e',
             b"del" | b"expire" | b"persist" | b"copy_to" => 'g',
             b"move_from" | b"move_to" | b"rename_from" | b"rename_to" => 'g',
-            b"append" | b"incrby" | b"incrbyfloat" | b"pfadd" | b"set" | b"setbit" | b"setrange" => '$',
+            b"append" | b"incrby" | b"incrbyfloat" | b"pfadd" | b"set" | b"setbit"
+            | b"setrange" => '$',
             b"sortstore" | [b'l' | b'r', ..] => 'l',
             [b'h', ..] => 'h',
             [b's', ..] => 's',

@@ -46,7 +46,8 @@ fn tau(share: f64) -> f64 {
     if share == 0.0 {
         return 0.0;
     }
-    let terms = std::iter::successors(Some((share.sqrt(), 0.5)), |(x, y)| Some((x.sqrt(), y / 2.0)));
+    let terms =
+        std::iter::successors(Some((share.sqrt(), 0.5)), |(x, y)| Some((x.sqrt(), y / 2.0)));
     series(1.0 - share, terms.map(|(root, weight)| -(1.0 - root) * (1.0 - root) * weight)) / 3.0
 }
 

@@ -221,7 +221,10 @@ fn a_hyperloglog_has_the_size_and_the_estimate_that_it_has_in_redis() {
     keys.run("pfmerge b a");
     assert_eq!(keys.run("pfcount b"), ":100520");
     keys.run("pfadd c a b c");
-    assert_eq!(value(&keys, "c"), b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80`\xf3\x80P\xb1\x84K\xfb\x80BZ"[..]);
+    assert_eq!(
+        value(&keys, "c"),
+        b"HYLL\x01\0\0\0\0\0\0\0\0\0\0\x80`\xf3\x80P\xb1\x84K\xfb\x80BZ"[..]
+    );
     keys.run("bitfield text set u8 200 1");
     assert!(keys.run("pfadd text a").starts_with("-WRONGTYPE Key is not a valid HyperLogLog"));
 }
