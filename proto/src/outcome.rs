@@ -164,8 +164,8 @@ pub enum Failure {
     },
     /// The command would set keys in several regions of a cluster atomically.
     #[error(
-        "ranges over several regions cannot be read or deleted at once: leave DBSIZE, KEYS, SCAN and \
-         FLUSHALL out of the transaction"
+        "ranges over several regions cannot be read or deleted at once: leave DBSIZE, KEYS, SCAN, \
+         RANDOMKEY, FLUSHDB and FLUSHALL out of the transaction"
     )]
     SeveralRegions,
     /// The store holds more data than its limit allows, and has nothing to evict.

@@ -296,8 +296,8 @@ pub struct Config {
     pub consistency_check_interval: Period,
 
     /// Space that a store of a cluster keeps free on its disk: while less is free, it transfers
-    /// leadership, and refuses writes except for removals; 0 keeps none [default: 512MiB, or a tenth of a
-    /// disk that has less than 20 times as much].
+    /// leadership, and refuses writes except for removals; 0 keeps none [default: 512MiB, or a tenth of the
+    /// disk if that is less].
     #[arg(long, value_name = "SIZE", value_parser = values::size("0", "1024TiB"))]
     pub disk_reserve: Option<Size>,
 

@@ -125,6 +125,11 @@ fn is_lsm(path: &Path) -> bool {
 /// Refuses the folder of a store of a cluster, whose data is in a folder of its own.
 fn refuse_cluster(path: &Path) -> anyhow::Result<()> {
     ensure!(
+        !path.join("ring/FORMAT").exists(),
+        "{0} is the folder of a store of a leaderless cluster: its data is in {0}/ring",
+        path.display()
+    );
+    ensure!(
         path.join("FORMAT").exists() || !path.join("DISKS").exists(),
         "{0} is the folder of a store of a cluster: its data is in {0}/engine, and `tinykv wal verify \
          --path {0}/wal` looks at its log. A store of a cluster that lost data is better replaced",

@@ -89,12 +89,12 @@ enum Command {
     },
     /// Prints the stores, their health, and how many partitions each has
     Status,
-    /// Has a store leave with the next plan: the others get its data first
+    /// Stages the departure of a store, which first hands its data to the others
     Leave {
         /// The store
         store: u64,
     },
-    /// Has a store stay that was to leave or to be replaced
+    /// Cancels the staged departure or replacement of a store
     Stay {
         /// The store
         store: u64,
@@ -104,7 +104,7 @@ enum Command {
         /// The store
         store: u64,
     },
-    /// Has a store leave with the next plan, and another one take its place
+    /// Stages the replacement of a store by another one
     Replace {
         /// The store that leaves
         store: u64,

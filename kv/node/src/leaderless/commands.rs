@@ -99,7 +99,7 @@ fn translate_one(command: &Command) -> Result<(Form, Vec<dynamo::Request>), Requ
             let add = Update::Increment { field: None, by: *delta };
             (cf, Form::Integer, vec![update(key, add)])
         }
-        _ => return Err(refused("this command does not exist")),
+        _ => return Err(refused("this command or option does not exist")),
     };
     match cf {
         Cf::Default => Ok((form, requests)),
