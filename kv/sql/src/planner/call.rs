@@ -352,7 +352,7 @@ fn null_as_zero(key: SortKey) -> SortKey {
     if !ty.is_string() && !ty.is_integer() {
         return key;
     }
-    let coalesce = Function::named("coalesce").expect("it is a function");
+    let coalesce = operand::built_in("coalesce");
     SortKey { expr: Expr::Call(coalesce, vec![key.expr, Expr::Constant(ty.zero())], ty), ..key }
 }
 

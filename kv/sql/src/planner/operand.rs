@@ -129,9 +129,14 @@ pub(super) fn as_json(expr: Expr) -> Result<Expr> {
     if expr.is_condition() { call("json_boolean", vec![expr]) } else { Ok(expr) }
 }
 
+/// Returns a function that the planner itself names.
+pub(super) fn built_in(name: &'static str) -> &'static Function {
+    Function::named(name).expect("the planner names only functions that exist")
+}
+
 /// Applies a conversion that only the planner calls.
-fn internal(name: &str, operand: Expr) -> Expr {
-    let function = Function::named(name).expect("it is a function");
+fn internal(name: &'static str, operand: Expr) -> Expr {
+    let function = built_in(name);
     Expr::Call(function, vec![operand], (function.returns)(&[]))
 }
 
@@ -154,8 +159,7 @@ pub(super) fn as_text(expr: Expr) -> Expr {
         }
         (Type::Float, expr) => internal("float_text", expr),
         (Type::Bit(bits), expr) => {
-            let function = Function::named("bit_bytes").expect("it is a function");
-            Expr::Call(function, vec![expr, Expr::Constant(bits.into())], Type::BYTES)
+            Expr::Call(built_in("bit_bytes"), vec![expr, Expr::Constant(bits.into())], Type::BYTES)
         }
         (_, other) => other,
     }

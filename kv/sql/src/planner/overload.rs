@@ -2,10 +2,9 @@
 
 use super::collation::{collate, is_binary};
 use super::comparison::{as_string, check_dates, comparable};
-use super::operand::{as_text, call, read, result_type};
+use super::operand::{as_text, built_in, call, read, result_type};
 use crate::datum::{Context, Type, Value, Words};
 use crate::error::{Error, Result};
-use crate::function::Function;
 use crate::plan::Expr;
 use crate::syntax::ast::{Arithmetic, Comparison, Strength};
 
@@ -43,7 +42,7 @@ pub(super) fn extreme(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
 fn date_form(arguments: &[Expr]) -> Option<Type> {
     let dates =
         arguments.iter().map(Expr::ty).filter(Type::is_moment).reduce(|a, b| a.unify(&b))?;
-    let timestamp = Function::named("timestamp").expect("it is a function");
+    let timestamp = built_in("timestamp");
     let digits = arguments.chunks(1).map(|it| result_type(timestamp, it).scale()).max()?;
     Some(if dates == Type::Date { dates } else { Type::DateTime(digits) })
 }
