@@ -210,6 +210,7 @@ kinds! {
     GeneratedDependency = 3108 "HY000" is UnknownColumn,
     GeneratedFromAutoIncrement = 3109 "HY000" is InvalidAutoIncrement,
     WildcardInPath = 3149 "42000" is WrongArguments,
+    NoArrayCell = 3165 "42000" is WrongArguments,
     OperandLengths = 3513 "HY000" is WrongArguments,
     UnknownLockedTable = 3568 "HY000" is BadTable,
     WindowByPosition = 3592 "HY000" is WrongArguments,

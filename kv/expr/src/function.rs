@@ -5,7 +5,10 @@ pub mod arithmetic;
 mod bitwise;
 mod date;
 mod date_pattern;
+mod identifier;
 pub mod json;
+mod json_merge;
+mod json_search;
 mod logic;
 mod math;
 mod regexp;
@@ -99,6 +102,9 @@ impl Function {
                 regexp::ALL,
                 date::ALL,
                 json::ALL,
+                json_merge::ALL,
+                json_search::ALL,
+                identifier::ALL,
                 session::ALL,
             ]
             .into_iter()
@@ -127,6 +133,11 @@ impl Function {
                 | "json_valid"
                 | "json_contains"
                 | "json_contains_path"
+                | "json_member"
+                | "json_overlaps"
+                | "is_uuid"
+                | "is_ipv4"
+                | "is_ipv6"
         )
     }
 
@@ -171,7 +182,10 @@ impl Function {
     pub fn is_cheap(&self) -> bool {
         let name = self.name();
         !name.starts_with("regexp_")
-            && !matches!(name, "repeat" | "space" | "lpad" | "rpad" | "replace")
+            && !matches!(
+                name,
+                "repeat" | "space" | "lpad" | "rpad" | "replace" | "json_pretty" | "json_search"
+            )
     }
 
     /// Calls the function, and converts the result to the type that [`Function::returns`] has given. The

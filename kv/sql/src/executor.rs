@@ -6,6 +6,7 @@
 
 mod memory;
 mod profile;
+mod random;
 mod sorter;
 
 mod convert;
@@ -85,6 +86,8 @@ pub(crate) struct Executor<'a> {
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
     /// The number of index lookups of each hash operator that has no table yet.
     lookups: HashMap<*const Plan, usize>,
+    /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
+    sequences: HashMap<i128, random::Sequence>,
     /// The work since the interrupt was checked, in rows.
     steps: usize,
     /// Whether a warning is an error: in a write without `IGNORE`, if the mode is strict.
@@ -123,6 +126,7 @@ impl<'a> Executor<'a> {
             memory: Reservation::new(resources.memory_max),
             tables: HashMap::new(),
             lookups: HashMap::new(),
+            sequences: HashMap::new(),
             steps: 0,
             is_strict: false,
             ignores: false,

@@ -361,6 +361,7 @@ impl Session {
                 self.instance.store.cached_catalog().users.get(&self.user)?.host()
             )
             .into(),
+            "current_role()" => "NONE".into(),
             "version()" => VERSION.into(),
             "connection_id()" => self.process.id.into(),
             "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),

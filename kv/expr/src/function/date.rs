@@ -10,7 +10,7 @@ use super::week::{WEEK_FROM_ONE, week};
 use super::{Argument, Function, INT, IS_NULL, Returns, TEXT, ok};
 use crate::datum::time::{self, DAY, HOUR, MINUTE, SECOND, from_micros, to_micros};
 use crate::datum::{Context, Type, Value, Zone, notation};
-use crate::error::Result;
+use crate::error::{Result, bail};
 
 const DATE: Returns = |_| Type::Date;
 const TIME: Returns = |a| Type::Time(a.iter().map(digits).max().unwrap_or(0));
@@ -75,6 +75,16 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("weekday", 1..=1, INT, |a| part(a, |it| it.weekday().num_days_from_monday())),
     Strict.of("weekofyear", 1..=1, INT, |a| part(a, |it| it.iso_week().week())),
     Strict.of("to_days", 1..=1, INT, |a| part(a, |it| it.num_days_from_ce() + 365)),
+    Strict.of("to_seconds", 1..=1, INT, |a| {
+        part(a, |it| (i64::from(it.num_days_from_ce() + 365) * DAY + time::of_day(it)) / SECOND)
+    }),
+    Strict.of("period_add", 2..=2, INT, |a| {
+        let months = months_of_period(&a[0])? + i128::from(a[1].to_i64());
+        ok(Value::Int(months / 12 * 100 + months % 12 + 1))
+    }),
+    Strict.of("period_diff", 2..=2, INT, |a| {
+        ok(Value::Int(months_of_period(&a[0])? - months_of_period(&a[1])?))
+    }),
     Strict.of("last_day", 1..=1, DATE, |a| {
         part(a, |it| it.date().with_day(it.num_days_in_month().into()).map(Value::Date))
     }),
@@ -177,6 +187,15 @@ pub(super) static ALL: &[Function] = &[
 
 /// The moments that have a Unix time in MySQL, in microseconds: up to 3001-01-18.
 const UNIX_TIMES: std::ops::Range<i64> = 0..32_536_771_200 * SECOND;
+
+/// Returns the months since the year 0 of a number of the form `YYMM` or `YYYYMM`.
+fn months_of_period(period: &Value) -> Result<i128> {
+    let (year, month) = (period.to_i64() / 100, period.to_i64() % 100);
+    if !(1..=12).contains(&month) {
+        bail!(WrongArguments, "Incorrect period: '{period}'");
+    }
+    Ok(i128::from(notation::full_year(year)) * 12 + i128::from(month - 1))
+}
 
 fn zone(name: &Value) -> Option<Zone> {
     Zone::named(&name.to_text())

@@ -9,7 +9,7 @@ use crate::datum::json::{Json, Key, Position, Step, follow, path, pattern, searc
 use crate::datum::{Type, Value};
 use crate::error::{Result, bail};
 
-const JSON: Returns = |_| Type::Json;
+pub(super) const JSON: Returns = |_| Type::Json;
 
 pub(super) static ALL: &[Function] = &[
     // Turns the 0 or 1 of a condition into `false` or `true`.
@@ -89,6 +89,7 @@ pub(super) static ALL: &[Function] = &[
             }
         })
     }),
+    Total.of("json_array_insert", 3..=MANY, JSON, array_insert),
     Strict.of("json_remove", 2..=MANY, JSON, remove),
 ];
 
@@ -96,8 +97,9 @@ pub(super) static ALL: &[Function] = &[
 pub fn is_json_value(function: &str, position: usize) -> bool {
     match function {
         "json_array" => true,
+        "json_member" => position == 0,
         "json_object" | "json_objectagg" => !position.is_multiple_of(2),
-        "json_set" | "json_insert" | "json_replace" | "json_array_append" => {
+        "json_set" | "json_insert" | "json_replace" | "json_array_append" | "json_array_insert" => {
             position > 0 && position.is_multiple_of(2)
         }
         _ => false,
@@ -151,7 +153,7 @@ fn object(members: &[Value]) -> Result<Value> {
     value_of(&Json::Object(members.collect::<Result<_>>()?))
 }
 
-fn value_of(json: &Json) -> Result<Value> {
+pub(super) fn value_of(json: &Json) -> Result<Value> {
     let value = json.to_value()?;
     check_size(value.to_bytes().len()).map(|()| value)
 }
@@ -217,6 +219,21 @@ fn insert(json: &mut Json, path: &[Step], new: Json) {
         (Some(parent), Step::Index(_)) => append(parent, new),
         _ => {}
     }
+}
+
+fn array_insert(a: &[Value]) -> Result<Value> {
+    for [text, _] in pairs(&a[1..])?.iter().filter(|[text, _]| !a[0].is_null() && !text.is_null()) {
+        if !matches!(path(&text.to_text())?.last(), Some(Step::Index(_))) {
+            bail!(NoArrayCell, "A path expression is not a path to a cell in an array.");
+        }
+    }
+    change(a, |json, path, new| {
+        if let [parent @ .., Step::Index(at)] = path
+            && let Some(Json::Array(items)) = follow(json, parent)
+        {
+            items.insert(at.index(items.len()).unwrap_or(0).min(items.len()), new);
+        }
+    })
 }
 
 fn append(json: &mut Json, new: Json) {

@@ -1,7 +1,7 @@
 //! Functions that act on the session. The SQL server carries them out, so here are only their signatures.
 
 use super::Class::Volatile;
-use super::{Function, INT, UNSIGNED};
+use super::{DOUBLE, Function, INT, UNSIGNED};
 use crate::datum::Value;
 use crate::error::{Error, Result};
 
@@ -9,6 +9,8 @@ pub(super) static ALL: &[Function] = &[
     Volatile.of("last_insert_id", 1..=1, UNSIGNED, refuse),
     // Reports that the column with a name has no default, and returns the value that it gets instead.
     Volatile.of("missing_default", 2..=2, |a| a[1].0.clone(), refuse),
+    // RAND(seed). A second argument names the sequence that the call continues.
+    Volatile.of("seeded_rand", 1..=2, DOUBLE, refuse),
     Volatile.of("get_lock", 2..=2, INT, refuse),
     Volatile.of("release_lock", 1..=1, INT, refuse),
     Volatile.of("release_all_locks", 0..=0, INT, refuse),

@@ -12,14 +12,14 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         | "degrees" | "sec_to_time" | "from_unixtime" => &[Real],
         "round" | "truncate" | "format" => &[Real, Integer],
         "~" | "&" | "|" | "^" | "<<" | ">>" | "bit_count" | "signed" | "unsigned" | "space"
-        | "char" | "inet_ntoa" | "from_days" | "makedate" => &[Integer],
-        "binary<<" | "binary>>" | "conv" | "left" | "right" | "substring" | "repeat" | "sha2" => {
-            &[Any, Integer]
-        }
+        | "char" | "inet_ntoa" | "from_days" | "makedate" | "period_add" | "period_diff"
+        | "random_bytes" | "seeded_rand" => &[Integer],
+        "binary<<" | "binary>>" | "conv" | "left" | "right" | "substring" | "repeat" | "sha2"
+        | "uuid_to_bin" | "bin_to_uuid" => &[Any, Integer],
         "substring_index" | "locate" => &[Any, Any, Integer],
         "lpad" | "rpad" => &[Any, Integer, Any],
         "insert" => &[Any, Integer, Integer, Any],
-        "elt" => &[Integer, Any],
+        "elt" | "make_set" => &[Integer, Any],
         "last_insert_id" => &[Integer],
         "get_lock" => &[Any, Real],
         "regexp_substr" => &[Any, Any, Integer, Integer, Any],
@@ -27,8 +27,8 @@ pub(super) fn context(function: &str, position: usize) -> Context {
         "regexp_replace" => &[Any, Any, Any, Integer, Integer, Any],
         "maketime" => &[Integer, Integer, Real],
         "year" | "quarter" | "month" | "day" | "year_month" | "date_format" => &[DateParts, Any],
-        "date" | "dayofyear" | "dayofweek" | "weekday" | "weekofyear" | "to_days" | "last_day"
-        | "dayname" | "monthname" | "datediff" => &[Moment],
+        "date" | "dayofyear" | "dayofweek" | "weekday" | "weekofyear" | "to_days"
+        | "to_seconds" | "last_day" | "dayname" | "monthname" | "datediff" => &[Moment],
         "week" | "yearweek" => &[Moment, Integer],
         "timestamp" | "date_add" | "date_sub" | "convert_tz" | "from_utc" | "to_utc" => {
             &[Moment, Any]
@@ -63,6 +63,7 @@ pub(super) fn inherits_collation(function: &str) -> bool {
             | "reverse"
             | "repeat"
             | "elt"
+            | "make_set"
             | "insert"
             | "quote"
             | "regexp_substr"

@@ -90,6 +90,13 @@ pub(super) static ALL: &[Function] = &[
         ok(bits(&a[0]).to_be_bytes()[8 - count(&a[1]).div_ceil(8).min(8)..].to_vec())
     }),
     Total.of("elt", 2..=MANY, STRING, |a| ok(a[1..].get(count(&a[0]).wrapping_sub(1)).cloned())),
+    Total.of("make_set", 2..=MANY, STRING, |a| {
+        if a[0].is_null() {
+            return ok(Value::Null);
+        }
+        let chosen = a[1..].iter().zip(0..64).filter(|(_, bit)| (bits(&a[0]) >> bit) & 1 == 1);
+        join(b",", &chosen.map(|(it, _)| it.clone()).collect::<Vec<_>>())
+    }),
     Characters.of("like", 2..=3, INT, |a| {
         let escape = a.get(2).map_or(Some('\\'), |it| it.to_text().chars().next());
         ok(like(&a[0].to_text(), &a[1].to_text(), escape, collation(a)))
@@ -172,6 +179,10 @@ pub(super) static ALL: &[Function] = &[
             _ => ok(Value::Null),
         })
         .warning_if(IS_NULL),
+    Volatile.of("random_bytes", 1..=1, BYTES, |a| match count(&a[0]) {
+        len @ 1..=1024 => ok((0..len).map(|_| rand::random()).collect::<Vec<u8>>()),
+        _ => bail!(Overflow, "length value is out of range in 'random_bytes'"),
+    }),
     Volatile.of("uuid", 0..=0, TEXT, |_| {
         let hex = format!("{:032x}", rand::random::<u128>());
         ok(format!(
@@ -322,7 +333,7 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
 }
 
 /// Matches a pattern of `LIKE`. After a mismatch only the last `%` is extended, so the time is not exponential.
-fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
+pub(super) fn like(text: &str, pattern: &str, escape: Option<char>, collation: Collation) -> bool {
     let is_same = |a: Option<char>, b: Option<char>| {
         a.zip(b).is_some_and(|(a, b)| collation.is_same_letter(a, b))
     };

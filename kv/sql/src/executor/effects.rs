@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::Executor;
+use super::random::Sequence;
 use crate::datum::Value;
 use crate::error::{Result, bail, error};
 
@@ -21,6 +22,11 @@ impl Executor<'_> {
             ("missing_default", [name, value]) => self
                 .warn(error!(NoDefault, "Field '{name}' doesn't have a default value"))
                 .map(|()| value.clone())?,
+            ("seeded_rand", [seed]) => Sequence::new(seed).draw().into(),
+            ("seeded_rand", [seed, call]) => {
+                let sequence = self.sequences.entry(call.to_int());
+                sequence.or_insert_with(|| Sequence::new(seed)).draw().into()
+            }
             (_, [Value::Null, ..]) => {
                 bail!(InvalidLockName, "Incorrect user-level lock name 'NULL'")
             }

@@ -91,11 +91,20 @@ impl Planner<'_> {
     fn scalar(&mut self, name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
         match (name, &arguments[..]) {
             ("as_real", [_]) => Ok(read(arguments.remove(0), Context::Real)),
-            ("collation", [operand]) => {
-                let name =
-                    if has_collation(operand) { operand.ty().collation().name() } else { "binary" };
-                Ok(constant(name.into(), Strength::System))
+            ("collation" | "charset", [operand]) => {
+                let own = has_collation(operand).then(|| operand.ty().collation());
+                let own =
+                    own.map(|it| if name == "charset" { it.charset().name() } else { it.name() });
+                Ok(constant(own.unwrap_or("binary").into(), Strength::System))
             }
+            ("rand", [seed]) => {
+                // A constant seed starts a sequence, and any other one starts anew for each row.
+                if seed.slots().is_empty() && !seed.is_volatile() {
+                    arguments.push(Expr::Constant(self.nodes.into()));
+                }
+                operand::call("seeded_rand", arguments)
+            }
+            ("json_search", _) => overload::json_search(arguments),
             ("unix_timestamp", [local]) => {
                 operand::call(name, vec![self.in_utc(self.dated(local.clone(), &Type::Date)?)?])
             }
@@ -140,17 +149,8 @@ impl Planner<'_> {
             }
             ("elt", _) => overload::element(arguments),
             ("field", _) => overload::field(arguments),
-            (
-                "date_add" | "adddate" | "timestampadd" | "date_sub" | "subdate",
-                [_, amount, unit],
-            ) => {
-                let context = match unit.as_constant().map(Value::to_text).as_deref() {
-                    Some("second") => Context::Real,
-                    Some(unit) if !unit.contains('_') => Context::Integer,
-                    _ => Context::Any,
-                };
-                arguments[1] = read(amount.clone(), context);
-                operand::call(name, arguments)
+            ("date_add" | "adddate" | "timestampadd" | "date_sub" | "subdate", [_, _, _]) => {
+                overload::shift(name, arguments)
             }
             _ => operand::call(name, arguments),
         }

@@ -1,9 +1,9 @@
 //! Functions whose implementation depends on the types of their arguments.
 
-use super::collation::{collate, is_binary};
+use super::collation::{collate, is_binary, strength};
 use super::comparison::{as_string, check_dates, comparable};
 use super::operand::{as_text, built_in, call, read, result_type};
-use crate::datum::{Context, Type, Value, Words};
+use crate::datum::{Collation, Context, Type, Value, Words};
 use crate::error::{Error, Result};
 use crate::plan::Expr;
 use crate::syntax::ast::{Arithmetic, Comparison, Strength};
@@ -45,6 +45,25 @@ fn date_form(arguments: &[Expr]) -> Option<Type> {
     let timestamp = built_in("timestamp");
     let digits = arguments.chunks(1).map(|it| result_type(timestamp, it).scale()).max()?;
     Some(if dates == Type::Date { dates } else { Type::DateTime(digits) })
+}
+
+/// Plans the addition or subtraction of an interval, whose unit decides how its amount is read.
+pub(super) fn shift(name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
+    let context = match arguments[2].as_constant().map(Value::to_text).as_deref() {
+        Some("second") => Context::Real,
+        Some(unit) if !unit.contains('_') => Context::Integer,
+        _ => Context::Any,
+    };
+    arguments[1] = read(arguments[1].clone(), context);
+    call(name, arguments)
+}
+
+/// Plans `JSON_SEARCH`. A literal pattern takes the binary collation of the document's strings.
+pub(super) fn json_search(mut arguments: Vec<Expr>) -> Result<Expr> {
+    if let Some(pattern) = arguments.get_mut(2).filter(|it| strength(it) == Strength::Literal) {
+        *pattern = collate(pattern.clone(), Collation::Bin, Strength::Explicit);
+    }
+    call("json_search", arguments)
 }
 
 /// Plans `FIELD`, which compares numbers if an argument is one, and otherwise strings.

@@ -63,6 +63,11 @@ impl Parser<'_> {
                     None => moment,
                 }
             }
+            "json_value" => {
+                let arguments = self.list(Self::expr)?;
+                self.refuse(&["RETURNING", "NULL ON", "ERROR ON", "DEFAULT"])?;
+                Expr::call(name, arguments)
+            }
             "extract" => self.extract()?,
             "trim" => self.trim()?,
             "substring" | "substr" => {

@@ -111,6 +111,8 @@ impl Parser<'_> {
             Expr::call("like", arguments)
         } else if self.eat_any(&["REGEXP", "RLIKE"]) {
             Expr::call("regexp_like", [left, self.term()?])
+        } else if !is_negated && self.eat("MEMBER OF") {
+            Expr::call("json_member", [left, self.parenthesized(Self::expr)?])
         } else if is_negated {
             return Err(self.error());
         } else {
