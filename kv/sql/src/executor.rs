@@ -25,7 +25,7 @@ mod sort;
 mod window;
 mod write;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 
 pub(crate) use expr::Evaluator;
@@ -96,6 +96,8 @@ pub(crate) struct Executor<'a> {
     ignores: bool,
     /// Whether it inserts a single row, for which a null in a `NOT NULL` column is an error in every mode.
     is_single_insert: bool,
+    /// The [carried](crate::plan::Insert::carried) values of the rows that are yet to be inserted.
+    carried: VecDeque<Vec<Value>>,
     /// The foreign keys that it enforces; `None` under `foreign_key_checks = 0`.
     references: Option<&'a References>,
     /// The ids of the tables that it has reached through foreign keys.
@@ -131,6 +133,7 @@ impl<'a> Executor<'a> {
             is_strict: false,
             ignores: false,
             is_single_insert: false,
+            carried: VecDeque::new(),
             references: None,
             related: HashSet::new(),
             has_cascaded: false,

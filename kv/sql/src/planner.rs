@@ -28,6 +28,7 @@ mod rollup;
 mod select;
 mod source;
 mod subquery;
+mod upsert;
 mod view;
 mod write;
 mod zone;

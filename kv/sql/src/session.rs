@@ -5,6 +5,7 @@ mod names;
 mod plans;
 mod variables;
 
+mod assign;
 mod data;
 mod define;
 mod encoding;
@@ -293,7 +294,10 @@ impl Session {
             }
             Statement::Explain(data) => self.explain(data, request, false)?.send(sink)?,
             Statement::ExplainAnalyze(data) => self.explain(data, request, true)?.send(sink)?,
-            Statement::AnalyzeTables(names) => self.analyze_tables(names)?.send(sink)?,
+            Statement::AnalyzeTables(names, operation) => {
+                self.analyze_tables(names, operation)?.send(sink)?
+            }
+            Statement::SelectInto(query, names) => return self.select_into(query, names, request),
             Statement::Define(definition) => return self.define(definition, request),
             Statement::Account(account) => self.manage(account)?,
             Statement::Control(control) => self.control(control)?,
@@ -319,33 +323,6 @@ impl Session {
             Statement::UnlockTables | Statement::Nothing => {}
         }
         Ok(Done::default())
-    }
-
-    fn set(&mut self, settings: &[ast::Setting], request: Request<'_>) -> Result<()> {
-        for ast::Setting { name, value, is_once } in settings {
-            let value = (*value != ast::Expr::Default)
-                .then(|| self.evaluate(value, request))
-                .transpose()?;
-            let value = value.or_else(|| {
-                Variables::with_idle_seconds(self.instance.idle_seconds()).assigned(name)
-            });
-            let was_autocommit = self.variables.is_on("autocommit");
-            match is_once {
-                true if self.txn.is_some() => bail!(
-                    TransactionInProgress,
-                    "Transaction characteristics can't be changed while a transaction is in progress"
-                ),
-                true => self
-                    .next_transaction
-                    .get_or_insert_with(|| self.variables.clone())
-                    .set(name, value)?,
-                false => self.variables.set(name, value)?,
-            }
-            if !was_autocommit && self.variables.is_on("autocommit") {
-                self.commit()?;
-            }
-        }
-        Ok(())
     }
 
     /// Returns a variable, or the result of a function such as `user()`.
@@ -433,7 +410,7 @@ fn kind_of(statement: &Statement) -> &'static str {
             Data::Update { .. } => "update",
             Data::Delete { .. } => "delete",
         },
-        Statement::ExplainAnalyze(_) => "select",
+        Statement::ExplainAnalyze(_) | Statement::SelectInto(..) => "select",
         Statement::Control(ast::Control::Commit) => "commit",
         Statement::Define(_) | Statement::Account(_) => "ddl",
         _ => "other",

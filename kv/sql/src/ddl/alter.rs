@@ -185,6 +185,7 @@ impl Ddl<'_> {
             target: planner.target(source.clone(), false)?,
             rows: Plan::unit(),
             missing: Vec::new(),
+            carried: Vec::new(),
             order: (0..new.columns.len()).collect(),
             new: source,
             replace: false,

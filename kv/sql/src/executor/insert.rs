@@ -16,8 +16,10 @@ const SPILLED_ROWS: usize = 1024;
 impl Executor<'_> {
     pub(crate) fn insert(&mut self, insert: &Insert) -> Result<Changes> {
         self.will_write(&insert.new.table, insert.target.ignore)?;
-        let (slots, mut changes): (Vec<_>, _) =
-            (insert.new.columns().collect(), Changes::default());
+        let (slots, mut changes): (Vec<_>, _) = (
+            insert.new.columns().chain(insert.carried.iter().copied()).collect(),
+            Changes::default(),
+        );
         // Drivers compute the ids of a list of rows from the first one.
         if let Some((rows, slots, others)) = listed(insert) {
             self.is_single_insert = rows.len() == 1;
@@ -32,10 +34,14 @@ impl Executor<'_> {
         let mut found = found.finish()?;
         let count = if found.is_in_memory() { usize::MAX } else { SPILLED_ROWS };
         loop {
-            let rows: Vec<_> =
+            let mut rows: Vec<_> =
                 found.by_ref().take(count).map(|it| Ok(it?.1)).collect::<Result<_>>()?;
             if rows.is_empty() {
                 return Ok(changes);
+            }
+            if !insert.carried.is_empty() {
+                let width = insert.new.columns().len();
+                self.carried = rows.iter_mut().map(|row| row.split_off(width)).collect();
             }
             self.insert_rows(insert, rows, &mut changes)?;
         }
@@ -161,6 +167,9 @@ impl Executor<'_> {
             self.prefetch_parents(table, rows.iter().map(|it| (None, it)))?;
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
+                if let Some(values) = self.carried.pop_front() {
+                    self.restore(&insert.carried, &values);
+                }
                 if self.passes_checks(&insert.target, row)?
                     && self.make_room(insert, row, changes)?
                     && self.write_row(table, None, Some(row))?

@@ -1,6 +1,6 @@
 //! Plans of whole statements.
 
-use super::{Expr, Operator, Plan, Query, TableRef};
+use super::{Expr, Operator, Plan, Query, Slot, TableRef};
 
 /// A statement that reads or writes rows.
 #[derive(Debug)]
@@ -47,6 +47,8 @@ pub(crate) struct Insert {
     /// The columns without a default that a `SELECT` leaves out. They are reported after the values of the first row.
     pub(crate) missing: Vec<(usize, Expr)>,
     pub(crate) new: TableRef,
+    /// Further slots that `rows` fills, and that the assignments read.
+    pub(crate) carried: Vec<Slot>,
     pub(crate) replace: bool,
 }
 

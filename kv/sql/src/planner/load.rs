@@ -49,6 +49,7 @@ impl Planner<'_> {
         let rows = file.then(Operator::Project(new.columns().zip(values).collect()));
         Ok(Insert {
             missing: Vec::new(),
+            carried: Vec::new(),
             target: self.target(source, true)?,
             rows,
             order: (0..table.columns.len()).collect(),

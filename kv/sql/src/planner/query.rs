@@ -44,12 +44,7 @@ impl Slice {
 
 impl Planner<'_> {
     pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
-        let (visible, scopes) = (self.ctes.len(), self.scopes.len());
-        self.ctes.extend(query.with.iter().map(|it| CteEntry {
-            cte: it.clone(),
-            scopes,
-            current_row: None,
-        }));
+        let visible = self.declare(&query.with);
         let slice = self.slice(query.limit.as_ref())?;
         let planned = match &query.body {
             Body::Select(select) => {
@@ -67,6 +62,14 @@ impl Planner<'_> {
         };
         self.ctes.truncate(visible);
         Ok(planned)
+    }
+
+    /// Makes common table expressions visible, and returns the number of those that were before.
+    pub(super) fn declare(&mut self, with: &[Arc<ast::Cte>]) -> usize {
+        let (visible, scopes) = (self.ctes.len(), self.scopes.len());
+        let entries = with.iter().map(|it| CteEntry { cte: it.clone(), scopes, current_row: None });
+        self.ctes.extend(entries);
+        visible
     }
 
     fn ordered(

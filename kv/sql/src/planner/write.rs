@@ -3,17 +3,18 @@
 use std::mem::{replace, take};
 use std::sync::Arc;
 
-use super::Planner;
 use super::assignment::{assigned, retyped};
 use super::destination::Destination;
 use super::operand::{call, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
+use super::{Planner, upsert};
 use crate::catalog::{Check, Column, Name, Privilege, Table};
 use crate::datum::{Context, Type, Value, Zone};
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{
     Expr, Field, Insert, Operator, Plan, Query, Selection, Slot, Statement, TableRef, Target,
+    slots_of,
 };
 use crate::syntax::{self, ast};
 
@@ -72,6 +73,7 @@ impl Planner<'_> {
         &mut self,
         selection: &ast::Selection,
     ) -> Result<(Selection, Vec<TableRef>, Vec<Arc<Field>>)> {
+        self.declare(&selection.with);
         let (mut join, fields) = self.filtered(Some(&selection.from), selection.filter.as_ref())?;
         let (mut order, scope) =
             self.within(Scope::of(fields), |planner| planner.sort_keys(&selection.order))?;
@@ -86,7 +88,7 @@ impl Planner<'_> {
     }
 
     /// Plans assignments, and returns the tables that they change.
-    fn assignments(
+    pub(super) fn assignments(
         &mut self,
         assignments: &[ast::Assignment],
         tables: &[TableRef],
@@ -257,35 +259,28 @@ impl Planner<'_> {
             self.table_ref(table, &name.table),
             self.table_ref(table, insert.alias.as_deref().unwrap_or("")),
         );
-        let (mut rows, order) = self.new_rows(insert, &new)?;
+        let wanted = self.wanted_columns(insert, &source, &new)?;
+        let (mut rows, order, carried) = self.new_rows(insert, &new, &wanted)?;
         let missing = take_missing(&mut rows, &new);
         let target = if insert.on_duplicate.is_empty() {
             self.target(source, insert.ignore)?
         } else {
-            let hidden = table_fields(&new)
-                .into_iter()
-                .map(|it| Arc::new(Field { is_hidden: true, ..Field::clone(&it) }));
-            let fields = table_fields(&source).into_iter().chain(hidden).collect();
-            self.inserted = Some(new.clone());
-            self.assignments(&insert.on_duplicate, &[source], fields, insert.ignore)?.remove(0)
+            self.on_duplicate(insert, &source, &new, carried.clone())?
         };
-        Ok(Insert { target, rows, order, missing, new, replace: insert.replace })
+        let carried = slots_of(&carried);
+        Ok(Insert { target, rows, order, missing, new, carried, replace: insert.replace })
     }
 
-    /// Returns a plan that fills all columns of `new`, and their positions in the order of the statement.
-    fn new_rows(&mut self, insert: &ast::Insert, new: &TableRef) -> Result<(Plan, Vec<usize>)> {
-        let (columns, mut given) = (&new.table.columns, Vec::new());
-        for name in &insert.columns {
-            match new.table.column(name)? {
-                at if given.contains(&at) => bail!(ColumnTwice, "Column '{name}' specified twice"),
-                at => given.push(at),
-            }
-        }
-        if given.is_empty()
-            && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
-        {
-            given.extend(new.table.visible());
-        }
+    /// Returns a plan that fills all columns of `new`, their positions in the order of the statement, and the fields
+    /// in which it leaves the `wanted` columns of its `SELECT`.
+    fn new_rows(
+        &mut self,
+        insert: &ast::Insert,
+        new: &TableRef,
+        wanted: &[Arc<Field>],
+    ) -> Result<(Plan, Vec<usize>, Vec<Arc<Field>>)> {
+        let (columns, given) = (&new.table.columns, given_columns(insert, &new.table)?);
+        let mut carried = Vec::new();
         let check_width = |width: usize, number: usize| match width == given.len() {
             true => Ok(()),
             false => bail!(ValueCount, "Column count doesn't match value count at row {number}"),
@@ -313,7 +308,9 @@ impl Planner<'_> {
                     .mode
                     .rejects_zero_dates
                     .then_some(Destination::Table(new.table.id));
-                let query = self.query_for(destination.unwrap_or_default(), &insert.rows)?;
+                let extended = upsert::with_columns(&insert.rows, wanted);
+                let mut query = self.query_for(destination.unwrap_or_default(), &extended)?;
+                carried = upsert::take_columns(&mut query, wanted);
                 check_width(query.fields.len(), 1)?;
                 given.iter().try_for_each(|at| {
                     require_writable(&new.table, *at, &ast::Expr::Boolean(true))
@@ -330,8 +327,25 @@ impl Planner<'_> {
         for at in others.iter().copied() {
             computed.push((new.first + at, self.column_value(&ast::Expr::Default, &columns[at])?));
         }
-        Ok((plan.then(Operator::Project(computed)), [given, others].concat()))
+        Ok((plan.then(Operator::Project(computed)), [given, others].concat(), carried))
     }
+}
+
+/// Returns the positions of the columns for which an `INSERT` has values, in its order.
+pub(super) fn given_columns(insert: &ast::Insert, table: &Table) -> Result<Vec<usize>> {
+    let mut given = Vec::new();
+    for name in &insert.columns {
+        match table.column(name)? {
+            at if given.contains(&at) => bail!(ColumnTwice, "Column '{name}' specified twice"),
+            at => given.push(at),
+        }
+    }
+    if given.is_empty()
+        && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
+    {
+        given.extend(table.visible());
+    }
+    Ok(given)
 }
 
 /// Fails if a generated column is given another value than `DEFAULT`.

@@ -59,7 +59,7 @@ impl Session {
                 Rows::new(EXPLAIN_COLUMNS, Vec::new()).columns
             }
             ast::Statement::Show(show) => self.show(show)?.columns,
-            ast::Statement::CheckTables(_) | ast::Statement::AnalyzeTables(_) => {
+            ast::Statement::CheckTables(_) | ast::Statement::AnalyzeTables(..) => {
                 Rows::new(maintenance::COLUMNS, Vec::new()).columns
             }
             _ => Vec::new(),

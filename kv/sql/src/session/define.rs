@@ -56,6 +56,7 @@ impl Session {
             // Bare rows would be taken for those of `INSERT ... VALUES`.
             rows: ast::Body::Nested(Box::new(query.clone())).into(),
             alias: None,
+            column_aliases: Vec::new(),
             on_duplicate: Vec::new(),
             ignore: *ignore,
             replace: *replace,

@@ -1,4 +1,4 @@
-//! `CHECK TABLE` and `ANALYZE TABLE`.
+//! `CHECK TABLE`, `ANALYZE TABLE` and `OPTIMIZE TABLE`.
 
 use super::Session;
 use crate::catalog::Privilege;
@@ -37,7 +37,11 @@ impl Session {
     }
 
     /// As in MySQL, an open transaction is committed first, and a missing table is reported in a row.
-    pub(super) fn analyze_tables(&mut self, names: &[ast::TableName]) -> Result<Rows> {
+    pub(super) fn analyze_tables(
+        &mut self,
+        names: &[ast::TableName],
+        operation: &str,
+    ) -> Result<Rows> {
         self.commit()?;
         let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
         let (catalog, mut rows) = (editor.store.current_catalog()?, Vec::new());
@@ -46,7 +50,7 @@ impl Session {
             self.account(&catalog)?.require_on(Privilege::Select, &name)?;
             self.account(&catalog)?.require_on(Privilege::Insert, &name)?;
             let mut report = |kind, text: &str| {
-                rows.push([&name.to_string(), "analyze", kind, text].map(Value::from).to_vec())
+                rows.push([&name.to_string(), operation, kind, text].map(Value::from).to_vec())
             };
             match catalog.table(&name) {
                 Ok(table) => {

@@ -9,7 +9,11 @@ use crate::error::{Error, Result};
 
 impl Parser<'_> {
     pub(super) fn settings(&mut self) -> Result<Vec<Setting>> {
-        match self.choose([("TRANSACTION", true), ("SESSION TRANSACTION", false)]) {
+        match self.choose([
+            ("TRANSACTION", true),
+            ("SESSION TRANSACTION", false),
+            ("LOCAL TRANSACTION", false),
+        ]) {
             Some(is_once) => self.list(|parser| parser.characteristic(is_once)),
             None => Ok(self.list(Self::names_or_setting)?.into_iter().flatten().collect()),
         }

@@ -2,6 +2,8 @@
 
 mod query;
 
+use std::sync::Arc;
+
 use crate::catalog::{AccountName, Action, Check, Column, Name, Password, Privilege};
 use crate::datum::Collation;
 use crate::error::{Result, bail};
@@ -16,6 +18,8 @@ pub(crate) enum Statement {
     Data(Box<Data>),
     Explain(Box<Data>),
     ExplainAnalyze(Box<Data>),
+    /// `SELECT ... INTO`, with the names of its user variables.
+    SelectInto(Box<Query>, Vec<String>),
     Define(Box<Definition>),
     Account(Account),
     Control(Control),
@@ -27,7 +31,8 @@ pub(crate) enum Statement {
         is_query_only: bool,
     },
     CheckTables(Vec<TableName>),
-    AnalyzeTables(Vec<TableName>),
+    /// With the name of the operation: `analyze`, or `optimize`, which does the same.
+    AnalyzeTables(Vec<TableName>, &'static str),
     LockTables {
         names: Vec<TableName>,
         is_read_only: bool,
@@ -69,6 +74,8 @@ pub(crate) struct Insert {
     pub(crate) rows: Query,
     /// Name of the new row in `ON DUPLICATE KEY UPDATE`.
     pub(crate) alias: Option<String>,
+    /// Other names for the given columns of that row.
+    pub(crate) column_aliases: Vec<String>,
     pub(crate) on_duplicate: Vec<Assignment>,
     pub(crate) ignore: bool,
     pub(crate) replace: bool,
@@ -101,6 +108,7 @@ pub(crate) struct FileFormat {
 /// The rows of an `UPDATE` or a `DELETE`.
 #[derive(Debug)]
 pub(crate) struct Selection {
+    pub(crate) with: Vec<Arc<Cte>>,
     pub(crate) from: Source,
     pub(crate) filter: Option<Expr>,
     pub(crate) order: Vec<Order>,

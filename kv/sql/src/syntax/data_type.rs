@@ -12,11 +12,17 @@ impl Parser<'_> {
     pub(super) fn data_type(&mut self) -> Result<(Type, Limits)> {
         self.eat("NATIONAL");
         let start = self.at;
-        let name =
-            match self.choose([("DOUBLE PRECISION", "double"), ("CHARACTER VARYING", "varchar")]) {
-                Some(name) => name.to_owned(),
-                None => self.word()?.to_ascii_lowercase(),
-            };
+        let name = match self.choose([
+            ("DOUBLE PRECISION", "double"),
+            ("CHARACTER VARYING", "varchar"),
+            ("CHAR VARYING", "varchar"),
+            ("LONG VARCHAR", "mediumtext"),
+            ("LONG VARBINARY", "mediumblob"),
+            ("LONG", "mediumtext"),
+        ]) {
+            Some(name) => name.to_owned(),
+            None => self.word()?.to_ascii_lowercase(),
+        };
         match name.as_str() {
             "enum" => return Ok((Type::Enum(self.words()?), Limits::default())),
             "set" => return Ok((Type::Set(self.words()?), Limits::default())),
@@ -105,11 +111,11 @@ fn named(name: &str, sizes: &[u32]) -> Result<Option<Type>> {
     };
     Ok(Some(match (name, sizes) {
         ("bool" | "boolean", []) | ("tinyint", [1]) => Type::Bool,
-        ("tinyint", _) => Type::Int(8),
-        ("smallint", _) => Type::Int(16),
-        ("mediumint", _) => Type::Int(24),
-        ("int" | "integer", _) => Type::Int(32),
-        ("bigint", _) => Type::INT,
+        ("tinyint" | "int1", _) => Type::Int(8),
+        ("smallint" | "int2", _) => Type::Int(16),
+        ("mediumint" | "middleint" | "int3", _) => Type::Int(24),
+        ("int" | "integer" | "int4", _) => Type::Int(32),
+        ("bigint" | "int8", _) => Type::INT,
         ("serial", []) => Type::UNSIGNED,
         ("bit", _) => Type::Bit(size(0, 1, 64)?.max(1) as u8),
         ("year", _) => Type::Year,
@@ -117,15 +123,18 @@ fn named(name: &str, sizes: &[u32]) -> Result<Option<Type>> {
             let precision = size(0, 10, PRECISION_MAX.into())?.max(1);
             Type::Decimal(precision as u8, size(1, 0, precision.min(SCALE_MAX.into()))? as u8)
         }
-        ("double" | "real", _) | ("float", [25..=53]) => Type::Double,
-        ("float", _) => Type::Float,
+        ("double" | "real" | "float8", _) | ("float", [25..=53]) => Type::Double,
+        ("float", _) | ("float4", []) => Type::Float,
         ("char" | "character" | "nchar", _) => text(Length::Fixed(size(0, 1, 0xff)?)),
         ("varchar" | "nvarchar", [_]) => text(Length::Varying(size(0, 0, 0xffff)?)),
         ("binary", _) => Type::Bytes(Length::Fixed(size(0, 1, 0xff)?)),
         ("varbinary", [_]) => Type::Bytes(Length::Varying(size(0, 0, 0xffff)?)),
         ("tinytext" | "tinyblob", []) => large(0xff),
-        ("text" | "blob", [] | [0..=0xffff]) => large(0xffff),
-        ("mediumtext" | "mediumblob", []) => large(0xff_ffff),
+        // The size of `TEXT` counts characters of up to four bytes.
+        ("text", [] | [0..=0x3fff]) | ("blob", [] | [0..=0xffff]) => large(0xffff),
+        ("mediumtext" | "mediumblob", [])
+        | ("text", [0..=0x3f_ffff])
+        | ("blob", [0..=0xff_ffff]) => large(0xff_ffff),
         ("longtext" | "longblob" | "text" | "blob", _) => large(u32::MAX),
         ("json", []) => Type::Json,
         ("date", []) => Type::Date,

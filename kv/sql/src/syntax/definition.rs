@@ -73,7 +73,7 @@ impl Parser<'_> {
             Definition::AlterTable(table, changes)
         } else if self.eat_any(&["TRUNCATE TABLE", "TRUNCATE"]) {
             Definition::Truncate(self.table_name()?)
-        } else if self.eat("RENAME TABLE") {
+        } else if self.eat_any(&["RENAME TABLE", "RENAME TABLES"]) {
             Definition::Rename(
                 self.list(|it| Ok((it.table_name()?, it.after("TO", Self::table_name)?)))?,
             )
@@ -216,7 +216,10 @@ impl Parser<'_> {
         } else if self.eat("DROP CONSTRAINT") {
             Change::DropConstraint(self.name()?)
         } else if self.eat_any(&["DROP COLUMN", "DROP"]) {
-            Change::DropColumn(self.name()?)
+            let name = self.name()?;
+            // MySQL ignores both.
+            self.eat_any(&["CASCADE", "RESTRICT"]);
+            Change::DropColumn(name)
         } else if self.eat_any(&["CONVERT TO CHARACTER SET", "CONVERT TO CHARSET"]) {
             Change::Convert(
                 chosen(Some(self.charset()?), self.clause("COLLATE", Self::collation)?)?
@@ -229,12 +232,14 @@ impl Parser<'_> {
         } else if self.eat_any(&["RENAME TO", "RENAME AS", "RENAME"]) {
             Change::Rename(self.table_name()?)
         } else if self.eat_any(&["ALTER COLUMN", "ALTER"]) {
+            self.refuse(&["INDEX", "CHECK"])?;
             let (name, is_set) = (self.name()?, !self.eat("DROP DEFAULT"));
             Change::Default(
                 name,
                 is_set.then(|| self.after("SET DEFAULT", Self::default_value)).transpose()?,
             )
         } else {
+            self.eat("FORCE");
             return self.options();
         };
         Ok(vec![change])

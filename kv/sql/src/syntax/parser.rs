@@ -34,6 +34,10 @@ pub(super) struct Parser<'a> {
     deepest: usize,
     /// Whether the text comes from the catalog, where version 0.1.0 stored any name of a collation.
     pub(super) is_stored: bool,
+    /// Whether the next `SELECT` is a whole statement, and so may have `INTO` after its select list.
+    pub(super) may_assign: bool,
+    /// The variables of that `INTO`.
+    pub(super) assigned: Vec<String>,
     /// Facts about the current statement: see [`Parsed`](super::Parsed).
     pub(super) parameters: usize,
     pub(super) has_tables: bool,
@@ -53,6 +57,8 @@ impl<'a> Parser<'a> {
             depth: 0,
             deepest: 0,
             is_stored: false,
+            may_assign: false,
+            assigned: Vec::new(),
             parameters: 0,
             has_tables: false,
             locking: None,

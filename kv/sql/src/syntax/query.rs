@@ -17,16 +17,35 @@ const NAME_CHARS_MAX: usize = 255;
 impl Parser<'_> {
     pub(super) fn query(&mut self) -> Result<Query> {
         self.nested(|parser| {
-            let is_recursive = parser.is_at("WITH RECURSIVE");
-            let keyword = if is_recursive { "WITH RECURSIVE" } else { "WITH" };
-            Ok(Query {
-                with: parser.list_clause(keyword, |parser| parser.cte(is_recursive))?,
-                body: parser.union()?,
-                order: parser.order_by()?,
-                limit: parser.limit()?,
-                lock: parser.locking_clause()?,
-            })
+            let with = parser.with_clause()?;
+            parser.query_after(with)
         })
+    }
+
+    pub(super) fn with_clause(&mut self) -> Result<Vec<Arc<Cte>>> {
+        let is_recursive = self.is_at("WITH RECURSIVE");
+        let keyword = if is_recursive { "WITH RECURSIVE" } else { "WITH" };
+        self.list_clause(keyword, |parser| parser.cte(is_recursive))
+    }
+
+    pub(super) fn query_after(&mut self, with: Vec<Arc<Cte>>) -> Result<Query> {
+        Ok(Query {
+            with,
+            body: self.union()?,
+            order: self.order_by()?,
+            limit: self.limit()?,
+            lock: self.locking_clause()?,
+        })
+    }
+
+    /// Parses `INTO` and its variables, unless the statement has had them.
+    pub(super) fn assigned_variables(&mut self) -> Result<()> {
+        if self.assigned.is_empty() && self.eat("INTO") {
+            self.refuse(&["OUTFILE", "DUMPFILE"])?;
+            self.assigned =
+                self.list(|it| if it.is_at("@") { it.variable() } else { Err(it.error()) })?;
+        }
+        Ok(())
     }
 
     /// Whether a query in parentheses comes next, and not an expression or a join that begins with one.
@@ -121,10 +140,14 @@ impl Parser<'_> {
                 break;
             }
         }
-        let select = Select {
+        let (may_assign, items) = (std::mem::take(&mut self.may_assign), self.list(Self::item)?);
+        if may_assign {
+            self.assigned_variables()?;
+        }
+        Ok(Select {
             is_distinct,
             counts_rows,
-            items: self.list(Self::item)?,
+            items,
             from: if self.eat("FROM DUAL") { None } else { self.clause("FROM", Self::sources)? },
             filter: self.clause("WHERE", Self::expr)?,
             group: self.list_clause("GROUP BY", Self::expr)?,
@@ -132,9 +155,7 @@ impl Parser<'_> {
             having: self.clause("HAVING", Self::expr)?,
             windows: self
                 .list_clause("WINDOW", |it| Ok((it.name()?, it.after("AS", Self::window)?)))?,
-        };
-        self.refuse(&["INTO"])?;
-        Ok(select)
+        })
     }
 
     fn item(&mut self) -> Result<Item> {
@@ -170,7 +191,11 @@ impl Parser<'_> {
     }
 
     fn joins(&mut self) -> Result<Source> {
-        let mut left = self.source()?;
+        let first = self.source()?;
+        self.joins_after(first)
+    }
+
+    fn joins_after(&mut self, mut left: Source) -> Result<Source> {
         loop {
             let (start, is_natural) = (self.at, self.eat("NATURAL"));
             let keyword = self.span_since(start);
@@ -184,7 +209,11 @@ impl Parser<'_> {
                 return if is_natural { Err(self.error()) } else { Ok(left) };
             };
             self.deepen()?;
-            let right = self.source()?;
+            let mut right = self.source()?;
+            // An outer join needs a condition, so the joins before that belong to its right side.
+            if kind != Join::Inner && !is_natural && !self.is_at("ON") && !self.is_at("USING") {
+                right = self.nested(|parser| parser.joins_after(right))?;
+            }
             let condition = if is_natural {
                 JoinCondition::Natural(keyword, self.span_since(start).end)
             } else if self.eat("USING") {

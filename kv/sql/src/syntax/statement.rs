@@ -1,11 +1,13 @@
 //! Grammar of statements: the first word, writes, and transactions.
 
 use std::mem::take;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::Parsed;
 use super::ast::{
-    Assignment, Body, Control, Data, Insert, Selection, Show, Source, Statement, Subject, TableName,
+    Assignment, Body, Control, Cte, Data, Insert, Selection, Show, Source, Statement, Subject,
+    TableName,
 };
 use super::parser::Parser;
 use crate::error::{Error, Result};
@@ -43,8 +45,10 @@ impl Parser<'_> {
     }
 
     fn statement(&mut self) -> Result<Statement> {
-        Ok(if let Some(data) = self.data()? {
-            Statement::Data(Box::new(data))
+        Ok(if let Some(statement) = self.data_statement()? {
+            statement
+        } else if let Some(statement) = self.maintenance()? {
+            statement
         } else if let Some(control) = self.control()? {
             Statement::Control(control)
         } else if let Some(account) = self.account()? {
@@ -62,8 +66,6 @@ impl Parser<'_> {
                 is_query_only: !self.eat("CONNECTION") && self.eat("QUERY"),
                 id: self.expr()?,
             }
-        } else if self.eat_any(&["CHECK TABLE", "ADMIN CHECK TABLE"]) {
-            Statement::CheckTables(self.list(Self::table_name)?)
         } else if self.eat_any(&["LOCK TABLES", "LOCK TABLE"]) {
             let locks = self.list(Self::table_lock)?;
             let is_read_only = locks.iter().all(|it| it.1);
@@ -81,24 +83,45 @@ impl Parser<'_> {
             Statement::Prepare(self.name()?.to_lowercase(), None)
         } else if self.eat("EXECUTE") {
             Statement::Execute(self.name()?.to_lowercase(), self.list_clause("USING", Self::expr)?)
-        } else if self.eat_any(&[
-            "ANALYZE TABLE",
-            "ANALYZE LOCAL TABLE",
-            "ANALYZE NO_WRITE_TO_BINLOG TABLE",
-        ]) {
-            Statement::AnalyzeTables(self.list(Self::table_name)?)
-        } else if self.eat("OPTIMIZE TABLE") {
-            self.list(Self::table_name)?;
-            Statement::Nothing
         } else if self.is_finished()
             || self.is_at(";")
             || self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "FLUSH LOCAL TABLES"])
         {
             Statement::Nothing
         } else {
-            self.refuse(&["CALL", "XA"])?;
+            self.refuse(&["CALL", "XA", "CHECKSUM", "REPAIR", "FLUSH", "HANDLER", "TABLE"])?;
             Statement::Define(Box::new(self.definition()?))
         })
+    }
+
+    fn data_statement(&mut self) -> Result<Option<Statement>> {
+        self.may_assign = self.is_at("SELECT");
+        Ok(match self.data()? {
+            Some(Data::Query(query)) => {
+                self.assigned_variables()?;
+                Some(match take(&mut self.assigned) {
+                    names if names.is_empty() => Statement::Data(Box::new(Data::Query(query))),
+                    names => Statement::SelectInto(Box::new(query), names),
+                })
+            }
+            other => other.map(|it| Statement::Data(Box::new(it))),
+        })
+    }
+
+    fn maintenance(&mut self) -> Result<Option<Statement>> {
+        if self.eat_any(&["CHECK TABLE", "ADMIN CHECK TABLE"]) {
+            let names = self.list(Self::table_name)?;
+            // Each check is a full one.
+            while self.eat_any(&["QUICK", "FAST", "MEDIUM", "EXTENDED", "CHANGED", "FOR UPGRADE"]) {
+            }
+            return Ok(Some(Statement::CheckTables(names)));
+        }
+        let Some(operation) = self.choose(["analyze", "optimize"].map(|it| (it, it))) else {
+            return Ok(None);
+        };
+        self.eat_any(&["LOCAL", "NO_WRITE_TO_BINLOG"]);
+        let names = self.after("TABLE", |parser| parser.list(Self::table_name))?;
+        Ok(Some(Statement::AnalyzeTables(names, operation)))
     }
 
     /// Parses an item of `LOCK TABLES`, and returns whether it is only for reading.
@@ -129,28 +152,33 @@ impl Parser<'_> {
             None => {}
         }
         let subject = Subject::Columns(self.table_name()?);
-        Ok(Statement::Show(Show::List { subject, is_full: false, like: None, filter: None }))
+        let like = (self.is_at_name() || self.is_at_string()).then(|| self.word()).transpose()?;
+        Ok(Statement::Show(Show::List { subject, is_full: false, like, filter: None }))
     }
 
     fn data(&mut self) -> Result<Option<Data>> {
-        Ok(Some(if ["SELECT", "WITH", "(", "VALUES"].iter().any(|it| self.is_at(it)) {
-            Data::Query(self.query()?)
-        } else if let Some(replace) = self.choose([("INSERT", false), ("REPLACE", true)]) {
-            Data::Insert(self.insert(replace)?)
-        } else if self.eat("UPDATE") {
+        let with = self.nested(Self::with_clause)?;
+        Ok(Some(if self.eat("UPDATE") {
             let (ignore, from) = (self.modifiers(), self.sources()?);
             let assignments = self.after("SET", |parser| parser.list(Self::assignment))?;
-            Data::Update { rows: self.selection(from)?, assignments, ignore }
+            Data::Update { rows: self.selection(with, from)?, assignments, ignore }
+        } else if self.eat("DELETE") {
+            self.delete(with)?
+        } else if !with.is_empty() || ["SELECT", "(", "VALUES"].iter().any(|it| self.is_at(it)) {
+            Data::Query(self.nested(|parser| parser.query_after(with))?)
+        } else if let Some(replace) = self.choose([("INSERT", false), ("REPLACE", true)]) {
+            Data::Insert(self.insert(replace)?)
         } else if self.eat("LOAD DATA") {
             Data::Load(self.load()?)
-        } else if self.eat("DELETE") {
-            self.delete()?
         } else {
             return Ok(None);
         }))
     }
 
     fn insert(&mut self, replace: bool) -> Result<Insert> {
+        if self.is_at("DELAYED INTO") || self.is_at("DELAYED IGNORE") {
+            self.expect("DELAYED")?;
+        }
         let ignore = self.modifiers();
         self.eat("INTO");
         let table = self.table_name()?;
@@ -164,8 +192,10 @@ impl Parser<'_> {
         };
         let columns = columns.into_iter().filter_map(|mut path| path.pop()).collect();
         let alias = self.clause("AS", Self::name)?;
+        let column_aliases =
+            if alias.is_some() { self.optional_tuple(Self::name)? } else { Vec::new() };
         let on_duplicate = self.list_clause("ON DUPLICATE KEY UPDATE", Self::assignment)?;
-        Ok(Insert { table, columns, rows, alias, on_duplicate, ignore, replace })
+        Ok(Insert { table, columns, rows, alias, column_aliases, on_duplicate, ignore, replace })
     }
 
     /// Skips the priority of a write. Returns whether `IGNORE` follows.
@@ -174,10 +204,14 @@ impl Parser<'_> {
         self.eat("IGNORE")
     }
 
-    fn delete(&mut self) -> Result<Data> {
+    fn delete(&mut self, with: Vec<Arc<Cte>>) -> Result<Data> {
         let ignore = self.modifiers();
-        let mut targets =
-            if self.is_at("FROM") { Vec::new() } else { self.list(Self::table_name)? };
+        let target = |parser: &mut Self| {
+            let name = parser.table_name()?;
+            parser.eat(". *");
+            Ok(name)
+        };
+        let mut targets = if self.is_at("FROM") { Vec::new() } else { self.list(target)? };
         let mut from = self.after("FROM", Self::sources)?;
         if let Source::Table { name, .. } = &from
             && self.eat("USING")
@@ -188,15 +222,16 @@ impl Parser<'_> {
         if targets.is_empty() && !matches!(from, Source::Table { .. }) {
             return Err(self.error());
         }
-        Ok(Data::Delete { rows: self.selection(from)?, targets, ignore })
+        Ok(Data::Delete { rows: self.selection(with, from)?, targets, ignore })
     }
 
     pub(super) fn assignment(&mut self) -> Result<Assignment> {
         Ok((self.path()?, self.after("=", Self::expr)?))
     }
 
-    fn selection(&mut self, from: Source) -> Result<Selection> {
+    fn selection(&mut self, with: Vec<Arc<Cte>>, from: Source) -> Result<Selection> {
         Ok(Selection {
+            with,
             from,
             filter: self.clause("WHERE", Self::expr)?,
             order: self.order_by()?,
@@ -212,11 +247,13 @@ impl Parser<'_> {
             self.eat(", WITH CONSISTENT SNAPSHOT");
             Control::Begin { is_optimistic, is_read_only }
         } else if self.eat_any(&["COMMIT WORK", "COMMIT"]) {
+            self.completion()?;
             Control::Commit
         } else if self.eat_any(&["ROLLBACK WORK", "ROLLBACK"]) {
             if self.eat_any(&["TO SAVEPOINT", "TO"]) {
                 Control::RollbackTo(self.name()?)
             } else {
+                self.completion()?;
                 Control::Rollback
             }
         } else if self.eat("SAVEPOINT") {
@@ -226,6 +263,13 @@ impl Parser<'_> {
         } else {
             return Ok(None);
         }))
+    }
+
+    /// Parses what may follow `COMMIT` or `ROLLBACK`.
+    fn completion(&mut self) -> Result<()> {
+        self.eat("AND NO CHAIN");
+        self.eat("NO RELEASE");
+        self.refuse(&["AND CHAIN", "RELEASE"])
     }
 
     /// Returns whether a transaction is read-only, if that is stated.

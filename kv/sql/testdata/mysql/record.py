@@ -6,7 +6,7 @@ from pathlib import Path
 import pymysql
 
 # Warnings about InnoDB's statistics, or about deprecated or doubtful syntax. They report no loss of data.
-ADVICE = {1025, 1235, 1287, 1681, 1831, 3135, 3719, 3720, 3778, 3986, 4095, 4096}
+ADVICE = {1025, 1235, 1287, 1681, 1831, 3005, 3135, 3719, 3720, 3778, 3986, 4095, 4096}
 
 
 def text(cell: bytes | None) -> str:
