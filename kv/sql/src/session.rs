@@ -64,8 +64,11 @@ pub struct Session {
     plans: plans::Plans,
     templates: templates::Templates,
     last_insert_id: u64,
-    /// Of the last statement.
-    affected_rows: u64,
+    /// The result of `ROW_COUNT()`; `None` after a statement that has returned rows or failed.
+    affected_rows: Option<u64>,
+    /// The values of `@@warning_count` and `@@error_count`.
+    warning_count: usize,
+    error_count: usize,
     /// The result of `FOUND_ROWS()`.
     found_rows: u64,
     pub(crate) warnings: Vec<Error>,
@@ -108,7 +111,9 @@ impl Session {
             plans: Default::default(),
             templates: Default::default(),
             last_insert_id: 0,
-            affected_rows: 0,
+            affected_rows: Some(0),
+            warning_count: 0,
+            error_count: 0,
             found_rows: 0,
             warnings: Vec::new(),
             failure: None,
@@ -195,7 +200,9 @@ impl Session {
                 parameters.len()
             );
         }
-        if !matches!(parsed.statement, Statement::Show(Show::Warnings)) {
+        if !matches!(parsed.statement, Statement::Show(Show::Warnings { .. })) {
+            self.error_count = usize::from(self.failure.is_some());
+            self.warning_count = self.warnings.len() + self.error_count;
             self.warnings.clear();
             self.failure = None;
         }
@@ -221,7 +228,11 @@ impl Session {
         if let Err(error) = &result {
             self.failure = Some(error.clone());
         }
-        self.affected_rows = result.as_ref().map_or(0, |it| it.affected_rows);
+        self.affected_rows = result
+            .as_ref()
+            .ok()
+            .filter(|_| !parsed.statement.returns_rows())
+            .map(|it| it.affected_rows);
         self.publish(None);
         let (time, metrics) = (start.elapsed(), &self.instance.metrics);
         metrics.statements.inc();
@@ -343,12 +354,23 @@ impl Session {
             "connection_id()" => self.process.id.into(),
             "last_insert_id()" | "last_insert_id" | "identity" => self.last_insert_id.into(),
             "found_rows()" => self.found_rows.into(),
-            "row_count()" => self.affected_rows.into(),
+            "row_count()" => Value::Int(self.affected_rows.map_or(-1, i128::from)),
+            "warning_count" => self.warning_count.into(),
+            "error_count" => self.error_count.into(),
             "collation_database" => self.database_collation().name().into(),
             "character_set_database" => self.database_collation().charset().name().into(),
             "max_connections" => self.instance.options.connections_max.into(),
+            _ if let Some(name) = name.strip_prefix("global.") => self.global_variable(name)?,
             _ => self.variables.get(name)?,
         })
+    }
+
+    /// Returns the value that a system variable has in a new session.
+    fn global_variable(&self, name: &str) -> Option<Value> {
+        match name {
+            "max_connections" => self.variable(name),
+            _ => Variables::with_idle_seconds(self.instance.idle_seconds()).get(name),
+        }
     }
 
     fn database_collation(&self) -> Collation {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::plans::{Planned, Snapshot};
 use super::transaction::Access;
 use super::{Session, maintenance};
-use crate::datum::{Collation, Value};
+use crate::datum::{Collation, PACKET_BYTES_MAX, Value};
 use crate::error::{Error, Kind, Result, public};
 use crate::executor::{Changes, Executor, Resources};
 use crate::plan::Statement;
@@ -161,7 +161,10 @@ impl Session {
             interrupt: &self.process.interrupt,
             memory_max: self.instance.options.query_bytes_max,
             recursion_max: self.variables.number("cte_max_recursion_depth") as usize,
-            concat_bytes_max: self.variables.number("group_concat_max_len").max(4) as usize,
+            concat_bytes_max: self
+                .variables
+                .number("group_concat_max_len")
+                .clamp(4, PACKET_BYTES_MAX as u64) as usize,
             mode: self.variables.mode(),
             zone: self.variables.zone(),
             locks: &self.locks,

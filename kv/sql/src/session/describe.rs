@@ -4,6 +4,25 @@ use crate::catalog::{Catalog, Column, Level, Privilege, Table, User, View, quote
 use crate::datum::{Collation, Length, Type, Value, Zone, number, quote};
 use crate::syntax::{self, ast};
 
+pub(super) fn create_database(name: &str, collation: Collation, is_optional: bool) -> String {
+    let condition = if is_optional { "/*!32312 IF NOT EXISTS*/ " } else { "" };
+    let clause = if is_implied(collation) {
+        String::new()
+    } else {
+        format!(" COLLATE {}", collation.name())
+    };
+    format!(
+        "CREATE DATABASE {condition}{} /*!40100 DEFAULT CHARACTER SET {}{clause} */ /*!80016 DEFAULT ENCRYPTION='N' */",
+        quote_name(name),
+        collation.charset().name()
+    )
+}
+
+/// Whether MySQL shows only the character set of a database or a table with this collation.
+fn is_implied(collation: Collation) -> bool {
+    [Collation::AsciiGeneral, Collation::Mb3General].contains(&collation)
+}
+
 pub(super) fn create_table(table: &Table, zone: Zone) -> String {
     let mut lines: Vec<String> =
         table.visible().map(|at| column(table, &table.columns[at], zone)).collect();
@@ -21,7 +40,7 @@ pub(super) fn create_table(table: &Table, zone: Zone) -> String {
         "CREATE {kind} {name} (\n  {lines}\n) ENGINE=InnoDB DEFAULT CHARSET={}",
         collation.charset().name()
     );
-    if ![Collation::AsciiGeneral, Collation::Mb3General].contains(&collation) {
+    if !is_implied(collation) {
         text += &format!(" COLLATE={}", collation.name());
     }
     if !table.comment.is_empty() {

@@ -1,6 +1,7 @@
 //! The tables of `information_schema`. They are computed for each statement, and show what the user may see.
 
 mod objects;
+mod privileges;
 
 use super::Session;
 use super::variables::Variables;
@@ -22,6 +23,8 @@ enum Source {
     /// It can be read while the cluster is down.
     Server(fn(&Session) -> Rows),
     Catalog(fn(&Visible<'_>) -> Rows),
+    /// The catalog and the counters of `AUTO_INCREMENT`.
+    Tables,
     Empty,
 }
 
@@ -39,7 +42,7 @@ const TABLES: &[(&str, &str, Source)] = &[
         "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE VERSION ROW_FORMAT TABLE_ROWS AVG_ROW_LENGTH \
          DATA_LENGTH MAX_DATA_LENGTH INDEX_LENGTH DATA_FREE AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \
          TABLE_COLLATION CHECKSUM CREATE_OPTIONS TABLE_COMMENT TABLE_ID",
-        Source::Catalog(tables),
+        Source::Tables,
     ),
     (
         "VIEWS",
@@ -87,36 +90,73 @@ const TABLES: &[(&str, &str, Source)] = &[
     (
         "TRIGGERS",
         "TRIGGER_CATALOG TRIGGER_SCHEMA TRIGGER_NAME EVENT_MANIPULATION EVENT_OBJECT_CATALOG EVENT_OBJECT_SCHEMA \
-         EVENT_OBJECT_TABLE ACTION_ORDER ACTION_STATEMENT ACTION_TIMING CREATED DEFINER",
+         EVENT_OBJECT_TABLE ACTION_ORDER ACTION_CONDITION ACTION_STATEMENT ACTION_ORIENTATION ACTION_TIMING \
+         ACTION_REFERENCE_OLD_TABLE ACTION_REFERENCE_NEW_TABLE ACTION_REFERENCE_OLD_ROW ACTION_REFERENCE_NEW_ROW \
+         CREATED SQL_MODE DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION",
         Source::Empty,
     ),
     (
         "ROUTINES",
-        "SPECIFIC_NAME ROUTINE_CATALOG ROUTINE_SCHEMA ROUTINE_NAME ROUTINE_TYPE DATA_TYPE DTD_IDENTIFIER \
-         ROUTINE_DEFINITION ROUTINE_COMMENT DEFINER",
+        "SPECIFIC_NAME ROUTINE_CATALOG ROUTINE_SCHEMA ROUTINE_NAME ROUTINE_TYPE DATA_TYPE CHARACTER_MAXIMUM_LENGTH \
+         CHARACTER_OCTET_LENGTH NUMERIC_PRECISION NUMERIC_SCALE DATETIME_PRECISION CHARACTER_SET_NAME \
+         COLLATION_NAME DTD_IDENTIFIER ROUTINE_BODY ROUTINE_DEFINITION EXTERNAL_NAME EXTERNAL_LANGUAGE \
+         PARAMETER_STYLE IS_DETERMINISTIC SQL_DATA_ACCESS SQL_PATH SECURITY_TYPE CREATED LAST_ALTERED SQL_MODE \
+         ROUTINE_COMMENT DEFINER CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION",
         Source::Empty,
     ),
     (
         "PARAMETERS",
-        "SPECIFIC_SCHEMA SPECIFIC_NAME ORDINAL_POSITION PARAMETER_MODE PARAMETER_NAME DATA_TYPE DTD_IDENTIFIER \
-         ROUTINE_TYPE",
+        "SPECIFIC_CATALOG SPECIFIC_SCHEMA SPECIFIC_NAME ORDINAL_POSITION PARAMETER_MODE PARAMETER_NAME DATA_TYPE \
+         CHARACTER_MAXIMUM_LENGTH CHARACTER_OCTET_LENGTH NUMERIC_PRECISION NUMERIC_SCALE DATETIME_PRECISION \
+         CHARACTER_SET_NAME COLLATION_NAME DTD_IDENTIFIER ROUTINE_TYPE",
         Source::Empty,
     ),
     (
         "EVENTS",
-        "EVENT_CATALOG EVENT_SCHEMA EVENT_NAME DEFINER EVENT_DEFINITION STATUS",
+        "EVENT_CATALOG EVENT_SCHEMA EVENT_NAME DEFINER TIME_ZONE EVENT_BODY EVENT_DEFINITION EVENT_TYPE EXECUTE_AT \
+         INTERVAL_VALUE INTERVAL_FIELD SQL_MODE STARTS ENDS STATUS ON_COMPLETION CREATED LAST_ALTERED \
+         LAST_EXECUTED EVENT_COMMENT ORIGINATOR CHARACTER_SET_CLIENT COLLATION_CONNECTION DATABASE_COLLATION",
         Source::Empty,
     ),
     (
         "PARTITIONS",
         "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PARTITION_NAME SUBPARTITION_NAME PARTITION_ORDINAL_POSITION \
-         PARTITION_METHOD PARTITION_EXPRESSION PARTITION_DESCRIPTION TABLESPACE_NAME",
-        Source::Empty,
+         SUBPARTITION_ORDINAL_POSITION PARTITION_METHOD SUBPARTITION_METHOD PARTITION_EXPRESSION \
+         SUBPARTITION_EXPRESSION PARTITION_DESCRIPTION TABLE_ROWS AVG_ROW_LENGTH DATA_LENGTH MAX_DATA_LENGTH \
+         INDEX_LENGTH DATA_FREE CREATE_TIME UPDATE_TIME CHECK_TIME CHECKSUM PARTITION_COMMENT NODEGROUP \
+         TABLESPACE_NAME",
+        Source::Catalog(objects::partitions),
     ),
     (
         "FILES",
         "FILE_NAME FILE_TYPE TABLESPACE_NAME LOGFILE_GROUP_NAME ENGINE TOTAL_EXTENTS EXTENT_SIZE INITIAL_SIZE \
          EXTRA",
+        Source::Empty,
+    ),
+    (
+        "USER_PRIVILEGES",
+        "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE",
+        Source::Catalog(privileges::global),
+    ),
+    (
+        "SCHEMA_PRIVILEGES",
+        "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE",
+        Source::Catalog(privileges::on_databases),
+    ),
+    (
+        "TABLE_PRIVILEGES",
+        "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PRIVILEGE_TYPE IS_GRANTABLE",
+        Source::Catalog(privileges::on_tables),
+    ),
+    (
+        "COLUMN_PRIVILEGES",
+        "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE",
+        Source::Empty,
+    ),
+    (
+        "PLUGINS",
+        "PLUGIN_NAME PLUGIN_VERSION PLUGIN_STATUS PLUGIN_TYPE PLUGIN_TYPE_VERSION PLUGIN_LIBRARY \
+         PLUGIN_LIBRARY_VERSION PLUGIN_AUTHOR PLUGIN_DESCRIPTION PLUGIN_LICENSE LOAD_OPTION",
         Source::Empty,
     ),
     ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", Source::Empty),
@@ -128,7 +168,16 @@ const TABLES: &[(&str, &str, Source)] = &[
         }),
     ),
     ("PROCESSLIST", "ID USER HOST DB COMMAND TIME STATE INFO", Source::Server(processes)),
-    ("SESSION_VARIABLES", "VARIABLE_NAME VARIABLE_VALUE", Source::Server(variables)),
+    (
+        "SESSION_VARIABLES",
+        "VARIABLE_NAME VARIABLE_VALUE",
+        Source::Server(|session| variables(|name| session.variable(name))),
+    ),
+    (
+        "GLOBAL_VARIABLES",
+        "VARIABLE_NAME VARIABLE_VALUE",
+        Source::Server(|session| variables(|name| session.global_variable(name))),
+    ),
     ("SESSION_STATUS", "VARIABLE_NAME VARIABLE_VALUE", Source::Server(status)),
     (
         "ENGINES",
@@ -190,18 +239,21 @@ impl Session {
         let mut rows = match source {
             Source::Server(rows) => rows(self),
             Source::Catalog(rows) => self.with_visible(is_temporary, is_wanted, rows)?,
+            Source::Tables => {
+                self.with_visible(is_temporary, is_wanted, |it| self.table_rows(it))??
+            }
             Source::Empty => Vec::new(),
         };
         rows.iter_mut().for_each(|row| row.resize(columns.len(), Value::Null));
         Ok(Some((columns, rows)))
     }
 
-    fn with_visible(
+    fn with_visible<T>(
         &self,
         is_temporary: bool,
         is_wanted: impl Fn(&Name) -> bool,
-        rows: impl FnOnce(&Visible<'_>) -> Rows,
-    ) -> Result<Rows> {
+        rows: impl FnOnce(&Visible<'_>) -> T,
+    ) -> Result<T> {
         let catalog = self.instance.store.current_catalog()?;
         let user = self.account(&catalog)?;
         let databases = catalog
@@ -212,6 +264,7 @@ impl Session {
         let tables = if is_temporary { &self.temporary } else { &catalog.tables };
         Ok(rows(&Visible {
             catalog: &catalog,
+            user,
             zone: self.variables.zone(),
             databases: databases
                 .map(|(name, it)| (name.as_str(), *it))
@@ -221,11 +274,15 @@ impl Session {
             views: catalog.views.values().filter(|it| !is_temporary && sees(&it.name)).collect(),
         }))
     }
-}
 
-fn tables(visible: &Visible<'_>) -> Rows {
-    let own = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW"]);
-    objects::tables(visible).into_iter().chain(own).collect()
+    fn table_rows(&self, visible: &Visible<'_>) -> Result<Rows> {
+        let counted = visible.tables.iter().filter(|it| it.auto_increment().is_some());
+        let counters: Vec<u64> = counted.map(|it| it.counter_id).collect();
+        let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
+        let next_ids = editor.store.next_values(editor.options, &counters)?;
+        let own = TABLES.iter().map(|it| row!["def", INFORMATION_SCHEMA, it.0, "SYSTEM VIEW"]);
+        Ok(objects::tables(visible, &next_ids).into_iter().chain(own).collect())
+    }
 }
 
 fn processes(session: &Session) -> Rows {
@@ -259,10 +316,10 @@ fn processes(session: &Session) -> Rows {
     rows
 }
 
-fn variables(session: &Session) -> Rows {
-    let row = |(name, is_switch)| match is_switch {
-        true => row![name, if session.variables.is_on(name) { "ON" } else { "OFF" }],
-        false => row![name, session.variable(name)],
+fn variables(value_of: impl Fn(&str) -> Option<Value>) -> Rows {
+    let row = |(name, is_switch)| match value_of(name) {
+        Some(value) if is_switch => row![name, if value.to_int() == 0 { "OFF" } else { "ON" }],
+        value => row![name, value],
     };
     Variables::system().map(row).collect()
 }

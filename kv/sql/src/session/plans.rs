@@ -14,7 +14,7 @@ use crate::plan::{Slot, Statement, slots_of};
 use crate::planner::{Dependencies, Environment, Guard, Planner};
 use crate::result::ResultColumn;
 use crate::store::Txn;
-use crate::syntax::ast::Data;
+use crate::syntax::ast::{Data, Expr, Limit, Query};
 
 /// Maximum number of plans of a session. When it is reached, those that were not used twice are dropped.
 const PLANS_MAX: usize = 128;
@@ -63,7 +63,7 @@ struct Kept {
     statistics: Weak<AllStatistics>,
     user: String,
     database: Option<String>,
-    settings: (u64, Collation, SqlMode, Zone, bool),
+    settings: (u64, Collation, SqlMode, Zone, bool, Option<u64>),
     complete_since: Timestamp,
     guards: Vec<Guard>,
     is_reused: bool,
@@ -114,12 +114,14 @@ impl Session {
         snapshot: Snapshot,
     ) -> Result<Arc<Planned>> {
         let statistics = Arc::downgrade(&self.instance.store.statistics.all());
+        let limit = id.and_then(|_| self.variables.select_limit());
         let settings = (
             self.user_id,
             self.variables.collation(),
             self.variables.mode(),
             self.variables.zone(),
             snapshot.can_reverse,
+            limit,
         );
         if let Some(id) = id
             && let Some(kept) = self.plans.state().kept.get_mut(&id)
@@ -133,9 +135,10 @@ impl Session {
             return Ok(kept.planned.clone());
         }
         let dependencies = Dependencies::new(id.is_some());
+        let limited = limit.and_then(|it| limited(data, it));
         let (planned, size) =
             self.with_environment(catalog, parameters, snapshot, &dependencies, |it| {
-                plan(it, data)
+                plan(it, limited.as_ref().unwrap_or(data))
             })?;
         self.instance.metrics.plans.inc();
         dependencies
@@ -192,6 +195,13 @@ impl Session {
             dependencies,
         })
     }
+}
+
+/// Applies `sql_select_limit`; `None` unless the statement is a query without a limit.
+fn limited(data: &Data, count: u64) -> Option<Data> {
+    let Data::Query(query) = data else { return None };
+    let limit = Some(Limit { count: Expr::literal(count), offset: None });
+    (!query.has_limit()).then(|| Data::Query(Query { limit, ..query.clone() }))
 }
 
 /// Returns the plan of a statement, and its size.

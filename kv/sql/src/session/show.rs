@@ -11,6 +11,14 @@ use crate::syntax::{
     ast::{ServerSubject, Show, Subject, TableName},
 };
 
+const TRIGGER_COLUMNS: &str = "TRIGGER_NAME `Trigger`, EVENT_MANIPULATION Event, EVENT_OBJECT_TABLE `Table`, \
+    ACTION_STATEMENT Statement, ACTION_TIMING Timing, Created, sql_mode, Definer, character_set_client, \
+    collation_connection, DATABASE_COLLATION `Database Collation`";
+
+const EVENT_COLUMNS: &str = "EVENT_SCHEMA Db, EVENT_NAME Name, Definer, TIME_ZONE `Time zone`, EVENT_TYPE Type, \
+    EXECUTE_AT `Execute at`, INTERVAL_VALUE `Interval value`, INTERVAL_FIELD `Interval field`, Starts, Ends, Status, \
+    Originator, character_set_client, collation_connection, DATABASE_COLLATION `Database Collation`";
+
 impl Session {
     pub(super) fn show(&mut self, show: &Show) -> Result<Rows> {
         let one_row = |names: &[&str], row: &[&str]| {
@@ -63,13 +71,10 @@ impl Session {
                     ),
                 }
             }
-            Show::CreateDatabase(name) => {
+            Show::CreateDatabase { name, is_optional } => {
                 self.check_database(name)?;
-                let text = format!(
-                    "CREATE DATABASE IF NOT EXISTS {} COLLATE {}",
-                    quote_name(name),
-                    catalog()?.database(name)?.name()
-                );
+                let text =
+                    describe::create_database(name, catalog()?.database(name)?, *is_optional);
                 one_row(&["Database", "Create Database"], &[name, &text])
             }
             Show::Grants(name) => {
@@ -82,19 +87,21 @@ impl Session {
                 let rows = describe::grants(user).into_iter().map(|it| vec![it.into()]).collect();
                 Rows::new(&[&format!("Grants for {}@{}", user.name, user.host())], rows)
             }
-            Show::Warnings => self.show_warnings(),
+            Show::Warnings { is_errors_only, limit } => self.show_warnings(*is_errors_only, *limit),
         })
     }
 
-    fn show_warnings(&self) -> Rows {
+    fn show_warnings(&self, is_errors_only: bool, limit: Option<usize>) -> Rows {
         use Kind::{BadTable, DatabaseExists, DropUnknownDatabase, TableExists};
         // These come from `IF EXISTS` and `IF NOT EXISTS`.
         let is_note =
             |kind| matches!(kind, BadTable | DatabaseExists | DropUnknownDatabase | TableExists);
         let warnings =
             self.warnings.iter().map(|it| (if is_note(it.kind) { "Note" } else { "Warning" }, it));
-        let all = warnings.chain(self.failure.iter().map(|it| ("Error", it)));
+        let all =
+            warnings.filter(|_| !is_errors_only).chain(self.failure.iter().map(|it| ("Error", it)));
         let rows = all
+            .take(limit.unwrap_or(usize::MAX))
             .map(|(level, it)| vec![level.into(), it.cause.code().0.into(), it.to_string().into()]);
         Rows::new(&["Level", "Code", "Message"], rows.collect())
     }
@@ -139,11 +146,8 @@ impl Session {
                  TABLE_COLLATION Collation, Checksum, Create_options, TABLE_COMMENT Comment",
                 &tables(&database(name)?),
             ),
-            Subject::Triggers(name) => database(name)
-                .map(|_| ("TRIGGER_NAME `Trigger`, EVENT_OBJECT_TABLE `Table`", "TRIGGERS"))?,
-            Subject::Events(name) => {
-                database(name).map(|_| ("EVENT_SCHEMA Db, EVENT_NAME Name", "EVENTS"))?
-            }
+            Subject::Triggers(name) => database(name).map(|_| (TRIGGER_COLUMNS, "TRIGGERS"))?,
+            Subject::Events(name) => database(name).map(|_| (EVENT_COLUMNS, "EVENTS"))?,
             Subject::Columns(name) if is_full => (
                 "COLUMN_NAME Field, COLUMN_TYPE Type, COLLATION_NAME Collation, IS_NULLABLE `Null`, COLUMN_KEY `Key`, \
                  COLUMN_DEFAULT `Default`, Extra, Privileges, COLUMN_COMMENT Comment",
@@ -189,6 +193,13 @@ fn with_aliases(columns: &str) -> String {
 fn of_server(subject: ServerSubject) -> (&'static str, &'static str) {
     match subject {
         ServerSubject::Variables => ("Variable_name, VARIABLE_VALUE Value", "SESSION_VARIABLES"),
+        ServerSubject::GlobalVariables => {
+            ("Variable_name, VARIABLE_VALUE Value", "GLOBAL_VARIABLES")
+        }
+        ServerSubject::Plugins => (
+            "PLUGIN_NAME Name, PLUGIN_STATUS Status, PLUGIN_TYPE Type, PLUGIN_LIBRARY Library, PLUGIN_LICENSE License",
+            "PLUGINS",
+        ),
         ServerSubject::Status => ("Variable_name, VARIABLE_VALUE Value", "SESSION_STATUS"),
         ServerSubject::Processes => {
             ("Id, User, Host, db, Command, Time, State, Info", "PROCESSLIST")
@@ -204,8 +215,11 @@ fn of_server(subject: ServerSubject) -> (&'static str, &'static str) {
             "CHARACTER_SET_NAME Charset, Description, DEFAULT_COLLATE_NAME `Default collation`, Maxlen",
             "CHARACTER_SETS",
         ),
-        ServerSubject::Routines => {
-            ("ROUTINE_SCHEMA Db, ROUTINE_NAME Name, ROUTINE_TYPE Type", "ROUTINES")
-        }
+        ServerSubject::Routines => (
+            "ROUTINE_SCHEMA Db, ROUTINE_NAME Name, ROUTINE_TYPE Type, ROUTINE_BODY Language, Definer, \
+             LAST_ALTERED Modified, Created, Security_type, ROUTINE_COMMENT Comment, character_set_client, \
+             collation_connection, DATABASE_COLLATION `Database Collation`",
+            "ROUTINES",
+        ),
     }
 }

@@ -22,14 +22,17 @@ const COLLATION: &str = "utf8mb4_0900_ai_ci";
 enum Domain {
     Switch(bool),
     Number(u32),
+    /// A number of 64 bits.
+    Size(u64),
     Text(&'static str),
     /// The first one is the default.
     OneOf(&'static [&'static str]),
+    FixedSwitch(bool),
     FixedNumber(u64),
     FixedText(&'static str),
 }
 
-use Domain::{FixedNumber, FixedText, Number, OneOf, Switch, Text};
+use Domain::{FixedNumber, FixedSwitch, FixedText, Number, OneOf, Size, Switch, Text};
 
 const SYSTEM: &[(&str, Domain)] = &[
     ("autocommit", Switch(true)),
@@ -48,7 +51,8 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("wait_timeout", Number(28_800)),
     ("net_write_timeout", Number(60)),
     ("sql_mode", Text(mode::DEFAULT)),
-    ("group_concat_max_len", Number(PACKET_BYTES_MAX as u32)),
+    ("group_concat_max_len", Size(PACKET_BYTES_MAX as u64)),
+    ("sql_select_limit", Size(u64::MAX)),
     ("character_set_client", OneOf(CHARSETS)),
     ("character_set_connection", OneOf(CHARSETS)),
     ("character_set_results", OneOf(RESULT_CHARSETS)),
@@ -59,6 +63,12 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("default_tmp_storage_engine", Text("InnoDB")),
     ("information_schema_stats_expiry", Number(0)),
     ("innodb_strict_mode", Switch(true)),
+    ("big_tables", Switch(false)),
+    ("join_buffer_size", Size(262_144)),
+    ("max_heap_table_size", Size(16 << 20)),
+    ("max_sort_length", Number(1024)),
+    ("optimizer_search_depth", Number(62)),
+    ("tmp_table_size", Size(16 << 20)),
     ("optimizer_switch", Text("")),
     ("sort_buffer_size", Number(262_144)),
     ("sql_big_selects", Switch(true)),
@@ -70,13 +80,13 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("default_collation_for_utf8mb4", FixedText(COLLATION)),
     ("default_week_format", FixedNumber(0)),
     ("div_precision_increment", FixedNumber(4)),
-    ("explicit_defaults_for_timestamp", FixedNumber(1)),
+    ("explicit_defaults_for_timestamp", FixedSwitch(true)),
     ("gtid_mode", FixedText("OFF")),
     ("lc_time_names", FixedText("en_US")),
-    ("local_infile", FixedNumber(1)),
-    ("log_bin", FixedNumber(0)),
-    ("sql_generate_invisible_primary_key", FixedNumber(0)),
-    ("sql_require_primary_key", FixedNumber(0)),
+    ("local_infile", FixedSwitch(true)),
+    ("log_bin", FixedSwitch(false)),
+    ("sql_generate_invisible_primary_key", FixedSwitch(false)),
+    ("sql_require_primary_key", FixedSwitch(false)),
     ("default_storage_engine", Text("InnoDB")),
     ("interactive_timeout", Number(28_800)),
     ("sql_notes", Switch(true)),
@@ -94,12 +104,27 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("max_allowed_packet", FixedNumber(PACKET_BYTES_MAX as u64)),
     ("max_connections", FixedNumber(0)),
     ("net_buffer_length", FixedNumber(16_384)),
-    ("performance_schema", FixedNumber(0)),
-    ("read_only", FixedNumber(0)),
+    ("performance_schema", FixedSwitch(false)),
+    ("read_only", FixedSwitch(false)),
+    ("binlog_format", FixedText("ROW")),
+    ("datadir", FixedText("")),
+    ("hostname", FixedText("")),
+    ("innodb_autoinc_lock_mode", FixedNumber(2)),
+    ("innodb_default_row_format", FixedText("dynamic")),
+    ("innodb_file_per_table", FixedSwitch(true)),
+    ("innodb_read_only", FixedSwitch(false)),
+    ("lc_messages", FixedText("en_US")),
+    ("lower_case_file_system", FixedSwitch(false)),
+    ("max_join_size", FixedNumber(u64::MAX)),
+    ("profiling", FixedSwitch(false)),
+    ("protocol_version", FixedNumber(10)),
+    ("server_id", FixedNumber(1)),
+    ("super_read_only", FixedSwitch(false)),
+    ("version_compile_machine", FixedText(std::env::consts::ARCH)),
+    ("version_compile_os", FixedText(std::env::consts::OS)),
     ("socket", FixedText("")),
-    ("sql_auto_is_null", FixedNumber(0)),
-    ("sql_safe_updates", FixedNumber(0)),
-    ("sql_select_limit", FixedNumber(u64::MAX)),
+    ("sql_auto_is_null", FixedSwitch(false)),
+    ("sql_safe_updates", FixedSwitch(false)),
     ("system_time_zone", FixedText("UTC")),
     ("version", FixedText(VERSION)),
     ("version_comment", FixedText("tinysql on tinykv")),
@@ -122,7 +147,7 @@ impl Variables {
 
     /// Returns the names of the system variables, and whether each is a switch.
     pub(super) fn system() -> impl Iterator<Item = (&'static str, bool)> {
-        SYSTEM.iter().map(|(name, domain)| (*name, matches!(domain, Switch(_))))
+        SYSTEM.iter().map(|(name, domain)| (*name, matches!(domain, Switch(_) | FixedSwitch(_))))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Value> {
@@ -220,6 +245,11 @@ impl Variables {
         SqlMode::new(&self.text("sql_mode"))
     }
 
+    /// Returns the limit of a query that has none of its own.
+    pub(super) fn select_limit(&self) -> Option<u64> {
+        self.0.get("sql_select_limit").map(|it| it.to_int() as u64).filter(|it| *it < u64::MAX)
+    }
+
     pub(super) fn lock_wait(&self) -> Duration {
         self.seconds("innodb_lock_wait_timeout")
     }
@@ -251,9 +281,9 @@ fn find(name: &str) -> Option<(&'static str, Domain)> {
 impl Domain {
     fn default(self) -> Value {
         match self {
-            Switch(is_on) => is_on.into(),
+            Switch(is_on) | FixedSwitch(is_on) => is_on.into(),
             Number(number) => number.into(),
-            FixedNumber(number) => number.into(),
+            Size(number) | FixedNumber(number) => number.into(),
             Text(text) | FixedText(text) => text.into(),
             OneOf(words) => words[0].into(),
         }
@@ -275,6 +305,7 @@ impl Domain {
                 .map(|at| (at % 2).into())
                 .ok_or_else(|| invalid("ON or OFF")),
             Number(_) => text.parse::<u32>().map(Value::from).map_err(|_| invalid("a number")),
+            Size(_) => text.parse::<u64>().map(Value::from).map_err(|_| invalid("a number")),
             OneOf(words) => words
                 .iter()
                 .find(|it| it.eq_ignore_ascii_case(if text == "UTF8" { "utf8mb3" } else { &text }))
@@ -295,7 +326,10 @@ impl Domain {
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
             Text(_) => mode::normalize(&text).map(Value::from),
             FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),
-            FixedNumber(_) | FixedText(_) => {
+            FixedSwitch(is_on) if Switch(is_on).accept(name, value)? == self.default() => {
+                Ok(self.default())
+            }
+            FixedSwitch(_) | FixedNumber(_) | FixedText(_) => {
                 bail!(ReadOnlyVariable, "Variable '{name}' is a read only variable")
             }
         }

@@ -5,7 +5,7 @@
 //! batch, it raises the counter's *floor* to it; and a statement that generates values reads the floor in its snapshot.
 //! If that is too old to show the raise, it cannot show the row either, and the two writes of its key conflict.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 use std::sync::Arc;
 
@@ -46,6 +46,32 @@ impl Store {
     pub(crate) fn start_counter(&self, counter: u64, next: u64) {
         let batch = Batch { next: next.into(), ..Batch::default() };
         self.counters.lock().insert(counter, Arc::new(batch.into()));
+    }
+
+    /// Returns the value that this server would generate next, for each counter that has been set or used.
+    pub(crate) fn next_values(
+        self: &Arc<Store>,
+        options: TxnOptions,
+        counters: &[u64],
+    ) -> Result<BTreeMap<u64, u64>> {
+        let mut values = BTreeMap::new();
+        if counters.is_empty() {
+            return Ok(values);
+        }
+        let mut txn = Txn::begin(self, options)?;
+        let keys: Vec<_> =
+            counters.iter().flat_map(|it| [counter_key(*it), floor_key(*it)]).collect();
+        let mut stored = txn.read(|txn| txn.get_many(&keys))?.into_iter().map(decode_counter);
+        for counter in counters {
+            let mut read = || stored.next().unwrap_or(Ok(0)).map(i128::from);
+            let (free, floor) = (read()?, read()?);
+            let batch = self.counters.lock().get(counter).cloned().unwrap_or_default();
+            let batch = *txn.options.interrupt.block_on(&self.runtime, batch.lock())?;
+            let own = batch.next.max(floor + 1);
+            let next = if own < batch.end { own } else { own.max(free) };
+            values.extend((next > 1).then(|| (*counter, u64::try_from(next).unwrap_or(u64::MAX))));
+        }
+        Ok(values)
     }
 
     /// Forgets a temporary table's counter, and its batch of handles.

@@ -76,14 +76,15 @@ impl Parser<'_> {
         Ok(if self.eat_any(&["CREATE TABLE", "CREATE VIEW"]) {
             Show::CreateTable(self.table_name()?)
         } else if self.eat_any(&["CREATE DATABASE", "CREATE SCHEMA"]) {
-            self.eat("IF NOT EXISTS");
-            Show::CreateDatabase(self.name()?)
+            Show::CreateDatabase { is_optional: self.eat("IF NOT EXISTS"), name: self.name()? }
         } else if self.eat("GRANTS") {
             Show::Grants(self.clause("FOR", Self::other_user)?.flatten())
-        } else if self.eat("WARNINGS") {
-            Show::Warnings
+        } else if let Some(is_errors_only) = self.choose([("WARNINGS", false), ("ERRORS", true)]) {
+            Show::Warnings { is_errors_only, limit: self.clause("LIMIT", Self::integer)? }
         } else {
-            self.eat_any(&["GLOBAL", "SESSION", "STORAGE"]);
+            if !self.is_at("GLOBAL VARIABLES") {
+                self.eat_any(&["GLOBAL", "SESSION", "LOCAL", "STORAGE"]);
+            }
             Show::List {
                 is_full: self.eat("FULL"),
                 subject: self.subject()?,
@@ -113,6 +114,8 @@ impl Parser<'_> {
             "COLUMNS" | "FIELDS" => Subject::Columns(table(self)?),
             "INDEX" | "INDEXES" | "KEYS" => Subject::Indexes(table(self)?),
             "VARIABLES" => Subject::Server(ServerSubject::Variables),
+            "GLOBAL" if self.eat("VARIABLES") => Subject::Server(ServerSubject::GlobalVariables),
+            "PLUGINS" => Subject::Server(ServerSubject::Plugins),
             "STATUS" => Subject::Server(ServerSubject::Status),
             "PROCESSLIST" => Subject::Server(ServerSubject::Processes),
             "ENGINES" => Subject::Server(ServerSubject::Engines),

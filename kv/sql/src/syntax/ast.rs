@@ -47,6 +47,20 @@ pub(crate) enum Statement {
     Nothing,
 }
 
+impl Statement {
+    pub(crate) fn returns_rows(&self) -> bool {
+        match self {
+            Statement::Data(data) => matches!(**data, Data::Query(_)),
+            Statement::Explain(_)
+            | Statement::ExplainAnalyze(_)
+            | Statement::Show(_)
+            | Statement::CheckTables(_)
+            | Statement::AnalyzeTables(..) => true,
+            _ => false,
+        }
+    }
+}
+
 /// A statement that reads or writes rows.
 #[derive(Debug)]
 pub(crate) enum Data {
@@ -339,9 +353,9 @@ pub(crate) struct Setting {
 pub(crate) enum Show {
     List { subject: Subject, is_full: bool, like: Option<String>, filter: Option<String> },
     CreateTable(TableName),
-    CreateDatabase(String),
+    CreateDatabase { name: String, is_optional: bool },
     Grants(Option<AccountName>),
-    Warnings,
+    Warnings { is_errors_only: bool, limit: Option<usize> },
 }
 
 /// The objects that `SHOW` lists from `information_schema`.
@@ -362,6 +376,8 @@ pub(crate) enum Subject {
 pub(crate) enum ServerSubject {
     Routines,
     Variables,
+    GlobalVariables,
+    Plugins,
     Status,
     Processes,
     Engines,

@@ -262,11 +262,11 @@ impl Parser<'_> {
         })
     }
 
-    /// Parses `@name`, `@@name` or `name`.
+    /// Parses `@name`, `@@name` or `name`. The name of a global variable keeps the prefix `global.`.
     pub(super) fn variable(&mut self) -> Result<String> {
-        let sigil = if self.eat("@") { "@" } else { "" };
-        self.eat_any(&["@@ SESSION .", "@@ LOCAL .", "@@ GLOBAL .", "@@"]);
-        Ok(format!("{sigil}{}", self.word()?.to_lowercase()))
+        let prefix = self.choose([("@", "@"), ("@@ GLOBAL .", "global.")]).unwrap_or_default();
+        self.eat_any(&["@@ SESSION .", "@@ LOCAL .", "@@"]);
+        Ok(format!("{prefix}{}", self.word()?.to_lowercase()))
     }
 
     /// Parses `amount unit + date` after `INTERVAL`.

@@ -88,4 +88,4 @@ macro_rules! scripts {
 
 scripts!(json, alter, views, strict, dates, collations, mixed, limits, random);
 scripts!(foreign_keys, zones, lenient, generated, temporary, clauses, catalog);
-scripts!(comparisons, functions, assignments, library, statements);
+scripts!(comparisons, functions, assignments, library, statements, introspection);

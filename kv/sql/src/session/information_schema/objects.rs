@@ -1,7 +1,9 @@
 //! The rows of `information_schema` that describe databases, tables and views.
 
+use std::collections::BTreeMap;
+
 use super::{Rows, row};
-use crate::catalog::{Catalog, Column, Name, Table, View};
+use crate::catalog::{Catalog, Column, Name, Table, User, View};
 use crate::datum::{Collation, Length, Type, Value, Zone};
 use crate::session::describe::{Preset, definer, expression, security};
 
@@ -10,6 +12,7 @@ const NULL: Value = Value::Null;
 /// The objects that a query asks about, and on which the user has a privilege.
 pub(super) struct Visible<'a> {
     pub(super) catalog: &'a Catalog,
+    pub(super) user: &'a User,
     pub(super) zone: Zone,
     pub(super) databases: Vec<(&'a str, Collation)>,
     pub(super) tables: Vec<&'a Table>,
@@ -39,15 +42,22 @@ pub(super) fn schemata(visible: &Visible<'_>) -> Rows {
         .collect()
 }
 
-/// Sizes and times are unknown.
-pub(super) fn tables(visible: &Visible<'_>) -> Rows {
-    let unknown = || vec![NULL; 10];
+/// Sizes and times are unknown. `next_ids` has the next values of `AUTO_INCREMENT`, by counter.
+pub(super) fn tables(visible: &Visible<'_>, next_ids: &BTreeMap<u64, u64>) -> Rows {
     let tables = visible.tables.iter().map(|it| {
-        let rest = row![it.collation.name(), NULL, "", &*it.comment, it.id];
-        about(&it.name, [row!["BASE TABLE", "InnoDB", 10, "Dynamic"], unknown(), rest].concat())
+        let next_id = next_ids.get(&it.counter_id).copied();
+        let rest =
+            row![next_id, NULL, NULL, NULL, it.collation.name(), NULL, "", &*it.comment, it.id];
+        about(&it.name, [row!["BASE TABLE", "InnoDB", 10, "Dynamic"], vec![NULL; 6], rest].concat())
     });
-    let view = [row!["VIEW", NULL, NULL, NULL], unknown(), row![NULL, NULL, NULL, "VIEW"]].concat();
+    let view =
+        [row!["VIEW", NULL, NULL, NULL], vec![NULL; 10], row![NULL, NULL, NULL, "VIEW"]].concat();
     tables.chain(visible.views.iter().map(|it| about(&it.name, view.clone()))).collect()
+}
+
+/// A table without partitions has one row, which names none.
+pub(super) fn partitions(visible: &Visible<'_>) -> Rows {
+    visible.tables.iter().map(|it| about(&it.name, Vec::new())).collect()
 }
 
 pub(super) fn views(visible: &Visible<'_>) -> Rows {

@@ -31,6 +31,13 @@ impl From<Body> for Query {
     }
 }
 
+impl Query {
+    /// Whether it has `LIMIT`, also within parentheses around all of it.
+    pub(crate) fn has_limit(&self) -> bool {
+        self.limit.is_some() || matches!(&self.body, Body::Nested(inner) if inner.has_limit())
+    }
+}
+
 /// A common table expression.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Cte {
