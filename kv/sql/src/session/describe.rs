@@ -152,6 +152,9 @@ impl Preset {
             (Type::Timestamp(digits), Value::DateTime(utc, _)) => {
                 Value::DateTime(zone.local(utc).unwrap_or(utc), *digits)
             }
+            (_, Value::Double(double)) if let Some((_, scale)) = column.limits.digits => {
+                format!("{double:.*}", scale.into()).into()
+            }
             (Type::Float, Value::Double(float)) => number::printed_float(float).into(),
             (_, value) => value,
         })

@@ -325,5 +325,8 @@ fn variables(value_of: impl Fn(&str) -> Option<Value>) -> Rows {
 }
 
 fn status(session: &Session) -> Rows {
-    session.instance.status().map(|(name, value)| row![name, value.to_string()]).into()
+    // Clients expect the figures of MySQL's cache of open tables, which does not exist here.
+    let all =
+        session.instance.status().into_iter().chain([("Open_tables", 0), ("Opened_tables", 0)]);
+    all.map(|(name, value)| row![name, value.to_string()]).collect()
 }

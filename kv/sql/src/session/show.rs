@@ -11,6 +11,10 @@ use crate::syntax::{
     ast::{ServerSubject, Show, Subject, TableName},
 };
 
+const TABLE_COLUMNS: &str = "TABLE_NAME Name, Engine, Version, Row_format, TABLE_ROWS `Rows`, Avg_row_length, Data_length, \
+    Max_data_length, Index_length, Data_free, Auto_increment, Create_time, Update_time, Check_time, \
+    TABLE_COLLATION Collation, Checksum, Create_options, TABLE_COMMENT Comment";
+
 const TRIGGER_COLUMNS: &str = "TRIGGER_NAME `Trigger`, EVENT_MANIPULATION Event, EVENT_OBJECT_TABLE `Table`, \
     ACTION_STATEMENT Statement, ACTION_TIMING Timing, Created, sql_mode, Definer, character_set_client, \
     collation_connection, DATABASE_COLLATION `Database Collation`";
@@ -27,7 +31,7 @@ impl Session {
         let catalog = || self.instance.store.current_catalog();
         Ok(match show {
             Show::List { subject, is_full, like, filter } => {
-                let (columns, source) = self.listing(subject, *is_full)?;
+                let (columns, source) = self.listing(subject, *is_full, like.as_deref())?;
                 // The pattern applies to the first column.
                 let like = like
                     .as_ref()
@@ -73,8 +77,8 @@ impl Session {
             }
             Show::CreateDatabase { name, is_optional } => {
                 self.check_database(name)?;
-                let text =
-                    describe::create_database(name, catalog()?.database(name)?, *is_optional);
+                let collation = catalog()?.database(name).unwrap_or_default();
+                let text = describe::create_database(name, collation, *is_optional);
                 one_row(&["Database", "Create Database"], &[name, &text])
             }
             Show::Grants(name) => {
@@ -107,7 +111,12 @@ impl Session {
     }
 
     /// Returns the select list of a subject, and its table with a condition.
-    fn listing(&self, subject: &Subject, is_full: bool) -> Result<(String, String)> {
+    fn listing(
+        &self,
+        subject: &Subject,
+        is_full: bool,
+        like: Option<&str>,
+    ) -> Result<(String, String)> {
         let database = |name: &Option<String>| {
             let name = name
                 .clone()
@@ -131,21 +140,21 @@ impl Session {
             ))
         };
         let (columns, source): (&str, &str) = match subject {
-            Subject::Databases => ("SCHEMA_NAME `Database`", "SCHEMATA"),
+            Subject::Databases => {
+                return Ok((
+                    format!("SCHEMA_NAME {}", heading("Database", like)),
+                    "SCHEMATA".to_owned(),
+                ));
+            }
             Subject::Tables(name) => {
                 let (name, kind) =
                     (database(name)?, if is_full { ", TABLE_TYPE Table_type" } else { "" });
                 return Ok((
-                    format!("TABLE_NAME {}{kind}", quote_name(&format!("Tables_in_{name}"))),
+                    format!("TABLE_NAME {}{kind}", heading(&format!("Tables_in_{name}"), like)),
                     tables(&name),
                 ));
             }
-            Subject::TableStatus(name) => (
-                "TABLE_NAME Name, Engine, Version, Row_format, TABLE_ROWS `Rows`, Avg_row_length, Data_length, \
-                 Max_data_length, Index_length, Data_free, Auto_increment, Create_time, Update_time, Check_time, \
-                 TABLE_COLLATION Collation, Checksum, Create_options, TABLE_COMMENT Comment",
-                &tables(&database(name)?),
-            ),
+            Subject::TableStatus(name) => (TABLE_COLUMNS, &tables(&database(name)?)),
             Subject::Triggers(name) => database(name).map(|_| (TRIGGER_COLUMNS, "TRIGGERS"))?,
             Subject::Events(name) => database(name).map(|_| (EVENT_COLUMNS, "EVENTS"))?,
             Subject::Columns(name) if is_full => (
@@ -179,6 +188,11 @@ impl Session {
             catalog.table(&name).map(|_| name)
         }
     }
+}
+
+/// Returns the quoted name of the column that lists databases or tables. It repeats the pattern.
+fn heading(name: &str, like: Option<&str>) -> String {
+    quote_name(&like.map_or_else(|| name.to_owned(), |it| format!("{name} ({it})")))
 }
 
 /// Gives each bare column of a select list an alias, which keeps its spelling in the result.

@@ -63,6 +63,7 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("default_tmp_storage_engine", Text("InnoDB")),
     ("information_schema_stats_expiry", Number(0)),
     ("innodb_strict_mode", Switch(true)),
+    ("lc_messages", Text("en_US")),
     ("big_tables", Switch(false)),
     ("join_buffer_size", Size(262_144)),
     ("max_heap_table_size", Size(16 << 20)),
@@ -113,7 +114,9 @@ const SYSTEM: &[(&str, Domain)] = &[
     ("innodb_default_row_format", FixedText("dynamic")),
     ("innodb_file_per_table", FixedSwitch(true)),
     ("innodb_read_only", FixedSwitch(false)),
-    ("lc_messages", FixedText("en_US")),
+    ("disabled_storage_engines", FixedText("")),
+    ("have_profiling", FixedText("NO")),
+    ("innodb_version", FixedText(VERSION)),
     ("lower_case_file_system", FixedSwitch(false)),
     ("max_join_size", FixedNumber(u64::MAX)),
     ("profiling", FixedSwitch(false)),
@@ -325,7 +328,11 @@ impl Domain {
             },
             Text(_) if name != "sql_mode" => Ok(value.to_string().into()),
             Text(_) => mode::normalize(&text).map(Value::from),
-            FixedNumber(_) | FixedText(_) if *value == self.default() => Ok(self.default()),
+            FixedNumber(_) | FixedText(_)
+                if text.eq_ignore_ascii_case(&self.default().to_text()) =>
+            {
+                Ok(self.default())
+            }
             FixedSwitch(is_on) if Switch(is_on).accept(name, value)? == self.default() => {
                 Ok(self.default())
             }

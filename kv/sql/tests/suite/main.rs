@@ -17,6 +17,7 @@ mod protocol;
 mod pushdown;
 mod schema_change;
 mod scripts;
+mod show;
 mod stored;
 
 use sql_testkit::cluster;
