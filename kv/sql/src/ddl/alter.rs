@@ -181,12 +181,18 @@ impl Ddl<'_> {
         let cells: Vec<Expr> =
             new.columns.iter().map(|it| planner.copied(&old_source, it)).collect::<Result<_>>()?;
         let source = planner.table_ref(new, "");
+        // MySQL fills a new `TIMESTAMP` without a default in every mode, so its zero date is not checked.
+        let is_unchecked = |it: &Column| {
+            matches!(it.ty, Type::Timestamp(_))
+                && it.default.is_none()
+                && old.columns.iter().all(|old| old.id != it.id)
+        };
         let insert = Insert {
             target: planner.target(source.clone(), false)?,
             rows: Plan::unit(),
             missing: Vec::new(),
             carried: Vec::new(),
-            order: (0..new.columns.len()).collect(),
+            order: (0..new.columns.len()).filter(|at| !is_unchecked(&new.columns[*at])).collect(),
             new: source,
             replace: false,
         };

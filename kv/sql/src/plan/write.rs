@@ -42,7 +42,7 @@ pub(crate) struct Insert {
     pub(crate) target: Target,
     /// Fills the slots of `new`.
     pub(crate) rows: Plan,
-    /// The positions of all columns, in the order in which their values are converted.
+    /// The positions of the columns whose values are converted, in that order.
     pub(crate) order: Vec<usize>,
     /// The columns without a default that a `SELECT` leaves out. They are reported after the values of the first row.
     pub(crate) missing: Vec<(usize, Expr)>,

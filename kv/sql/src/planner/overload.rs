@@ -81,11 +81,20 @@ pub(super) fn field(arguments: Vec<Expr>) -> Result<Expr> {
 
 /// Plans `ELT`.
 pub(super) fn element(arguments: Vec<Expr>) -> Result<Expr> {
+    let originals = arguments.clone();
     match call("elt", arguments)? {
         Expr::Call(_, arguments, ty)
             if is_simple(&arguments[0]) && arguments[0].ty().is_integer() =>
         {
-            let branches = (1..).map(number).zip(arguments[1..].iter().cloned());
+            // A hexadecimal literal keeps its number, also beside text.
+            let results = originals.into_iter().zip(&arguments).skip(1).map(|(original, it)| {
+                if matches!(original, Expr::Constant(Value::Bytes(_))) {
+                    original
+                } else {
+                    it.clone()
+                }
+            });
+            let branches = (1..).map(number).zip(results);
             Ok(switch(&arguments[0], branches, Expr::Constant(Value::Null), ty))
         }
         other => Ok(other),
