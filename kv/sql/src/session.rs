@@ -228,11 +228,15 @@ impl Session {
         if let Err(error) = &result {
             self.failure = Some(error.clone());
         }
-        self.affected_rows = result
-            .as_ref()
-            .ok()
-            .filter(|_| !parsed.statement.returns_rows())
-            .map(|it| it.affected_rows);
+        // `EXECUTE` leaves the count of the statement that it has run.
+        let is_counted = result.is_ok() && matches!(parsed.statement, Statement::Execute(..));
+        if !is_counted {
+            self.affected_rows = result
+                .as_ref()
+                .ok()
+                .filter(|_| !parsed.statement.returns_rows())
+                .map(|it| it.affected_rows);
+        }
         self.publish(None);
         let (time, metrics) = (start.elapsed(), &self.instance.metrics);
         metrics.statements.inc();

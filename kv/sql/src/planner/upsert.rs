@@ -7,10 +7,11 @@ use std::slice;
 use std::sync::Arc;
 
 use super::Planner;
+use super::query::ordinal;
 use super::scope::{Scope, renamed};
 use super::source::table_fields;
 use super::write::given_columns;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::plan::{Field, Query, TableRef, Target};
 use crate::syntax::ast;
 
@@ -48,17 +49,45 @@ impl Planner<'_> {
         old: &TableRef,
         new: &TableRef,
     ) -> Result<Vec<Arc<Field>>> {
-        let ast::Body::Select(select) = &insert.rows.body else { return Ok(Vec::new()) };
-        // A further column would change which rows are distinct, and has no single value in a group.
-        if insert.on_duplicate.is_empty() || select.is_distinct || !select.group.is_empty() {
+        let query = unwrapped(&insert.rows);
+        let ast::Body::Select(select) = &query.body else { return Ok(Vec::new()) };
+        // A column has no single value in a group.
+        if insert.on_duplicate.is_empty() || !select.group.is_empty() {
             return Ok(Vec::new());
         }
-        let visible = self.declare(&insert.rows.with);
-        let (_, mut fields) = self.filtered(select.from.as_ref(), None)?;
+        let visible = self.declare(&query.with);
+        let (_, fields) = self.filtered(select.from.as_ref(), None)?;
+        let scope = Scope { named_windows: select.windows.clone(), ..Scope::of(fields) };
+        let (items, Scope { mut fields, aggregates, .. }) =
+            self.within(scope, |planner| planner.items(&select.items))?;
         self.ctes.truncate(visible);
+        if !aggregates.is_empty() {
+            return Ok(Vec::new());
+        }
+        // A position must not name one of the appended columns.
+        query.order.iter().try_for_each(|it| ordinal(&it.expr, items.len()).map(drop))?;
         let (_, read) = self.correlated(|it| it.on_duplicate(insert, old, new, fields.clone()))?;
         fields.retain(|it| read.contains(&it.slot));
+        let is_selected =
+            |field: &Arc<Field>| items.iter().any(|it| it.1.as_slot() == Some(field.slot));
+        if select.is_distinct && !fields.iter().all(is_selected) {
+            return Err(Error::unsupported(
+                "updating from a column that SELECT DISTINCT leaves out",
+            ));
+        }
         Ok(fields)
+    }
+}
+
+/// Removes the parentheses around a query.
+fn unwrapped(query: &ast::Query) -> &ast::Query {
+    match query {
+        ast::Query { with, body: ast::Body::Nested(inner), order, limit: None, lock: None }
+            if with.is_empty() && order.is_empty() =>
+        {
+            unwrapped(inner)
+        }
+        _ => query,
     }
 }
 
@@ -67,7 +96,7 @@ pub(super) fn with_columns<'a>(
     query: &'a ast::Query,
     columns: &[Arc<Field>],
 ) -> Cow<'a, ast::Query> {
-    let mut query = Cow::Borrowed(query);
+    let mut query = Cow::Borrowed(if columns.is_empty() { query } else { unwrapped(query) });
     if !columns.is_empty()
         && let ast::Body::Select(select) = &mut query.to_mut().body
     {

@@ -34,7 +34,7 @@ pub(super) struct Parser<'a> {
     deepest: usize,
     /// Whether the text comes from the catalog, where version 0.1.0 stored any name of a collation.
     pub(super) is_stored: bool,
-    /// Whether the next `SELECT` is a whole statement, and so may have `INTO` after its select list.
+    /// Whether the next `SELECT` begins a statement, and so may have `INTO` after its select list.
     pub(super) may_assign: bool,
     /// The variables of that `INTO`.
     pub(super) assigned: Vec<String>,

@@ -95,7 +95,7 @@ impl Parser<'_> {
     }
 
     fn data_statement(&mut self) -> Result<Option<Statement>> {
-        self.may_assign = self.is_at("SELECT");
+        self.may_assign = true;
         Ok(match self.data()? {
             Some(Data::Query(query)) => {
                 self.assigned_variables()?;
@@ -157,7 +157,8 @@ impl Parser<'_> {
     }
 
     fn data(&mut self) -> Result<Option<Data>> {
-        let with = self.nested(Self::with_clause)?;
+        let (may_assign, with) = (take(&mut self.may_assign), self.nested(Self::with_clause)?);
+        self.may_assign = may_assign && self.is_at("SELECT");
         Ok(Some(if self.eat("UPDATE") {
             let (ignore, from) = (self.modifiers(), self.sources()?);
             let assignments = self.after("SET", |parser| parser.list(Self::assignment))?;
