@@ -26,6 +26,11 @@ pub trait Nested {
 
     /// Returns the slots of outer queries that it reads.
     fn outer(&self) -> &[Slot];
+
+    /// Whether it runs anew for each evaluation, and may then have another value.
+    fn is_volatile(&self) -> bool {
+        false
+    }
 }
 
 /// An expression over columns `F` and subqueries `S`.
@@ -139,6 +144,7 @@ impl<F: Column, S: Nested> Expr<F, S> {
     /// Whether evaluating it twice differs from evaluating it once.
     pub fn is_volatile(&self) -> bool {
         matches!(self, Expr::Sleep(_))
+            || matches!(self, Expr::Subquery(subquery, _) if subquery.is_volatile())
             || matches!(self, Expr::Call(function, ..) if function.is_volatile())
             || self.children().iter().any(Expr::is_volatile)
     }

@@ -114,6 +114,8 @@ pub(crate) struct Planner<'a> {
     expansion: Option<view::Expansion>,
     /// The receiver of the rows of the next `SELECT` that is planned.
     destination: Destination,
+    /// The number of calls of `RAND` and the like so far, except those in rows that are computed only once.
+    random_calls: usize,
     depth: usize,
     nodes: usize,
     queries: usize,
@@ -137,6 +139,7 @@ impl<'a> Planner<'a> {
             is_in_catalog: false,
             expansion: None,
             destination: Destination::Query,
+            random_calls: 0,
             depth: 0,
             nodes: 0,
             queries: 0,

@@ -87,10 +87,10 @@ impl<'a> Executor<'a> {
     /// Returns the rows of a subquery, under their values if it `is_keyed`.
     fn rows_of(
         &mut self,
-        Subquery { query, test, outer }: &Subquery,
+        Subquery { query, test, outer, is_volatile }: &Subquery,
         is_keyed: bool,
     ) -> Result<Rc<HashTable>> {
-        if let Some(table) = self.cached(&query.plan, outer) {
+        if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
             return Ok(table);
         }
         let keys: Vec<Expr> =

@@ -157,7 +157,7 @@ impl Executor<'_> {
 
     /// Evaluates the constant parts of some conditions, until one has the `decisive` truth. An invalid number there fails a
     /// write even if no row is read. Nothing has its effect twice: the planner leaves out volatile conditions, and the
-    /// rows of subqueries are kept.
+    /// rows of the other subqueries are kept.
     fn check_constants(&mut self, conditions: &[Expr], decisive: bool) -> Result<()> {
         for condition in conditions {
             match condition {

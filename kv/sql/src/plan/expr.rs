@@ -36,6 +36,8 @@ pub(crate) struct Subquery {
     pub(crate) test: Test,
     /// Slots of outer queries that it reads. Its rows are reused while they do not change.
     pub(crate) outer: Vec<Slot>,
+    /// Whether it draws random values, so that its rows are never reused.
+    pub(crate) is_volatile: bool,
 }
 
 /// How the rows of a subquery become a value.
@@ -72,5 +74,9 @@ impl expr::Nested for Subquery {
 
     fn outer(&self) -> &[Slot] {
         &self.outer
+    }
+
+    fn is_volatile(&self) -> bool {
+        self.is_volatile
     }
 }

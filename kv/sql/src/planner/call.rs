@@ -61,6 +61,7 @@ impl Planner<'_> {
             return Ok(constant(value, Strength::System));
         }
         if let Some(function) = Function::named(name) {
+            self.random_calls += usize::from(function.is_volatile() && !function.needs_session());
             // A time stays a time if less than days are added.
             let unit = arguments
                 .get(2)

@@ -153,7 +153,10 @@ impl Planner<'_> {
         columns: &[String],
         plan: impl FnOnce(&mut Self) -> Result<Query>,
     ) -> Result<Rows> {
+        // Its random values alone do not make the subquery around it run again.
+        let before = self.random_calls;
         let (Query { plan, fields }, outer) = self.correlated(plan)?;
+        self.random_calls = before;
         Ok((
             Relation::Derived { plan, slots: slots_of(&fields), outer }.into(),
             renamed(&fields, alias, columns)?,

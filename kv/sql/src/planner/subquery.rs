@@ -61,8 +61,13 @@ impl Planner<'_> {
     }
 
     fn subquery(&mut self, query: &ast::Query, test: Test) -> Result<Subquery> {
+        let before = self.random_calls;
         let (query, outer) = self.correlated(|planner| planner.query(query))?;
-        Ok(Subquery { query, test, outer })
+        // The rows for `IN` and `ANY` are computed once.
+        if matches!(test, Test::Any(_)) {
+            self.random_calls = before;
+        }
+        Ok(Subquery { query, test, outer, is_volatile: self.random_calls > before })
     }
 
     /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.
