@@ -9,7 +9,9 @@ use crate::result::Done;
 use crate::syntax::ast;
 
 impl Session {
+    /// Assigns all variables or none. Each value is computed from the variables as they were before.
     pub(super) fn set(&mut self, settings: &[ast::Setting], request: Request<'_>) -> Result<()> {
+        let mut variables = self.variables.clone();
         for ast::Setting { name, value, is_once } in settings {
             let value = (*value != ast::Expr::Default)
                 .then(|| self.evaluate(value, request))
@@ -17,7 +19,6 @@ impl Session {
             let value = value.or_else(|| {
                 Variables::with_idle_seconds(self.instance.idle_seconds()).assigned(name)
             });
-            let was_autocommit = self.variables.is_on("autocommit");
             match is_once {
                 true if self.txn.is_some() => bail!(
                     TransactionInProgress,
@@ -27,11 +28,12 @@ impl Session {
                     .next_transaction
                     .get_or_insert_with(|| self.variables.clone())
                     .set(name, value)?,
-                false => self.variables.set(name, value)?,
+                false => variables.set(name, value)?,
             }
-            if !was_autocommit && self.variables.is_on("autocommit") {
-                self.commit()?;
-            }
+        }
+        let old = std::mem::replace(&mut self.variables, variables);
+        if !old.is_on("autocommit") && self.variables.is_on("autocommit") {
+            self.commit()?;
         }
         Ok(())
     }
