@@ -10,8 +10,8 @@ use super::Planner;
 use super::query::ordinal;
 use super::scope::{Scope, renamed};
 use super::source::table_fields;
-use super::write::given_columns;
-use crate::error::{Error, Result};
+use crate::catalog::Table;
+use crate::error::{Error, Result, bail};
 use crate::plan::{Field, Query, TableRef, Target};
 use crate::syntax::ast;
 
@@ -77,6 +77,23 @@ impl Planner<'_> {
         }
         Ok(fields)
     }
+}
+
+/// Returns the positions of the columns for which an `INSERT` has values, in its order.
+pub(super) fn given_columns(insert: &ast::Insert, table: &Table) -> Result<Vec<usize>> {
+    let mut given = Vec::new();
+    for name in &insert.columns {
+        match table.column(name)? {
+            at if given.contains(&at) => bail!(ColumnTwice, "Column '{name}' specified twice"),
+            at => given.push(at),
+        }
+    }
+    if given.is_empty()
+        && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
+    {
+        given.extend(table.visible());
+    }
+    Ok(given)
 }
 
 /// Removes the parentheses around a query.

@@ -279,7 +279,7 @@ impl Planner<'_> {
         new: &TableRef,
         wanted: &[Arc<Field>],
     ) -> Result<(Plan, Vec<usize>, Vec<Arc<Field>>)> {
-        let (columns, given) = (&new.table.columns, given_columns(insert, &new.table)?);
+        let (columns, given) = (&new.table.columns, upsert::given_columns(insert, &new.table)?);
         let mut carried = Vec::new();
         let check_width = |width: usize, number: usize| match width == given.len() {
             true => Ok(()),
@@ -329,23 +329,6 @@ impl Planner<'_> {
         }
         Ok((plan.then(Operator::Project(computed)), [given, others].concat(), carried))
     }
-}
-
-/// Returns the positions of the columns for which an `INSERT` has values, in its order.
-pub(super) fn given_columns(insert: &ast::Insert, table: &Table) -> Result<Vec<usize>> {
-    let mut given = Vec::new();
-    for name in &insert.columns {
-        match table.column(name)? {
-            at if given.contains(&at) => bail!(ColumnTwice, "Column '{name}' specified twice"),
-            at => given.push(at),
-        }
-    }
-    if given.is_empty()
-        && !matches!(&insert.rows.body, ast::Body::Values(rows) if rows[0].is_empty())
-    {
-        given.extend(table.visible());
-    }
-    Ok(given)
 }
 
 /// Fails if a generated column is given another value than `DEFAULT`.
