@@ -4,9 +4,9 @@
 //! compares text of one collation, and an index is used exactly if its column has kept its own.
 
 use super::folding;
-use super::operand::built_in;
 use crate::datum::{Charset, Collation, Length, Type, Value};
 use crate::error::{Result, bail};
+use crate::function::Function;
 use crate::plan::{Expr, Test};
 use crate::syntax::ast::Strength;
 
@@ -189,7 +189,8 @@ fn narrowed(operand: Expr, charset: Charset) -> Result<Expr> {
     if !is_binary(&operand) && operand.ty().collation().charset() <= charset {
         return Ok(operand);
     }
-    let (check, name) = (built_in("within_charset"), charset.name().into());
+    let (check, name) =
+        (Function::named("within_charset").expect("it is a function"), charset.name().into());
     match folding::value(&operand) {
         Some(value) => Ok(check.apply(&[value, name], &Type::TEXT).map(|_| operand)?),
         None => Ok(Expr::Call(check, vec![operand, Expr::Constant(name)], Type::TEXT)),
