@@ -61,6 +61,8 @@ fn rules_mean_what_they_mean_in_redis() {
                 |name: &String| format!("ACL DRYRUN u {} {arguments}", name.replace('|', " "));
             lines.extend(commands.iter().map(dry_run));
         }
+        // Redis 7.0 finds no key in a `PFMERGE` without sources, and so lets any user write there.
+        lines.retain(|line| line != "ACL DRYRUN u pfmerge a");
         let pipeline = lines.join("\r\n") + "\r\n";
         ours.send(pipeline.as_bytes());
         theirs.send(pipeline.as_bytes());
@@ -68,4 +70,7 @@ fn rules_mean_what_they_mean_in_redis() {
             assert_eq!(ours.reply(), theirs.reply(), "{line} after {:?}", &changes[..=done]);
         }
     }
+    ask(&mut ours, "ACL SETUSER reader +@all %R~*");
+    let refusal = show(&ask(&mut ours, "ACL DRYRUN reader pfmerge a"));
+    assert!(refusal.contains("no permissions to access the 'a' key"), "{refusal}");
 }
