@@ -17,7 +17,7 @@ use testkit::wait_until;
 
 use crate::support::cluster::Cluster;
 use crate::support::members::{add, admin, region_of};
-use crate::support::resp::{Resp, encode};
+use crate::support::resp::{Resp, encode, show};
 
 const VALUE_BYTES: usize = 1024;
 const CLIENTS: usize = 8;
@@ -53,7 +53,8 @@ struct Load {
 }
 
 impl Load {
-    fn start(through: &[SocketAddr]) -> Load {
+    /// Starts the clients, each of which waits for `pause` between two writes.
+    fn start(through: &[SocketAddr], pause: Duration) -> Load {
         let started = Instant::now();
         // An hour.
         let buckets: Arc<Vec<AtomicU64>> =
@@ -67,6 +68,7 @@ impl Load {
                 let mut turn = 0;
                 while !stop.load(Ordering::SeqCst) {
                     turn += 1;
+                    std::thread::sleep(pause);
                     if client.run(&format!("SET load:{number}:{} {value}", turn % 1000)) == "OK" {
                         let bucket = started.elapsed().as_millis() / BUCKET.as_millis();
                         buckets[bucket as usize].fetch_add(1, Ordering::SeqCst);
@@ -124,8 +126,12 @@ fn wait_caught_up(cluster: &Cluster, store: u64, witness: u64) {
 /// Checks that a store has the data, by a sample.
 fn check_data(cluster: &Cluster, store: u64, keys: usize) {
     let mut client = cluster.client(store);
-    for key in (0..keys).step_by((keys / 1000).max(1)) {
-        assert_eq!(client.run(&format!("STRLEN data:{key}")), VALUE_BYTES.to_string());
+    let sample = (0..keys).step_by((keys / 1000).max(1));
+    let request = |key| encode(&[b"STRLEN", format!("data:{key}").as_bytes()]);
+    client.send_raw(&sample.clone().flat_map(request).collect::<Vec<u8>>());
+    for key in sample {
+        let length = client.receive().map(|reply| show(&reply));
+        assert_eq!(length, Some(VALUE_BYTES.to_string()), "data:{key} at store {store}");
     }
 }
 
@@ -141,7 +147,9 @@ fn a_store_comes_back_with_all_its_data() {
     println!("{mib} MiB in {keys} keys, written in {:.1} s", started.elapsed().as_secs_f64());
     let witness = cluster.leader(&[1]);
     let (back, lost) = (witness % 3 + 1, (witness + 1) % 3 + 1);
-    let load = Load::start(&[cluster.stores[&witness].resp()]);
+    // As a test it shares the machine with others.
+    let pause = Duration::from_millis(if mib > 100 { 0 } else { 20 });
+    let load = Load::start(&[cluster.stores[&witness].resp()], pause);
     let usual = if mib > 100 { 20_000 } else { 200 };
     let now = || load.started.elapsed();
 
