@@ -33,6 +33,7 @@ mod scan;
 mod segment;
 mod segment_head;
 mod survey;
+mod tail;
 
 use std::cell::RefCell;
 use std::fmt;

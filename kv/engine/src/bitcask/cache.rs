@@ -1,22 +1,29 @@
-//! A cache of recently read values.
+//! A cache of recently read values, with the [`Tail`] of the log before it.
 //!
 //! A value is known by its place on disk, which is never written twice: nothing has to be taken
 //! out when a key changes. Readers share the locks of the cache among themselves; neither writers
 //! nor merges take them.
 
 use std::cell::Cell;
+use std::num::NonZeroU32;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use quick_cache::Weighter;
 
 use super::location::Location;
+use super::tail::Tail;
 
 /// Bytes that an entry takes beside its value, about.
 const ENTRY_BYTES: u64 = 80;
 
 /// Values above this part of the cache are not kept.
 const LARGE_PART: u64 = 32;
+
+/// The part of the cache that the tail takes, and its maximum size in bytes.
+const TAIL_PART: u64 = 32;
+const TAIL_BYTES_MAX: u64 = 2 << 20;
 
 /// Once the cache is full, one in this many values read from disk is admitted.
 const INSERT_EVERY: u32 = 4;
@@ -56,6 +63,9 @@ impl Weighter<Location, Kept> for Weigh {
 /// A value cache; disabled if its size is 0.
 #[derive(Debug)]
 pub(super) struct Cache {
+    /// Created by the first read from disk: an engine that is only written has no use for it.
+    tail: OnceLock<Tail>,
+    tail_bytes: u64,
     values: Option<quick_cache::sync::Cache<Location, Kept, Weigh>>,
     value_bytes_max: u64,
     bytes_max: u64,
@@ -65,21 +75,39 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new(bytes: u64) -> Cache {
+        let (tail, tail_bytes) = (OnceLock::new(), (bytes / TAIL_PART).min(TAIL_BYTES_MAX));
+        let bytes = bytes - tail_bytes;
         let items = (bytes / (ENTRY_BYTES + 256)) as usize;
         let values = (bytes > 0)
             .then(|| quick_cache::sync::Cache::with_weighter(items.max(1), bytes, Weigh));
         let filled = AtomicU64::new(0);
-        Cache { values, value_bytes_max: bytes / LARGE_PART, bytes_max: bytes, filled }
+        Cache {
+            tail,
+            tail_bytes,
+            values,
+            value_bytes_max: bytes / LARGE_PART,
+            bytes_max: bytes,
+            filled,
+        }
     }
 
     pub(super) fn get(&self, location: Location) -> Option<Bytes> {
-        self.values.as_ref()?.get(&location).map(|kept| kept.0)
+        let recent = self.tail.get().and_then(|tail| tail.get(location));
+        recent.or_else(|| self.values.as_ref()?.get(&location).map(|kept| kept.0))
+    }
+
+    /// Keeps the frames that were just written to the log.
+    pub(super) fn append(&self, segment: NonZeroU32, offset: u32, frames: &[u8]) {
+        if let Some(tail) = self.tail.get() {
+            tail.append(segment, offset, frames);
+        }
     }
 
     /// Keeps a value that was read from disk while there is room, and one in [`INSERT_EVERY`] after that: hot values
     /// are admitted soon, while cold ones evict little and cost little.
     pub(super) fn insert(&self, location: Location, value: &Bytes) {
         let Some(values) = &self.values else { return };
+        self.tail.get_or_init(|| Tail::new(self.tail_bytes));
         let is_full = self.filled.load(Ordering::Relaxed) >= self.bytes_max;
         if value.len() as u64 > self.value_bytes_max || (is_full && !one_in(INSERT_EVERY)) {
             return;
@@ -104,8 +132,6 @@ fn one_in(every: u32) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::num::NonZeroU32;
-
     use super::*;
 
     fn at(offset: u32) -> Location {

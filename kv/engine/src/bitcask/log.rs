@@ -104,8 +104,8 @@ impl Shared {
         }
     }
 
-    /// Commits a group under the log's lock. Then bounds the write buffer, and starts an early
-    /// sync if much is unsynced.
+    /// Commits a group under the log's lock. Then caches its frames, bounds the write buffer, and
+    /// starts an early sync if much is unsynced.
     fn try_commit(&self, group: &[Arc<Request<Draft>>]) -> Result<()> {
         let mut log = self.log.lock();
         let is_synced = group.iter().any(|request| request.durability == Durability::Always);
@@ -113,6 +113,10 @@ impl Shared {
             self.zero_ahead(&mut log, group)?;
         }
         self.commit_group(&mut log, group)?;
+        let bytes = frame_bytes(group);
+        if log.buffer.len() as u64 == bytes {
+            self.cache.append(log.segment.id, (log.end - bytes) as u32, &log.buffer);
+        }
         log.buffer.shrink_to(BUFFER_BYTES_KEPT);
         if is_synced {
             log.sync_begun = log.end;
@@ -126,7 +130,7 @@ impl Shared {
     /// Writes zeros ahead of a group, unless the disk is full.
     fn zero_ahead(&self, log: &mut Log, group: &[Arc<Request<Draft>>]) -> Result<()> {
         self.check_poison()?;
-        let bytes: u64 = group.iter().filter_map(|it| it.draft.as_ref()).map(Draft::len).sum();
+        let bytes = frame_bytes(group);
         let written = log.zeros.write(&*log.segment.file, log.end..log.end + bytes, log.allocated);
         written.map_err(|error| self.poison(log.segment.failed("write to the segment", error)))
     }
@@ -495,6 +499,10 @@ impl Shared {
             segment.live.fetch_sub(bytes, Ordering::Relaxed);
         }
     }
+}
+
+fn frame_bytes(group: &[Arc<Request<Draft>>]) -> u64 {
+    group.iter().filter_map(|it| it.draft.as_ref()).map(Draft::len).sum()
 }
 
 /// Returns the size of a range tombstone. Its key is the start, and its value is one byte followed by the end.

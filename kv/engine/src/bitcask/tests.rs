@@ -115,6 +115,20 @@ fn each_damaged_bit_of_a_record_is_noticed() {
 }
 
 #[test]
+fn a_key_that_is_read_and_rewritten_in_turns_is_read_from_disk_once() {
+    let fs = wal::ErrFs::over_memory(MemFs::new());
+    let engine = open(Arc::new(fs.clone()), "data", options()).unwrap();
+    put(&engine, "counter", "0");
+    assert_eq!(get(&engine, "counter").as_deref(), Some("0"));
+    fs.inject(wal::Fault::sticky(wal::FsOp::Read, wal::Failure::Io));
+    // Enough to fill more than one segment.
+    for value in (1..2000).map(|count| count.to_string()) {
+        put(&engine, "counter", &value);
+        assert_eq!(get(&engine, "counter"), Some(value));
+    }
+}
+
+#[test]
 fn a_full_disk_refuses_puts_takes_deletes_and_recovers() {
     let fs = MemFs::new();
     let engine = start(&fs).unwrap();
