@@ -1,6 +1,7 @@
 //! What commands write: [`Changes`], and a view that has them on top: [`Layered`].
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use bytes::Bytes;
 use engine::Direction;
@@ -147,7 +148,10 @@ impl View for Layered<'_> {
         generation: u64,
         span: &Span,
     ) -> Result<Vec<Element>, Unavailable> {
-        let Some(written) = self.written(key, generation).filter(|_| !span.is_empty()) else {
+        let bounds = (Bound::Included(&span.start[..]), Bound::Excluded(&span.end[..]));
+        let written = self.written(key, generation).filter(|_| !span.is_empty());
+        let Some(written) = written.filter(|it| it.range::<[u8], _>(bounds).next().is_some())
+        else {
             return self.below.elements(key, generation, span);
         };
         let (mut found, mut rest) = (Vec::new(), span.clone());

@@ -188,7 +188,13 @@ impl<'a> Workspace<'a> {
     }
 
     pub(crate) fn first(&self, of: &Collection, span: Span) -> Result<Option<Element>> {
-        Ok(self.range(of, span.take(1))?.pop())
+        let (view, span) = (self.changes.over(self.below), span.take(1));
+        if span.is_empty() {
+            return Ok(None);
+        }
+        let first = view.elements(&of.key, of.header.generation, &span)?.pop();
+        first.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
+        Ok(first)
     }
 
     pub(crate) fn put(&mut self, of: &Collection, subkey: Bytes, value: Bytes) -> Result<()> {

@@ -53,19 +53,14 @@ fn count_of(value: &[u8]) -> u64 {
     value.first_chunk().map_or(1, |it| u64::from_be_bytes(*it) % (1 << 40))
 }
 
-fn put(
-    space: &mut Workspace<'_>,
-    set: &Collection,
-    level: u8,
-    key: &[u8],
-    count: u64,
-) -> Result<()> {
-    space.put(set, at_level(level, key), count.to_be_bytes().to_vec().into())
+fn put(space: &mut Workspace<'_>, set: &Collection, subkey: Bytes, count: u64) -> Result<()> {
+    space.put(set, subkey, count.to_be_bytes().to_vec().into())
 }
 
-/// Returns the last entry of a level before a key.
-fn before(space: &Workspace<'_>, set: &Collection, level: u8, key: &[u8]) -> Result<Entry> {
-    entries(space, set, level_span(level, b"", key).reversed(true).take(1))?.pop().ok_or(INCOMPLETE)
+/// Returns the subkey and the count of the last entry of a level before a key.
+fn before(space: &Workspace<'_>, set: &Collection, level: u8, key: &[u8]) -> Result<(Bytes, u64)> {
+    let last = space.first(set, level_span(level, b"", key).reversed(true))?;
+    last.map(|(subkey, value)| (subkey, count_of(&value))).ok_or(INCOMPLETE)
 }
 
 /// Returns the rest of a level from a key on.
@@ -78,13 +73,15 @@ pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: &[u
     for level in 1..=height(set) {
         let (previous, count) = before(space, set, level, key)?;
         if reach(key) < level {
-            put(space, set, level, &previous, count + 1)?;
+            put(space, set, previous, count + 1)?;
             continue;
         }
-        let kept =
-            entries(space, set, level_span(level - 1, &previous, key))?.iter().map(|it| it.1).sum();
-        put(space, set, level, &previous, kept)?;
-        put(space, set, level, key, (count + 1).saturating_sub(kept))?;
+        let kept = entries(space, set, level_span(level - 1, &previous[1..], key))?
+            .iter()
+            .map(|it| it.1)
+            .sum();
+        put(space, set, previous, kept)?;
+        put(space, set, at_level(level, key), (count + 1).saturating_sub(kept))?;
     }
     let top = height(set);
     if top < HEIGHT_MAX && set.len() > TOP_LEN_MAX << (FAN_OUT_BITS * u32::from(top)) {
@@ -95,7 +92,7 @@ pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: &[u
                 _ => next.push((key, count)),
             }
         }
-        next.iter().try_for_each(|(key, count)| put(space, set, top + 1, key, *count))?;
+        next.iter().try_for_each(|(key, count)| put(space, set, at_level(top + 1, key), *count))?;
         set.header.counter += 1;
     }
     Ok(())
@@ -109,7 +106,7 @@ pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -
             count += count_of(&space.get(set, &at_level(level, key))?.ok_or(INCOMPLETE)?);
             space.delete(set, at_level(level, key));
         }
-        put(space, set, level, &previous, count.saturating_sub(1))?;
+        put(space, set, previous, count.saturating_sub(1))?;
     }
     Ok(())
 }
