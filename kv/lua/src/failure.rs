@@ -4,11 +4,11 @@ use proto::resp::Value;
 use rilua::vm::state::LuaState;
 use rilua::{LuaError, Val};
 
-use crate::{Script, native, reply, values};
+use crate::{native, reply, values};
 
-/// Builds the reply from the error and from the frames that it left on the call stack.
-pub(crate) fn describe(state: &mut LuaState, error: &LuaError, script: &Script) -> Value {
-    let mut text = match native::caught(state, error) {
+/// Returns the text of an error, which begins with a code such as `ERR`.
+pub(crate) fn text(state: &mut LuaState, error: &LuaError) -> Vec<u8> {
+    match native::caught(state, error) {
         Val::Table(table) => {
             let message = values::field(state, table, "err");
             values::text(state, message).map_or_else(|| b"ERR unknown error".to_vec(), Into::into)
@@ -18,12 +18,21 @@ pub(crate) fn describe(state: &mut LuaState, error: &LuaError, script: &Script) 
             &*values::text(state, other).unwrap_or_else(|| other.to_string().into_bytes().into()),
         ]
         .concat(),
-    };
+    }
+}
+
+/// Builds the reply from the error and from the frames that it left on the call stack. `script` is the digest of the
+/// script, or the name of the function.
+pub(crate) fn describe(state: &mut LuaState, error: &LuaError, script: &str) -> Value {
+    let mut text = text(state, error);
     if let Some((source, saved_line)) = position(state) {
         // The virtual machine does not save its position before every error, but names it in the message.
-        let line =
-            if state.ci().is_lua { named_line(&text).unwrap_or(saved_line) } else { saved_line };
-        text.extend(format!(" script: {}, on {source}:{line}.", script.digest()).bytes());
+        let line = if state.ci().is_lua {
+            named_line(&text, source).unwrap_or(saved_line)
+        } else {
+            saved_line
+        };
+        text.extend(format!(" script: {script}, on {source}:{line}.").bytes());
     }
     Value::Error(reply::one_line(&text))
 }
@@ -37,7 +46,8 @@ fn position(state: &LuaState) -> Option<(&str, u32)> {
     })
 }
 
-fn named_line(text: &[u8]) -> Option<u32> {
-    let digits = text.strip_prefix(b"ERR user_script:")?.split(|&byte| byte == b':').next()?;
+fn named_line(text: &[u8], source: &str) -> Option<u32> {
+    let prefix = format!("ERR {}:", source.strip_prefix('@')?);
+    let digits = text.strip_prefix(prefix.as_bytes())?.split(|&byte| byte == b':').next()?;
     str::from_utf8(digits).ok()?.parse().ok()
 }

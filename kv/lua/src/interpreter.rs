@@ -6,7 +6,7 @@ use bytes::Bytes;
 use proto::resp::{Value, Version};
 
 use crate::machine::Machine;
-use crate::{Host, Script, Stop};
+use crate::{Function, Host, Library, Script, Stop};
 
 /// Native stack that the thread of an [`Interpreter`] needs. Only deeply nested scripts touch much of it.
 pub const STACK_BYTES: usize = 64 << 20;
@@ -53,6 +53,40 @@ impl Interpreter {
         host: Box<dyn Host>,
     ) -> Result<Value, Stop> {
         self.with_machine(|machine| machine.run(script, [keys, arguments], version, host))
+            .unwrap_or_else(|| Ok(Value::Error(PANICKED.into())))
+    }
+
+    /// Runs the body of a library, for `FUNCTION LOAD`. It cannot execute commands. Returns the functions that it
+    /// registers, or the whole text of the error reply.
+    ///
+    /// # Errors
+    ///
+    /// [`Stop`] if the host ended it.
+    pub fn register(
+        &mut self,
+        library: &Library,
+        host: Box<dyn Host>,
+    ) -> Result<Result<Vec<Function>, String>, Stop> {
+        self.with_machine(|machine| machine.register(library, host))
+            .unwrap_or_else(|| Ok(Err(PANICKED.into())))
+    }
+
+    /// Calls a function that a library registers, as [`Interpreter::run`] runs a script.
+    ///
+    /// The body of the library runs before each call, so its local variables keep nothing between calls.
+    ///
+    /// # Errors
+    ///
+    /// [`Stop`] if the host ended the function.
+    pub fn call(
+        &mut self,
+        function: (&Library, &str),
+        keys: &[Bytes],
+        arguments: &[Bytes],
+        version: Version,
+        host: Box<dyn Host>,
+    ) -> Result<Value, Stop> {
+        self.with_machine(|machine| machine.call(function, [keys, arguments], version, host))
             .unwrap_or_else(|| Ok(Value::Error(PANICKED.into())))
     }
 

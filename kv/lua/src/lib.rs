@@ -1,7 +1,7 @@
-//! The Lua 5.1 scripts of Redis 7.0's `EVAL`.
+//! The Lua 5.1 scripts of Redis 7.0's `EVAL`, and the functions of its `FCALL`.
 //!
-//! An [`Interpreter`] runs a [`Script`] against a [`Host`], which executes its commands and decides
-//! when it must stop. The crate has no clock and does no IO.
+//! An [`Interpreter`] runs a [`Script`], or a function of a [`Library`], against a [`Host`], which
+//! executes its commands and decides when it must stop. The crate has no clock and does no IO.
 //!
 //! The compiler, the virtual machine and the collector come from `rilua`, which trusts its scripts.
 //! This crate adds the libraries of Redis and the following bounds:
@@ -13,10 +13,11 @@
 //! | native stack | nesting is limited in sources, calls, patterns and encodings | `compile/nesting.rs` |
 //! | shared state | scripts see globals and libraries through read-only proxies | `read_only.rs` |
 //!
-//! Left out: Redis' debugger, `FUNCTION`, and replication modes other than `REPL_ALL`.
+//! Left out: Redis' debugger, and replication modes other than `REPL_ALL`.
 
 mod compile;
 mod failure;
+mod function;
 mod host;
 mod interpreter;
 mod library;
@@ -30,6 +31,7 @@ mod run;
 mod script;
 mod values;
 
+pub use function::{Function, Library};
 pub use host::{Host, Stop};
 pub use interpreter::{Interpreter, STACK_BYTES};
 pub use script::Script;

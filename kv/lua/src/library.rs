@@ -10,14 +10,13 @@ mod cmsgpack;
 mod coroutine;
 mod math;
 mod redis;
+pub(crate) mod registration;
 mod string;
 mod structs;
 mod table;
 
-use bytes::Bytes;
 use rilua::vm::metatable::type_tag;
 use rilua::vm::state::LuaState;
-use rilua::vm::table::Table;
 use rilua::{LuaResult, Val, runtime_error};
 
 use crate::values::{self, TableRef};
@@ -27,6 +26,8 @@ use crate::{native, read_only};
 pub(crate) struct Libraries {
     /// The real table behind `_G`.
     globals: TableRef,
+    /// What stands behind `_G` while a library registers its functions.
+    registration_globals: TableRef,
     json_settings: Val,
 }
 
@@ -35,13 +36,14 @@ impl Libraries {
     pub(crate) fn open(state: &mut LuaState) -> LuaResult<Libraries> {
         let globals = base::open(state)?;
         let json_settings = cjson::new_settings(state);
+        let redis = redis::open(state)?;
         let libraries = [
             ("bit", bit::open(state)?),
             ("cjson", cjson::open(state, json_settings)?),
             ("cmsgpack", cmsgpack::open(state)?),
             ("coroutine", coroutine::open(state)?),
             ("math", math::open(state)?),
-            ("redis", redis::open(state)?),
+            ("redis", redis),
             ("string", string::open(state)?),
             ("struct", structs::open(state)?),
             ("table", table::open(state)?),
@@ -52,23 +54,35 @@ impl Libraries {
         }
         set_string_metatable(state, globals)?;
 
-        let metatable = native::library(state, &[("__index", undefined_global)])?;
-        values::set_metatable(state, globals, metatable);
+        refuse_undefined(state, globals)?;
         state.global = read_only::proxy(state, globals)?;
         values::set_field(state, globals, "_G", Val::Table(state.global))?;
-        Ok(Libraries { globals, json_settings })
+        // The collector must find them during a registration.
+        values::set_field(state, state.registry, "globals", Val::Table(globals))?;
+        let registration_globals = registration::open(state, redis)?;
+        Ok(Libraries { globals, registration_globals, json_settings })
     }
 
-    /// Sets `KEYS` and `ARGV`, and restores the settings of `cjson`, and seeds `math.random`.
-    pub(crate) fn reset(&self, state: &mut LuaState, inputs: [&[Bytes]; 2]) -> LuaResult<()> {
-        for (name, words) in ["KEYS", "ARGV"].into_iter().zip(inputs) {
-            let table = state.gc.alloc_table(Table::with_sizes(words.len(), 0));
-            for (index, word) in (1..).zip(words) {
-                let word = values::string(state, word);
-                values::set_index(state, table, index, word)?;
-            }
-            values::set_field(state, self.globals, name, Val::Table(table))?;
-        }
+    /// Sets `KEYS` and `ARGV`.
+    pub(crate) fn set_inputs(&self, state: &mut LuaState, inputs: [Val; 2]) -> LuaResult<()> {
+        values::set_field(state, self.globals, "KEYS", inputs[0])?;
+        values::set_field(state, self.globals, "ARGV", inputs[1])
+    }
+
+    /// Runs the body of a library with the globals of a registration. Returns the table of its functions, which the next
+    /// collection frees.
+    pub(crate) fn register(&self, state: &mut LuaState, body: Val) -> LuaResult<TableRef> {
+        let registered = registration::begin(state)?;
+        read_only::redirect(state, state.global, self.registration_globals)?;
+        let result = native::call(state, body, &[]);
+        read_only::redirect(state, state.global, self.globals)?;
+        registration::end(state)?;
+        result.map(|_| registered)
+    }
+
+    /// Removes `KEYS` and `ARGV`, restores the settings of `cjson`, and seeds `math.random`.
+    pub(crate) fn reset(&self, state: &mut LuaState) -> LuaResult<()> {
+        self.set_inputs(state, [Val::Nil; 2])?;
         cjson::reset_settings(state, self.json_settings);
         state.rng_state = math::fresh_seed();
         Ok(())
@@ -84,6 +98,13 @@ fn set_string_metatable(state: &mut LuaState, globals: TableRef) -> LuaResult<()
     values::set_field(state, metatable, "__metatable", Val::Table(shown))?;
     let tag = type_tag(values::string(state, ""));
     state.gc.type_metatables[tag] = Some(metatable);
+    Ok(())
+}
+
+/// Makes the read of an absent member an error.
+fn refuse_undefined(state: &mut LuaState, table: TableRef) -> LuaResult<()> {
+    let metatable = native::library(state, &[("__index", undefined_global)])?;
+    values::set_metatable(state, table, metatable);
     Ok(())
 }
 

@@ -22,6 +22,13 @@ pub(crate) fn proxy(state: &mut LuaState, table: TableRef) -> LuaResult<TableRef
     proxy_showing(state, table, Val::Table(shown))
 }
 
+/// Makes a proxy forward to another table.
+pub(crate) fn redirect(state: &mut LuaState, proxy: TableRef, table: TableRef) -> LuaResult<()> {
+    let metatable = values::table(state, proxy).metatable().expect("a proxy has a metatable");
+    values::set_index(state, metatable, 2, Val::Table(table))?;
+    values::set_field(state, metatable, "__index", Val::Table(table))
+}
+
 /// Returns the real table of a proxy, and any other table itself.
 pub(crate) fn contents(state: &LuaState, table: TableRef) -> TableRef {
     let Some(metatable) = values::table(state, table).metatable() else { return table };
@@ -47,10 +54,9 @@ fn proxy_showing(state: &mut LuaState, table: TableRef, shown: Val) -> LuaResult
     let (proxy, metatable) = (values::new_table(state), values::new_table(state));
     let refuse = native::bare(state, |_| Err(runtime_error(REFUSAL)), Vec::new());
     values::set_index(state, metatable, 1, MARK)?;
-    values::set_index(state, metatable, 2, Val::Table(table))?;
-    values::set_field(state, metatable, "__index", Val::Table(table))?;
     values::set_field(state, metatable, "__newindex", refuse)?;
     values::set_field(state, metatable, "__metatable", shown)?;
     values::set_metatable(state, proxy, metatable);
+    redirect(state, proxy, table)?;
     Ok(proxy)
 }

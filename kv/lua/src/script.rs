@@ -3,9 +3,18 @@
 use bytes::Bytes;
 use sha1::{Digest, Sha1};
 
-/// Flags that are accepted and have no effect here.
-const IGNORED_FLAGS: [&str; 4] =
-    ["allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+/// The flags that a script or a function can have, in the order in which Redis lists them.
+pub(crate) const FLAGS: [&str; 5] =
+    ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+
+/// Source text as the compiler takes it.
+#[derive(Clone, Copy)]
+pub(crate) struct Chunk<'a> {
+    /// The name by which error messages refer to it.
+    pub(crate) name: &'static str,
+    pub(crate) digest: &'a str,
+    pub(crate) body: &'a [u8],
+}
 
 /// A script whose shebang line, if any, is valid. The body may still fail to compile.
 #[derive(Clone, Debug)]
@@ -47,8 +56,8 @@ impl Script {
         self.is_read_only
     }
 
-    pub(crate) fn body(&self) -> &[u8] {
-        &self.source[self.body_start..]
+    pub(crate) fn chunk(&self) -> Chunk<'_> {
+        Chunk { name: "@user_script", digest: &self.digest, body: &self.source[self.body_start..] }
     }
 }
 
@@ -74,7 +83,7 @@ fn has_no_writes(line: &str) -> Result<bool, String> {
         for flag in flags.split(',').filter(|_| !flags.is_empty()) {
             if flag == "no-writes" {
                 no_writes = true;
-            } else if !IGNORED_FLAGS.contains(&flag) {
+            } else if !FLAGS.contains(&flag) {
                 return Err(format!("ERR Unexpected flag in script shebang: {flag}"));
             }
         }

@@ -34,6 +34,16 @@ pub(crate) fn new_table(state: &mut LuaState) -> TableRef {
     state.gc.alloc_table(Table::new())
 }
 
+/// Creates an array of strings.
+pub(crate) fn strings(state: &mut LuaState, words: &[impl AsRef<[u8]>]) -> LuaResult<Val> {
+    let table = state.gc.alloc_table(Table::with_sizes(words.len(), 0));
+    for (index, word) in (1..).zip(words) {
+        let word = string(state, word);
+        set_index(state, table, index, word)?;
+    }
+    Ok(Val::Table(table))
+}
+
 /// Creates the table `{[name] = value}`.
 pub(crate) fn record(state: &mut LuaState, name: &str, value: Val) -> LuaResult<Val> {
     let record = new_table(state);

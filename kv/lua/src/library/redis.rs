@@ -25,6 +25,17 @@ const CONSTANTS: [(&str, i64); 10] = [
     ("REDIS_VERSION_NUM", 0x07_00_0F),
 ];
 
+/// The members that a library may use while it registers its functions.
+pub(super) const KEYLESS: [&str; 7] = [
+    "log",
+    "LOG_DEBUG",
+    "LOG_VERBOSE",
+    "LOG_NOTICE",
+    "LOG_WARNING",
+    "REDIS_VERSION",
+    "REDIS_VERSION_NUM",
+];
+
 const BAD_REPLY_ARGUMENTS: &str = "ERR wrong number or type of arguments";
 
 pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
@@ -198,7 +209,7 @@ fn text_result(state: &mut LuaState, name: &str, text: &[u8]) -> LuaResult<u32> 
 }
 
 /// Returns an error that raises `{err = text}`.
-fn fail(state: &mut LuaState, text: &str) -> LuaError {
+pub(super) fn fail(state: &mut LuaState, text: &str) -> LuaError {
     let text = values::string(state, text);
     values::record(state, "err", text)
         .map_or_else(|error| error, |record| native::raise(state, record))

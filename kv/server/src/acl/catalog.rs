@@ -14,7 +14,7 @@ pub(crate) const CATEGORIES: [&str; 21] = [
 /// any other unknown name is refused, since a misspelled `-flushall` would forbid nothing.
 const ABSENT: &str = "\
     asking bgrewriteaof bgsave client|pause client|unpause command|getkeysandflags debug dump failover \
-    fcall fcall_ro function lastsave latency lcs lolwut memory migrate module monitor object \
+    lastsave latency lcs lolwut memory migrate module monitor object \
     pfdebug pfselftest psync readonly readwrite replconf replicaof restore restore-asking role save \
     script|debug slaveof sync wait";
 

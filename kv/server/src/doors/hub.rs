@@ -7,6 +7,7 @@ mod channels;
 mod notifier;
 mod relay;
 mod reservations;
+mod runs;
 mod scripts;
 mod waiters;
 
@@ -24,6 +25,7 @@ pub(crate) use channels::{Channels, Publication, Subscriber};
 pub(crate) use notifier::Notifier;
 pub(crate) use relay::Relay;
 pub(crate) use reservations::Reservations;
+pub(crate) use runs::{Run, Runs};
 pub(crate) use scripts::Scripts;
 pub(crate) use waiters::{Baton, Handover, Place, Unblocked, Waiters, Wake};
 
@@ -42,6 +44,9 @@ pub(crate) struct Hub {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) reservations: Reservations,
     pub(crate) scripts: Scripts,
+    /// The libraries of functions that were called here.
+    pub(crate) libraries: Scripts,
+    pub(crate) runs: Runs,
     pub(crate) notifier: Notifier,
     /// The keys that the node removes, until [`Hub::follow`] takes it.
     removals: Mutex<Option<UnboundedReceiver<Removed>>>,
@@ -67,6 +72,8 @@ impl Hub {
             waiters: Arc::new(Waiters::new(Arc::clone(&relay))),
             reservations: Reservations::new(Arc::clone(&relay)),
             scripts: Scripts::default(),
+            libraries: Scripts::default(),
+            runs: Runs::default(),
             relay,
         }
     }

@@ -27,6 +27,7 @@ mod dispatch;
 mod events;
 mod exec;
 mod expiry;
+mod function;
 mod info;
 mod integers;
 mod keyless;

@@ -27,6 +27,11 @@ SCRIPTS = [
     "return redis.pcall(unpack(ARGV))",
     "redis.setresp(3) return redis.pcall(unpack(ARGV))",
 ]
+FUNCTIONS = {f"f{number}": body for number, body in enumerate(SCRIPTS)}
+LIBRARY = "#!lua name=differential" + "".join(
+    f"\nredis.register_function('{name}', function(KEYS, ARGV) {body} end)" for name, body in FUNCTIONS.items()
+)
+RUNNERS = [*(("EVAL", script) for script in SCRIPTS), *(("FCALL", name) for name in FUNCTIONS)]
 
 
 def parse_options() -> argparse.Namespace:
@@ -52,13 +57,13 @@ def quoted(words: Command) -> str:
 
 
 def step(pair: Pair, rng: random.Random, commands: Sequence[Command]) -> bool:
-    """Sends several commands as a transaction, and a single one directly or through a script."""
+    """Sends several commands as a transaction, and a single one directly or through a script or a function."""
     if len(commands) > 1:
         return pair.in_transaction(commands)
     [words] = commands
     if is_nestable(words) and rng.random() < 0.15:
         declared = sorted(KNOWN_KEYS.intersection(words)) if rng.random() < 0.5 else []
-        return pair.in_script(rng.choice(SCRIPTS), declared, words)
+        return pair.in_script(*rng.choice(RUNNERS), declared, words)
     return pair.plain(words)
 
 
@@ -80,6 +85,7 @@ def play(pair: Pair, rng: random.Random, family: str, is_large: bool, is_traced:
     """Runs a round, and returns the number of its commands."""
     generator = Generator(rng, rng.choice([1000, 4000]) if is_large else rng.choice([6, 12]))
     home, sent = rng.choice(DATABASES), 0
+    pair.plain(command("FUNCTION", "LOAD", "REPLACE", LIBRARY))
     for _ in each_database(pair, home):
         pair.plain(command("FLUSHDB"))
     for number in itertools.count():

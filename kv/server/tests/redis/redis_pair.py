@@ -77,9 +77,10 @@ class Pair:
             self._both([b"XTRIM", words[1], words[2], words[4]])
         return self._compare(name_of(words), [words], words, expected, actual)
 
-    def in_script(self, script: str, keys: Sequence[bytes], words: Command) -> bool:
-        call = command("EVAL", script, len(keys), *keys, *words)
-        return self._compare(f"{name_of(words)} in EVAL", [call], words, *self._both(call))
+    def in_script(self, runner: str, script: str, keys: Sequence[bytes], words: Command) -> bool:
+        """Sends a command through `EVAL` and a source, or `FCALL` and a name."""
+        call = command(runner, script, len(keys), *keys, *words)
+        return self._compare(f"{name_of(words)} in {runner}", [call], words, *self._both(call))
 
     def in_transaction(self, commands: Sequence[Command]) -> bool:
         sent = [command("MULTI"), *commands, command("EXEC")]

@@ -1,7 +1,7 @@
 """Runs files of Redis 7.0's tcl suite in external mode, each against a new server, and fails if a test fails.
 
-The suite runs from a temporary copy. suite_excluded.txt lists the tests that are left out. The half of scripting.tcl
-that uses FUNCTION is skipped too. Blocks that need a server of their own or an excluded tag are counted as blocks.
+The suite runs from a temporary copy. suite_excluded.txt lists the tests that are left out. Blocks that need a
+server of their own or an excluded tag are counted as blocks.
 """
 
 import argparse
@@ -22,7 +22,7 @@ from targets import Failure
 
 HERE = pathlib.Path(__file__).resolve().parent
 TYPES = ["hash", "set", "list", "list-2", "list-3", "zset", "stream", "stream-cgroups"]
-FILES = [*(f"type/{name}" for name in TYPES), "scripting", "pubsub", "multi", "bitfield", "geo"]
+FILES = [*(f"type/{name}" for name in TYPES), "scripting", "functions", "pubsub", "multi", "bitfield", "geo"]
 # Between the names that tests use together, such as set1{t} and set2{t}, or srclist{t} and dstlist{t}.
 SPLITS = ["b", "blist2", "e", "key2", "list2", "mylist2", "myset2", "s", "set2", "setres", "t", "y", "zsetb", "zsetc"]
 # The suite works in database 9.

@@ -52,24 +52,18 @@ proc read_in_time {fd length} {
 proc ::redis::redis_safe_read {fd length} { read_in_time $fd $length }
 proc ::redis::redis_safe_gets {fd} { read_in_time $fd line }
 
-# Commands that only choose an encoding or remove functions may be refused. Any other error between two tests
+# Commands that only choose an encoding may be refused. Any other error between two tests
 # is a failure, but the file goes on.
 rename ::redis::__dispatch__ ::redis::dispatch_strictly
 proc ::redis::__dispatch__ {id method args} {
     set words [string tolower [join [list $method {*}[lrange $args 0 1]]]]
-    set is_optional [regexp {^(function flush|config [gs]et (\S+-max-(ziplist|listpack|intset)-|list-compress-|stream-node-))} $words]
+    set is_optional [regexp {^config [gs]et (\S+-max-(ziplist|listpack|intset)-|list-compress-|stream-node-)} $words]
     if {![catch {::redis::dispatch_strictly $id $method {*}$args} reply]} { return $reply }
     if {$is_optional && [string match ERR* $reply]} { return OK }
     if {$::in_test} { return -code error $reply }
-    if {![is_function_half] && $::test_number >= $::resume_after} { report failed "between tests: $words" $reply }
+    if {$::test_number >= $::resume_after} { report failed "between tests: $words" $reply }
     if {[regexp {^(assertion:timed out|I/O error)} $reply]} { recover {} }
     return ""
-}
-
-# scripting.tcl loops over `is_eval`, a variable of execute_test_file.
-proc is_function_half {} {
-    upvar #1 is_eval is_eval
-    expr {[info exists is_eval] && !$is_eval}
 }
 
 # Closes the clients that a failed test left, and replaces the main one, which may be inside MULTI or owed a reply.
@@ -98,7 +92,6 @@ rename test test_strictly
 proc test {name code {okpattern undefined} {tags {}}} {
     if {$::in_test} { return [uplevel 1 [list test_strictly $name $code $okpattern $tags]] }
     if {[incr ::test_number] <= $::resume_after} { return }
-    if {[is_function_half]} { return [report skipped $name "FUNCTION"] }
     foreach {pattern reason} $::exclusions {
         if {$pattern eq $name || [string match $pattern $name]} { return [report skipped $name $reason] }
     }
@@ -124,7 +117,7 @@ proc run_statements {code} {
     foreach line [split $code "\n"] {
         append statement $line "\n"
         if {![info complete $statement]} continue
-        if {[catch {uplevel 1 $statement} reason] == 1 && ![is_function_half] && $::test_number >= $::resume_after} {
+        if {[catch {uplevel 1 $statement} reason] == 1 && $::test_number >= $::resume_after} {
             report failed "between tests: [lindex [split [string trim $statement] "\n"] 0]" $reason
         }
         set statement ""

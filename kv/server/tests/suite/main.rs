@@ -15,6 +15,7 @@ mod faults;
 mod first_release;
 mod founding;
 mod full_disk;
+mod functions;
 mod health;
 mod kill;
 mod leaderless;

@@ -1,7 +1,6 @@
 //! The scripts that a store knows: [`Scripts`].
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::atomic::{AtomicU64, AtomicUsize};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -12,17 +11,10 @@ const BYTES_MAX: usize = 64 << 20;
 /// Bytes that a script takes beside its source.
 const ENTRY_BYTES: usize = 200;
 
-/// The sources by their digests, and the scripts that run.
+/// The sources by their digests.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts {
     known: Mutex<Known>,
-    pub(crate) running: AtomicUsize,
-    /// Milliseconds after which a script makes the store answer `BUSY`; 0 for never.
-    pub(crate) busy_after_ms: AtomicU64,
-    /// Number of scripts that have run for so long.
-    pub(crate) overdue: AtomicUsize,
-    /// Number of `SCRIPT KILL`s so far. A script ends when it changes.
-    pub(crate) kills: AtomicU64,
 }
 
 #[derive(Debug, Default)]

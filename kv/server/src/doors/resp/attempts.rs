@@ -6,7 +6,10 @@ use std::time::{Duration, Instant};
 use node::{Chunk, Command, Failure, Outcome, RequestError, Response};
 use types::layout::Key;
 
+use super::args::is;
 use super::attempt::{Attempt, Halt};
+use super::function::{Management, catalog};
+use super::problem::Problem;
 use super::script::{self, Eval};
 use super::session::Session;
 use super::swap;
@@ -26,8 +29,23 @@ pub(super) enum Item {
     Command(Command),
     /// Answered as a call is.
     Script(Eval),
+    /// Answered as a call is.
+    Function(Management),
     /// `SWAPDB`.
     Swap([u8; 2]),
+}
+
+impl Item {
+    /// Parses a command whose step is [`Script`](super::spec::Step::Script).
+    pub(super) async fn of_scripting(
+        session: &Session<'_>,
+        command: &proto::resp::Command,
+    ) -> Result<Item, Problem> {
+        match is(command, 0, "function") {
+            true => Management::parse(session, command).await.map(Item::Function),
+            false => Eval::parse(session, command).await.map(Item::Script),
+        }
+    }
 }
 
 /// Executes items atomically, if the conditions of `WATCH` hold. Returns what a chunk of both would.
@@ -40,6 +58,7 @@ pub(super) async fn run(
     let named = |item: &Item| match item {
         Item::Command(command) => command.keys(),
         Item::Script(eval) => eval.keys(),
+        Item::Function(_) => vec![catalog::KEY],
         Item::Swap(_) => Vec::new(),
     };
     let mut keys: BTreeSet<Key> = items.iter().flat_map(named).collect();
@@ -92,6 +111,7 @@ async fn execute(
         responses.push(match item {
             Item::Command(command) => attempt.execute(session, command).await?,
             Item::Swap(databases) => swap::run(session, attempt, *databases).await?,
+            Item::Function(it) => Response::Values(vec![Some(it.run(session, attempt).await?)]),
             Item::Script(eval) => {
                 Response::Values(vec![Some(script::run(session, attempt, eval).await?)])
             }

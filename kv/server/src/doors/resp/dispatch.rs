@@ -1,7 +1,5 @@
 //! Dispatch of commands: looks each up in the table, and executes its next step.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
@@ -10,7 +8,6 @@ use super::attempts::{self, Item};
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
 use super::render::Render;
-use super::script::Eval;
 use super::session::{Replies, Session};
 use super::spec::{Group, Spec, Step};
 use super::transaction::run_watch;
@@ -109,10 +106,10 @@ fn admit(session: &mut Session<'_>, spec: &Spec, command: &Command) -> Result<()
     let is_harmless = || {
         matches!(spec.name, "auth" | "hello" | "shutdown" | "unwatch")
             || (runs_at_once(spec) && spec.name != "exec")
-            || (spec.name == "script" && is(command, 1, "kill"))
+            || (matches!(spec.name, "script" | "function") && is(command, 1, "kill"))
+            || (spec.name == "function" && is(command, 1, "stats"))
     };
-    if session.context.hub.scripts.overdue.load(Relaxed) > 0 && !is_harmless() {
-        let text = "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.";
+    if let Some(text) = session.context.hub.runs.busy_reply().filter(|_| !is_harmless()) {
         return Err(Problem::Owned(text.to_owned()));
     }
     Ok(())
@@ -206,13 +203,13 @@ fn is_web_request(name: &[u8]) -> bool {
 }
 
 async fn run_script(session: &mut Session<'_>, command: &Command, output: &mut BytesMut) -> bool {
-    let eval = Eval::parse(session, command).await;
-    let Ok(eval) =
-        eval.inspect_err(|problem| problem.write(&mut Writer::new(output, session.version)))
+    let item = Item::of_scripting(session, command).await;
+    let Ok(item) =
+        item.inspect_err(|problem| problem.write(&mut Writer::new(output, session.version)))
     else {
         return false;
     };
-    let outcome = attempts::run(session, Vec::new(), &[Item::Script(eval)]).await;
+    let outcome = attempts::run(session, Vec::new(), &[item]).await;
     session.answer_all(Render::Called, &outcome, output)
 }
 

@@ -12,9 +12,8 @@ use super::attempts::{self, Item};
 use super::problem::{Problem, revoked};
 use super::queued::Transaction;
 use super::render::{Render, write_error};
-use super::script::Eval;
 use super::session::Session;
-use super::spec::{CF, KeyScan, Spec, Step};
+use super::spec::{CF, Group, KeyScan, Spec, Step};
 use super::table::COMMANDS;
 use super::{database, keyless, objects, permissions, random_key, script_cache};
 use crate::acl::Scope;
@@ -136,8 +135,8 @@ async fn plan(
 ) -> Result<Source, Problem> {
     permissions::check(session, spec, &command, Scope::Multi).map_err(|denial| revoked(&denial))?;
     let (mut answer, version) = (BytesMut::new(), session.version);
-    // Later commands depend on these two.
-    if !(spec.touches_keys() || spec.is_eval() || matches!(spec.name, "select" | "script")) {
+    // Later commands depend on the database, and on the scripts that are loaded.
+    if !(spec.touches_keys() || spec.group == Group::Scripting || spec.name == "select") {
         return Ok(Source::Later(command));
     }
     let step = database::step(session, spec, &command, &mut Writer::new(&mut answer, version))?;
@@ -155,7 +154,7 @@ async fn plan(
             return Ok(Source::Keys(scan));
         }
         Step::Script => {
-            items.push(Item::Script(Eval::parse(session, &command).await?));
+            items.push(Item::of_scripting(session, &command).await?);
             return Ok(Source::Responses(1, Render::Called));
         }
         Step::Swap(databases) => {

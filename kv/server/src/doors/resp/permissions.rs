@@ -28,16 +28,19 @@ pub(crate) static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
 /// Describes a command or one of its subcommands.
 pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operation {
     let is_admin = match (spec.name, subcommand) {
-        ("shutdown", _) => true,
+        ("shutdown", _) | ("cluster", Some("reset")) => true,
         (_, None | Some("help")) | ("acl", Some("cat" | "genpass" | "whoami")) => false,
         ("client", Some(name)) => matches!(name, "kill" | "list" | "no-evict" | "unblock"),
         (name, _) => matches!(name, "acl" | "config" | "slowlog"),
     };
-    let is_container = matches!(spec.name, "pubsub" | "script" | "xgroup" | "xinfo");
+    let is_container = matches!(spec.name, "function" | "pubsub" | "script" | "xgroup" | "xinfo");
     let is_sort = matches!(spec.name, "sort" | "sort_ro");
     let belongs_to = |category: &&str| match *category {
         _ if is_container && subcommand.is_none() => *category == "slow",
         "read" | "write" | "pubsub" if subcommand == Some("help") => false,
+        "write" if spec.name == "function" => {
+            matches!(subcommand, Some("delete" | "flush" | "load" | "restore"))
+        }
         "keyspace" if is_sort => false,
         "set" | "sortedset" | "list" | "dangerous" if is_sort => true,
         "keyspace" => spec.touches_keys() && matches!(spec.group, Group::Generic | Group::Server),
@@ -167,9 +170,9 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
         "bitfield" if only_gets(&words[2..]) => KeyAccess::READ,
         "exists" | "hexists" | "hlen" | "hstrlen" | "llen" | "scard" | "sismember" | "strlen"
         | "touch" | "type" | "watch" | "xlen" | "zcard" => KeyAccess::METADATA,
-        "decr" | "decrby" | "eval" | "evalsha" | "getdel" | "getex" | "getset" | "hincrby"
-        | "hincrbyfloat" | "incr" | "incrby" | "incrbyfloat" | "move" | "setbit" | "bitfield"
-        | "xautoclaim" | "xclaim" | "xreadgroup" | "zincrby" => KeyAccess::BOTH,
+        "decr" | "decrby" | "eval" | "evalsha" | "fcall" | "getdel" | "getex" | "getset"
+        | "hincrby" | "hincrbyfloat" | "incr" | "incrby" | "incrbyfloat" | "move" | "setbit"
+        | "bitfield" | "xautoclaim" | "xclaim" | "xreadgroup" | "zincrby" => KeyAccess::BOTH,
         "set" if words[3..].iter().any(|word| word.eq_ignore_ascii_case(b"get")) => KeyAccess::BOTH,
         "rename" | "renamenx" | "smove" | "lmove" | "blmove" | "rpoplpush" | "brpoplpush" => {
             if is_first {

@@ -1,4 +1,4 @@
-//! `EVAL` and its kin.
+//! `EVAL`, `FCALL` and their kin.
 //!
 //! The script runs on a thread of its own, and sends each of its commands to the task of its connection, which executes it
 //! on the draft of the [attempt](super::attempts). So nothing is written unless the script ends, and others are served
@@ -7,81 +7,113 @@
 mod calls;
 pub(super) mod interpreter;
 
-use std::future::pending;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use proto::doors::Question;
-use proto::resp::{Command, Value, Version, Writer, parse_integer};
+use proto::resp::{Command, Value, Writer, parse_integer};
 use types::layout::{self, Key};
 
 use super::args::{NOT_INTEGER, is, kept, rest};
 use super::attempt::{Attempt, Halt};
 use super::collections::check_releases;
+use super::function;
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::session::Session;
-use crate::doors::hub::{Hub, Scripts};
+use crate::doors::hub::{Hub, Run};
 use interpreter::{Ask, Program};
 
-/// A script with its arguments.
+/// A script or a function, with its arguments.
 #[derive(Debug)]
 pub(super) struct Eval {
-    program: Program,
+    target: Target,
     names: Vec<Bytes>,
     arguments: Vec<Bytes>,
     database: u8,
+}
+
+#[derive(Debug)]
+enum Target {
+    Script(Program, Rights),
+    /// The words of an `FCALL`. The function is looked up when it runs, since the same transaction may load it.
+    Function(Vec<Bytes>),
+}
+
+/// The commands that a script may call, beside the permissions of its user.
+#[derive(Clone, Copy, Debug)]
+struct Rights {
     is_read_only: bool,
     allows_oom: bool,
 }
 
-/// Counts a script until it is dropped.
-struct Counted<'a>(&'a AtomicUsize);
-
-impl<'a> Counted<'a> {
-    fn new(counter: &'a AtomicUsize) -> Counted<'a> {
-        counter.fetch_add(1, Relaxed);
-        Counted(counter)
-    }
-}
-
-impl Drop for Counted<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Relaxed);
-    }
-}
-
 impl Eval {
-    /// Parses `EVAL script numkeys key ... argument ...`, or a form with a digest.
+    /// Parses `EVAL script numkeys key ... argument ...`, or a form with a digest or the name of a function.
     pub(super) async fn parse(session: &Session<'_>, command: &Command) -> Result<Eval, Problem> {
-        let count = usize::try_from(parse_integer(&command[2]).ok_or(NOT_INTEGER)?);
+        let is_function = is(command, 0, "fcall") || is(command, 0, "fcall_ro");
+        let invalid = if is_function {
+            Problem::Text("ERR Bad number of keys provided")
+        } else {
+            NOT_INTEGER
+        };
+        let count = usize::try_from(parse_integer(&command[2]).ok_or(invalid)?);
         let count = count.map_err(|_| Problem::Text("ERR Number of keys can't be negative"))?;
         let mut names = rest(command, 3);
         if count > names.len() {
             return Err(Problem::Text("ERR Number of keys can't be greater than number of args"));
         }
         check_releases(session)?;
-        let hub = &session.context.hub;
-        let program = match is(command, 0, "eval") || is(command, 0, "eval_ro") {
-            true => load(hub, kept(command, 1)).await?,
-            false => find(hub, &command[1])
-                .await
-                .ok_or(Problem::Text("NOSCRIPT No matching script. Please use EVAL."))?,
+        let target = match is_function {
+            true => Target::Function(rest(command, 0)),
+            false => script_of(session, command).await?,
         };
-        let is_read_only =
-            is(command, 0, "eval_ro") || is(command, 0, "evalsha_ro") || program.is_read_only();
-        let allows_oom = program.allows_oom();
-        if allows_oom == Some(false) && !is_read_only && session.context.is_out_of_memory() {
-            return Err(Problem::Text(OUT_OF_MEMORY));
-        }
-        let (arguments, allows_oom) = (names.split_off(count), allows_oom == Some(true));
-        Ok(Eval { program, arguments, names, database: session.database, is_read_only, allows_oom })
+        let arguments = names.split_off(count);
+        Ok(Eval { target, arguments, names, database: session.database })
     }
 
     /// Returns the keys that it declares.
     pub(super) fn keys(&self) -> Vec<Key> {
         self.names.iter().map(|name| layout::key(self.database, name)).collect()
     }
+}
+
+/// Returns the script that `EVAL` or one of its kin names.
+async fn script_of(session: &Session<'_>, command: &Command) -> Result<Target, Problem> {
+    let hub = &session.context.hub;
+    let program = match is(command, 0, "eval") || is(command, 0, "eval_ro") {
+        true => load(hub, kept(command, 1)).await?,
+        false => find(hub, &command[1])
+            .await
+            .ok_or(Problem::Text("NOSCRIPT No matching script. Please use EVAL."))?,
+    };
+    let is_read_only =
+        is(command, 0, "eval_ro") || is(command, 0, "evalsha_ro") || program.is_read_only();
+    let allows_oom = program.allows_oom();
+    if allows_oom == Some(false) && !is_read_only && session.context.is_out_of_memory() {
+        return Err(Problem::Text(OUT_OF_MEMORY));
+    }
+    Ok(Target::Script(program, Rights { is_read_only, allows_oom: allows_oom == Some(true) }))
+}
+
+/// Returns the function that `FCALL` names, or the error reply.
+async fn function_of(
+    session: &mut Session<'_>,
+    attempt: &mut Attempt,
+    words: &[Bytes],
+) -> Result<Result<(Program, Rights), &'static str>, Halt> {
+    let Some((program, flags)) = function::find(session, attempt, &words[1]).await? else {
+        return Ok(Err("ERR Function not found"));
+    };
+    let has = |flag: &str| flags.iter().any(|it| it == flag);
+    let rights = Rights { is_read_only: has("no-writes"), allows_oom: has("allow-oom") };
+    Ok(if rights.is_read_only {
+        Ok((program, rights))
+    } else if words[0].eq_ignore_ascii_case(b"fcall_ro") {
+        Err("ERR Can not execute a script with write flag using *_ro command.")
+    } else if !rights.allows_oom && session.context.is_out_of_memory() {
+        Err(OUT_OF_MEMORY)
+    } else {
+        Ok((program, rights))
+    })
 }
 
 /// Checks a script, and keeps it.
@@ -106,19 +138,30 @@ pub(super) async fn find(hub: &Hub, digest: &[u8]) -> Option<Program> {
     Program::new(source).ok()
 }
 
-/// Runs a script on a draft, and returns its reply in RESP.
+/// Runs a script or a function on a draft, and returns its reply in RESP.
 pub(super) async fn run(
     session: &mut Session<'_>,
     attempt: &mut Attempt,
     eval: &Eval,
 ) -> Result<Bytes, Halt> {
     let (database, version) = (session.database, session.version);
-    session.select(eval.database);
-    let scripts = &session.context.hub.scripts;
-    let _running = Counted::new(&scripts.running);
-    let value = tokio::select! {
-        value = serve(session, attempt, eval, version) => value,
-        never = become_overdue(scripts) => never,
+    let (found, call) = match &eval.target {
+        Target::Script(program, rights) => (Ok((program.clone(), *rights)), None),
+        Target::Function(words) => {
+            (function_of(session, attempt, words).await?, Some(words.clone()))
+        }
+    };
+    let value = match found {
+        Ok(found) => {
+            session.select(eval.database);
+            let mut listed = session.context.hub.runs.begin(call);
+            let run = Arc::clone(&listed.run);
+            tokio::select! {
+                value = serve(session, attempt, eval, found, run) => value,
+                never = listed.become_overdue() => never,
+            }
+        }
+        Err(text) => Ok(Value::Error(text.into())),
     };
     session.select(database);
     session.version = version;
@@ -127,30 +170,20 @@ pub(super) async fn run(
     Ok(reply.freeze())
 }
 
-/// Counts a script as overdue from `busy-reply-threshold` on. It never returns.
-async fn become_overdue<T>(scripts: &Scripts) -> T {
-    if let ms @ 1.. = scripts.busy_after_ms.load(Relaxed) {
-        tokio::time::sleep(Duration::from_millis(ms)).await;
-        let _overdue = Counted::new(&scripts.overdue);
-        return pending().await;
-    }
-    pending().await
-}
-
 /// Starts a script, and answers it until it ends.
 async fn serve(
     session: &mut Session<'_>,
     attempt: &mut Attempt,
     eval: &Eval,
-    version: Version,
+    (program, rights): (Program, Rights),
+    run: Arc<Run>,
 ) -> Result<Value, Halt> {
-    let context = session.context;
-    let mut asks = eval.program.start(context, eval.names.clone(), eval.arguments.clone(), version);
+    let mut asks = program.start(run, eval.names.clone(), eval.arguments.clone(), session.version);
     loop {
         match asks.recv().await {
             Some(Ask::Call(words, version, reply)) => {
                 session.version = version;
-                drop(reply.send(calls::call(session, attempt, &words, eval).await?));
+                drop(reply.send(calls::call(session, attempt, &words, rights).await?));
             }
             Some(Ask::MayCall(words, reply)) => drop(reply.send(calls::may_call(session, &words))),
             Some(Ask::End(result)) => return result.map_err(Halt::refused),

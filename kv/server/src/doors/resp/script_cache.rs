@@ -1,7 +1,5 @@
 //! `SCRIPT`.
 
-use std::sync::atomic::Ordering::Relaxed;
-
 use bytes::BytesMut;
 use proto::doors::Question;
 use proto::resp::{Command, Writer};
@@ -35,11 +33,8 @@ pub(super) async fn run(
             out.ok();
         }
         b"flush" => return Err(Problem::Text("ERR SCRIPT FLUSH only support SYNC|ASYNC option")),
-        b"kill" if hub.scripts.running.load(Relaxed) == 0 => {
-            return Err(Problem::Text("NOTBUSY No scripts in execution right now."));
-        }
         b"kill" => {
-            hub.scripts.kills.fetch_add(1, Relaxed);
+            hub.runs.kill(false).map_err(Problem::Text)?;
             out.ok();
         }
         _ => help("script", &mut out),

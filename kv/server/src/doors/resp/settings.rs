@@ -107,7 +107,7 @@ fn change<'a>(
     Ok(Some(match name {
         "acllog-max-len" => defer(length()?, |it| users.denials.lock().entries_max = it),
         "busy-reply-threshold" | "lua-time-limit" => {
-            defer(number(0)?.unsigned_abs(), |it| hub.scripts.busy_after_ms.store(it, Relaxed))
+            defer(number(0)?.unsigned_abs(), |it| hub.runs.busy_after_ms.store(it, Relaxed))
         }
         "notify-keyspace-events" if !context.config.is_leaderless() => {
             defer(text.parse()?, |it| hub.notifier.set(it))
@@ -146,7 +146,7 @@ fn defer<'a, T: 'a>(value: T, apply: impl FnOnce(T) + 'a) -> Change<'a> {
 /// Returns the configuration with the names of redis.
 fn redis_config(context: &Context) -> Vec<(&'static str, String)> {
     let Context { config, users, slow_log, hub, .. } = context;
-    let busy_after_ms = hub.scripts.busy_after_ms.load(Relaxed);
+    let busy_after_ms = hub.runs.busy_after_ms.load(Relaxed);
     let keeps = config.engine != EngineKind::Memory;
     let fsync = match config.sync {
         Sync::Always => "always",

@@ -53,7 +53,7 @@ pub(crate) enum Step {
     Flush(Vec<NodeCommand>),
     /// Exchange the keys of two databases.
     Swap([u8; 2]),
-    /// Run a script.
+    /// Run a script or a function, or manage the libraries of functions.
     Script,
     /// Ask all stores: `PUBLISH`, `PUBSUB`, `SCRIPT`.
     Ask,
@@ -101,11 +101,6 @@ impl Spec {
     /// Whether it is a read or a write of keys.
     pub(crate) fn touches_keys(&self) -> bool {
         self.flags.iter().any(|flag| matches!(*flag, "readonly" | "write"))
-    }
-
-    /// Whether it runs a script.
-    pub(crate) fn is_eval(&self) -> bool {
-        self.name.starts_with("eval")
     }
 }
 

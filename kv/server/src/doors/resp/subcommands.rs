@@ -7,7 +7,7 @@ use super::problem::{Problem, no_subcommand, wrong_arity};
 /// Subcommands of a command, with their arity as in [`Spec::arity`](super::spec::Spec::arity).
 pub(super) type Subcommands = &'static [(&'static str, i64)];
 
-/// The subcommands with which clients look for slots. Those that administer a Redis Cluster are unknown here.
+/// The subcommands with which clients look for slots, and `RESET`. The others that administer a Redis Cluster are unknown here.
 const CLUSTER: Subcommands = &[
     ("countkeysinslot", 3),
     ("getkeysinslot", 4),
@@ -17,6 +17,7 @@ const CLUSTER: Subcommands = &[
     ("links", 2),
     ("myid", 2),
     ("nodes", 2),
+    ("reset", -2),
     ("shards", 2),
     ("slots", 2),
 ];
@@ -62,6 +63,17 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
             &[("count", 2), ("docs", -2), ("getkeys", -3), ("help", 2), ("info", -2), ("list", -2)]
         }
         "config" => &[("get", -3), ("help", 2), ("resetstat", 2), ("rewrite", 2), ("set", -4)],
+        "function" => &[
+            ("delete", 3),
+            ("dump", 2),
+            ("flush", -2),
+            ("help", 2),
+            ("kill", 2),
+            ("list", -2),
+            ("load", -3),
+            ("restore", -3),
+            ("stats", 2),
+        ],
         "pubsub" => &[
             ("channels", -2),
             ("help", 2),

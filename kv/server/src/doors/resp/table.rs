@@ -9,8 +9,8 @@ use super::spec::{Answer, Group, Spec, Step};
 use super::subcommands::{check, takes};
 use super::transaction;
 use super::{
-    acl, bits, client, collections, connection, database, expiry, info, integers, keys, random_key,
-    scan, server, set, settings, slowlog, strings, subscribe, swap,
+    acl, bits, client, collections, connection, database, expiry, function, info, integers, keys,
+    random_key, scan, server, set, settings, slowlog, strings, subscribe, swap,
 };
 
 const R: &[&str] = &["readonly"];
@@ -104,8 +104,11 @@ commands! {
     "expire", -3, WF, Fixed(1, 1, 1), Generic, "1.0.0", expiry::expire, "Sets the time to live in seconds.";
     "expireat", -3, WF, Fixed(1, 1, 1), Generic, "1.2.0", expiry::expireat, "Sets the expiry as a Unix time in seconds.";
     "expiretime", 2, RF, Fixed(1, 1, 1), Generic, "7.0.0", expiry::expiretime, "Returns the expiry as a Unix time in seconds.";
+    "fcall", -3, S, Counted(2), Scripting, "7.0.0", script, "Runs a loaded function atomically.";
+    "fcall_ro", -3, S, Counted(2), Scripting, "7.0.0", script, "Runs a loaded function that only reads.";
     "flushall", -1, W, NONE, Server, "1.0.0", keys::flushall, "Removes the keys of all databases.";
     "flushdb", -1, W, NONE, Server, "1.0.0", keys::flushdb, "Removes the keys of the database.";
+    "function", -2, S, NONE, Scripting, "7.0.0", function::function, "Manages the libraries of functions.";
     "get", 2, RF, Fixed(1, 1, 1), String, "1.0.0", strings::get, "Reads a value.";
     "getbit", 3, RF, Fixed(1, 1, 1), Bitmap, "2.2.0", bits::getbit, "Reads a bit of a value.";
     "getdel", 2, WF, Fixed(1, 1, 1), String, "6.2.0", strings::getdel, "Reads a value and removes the key.";

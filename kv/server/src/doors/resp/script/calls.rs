@@ -7,7 +7,7 @@ use node::Read;
 use proto::doors::Question;
 use proto::resp::{Command, Limits, ReplyDecoder, Value, Writer};
 
-use super::Eval;
+use super::Rights;
 use crate::acl::{Denial, Scope};
 use crate::doors::resp::attempt::{Attempt, Halt};
 use crate::doors::resp::problem::{OUT_OF_MEMORY, Problem};
@@ -34,9 +34,9 @@ fn admit(
     attempt: &Attempt,
     spec: &Spec,
     command: &Command,
-    eval: &Eval,
+    rights: Rights,
 ) -> Result<(), Problem> {
-    check_rules(session, spec, command, eval.is_read_only).map_err(Problem::Text)?;
+    check_rules(session, spec, command, rights.is_read_only).map_err(Problem::Text)?;
     let mut options = command
         .iter()
         .skip(if spec.name == "xread" { 1 } else { 4 })
@@ -51,7 +51,7 @@ fn admit(
     }
     // As in Redis, a script that has begun to write may go on.
     if spec.flags.contains(&"denyoom")
-        && !eval.allows_oom
+        && !rights.allows_oom
         && attempt.draft.changed().next().is_none()
         && session.context.is_out_of_memory()
     {
@@ -92,7 +92,7 @@ pub(super) async fn call(
     session: &mut Session<'_>,
     attempt: &mut Attempt,
     words: &[Bytes],
-    eval: &Eval,
+    rights: Rights,
 ) -> Result<Value, Halt> {
     let (begun, mut output, context) = (Instant::now(), BytesMut::new(), session.context);
     match find(words) {
@@ -102,7 +102,7 @@ pub(super) async fn call(
             output.extend_from_slice(b"-ERR Unknown Redis command called from script\r\n")
         }
         Ok((spec, command)) => {
-            match admit(session, attempt, spec, &command, eval) {
+            match admit(session, attempt, spec, &command, rights) {
                 Ok(()) => execute(session, attempt, spec, &command, &mut output).await?,
                 Err(problem) => {
                     problem.write(&mut Writer::new(&mut output, session.version));
