@@ -4,6 +4,10 @@ use std::process::ExitCode;
 
 use tinykv_server::config::Request;
 
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let request = Request::parse_scheduler(std::env::args().collect());
     tinykv_server::program::main("tinyscheduler-server", request)

@@ -20,6 +20,10 @@ use crate::flags::{Flags, Request};
 /// Pause between attempts to reach the cluster.
 const CONNECT_PAUSE: Duration = Duration::from_millis(500);
 
+#[cfg(feature = "mimalloc")]
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let result = match Flags::request(std::env::args_os().collect()) {
         Ok(Request::Run(flags)) => start(&flags),
