@@ -19,7 +19,7 @@ const TESTKIT: &str = "kv/testkit";
 const TESTKIT_UNNEEDED: [&str; 2] = ["either", "syn2"];
 
 /// The crates whose default features no stage needs.
-const WITHOUT_DEFAULTS: [&str; 3] = ["kv/server", "kv/sim", "kv/sql"];
+const WITHOUT_DEFAULTS: [&str; 2] = ["kv/server", "kv/sim"];
 
 /// The dev-dependencies that stay even if no suite names them, because they unify features.
 const UNIFYING: [&str; 4] = ["engine", "futures-core", "slab", "testkit"];

@@ -2,7 +2,7 @@
 //! snapshot, and when it has lost its disk and is replaced.
 //!
 //! Eight clients write through the other stores all the time. `make recovery` prints the figures
-//! with a GiB of data (`MIB=1024`); as a test it has one MiB, and only looks that all is there.
+//! with a GiB of data (`MIB=1024`); as a test it has one MiB and two clients, and only looks that all is there.
 
 #![expect(clippy::print_stdout, reason = "it says what it does, and how to replay it")]
 
@@ -53,8 +53,7 @@ struct Load {
 }
 
 impl Load {
-    /// Starts the clients, each of which waits for `pause` between two writes.
-    fn start(through: &[SocketAddr], pause: Duration) -> Load {
+    fn start(through: &[SocketAddr], clients: usize) -> Load {
         let started = Instant::now();
         // An hour.
         let buckets: Arc<Vec<AtomicU64>> =
@@ -68,7 +67,6 @@ impl Load {
                 let mut turn = 0;
                 while !stop.load(Ordering::SeqCst) {
                     turn += 1;
-                    std::thread::sleep(pause);
                     if client.run(&format!("SET load:{number}:{} {value}", turn % 1000)) == "OK" {
                         let bucket = started.elapsed().as_millis() / BUCKET.as_millis();
                         buckets[bucket as usize].fetch_add(1, Ordering::SeqCst);
@@ -76,7 +74,7 @@ impl Load {
                 }
             })
         };
-        let threads = (0..CLIENTS).map(client).collect();
+        let threads = (0..clients).map(client).collect();
         Load { started, buckets, stop, threads }
     }
 
@@ -148,8 +146,8 @@ fn a_store_comes_back_with_all_its_data() {
     let witness = cluster.leader(&[1]);
     let (back, lost) = (witness % 3 + 1, (witness + 1) % 3 + 1);
     // As a test it shares the machine with others.
-    let pause = Duration::from_millis(if mib > 100 { 0 } else { 20 });
-    let load = Load::start(&[cluster.stores[&witness].resp()], pause);
+    let clients = if mib > 100 { CLIENTS } else { 2 };
+    let load = Load::start(&[cluster.stores[&witness].resp()], clients);
     let usual = if mib > 100 { 20_000 } else { 200 };
     let now = || load.started.elapsed();
 

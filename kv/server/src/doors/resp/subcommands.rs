@@ -22,6 +22,18 @@ const CLUSTER: Subcommands = &[
     ("slots", 2),
 ];
 
+const FUNCTION: Subcommands = &[
+    ("delete", 3),
+    ("dump", 2),
+    ("flush", -2),
+    ("help", 2),
+    ("kill", 2),
+    ("list", -2),
+    ("load", -3),
+    ("restore", -3),
+    ("stats", 2),
+];
+
 /// Returns the subcommands of a command; none if it has no such form.
 pub(super) fn subcommands(name: &str) -> Subcommands {
     match name {
@@ -63,17 +75,7 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
             &[("count", 2), ("docs", -2), ("getkeys", -3), ("help", 2), ("info", -2), ("list", -2)]
         }
         "config" => &[("get", -3), ("help", 2), ("resetstat", 2), ("rewrite", 2), ("set", -4)],
-        "function" => &[
-            ("delete", 3),
-            ("dump", 2),
-            ("flush", -2),
-            ("help", 2),
-            ("kill", 2),
-            ("list", -2),
-            ("load", -3),
-            ("restore", -3),
-            ("stats", 2),
-        ],
+        "function" => FUNCTION,
         "pubsub" => &[
             ("channels", -2),
             ("help", 2),
