@@ -3,6 +3,9 @@
 CARGO ?= cargo
 # More arguments for `make run` and `make test`, as in: make run ARGS='--engine memory'
 ARGS ?=
+# The allocator of the servers in release builds. With ALLOCATOR=system they need no C compiler, and take more CPU.
+ALLOCATOR ?= mimalloc
+MALLOC = $(if $(filter system,$(ALLOCATOR)),,--features $(ALLOCATOR))
 
 # What cargo needs to build with RocksDB: bindgen loads libclang to make the bindings, and the
 # library is compiled once, for all profiles (minutes).
@@ -23,13 +26,13 @@ help: ## list the targets
 
 run: ## build and start a store in ./data (ENGINE=lsm|memory|rocksdb, ARGS='--sync interval' and the like)
 ifeq ($(ENGINE),rocksdb)
-	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-server --features rocksdb -- --path data --engine rocksdb $(ARGS)
+	$(WITH_ROCKSDB) $(CARGO) run --release $(MALLOC) --package tinykv-server --features rocksdb -- --path data --engine rocksdb $(ARGS)
 else
-	$(CARGO) run --release --package tinykv-server -- --path data $(if $(ENGINE),--engine $(ENGINE)) $(ARGS)
+	$(CARGO) run --release $(MALLOC) --package tinykv-server -- --path data $(if $(ENGINE),--engine $(ENGINE)) $(ARGS)
 endif
 
 cluster: ## build and start a cluster of 3 stores in ./cluster (NODES=5, ARGS='--port 7000' and the like)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	target/release/tinykv cluster start --nodes $(or $(NODES),3) $(ARGS)
 
 test: ## run all tests, side by side if cargo-nextest is installed (ARGS='-p tinykv-engine' and the like)
@@ -76,7 +79,7 @@ bench-syncs: ## count what each backend syncs while it writes, by strace
 	$(WITH_ROCKSDB) $(CARGO) run --release --package tinykv-bench -- syncs $(ARGS)
 
 bench-pools: ## one server thread against several, and the pools of threads for reads (RUNS=9 SIZE=1024 and the like)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/pools.sh
 
 # Modules of the server's suite that are left out, as in SKIP='cluster:: regions::'.
@@ -140,7 +143,7 @@ fmt-check:
 	$(CARGO) fmt --check
 
 clippy:
-	$(CARGO) clippy --all-targets --test '*' -- -D warnings
+	$(CARGO) clippy --all-targets --test '*' --features mimalloc -- -D warnings
 
 docs-check:
 	RUSTDOCFLAGS='-D warnings' $(CARGO) doc --no-deps --document-private-items
@@ -178,11 +181,11 @@ test-tikv: ## run TiKV's clients for Python against a cluster
 	$(TEST_OUTSIDE) interop::programs::tikv_client $(ARGS)
 
 test-tikv-clients: ## run the test suites of TiKV's clients for Rust against a cluster (KILL=store|scheduler, ARGS=txn_bank)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/tests/tikv/suites.sh $(ARGS)
 
 test-surrealdb: ## run SurrealDB with its TiKV storage against a cluster (its first build takes minutes)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/tests/tikv/surrealdb.sh
 
 $(INTEROP_NODE)/redis:
@@ -206,7 +209,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 REDIS_PYTHON = BIN=target/release $(PYTHON) -B
 
 redis-release:
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 
 test-redis-suite: redis-release ## run Redis's own tests on it (REDIS_SOURCE=checkout of Redis 7.0, ARGS='--stores 5 type/hash')
 	$(REDIS_PYTHON) $(REDIS_TESTS)/suite.py --source '$(or $(REDIS_SOURCE),$(error set REDIS_SOURCE to a checkout of Redis 7.0))' $(ARGS)
@@ -273,13 +276,13 @@ kill-test: ## kill -9 a loaded server again and again, and look for what was ack
 ROUNDS ?= 20
 
 failover: ## kill -9 the leader of stores and of schedulers again and again, and measure how long clients wait (ROUNDS=20)
-	ROUNDS=$(ROUNDS) $(CARGO) test --release --package tinykv-server --test suite failover:: $(ARGS) -- --nocapture
+	ROUNDS=$(ROUNDS) $(CARGO) test --release $(MALLOC) --package tinykv-server --test suite failover:: $(ARGS) -- --nocapture
 
 MINUTES ?= 10
 SEED ?= 1
 
 faults: ## kill, stop and cut off stores and schedulers for MINUTES, and judge what clients saw (MINUTES=10 SEED=1)
-	MINUTES=$(MINUTES) SEED=$(SEED) $(CARGO) test --release --package tinykv-server --test suite faults:: $(ARGS) -- --nocapture
+	MINUTES=$(MINUTES) SEED=$(SEED) $(CARGO) test --release $(MALLOC) --package tinykv-server --test suite faults:: $(ARGS) -- --nocapture
 
 faults-leaderless: ## the same with a leaderless cluster, whose stores also lose disks, leave and join (MINUTES=10)
 	MINUTES=$(MINUTES) $(CARGO) test --release --package tinykv-client --test cluster always_takes_writes $(ARGS) -- --nocapture
@@ -287,10 +290,10 @@ faults-leaderless: ## the same with a leaderless cluster, whose stores also lose
 MIB ?= 1024
 
 recovery: ## how long a store with MIB of data takes to come back, and what clients notice (MIB=1024)
-	MIB=$(MIB) $(CARGO) test --release --package tinykv-server --test suite recovery:: $(ARGS) -- --nocapture
+	MIB=$(MIB) $(CARGO) test --release $(MALLOC) --package tinykv-server --test suite recovery:: $(ARGS) -- --nocapture
 
 bench-redis: ## compare with redis-server under redis-benchmark (RUNS=9 SYNCS=always PIPELINES=1 and the like)
-	$(CARGO) build --release --package tinykv-server
+	$(CARGO) build --release $(MALLOC) --package tinykv-server
 	kv/server/bench/redis.sh
 
 FUZZ_SECONDS ?= 60
@@ -304,61 +307,61 @@ bench-counts: ## messages, entries, syncs and round trips per operation, the sam
 	$(CARGO) run --release --package tinykv-sim -- counts $(ARGS)
 
 bench-regions: ## CPU per SET and per GET by the number of regions (REGIONS='1 100 1000' RUNS=3)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/regions.sh
 
 bench-shards: ## the share of each thread in a store's CPU (SHARDS='1 4' CLIENTS='64 1024' REGIONS=100)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/shards.sh
 
 bench-spread: ## how evenly transactions load the stores of a cluster (NODES=5 REGIONS=60)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/spread.sh
 
 bench-cost: ## CPU and memory by stores and regions, idle and loaded (NODES='1 3 5' REGIONS='1 100 10000' IDLE=10 ACTIVE=10 RATE=2000)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/cost.sh
 
 bench-scheduler: ## timestamps a second, and what a split and a move of a region cost clients (CLIENTS='1 16 256' EVENTS=10 RATE=2000)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/scheduler.sh
 
 bench-backup: ## time of backups and of a restore, and what writers notice (MIB=1024 RATE=2000)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/backup.sh
 
 rolling-update: ## update a loaded cluster from the newest release, or from the programs in the folder OLD
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	old=$${OLD:-$$(.ci/build-release $(RELEASE))} && OLD=$$old kv/server/bench/rolling.sh
 
 deb: sql-release ## build a Debian package into target/debian (needs dpkg-dev)
 	docs/ops/debian/build.sh
 
 bench-cluster: ## compare a cluster of three with etcd (RUNS=5 CLIENTS='1 64 256' REGIONS='1 10 100' and the like)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/etcd.sh
 
 bench-cluster-ycsb: ## the same under YCSB's workloads (WORKLOADS=a,b,c,f,d,e CLIENTS=64 KEYS=100000)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	WORKLOADS="$${WORKLOADS:-a b c f d e}" kv/server/bench/etcd.sh
 
 bench-txn: ## transactions by kind of commit, and under contention (CLIENTS='1 16 64' SIZES='1 5')
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/txn.sh
 
 bench-grpc: ## TiKV's client on a cluster of three, beside a stub and the native client (RUNS=5 CLIENTS=50)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	$(CARGO) build --release --manifest-path kv/server/bench/cluster/Cargo.toml --target-dir target/rivals
 	kv/server/bench/grpc.sh
 
 bench-garage: ## compare a leaderless cluster with Garage (needs garage and wrk; RUNS=5 CLIENTS='1 16 64')
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	$(PYTHON) kv/server/bench/garage.py
 
 bench-tls: ## writes and reads of a cluster of three, with and without TLS (RUNS=5 CLIENTS=64)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/tls.sh
 
 bench-net: ## messages a second between two nodes, with each kind of protection, beside bare TCP
@@ -368,7 +371,7 @@ sim-paxos: ## the Paxos example of the message layer on a faulty network, from 1
 	$(CARGO) run --release --package tinykv-net --example paxos simulate 10000
 
 bench-leaderless: ## compare a leaderless cluster at each level with one that replicates by raft (RUNS=5 CLIENTS='1 16 64' IDLE=1)
-	$(CARGO) build --release --package tinykv-server --package tinykv-client
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/leaderless.sh
 
 mutants-rocksdb: ## the same for the code that needs RocksDB, and for the bench

@@ -16,7 +16,7 @@ sim-membership: ## how soon leaderless stores notice deaths and joins, with 5, 5
 
 .PHONY: sql sql-release
 sql-release:
-	$(CARGO) build --release --package tinykv-server --package tinykv-client --package tinykv-sql
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client --package tinykv-sql
 
 sql: sql-release ## build and start a cluster in ./cluster with tinysql-server on port 4000 (NODES=1, ARGS='-P 3306')
 	BIN=target/release NODES=$(NODES) kv/sql/cluster.sh $(ARGS)

@@ -5,7 +5,7 @@
 FROM rust:1.95-slim-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked --package tinykv-server --package tinykv-client --package tinykv-sql
+RUN cargo build --release --locked --features mimalloc --package tinykv-server --package tinykv-client --package tinykv-sql
 
 FROM debian:bookworm-slim
 RUN useradd --system --home-dir /var/lib/tinykv --create-home tinykv
