@@ -63,8 +63,7 @@ impl Draft {
         }
         changes.iter().try_for_each(|it| draft.add_constraint(it))?;
         draft.drop_implicit_indexes();
-        draft.validate()?;
-        draft.check_json_keys(old).map(|()| draft)
+        draft.validate().map(|()| draft)
     }
 
     /// Builds the new list of columns. The keys still have positions in the old one.
@@ -366,12 +365,9 @@ fn key_columns(table: &Table, names: &[String]) -> Result<Vec<usize>> {
     if let Some(name) = repeated(names.iter().map(String::as_str))? {
         bail!(DuplicateColumn, "Duplicate column name '{name}'");
     }
-    let position = |name: &String| match table.column(name) {
-        Ok(at) if table.columns[at].ty == Type::Json => {
-            Err(Error::unsupported(&format!("keys on the JSON column '{name}'")))
-        }
-        Ok(at) => Ok(at),
-        Err(_) => bail!(UnknownKeyColumn, "Key column '{name}' doesn't exist in table"),
+    let position = |name: &String| {
+        let unknown = |_| error!(UnknownKeyColumn, "Key column '{name}' doesn't exist in table");
+        table.column(name).map_err(unknown)
     };
     names.iter().map(position).collect()
 }

@@ -259,7 +259,7 @@ impl KeyColumn<'_> {
     /// Whether the column is compared with values of a type in the order of its keys. Text is not, with numbers.
     fn keeps_order(&self, other: &Type) -> bool {
         match (self.ty.widened(), other.widened()) {
-            // Indexes on JSON can no longer be created. Existing ones are in the order of the text.
+            // A key on JSON holds the text, in which 100 comes before 9, and 9.0 is not 9.
             (Type::Json, _) | (_, Type::Json) => false,
             (_, Type::Null) => true,
             (Type::Bytes(_), _) => other.is_string(),

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::join::{Join, Relation};
+use crate::datum::Type;
 use crate::error::{Result, bail};
 use crate::plan::{Expr, Slot};
 use crate::syntax::ast::Comparison;
@@ -76,7 +77,10 @@ impl Grouping {
             let is_one_row = match relation {
                 Relation::Table(source) => source.table.keys().any(|(_, key, is_unique)| {
                     let is_fixed = |at: &usize| {
-                        source.table.columns[*at].is_not_null
+                        let column = &source.table.columns[*at];
+                        // A unique key admits JSON documents that are equal but have different texts.
+                        column.is_not_null
+                            && column.ty != Type::Json
                             && !self.varying.contains(&(source.first + at))
                     };
                     is_unique && key.iter().all(is_fixed)

@@ -57,7 +57,7 @@ def print_kinds(outcomes: Sequence[Outcome], examples: int) -> None:
     for message, count in collections.Counter(it for outcome in outcomes for it in outcome.refusals).most_common():
         print(f"{count} x refused: {message}")
     if tolerated := sum(it.tolerated for it in outcomes):
-        print(f"{tolerated} x not compared: a default or a key of a TEXT column, which MySQL rejects")
+        print(f"{tolerated} x not compared: a default or a key of a TEXT, BLOB or JSON column, which MySQL rejects")
 
 
 def print_rate(name: str, outcomes: Sequence[Outcome]) -> float:

@@ -12,8 +12,8 @@ from server_pair import REFUSED, ConnectionLostError, Pair, connected, disagreem
 from shrinking import Difference, Shrinker
 from sql_tree import Describe, Effect, Step
 
-# MySQL's errors for defaults and keys of TEXT columns, which the server accepts because version 0.1.0 did.
-TOLERATED = (1101, 1170)
+# MySQL's errors for defaults and keys of TEXT, BLOB and JSON columns, which the server accepts as version 0.1.0 did.
+TOLERATED = (1101, 1170, 3152)
 
 
 @dataclasses.dataclass(frozen=True)

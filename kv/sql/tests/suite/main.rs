@@ -8,6 +8,7 @@ mod charsets;
 mod costs;
 mod flags;
 mod foreign_keys;
+mod json_keys;
 mod large;
 mod limits;
 mod load;

@@ -96,6 +96,25 @@ fn json_keys_are_maintained_but_give_no_order() {
 }
 
 #[test]
+fn old_json_columns_take_new_keys() {
+    check(&[
+        ("CREATE UNIQUE INDEX u ON docs (k)", ""),
+        (
+            "INSERT INTO docs (j, k) VALUES ('1', JSON_OBJECT('a', 1.5))",
+            r#"error 1062: Duplicate entry '{"a": 1.5}' for key 'docs.u'"#,
+        ),
+        (
+            "ALTER TABLE docs ADD UNIQUE e (extra)",
+            "error 1062: Duplicate entry '[1]' for key 'docs.e'",
+        ),
+        ("ALTER TABLE docs DROP PRIMARY KEY, ADD PRIMARY KEY (k, j)", ""),
+        ("SELECT j FROM docs WHERE k = 7.0", "25"),
+        ("DELETE FROM docs WHERE k = 1e20; SELECT j FROM docs ORDER BY k", "25\n9"),
+        ("CHECK TABLE docs", "test.docs | check | status | OK"),
+    ]);
+}
+
+#[test]
 fn views_keep_their_columns_when_a_table_changes() {
     check(&[
         ("SELECT mail, secret FROM everything", "m | s"),

@@ -9,16 +9,6 @@ use crate::error::{Error, Result, bail};
 use crate::syntax::ast::{ForeignKeyClause, IndexClause, KeyPart};
 
 impl Draft {
-    /// Fails if a column of a key has become `JSON`. Tables of version 0.1.0 keep the ones that they have.
-    pub(super) fn check_json_keys(&self, old: &Table) -> Result<()> {
-        let was_json = |id| old.columns.iter().any(|it| it.id == id && it.ty == Type::Json);
-        let mut keyed = self.table.keys().flat_map(|it| it.1).map(|at| &self.table.columns[*at]);
-        match keyed.find(|it| it.ty == Type::Json && !was_json(it.id)) {
-            Some(it) => Err(Error::unsupported(&format!("keys on the JSON column '{}'", it.name))),
-            None => Ok(()),
-        }
-    }
-
     /// Adds a foreign key, and an index for it unless there is one.
     pub(super) fn add_foreign_key(&mut self, clause: &ForeignKeyClause) -> Result<()> {
         let (table, reference) = (&mut self.table, &clause.reference);
@@ -122,7 +112,10 @@ pub(super) fn add_index(table: &mut Table, clause: &IndexClause, is_implicit: bo
     let names: Vec<String> = clause.parts.iter().map(|part| column_for(table, part)).collect();
     let (columns, mut styles) = (key_columns(table, &names)?, Vec::new());
     for (column, part) in columns.iter().map(|at| &table.columns[*at]).zip(&clause.parts) {
-        let is_shorter = |prefix: &u32| matches!(column.ty, Type::Text(length, _) | Type::Bytes(length) if *prefix < length.limit());
+        let is_shorter = |prefix: &u32| match column.ty {
+            Type::Text(length, _) | Type::Bytes(length) => *prefix < length.limit(),
+            _ => column.ty == Type::Json,
+        };
         let style = PartStyle {
             column: column.id,
             prefix: part.prefix.filter(is_shorter),
