@@ -1,9 +1,11 @@
-//! The slots that a query reads. The other columns of its tables are neither sent nor decoded.
+//! The slots that a statement reads. The other columns of a query's tables are neither sent nor decoded.
 
 use std::collections::HashSet;
 use std::ptr;
 
-use super::{Bounds, Expr, Operator, Plan, Query, Scan, Slot, SortKey, Subquery};
+use super::{
+    Bounds, Expr, Operator, Plan, Query, Scan, Slot, SortKey, Statement, Subquery, Target, Test,
+};
 
 struct Usage {
     is_read: Vec<bool>,
@@ -11,16 +13,31 @@ struct Usage {
     visited: HashSet<*const Subquery>,
 }
 
-impl Query {
-    /// Returns for each of the statement's slots whether its value matters.
+impl Statement {
+    /// Returns for each slot whether its value matters. The rows that a write stores or deletes do not count.
     pub(crate) fn read_slots(&self, slots: usize) -> Vec<bool> {
         let mut usage = Usage { is_read: vec![false; slots], visited: HashSet::new() };
-        usage.query(self);
+        match self {
+            Statement::Query(query) => usage.query(query),
+            Statement::Insert(insert) => {
+                usage.plan(&insert.rows);
+                usage.target(&insert.target);
+            }
+            Statement::Update { rows, targets } => {
+                usage.plan(&rows.plan);
+                targets.iter().for_each(|it| usage.target(it));
+            }
+            Statement::Delete { rows, .. } => usage.plan(&rows.plan),
+        }
         usage.is_read
     }
 }
 
 impl Usage {
+    fn target(&mut self, target: &Target) {
+        self.exprs(target.assignments.iter().map(|it| &it.1));
+    }
+
     fn query(&mut self, query: &Query) {
         query.fields.iter().for_each(|it| self.is_read[it.slot] = true);
         self.plan(&query.plan);
@@ -112,7 +129,10 @@ impl Usage {
 
     fn subquery(&mut self, subquery: &Subquery) {
         if self.visited.insert(ptr::from_ref(subquery)) {
-            self.query(&subquery.query);
+            match subquery.test {
+                Test::Exists => self.plan(&subquery.query.plan),
+                _ => self.query(&subquery.query),
+            }
         }
     }
 

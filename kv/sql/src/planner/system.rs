@@ -1,12 +1,18 @@
 //! Tables of `information_schema` in a query. Tools ask about one table at a time, so only its rows are computed.
+//!
+//! The rows are constants of the plan, so they are needed before it is known which columns are read. The counters of
+//! `AUTO_INCREMENT` cost a transaction: a statement is planned without them, and once more if it turns out to read them.
 
 use std::sync::Arc;
 
-use super::Planner;
-use crate::datum::Value;
+use super::{Environment, Planner};
+use crate::datum::{Type, Value};
 use crate::error::Result;
-use crate::plan::{Expr, Query};
+use crate::plan::{Expr, Query, Statement};
 use crate::syntax::ast::{self, Comparison};
+
+/// The column of `TABLES` that shows a counter.
+const COUNTER: &str = "AUTO_INCREMENT";
 
 /// The columns and rows of a table of `information_schema`.
 pub(crate) type SystemTable = (Vec<&'static str>, Vec<Vec<Value>>);
@@ -16,7 +22,11 @@ pub(super) type Equalities = Vec<(Vec<String>, String)>;
 
 /// The values that a query demands of columns of a system table. Rows with others may be left out.
 #[derive(Debug, Default)]
-pub(crate) struct Subjects(Vec<(String, String)>);
+pub(crate) struct Subjects {
+    equalities: Vec<(String, String)>,
+    /// Whether the counters of `AUTO_INCREMENT` must be fetched.
+    pub(crate) has_counters: bool,
+}
 
 impl Subjects {
     /// Whether a row with this text in a column can matter, in whatever collation it is compared.
@@ -24,11 +34,27 @@ impl Subjects {
         let differs = |wanted: &str| {
             text.is_ascii() && wanted.is_ascii() && !text.trim().eq_ignore_ascii_case(wanted.trim())
         };
-        !self.0.iter().any(|(name, wanted)| name.eq_ignore_ascii_case(column) && differs(wanted))
+        !self
+            .equalities
+            .iter()
+            .any(|(name, wanted)| name.eq_ignore_ascii_case(column) && differs(wanted))
     }
 }
 
-impl Planner<'_> {
+impl<'a> Planner<'a> {
+    /// Creates a planner that leaves the counters null. Its plan is valid unless [`Planner::lacks_counters`].
+    pub(crate) fn without_counters(environment: Environment<'a>) -> Planner<'a> {
+        Planner { omitted_counters: Some(Vec::new()), ..Planner::new(environment) }
+    }
+
+    /// Whether the planned statement reads a counter that was left null.
+    pub(crate) fn lacks_counters(&self, statement: &Statement) -> bool {
+        self.omitted_counters.as_ref().filter(|it| !it.is_empty()).is_some_and(|omitted| {
+            let is_read = statement.read_slots(self.slots);
+            omitted.iter().any(|slot| is_read[*slot])
+        })
+    }
+
     /// Finds the equalities that follow from a condition.
     pub(super) fn equalities_of(&self, condition: &ast::Expr) -> Equalities {
         let text = |expr: &ast::Expr| match expr {
@@ -62,9 +88,9 @@ impl Planner<'_> {
             [.., table, column] if table == alias => Some((column.clone(), text.clone())),
             _ => None,
         });
-        let Some((columns, rows)) =
-            (self.environment.system_table)(name, &Subjects(own.collect()))?
-        else {
+        let subjects =
+            Subjects { equalities: own.collect(), has_counters: self.omitted_counters.is_none() };
+        let Some((columns, rows)) = (self.environment.system_table)(name, &subjects)? else {
             return Ok(None);
         };
         self.environment.dependencies.note_transient();
@@ -73,6 +99,11 @@ impl Planner<'_> {
         let mut query = self.values(&columns, rows)?;
         for field in query.fields.iter_mut().map(Arc::make_mut) {
             (field.strength, field.keeps_name) = (ast::Strength::System, true);
+            if field.name == COUNTER {
+                // The type must not depend on whether the values are there.
+                field.ty = Type::UNSIGNED;
+                self.omitted_counters.iter_mut().for_each(|it| it.push(field.slot));
+            }
         }
         Ok(Some(query))
     }

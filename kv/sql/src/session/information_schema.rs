@@ -23,7 +23,7 @@ enum Source {
     /// It can be read while the cluster is down.
     Server(fn(&Session) -> Rows),
     Catalog(fn(&Visible<'_>) -> Rows),
-    /// The catalog and the counters of `AUTO_INCREMENT`.
+    /// The catalog, and the counters of `AUTO_INCREMENT` if the statement reads them.
     Tables,
     Empty,
 }
@@ -240,7 +240,7 @@ impl Session {
             Source::Server(rows) => rows(self),
             Source::Catalog(rows) => self.with_visible(is_temporary, is_wanted, rows)?,
             Source::Tables => {
-                self.with_visible(is_temporary, is_wanted, |it| self.table_rows(it))??
+                self.with_visible(is_temporary, is_wanted, |it| self.table_rows(it, subjects))??
             }
             Source::Empty => Vec::new(),
         };
@@ -275,8 +275,11 @@ impl Session {
         }))
     }
 
-    fn table_rows(&self, visible: &Visible<'_>) -> Result<Rows> {
-        let counted = visible.tables.iter().filter(|it| it.auto_increment().is_some());
+    fn table_rows(&self, visible: &Visible<'_>, subjects: &Subjects) -> Result<Rows> {
+        let counted = visible
+            .tables
+            .iter()
+            .filter(|it| subjects.has_counters && it.auto_increment().is_some());
         let counters: Vec<u64> = counted.map(|it| it.counter_id).collect();
         let editor = self.instance.editor(self.variables.lock_wait(), &self.process.interrupt);
         let next_ids = editor.store.next_values(editor.options, &counters)?;

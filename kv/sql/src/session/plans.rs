@@ -206,12 +206,17 @@ fn limited(data: &Data, count: u64) -> Option<Data> {
 
 /// Returns the plan of a statement, and its size.
 fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
-    let mut planner = Planner::new(environment);
-    let (statement, slots) = (planner.statement(data)?, planner.slots);
+    let mut planner = Planner::without_counters(environment);
+    let mut statement = planner.statement(data)?;
+    if planner.lacks_counters(&statement) {
+        planner = Planner::new(environment);
+        statement = planner.statement(data)?;
+    }
+    let slots = planner.slots;
     let (read_slots, outputs, columns) = match &statement {
         Statement::Query(query) => {
             let columns = query.fields.iter().map(|it| ResultColumn::of(it)).collect();
-            (query.read_slots(slots), slots_of(&query.fields), columns)
+            (statement.read_slots(slots), slots_of(&query.fields), columns)
         }
         _ => Default::default(),
     };

@@ -51,6 +51,44 @@ fn common_statements_take_the_short_way() {
     }
 }
 
+#[test]
+fn counters_are_read_only_for_the_column_that_shows_them() {
+    let reads = Arc::new(Mutex::new(0));
+    let count = reads.clone();
+    let mut session = connect(&Stores::new(100).server(Options::default(), move |event| {
+        if let Event::Send(request @ Request::TxnRead(_)) = event {
+            *count.lock() += usize::from(format!("{request:?}").contains("m_next/"));
+        }
+        true
+    }));
+    execute(
+        &mut session,
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 7; CREATE TABLE u (s VARCHAR(9) PRIMARY KEY)",
+    )
+    .unwrap();
+    for (statement, expected, is_read) in [
+        ("SHOW TABLES", "t\nu", false),
+        ("SHOW FULL TABLES LIKE 't'", "t | BASE TABLE", false),
+        ("SELECT COUNT(*) FROM $", "1", false),
+        ("SELECT EXISTS (SELECT * FROM $)", "1", false),
+        ("SELECT table_name FROM (SELECT * FROM $) d", "t", false),
+        ("INSERT INTO u SELECT table_name FROM $", "1 affected", false),
+        ("DELETE FROM u WHERE s IN (SELECT table_name FROM $)", "1 affected", false),
+        ("SELECT auto_increment FROM $", "7", true),
+        ("SELECT table_name FROM $ AND auto_increment = 7", "t", true),
+        ("SELECT auto_increment + 1 FROM (SELECT * FROM $) d", "8", true),
+        ("INSERT INTO u SELECT auto_increment FROM $; SELECT s FROM u", "7", true),
+        ("UPDATE u SET s = (SELECT -auto_increment FROM $); SELECT s FROM u", "-7", true),
+        ("DELETE FROM u WHERE -s IN (SELECT auto_increment FROM $)", "1 affected", true),
+    ] {
+        *reads.lock() = 0;
+        let statement = statement.replace('$', "information_schema.tables WHERE table_name = 't'");
+        assert_eq!(run(&mut session, &statement), expected, "{statement}");
+        assert_eq!(*reads.lock() > 0, is_read, "{statement}");
+    }
+    assert!(run(&mut session, "SHOW TABLE STATUS LIKE 't'").contains(" | 7 | "));
+}
+
 /// The table is rebuilt, and its old keys are deleted, while the get is on its way.
 #[test]
 fn a_select_without_a_timestamp_does_not_outlive_its_schema() {
