@@ -124,7 +124,8 @@ impl<'a> Executor<'a> {
                 "Foreign key cascade delete/update exceeds max depth of {DEPTH_MAX}."
             );
         }
-        self.txn()?.write_row(table, old, new)?;
+        // Only a duplicate of the primary key stops at rank 0. Writing it would replace a row that may be a child.
+        self.txn()?.write_row(table, old, new.filter(|_| rank_max > 0))?;
         let loses = |columns: &[usize]| {
             old.is_some_and(|old| {
                 !has_null(old, columns) && new.is_none_or(|new| differ(old, new, columns))
@@ -218,21 +219,30 @@ impl<'a> Executor<'a> {
                 }
                 let source =
                     new.filter(|_| action == Action::Cascade).map(|it| (it, &parent.columns[..]));
-                let updated = is_update.then(|| self.redirected(link, &row, source)).transpose()?;
+                let updated =
+                    is_update.then(|| Self::redirected(link, &row, source)).transpose()?;
+                let duplicate = match &updated {
+                    Some(new) => self.txn()?.find_duplicate(child, Some(&row), new)?,
+                    None => None,
+                };
                 self.has_cascaded = true;
-                self.cascade(references, child, (Some(&row), updated.as_ref()), usize::MAX, path)?;
+                // The foreign keys that come before a duplicate are reported first.
+                let rank_max = duplicate.as_ref().map_or(usize::MAX, |it| it.rank);
+                self.cascade(references, child, (Some(&row), updated.as_ref()), rank_max, path)?;
+                if let Some(Duplicate { error, .. }) = duplicate {
+                    bail!(
+                        DuplicateInChild,
+                        "Foreign key constraint '{}' would lead to: {error}",
+                        link.key.name
+                    );
+                }
             }
         }
         Ok(())
     }
 
     /// Returns a child with the key of a parent's new version, or with nulls.
-    fn redirected(
-        &mut self,
-        link: &Link,
-        old: &Row,
-        parent: Option<(&Row, &[usize])>,
-    ) -> Result<Row> {
+    fn redirected(link: &Link, old: &Row, parent: Option<(&Row, &[usize])>) -> Result<Row> {
         let (table, mut values) = (&link.child, old.values.clone());
         for (part, at) in link.columns.iter().enumerate() {
             let column = &table.columns[*at];
@@ -243,16 +253,7 @@ impl<'a> Executor<'a> {
                 _ => return Err(referenced(link)),
             };
         }
-        let new = Row { key: table.row_key(&values).unwrap_or_else(|| old.key.clone()), values };
-        match self.txn()?.find_duplicate(table, Some(old), &new)? {
-            Some(it) => bail!(
-                DuplicateInChild,
-                "Foreign key constraint '{}' would lead to: {}",
-                link.key.name,
-                it.error
-            ),
-            None => Ok(new),
-        }
+        Ok(Row { key: table.row_key(&values).unwrap_or_else(|| old.key.clone()), values })
     }
 
     /// Makes the statement depend on a table and on one of its keys, which must be complete in its snapshot.
