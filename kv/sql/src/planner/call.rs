@@ -316,6 +316,10 @@ impl Planner<'_> {
         };
         let (partition, order) = (self.exprs(&window.partition)?, self.sort_keys(&window.order)?);
         let frame = window.frame.unwrap_or(Frame { is_rows: false, start: None, end: Some(0) });
+        // The bounds of a `RANGE` frame are found by comparing the keys.
+        if !frame.is_rows && frame.start.or(frame.end).is_some() {
+            order.iter().try_for_each(|it| collation::common([&it.expr], true).map(drop))?;
+        }
         let has_distance =
             !frame.is_rows && frame.start.into_iter().chain(frame.end).any(|it| it != 0);
         if has_distance && !matches!(&order[..], [key] if key.expr.ty().is_number()) {

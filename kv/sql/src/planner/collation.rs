@@ -104,7 +104,10 @@ pub(super) fn common<'a>(
         claims.iter().find(|it| it.strength == Strength::Explicit && it.collation != collation);
     let foreign = texts
         .iter()
-        .find(|it| is_foreign(it, collation.charset()))
+        .find(|it| {
+            is_foreign(it, collation.charset())
+                || (!is_compared && collation.charset() == Charset::Ascii && may_exceed_ascii(it))
+        })
         .filter(|_| bytes.iter().all(|it| self::strength(it) < strength));
     if let Some(other) = rival.map(|it| it.collation).or(foreign.map(|it| it.ty().collation())) {
         bail!(
@@ -123,6 +126,37 @@ fn is_foreign(operand: &Expr, charset: Charset) -> bool {
         && matches!(folding::string(operand), Some(Value::Text(text, _)) if charset.restrict(&text) != *text)
 }
 
+/// Whether computed text takes a part of its characters from a constant that is not ASCII.
+fn may_exceed_ascii(operand: &Expr) -> bool {
+    operand.ty().is_text()
+        && operand.ty().collation().charset() != Charset::Ascii
+        && (is_foreign(operand, Charset::Ascii)
+            || sources(operand).into_iter().any(may_exceed_ascii))
+}
+
+/// Returns the operands from which a choice or a function takes its collation.
+fn sources(expr: &Expr) -> Vec<&Expr> {
+    match expr {
+        Expr::Case(parts, _) => parts.chunks(2).filter_map(<[Expr]>::last).collect(),
+        Expr::Call(function, arguments, _) if function.inherits_collation() => {
+            function.subject().map_or(&arguments[..], |at| &arguments[at..=at]).iter().collect()
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Whether a binary string is a literal, or a choice among literals and numbers, that is also valid as text.
+fn is_text_literal(expr: &Expr) -> bool {
+    let is_valid = match (folding::string(expr), expr) {
+        (Some(value), _) => str::from_utf8(&value.to_bytes()).is_ok(),
+        (None, Expr::Case(..)) => {
+            sources(expr).into_iter().all(|it| !is_binary(it) || is_text_literal(it))
+        }
+        _ => false,
+    };
+    is_valid && strength(expr) == Strength::Literal
+}
+
 /// Returns the type and the strength of a result that is one of some operands, or is made of them.
 pub(super) fn derived<'a>(
     ty: Type,
@@ -131,13 +165,11 @@ pub(super) fn derived<'a>(
 ) -> Result<(Type, Strength)> {
     let operands: Vec<&Expr> = operands.into_iter().collect();
     let mut bytes = operands.iter().filter(|it| is_binary(it) || matches!(it.ty(), Type::Bit(_)));
-    let is_text_literal = |it: &&Expr| {
-        strength(it) == Strength::Literal
-            && folding::string(it).is_some_and(|it| str::from_utf8(&it.to_bytes()).is_ok())
-    };
     Ok(match common(operands.iter().copied(), is_compared)? {
         Some((collation, strength))
-            if ty == Type::BYTES && strength >= Strength::Column && bytes.all(is_text_literal) =>
+            if ty == Type::BYTES
+                && strength >= Strength::Column
+                && bytes.all(|it| is_text_literal(it)) =>
         {
             (Type::TEXT.with_collation(collation), strength)
         }
@@ -174,12 +206,23 @@ pub(super) fn convert_to(subject: usize, operands: &mut [Expr]) -> Result<()> {
         return Ok(());
     }
     let collation = operands[subject].ty().collation();
+    let column = Some(operands[subject].clone()).filter(|it| it.as_slot().is_some());
     for operand in operands
         .iter_mut()
         .filter(|it| is_binary(it) || (has_collation(it) && it.ty().collation() != collation))
     {
-        *operand =
-            collate(narrowed(operand.clone(), collation.charset())?, collation, Strength::Literal);
+        let checked = match (narrowed(operand.clone(), collation.charset())?, &column) {
+            // Nothing is converted for a subject that is null.
+            (check @ Expr::Call(function, ..), Some(column))
+                if function.name() == "within_charset" =>
+            {
+                let is_null = Function::named("isnull").expect("it is a function");
+                let is_null = Expr::Call(is_null, vec![column.clone()], Type::INT);
+                Expr::Case(vec![is_null, Expr::Constant(Value::Null), check], Type::TEXT)
+            }
+            (other, _) => other,
+        };
+        *operand = collate(checked, collation, Strength::Literal);
     }
     Ok(())
 }
@@ -206,6 +249,9 @@ pub(super) fn align_with<'a>(
     operand: &mut Expr,
     others: impl Iterator<Item = &'a Expr> + Clone,
 ) -> Result<()> {
+    if is_binary(operand) {
+        align_bytes(operand, others.clone())?;
+    }
     if !operand.ty().is_text() {
         return Ok(());
     }
@@ -226,6 +272,26 @@ pub(super) fn align_with<'a>(
     Ok(())
 }
 
+/// Does that for a binary operand: it becomes text if a collation is stronger than all bytes, and stays bytes otherwise.
+fn align_bytes<'a>(
+    operand: &mut Expr,
+    others: impl Iterator<Item = &'a Expr> + Clone,
+) -> Result<()> {
+    let firmest = others.clone().filter(|it| it.ty().is_text()).max_by_key(|it| strength(it));
+    let are_strings = others.clone().all(|it| it.ty().is_string() || it.ty() == Type::Null);
+    let Some(text) = firmest.filter(|it| are_strings && strength(it) > strength(operand)) else {
+        return Ok(());
+    };
+    if others.filter(|it| is_binary(it)).any(|it| strength(it) >= strength(text)) {
+        *operand = Expr::Collate(Box::new(operand.clone()), Type::BYTES, strength(text));
+    } else {
+        let mut pair = [operand.clone(), text.clone()];
+        align(&mut pair)?;
+        [*operand, _] = pair;
+    }
+    Ok(())
+}
+
 /// Makes text of the binary literals among some operands, if they meet a column of text.
 pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
     let has_column =
@@ -233,6 +299,9 @@ pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
     let adopt = |it: Expr| match it.as_constant() {
         Some(Value::Bytes(bytes)) if has_column && str::from_utf8(bytes).is_ok() => {
             Expr::Constant(Value::of_string(bytes))
+        }
+        None if has_column && is_binary(&it) && is_text_literal(&it) => {
+            collate(it, Collation::default(), Strength::Literal)
         }
         _ => it,
     };
