@@ -154,6 +154,11 @@ pub(super) fn as_text(expr: Expr) -> Expr {
         (Type::Decimal(..) | Type::Float | Type::Double, Expr::Case(parts, _)) => {
             Expr::Case(map_results(parts, as_text), Type::TEXT)
         }
+        (Type::Int(_) | Type::Unsigned(_), Expr::Case(parts, _))
+            if parts.chunks(2).any(|it| matches!(it[it.len() - 1].ty(), Type::Bit(_))) =>
+        {
+            Expr::Case(map_results(parts, as_text), Type::TEXT)
+        }
         (Type::Float | Type::Double, computed @ (Expr::Arithmetic(..) | Expr::Call(..))) => {
             internal("double_text", computed)
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::call::sort_key;
 use super::collation::derived;
 use super::operand::as_text;
+use super::quotient::is_rounding;
 use super::scope::{CteEntry, Scope, renamed};
 use super::{Planner, folding};
 use crate::datum::{Type, Value};
@@ -262,15 +263,33 @@ pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>>
     }
 }
 
+/// Converts a column of a query to the type that it has in a set operation. A `BIT` becomes its number there.
+fn unified(column: Expr, ty: &Type) -> Expr {
+    let is_text = ty.is_string() && !matches!(column.ty(), Type::Bit(_));
+    if is_text { as_text(column) } else { column }.cast(ty)
+}
+
 fn converted(from: &[Arc<Field>], to: &[Arc<Field>]) -> Vec<Expr> {
-    let value = |from: &Arc<Field>, ty: &Type| {
-        if ty.is_string() { as_text(Expr::Field(from.clone())) } else { Expr::Field(from.clone()) }
-    };
-    from.iter().zip(to).map(|(from, to)| value(from, &to.ty).cast(&to.ty)).collect()
+    from.iter().zip(to).map(|(from, to)| unified(Expr::Field(from.clone()), &to.ty)).collect()
 }
 
 /// Returns a plan that puts the rows of a query into other fields.
-fn project(query: Query, fields: &[Arc<Field>]) -> Plan {
+fn project(mut query: Query, fields: &[Arc<Field>]) -> Plan {
+    // A computed decimal becomes text without being rounded or padded to its type first.
+    let slots = slots_of(&query.fields);
+    if let Plan::Unary(_, Operator::Project(computed)) = &mut query.plan {
+        for (from, to) in query.fields.iter_mut().zip(fields) {
+            if let Some((_, item)) = computed.iter_mut().find(|it| it.0 == from.slot)
+                && matches!(from.ty, Type::Decimal(..))
+                && to.ty.is_string()
+                && slots.iter().filter(|it| **it == from.slot).count() == 1
+            {
+                let exact = if is_rounding(item) { &item.children()[0] } else { &*item };
+                *item = unified(exact.clone(), &to.ty);
+                Arc::make_mut(from).ty = to.ty.clone();
+            }
+        }
+    }
     query.plan.then(Operator::Project(
         slots_of(fields).into_iter().zip(converted(&query.fields, fields)).collect(),
     ))
