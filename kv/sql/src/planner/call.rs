@@ -4,7 +4,7 @@ use std::mem::replace;
 
 use super::collation::{self, constant, has_collation};
 use super::comparison::{check_dates, comparable};
-use super::{Planner, overload};
+use super::{Planner, folding, overload};
 
 use super::operand::{self, argument_count, as_json, as_number, operand_columns, read};
 use super::scope::{Clause, Scope};
@@ -45,12 +45,10 @@ impl Planner<'_> {
             if left.len() != right.len() {
                 return Err(operand_columns(left.len()));
             }
-            return left
-                .into_iter()
-                .zip(right)
-                .map(|(a, b)| self.scalar(name, vec![a, b]))
-                .collect::<Result<_>>()
-                .map(Expr::And);
+            let parts = left.into_iter().zip(right).map(|(a, b)| self.scalar(name, vec![a, b]));
+            let mut parts: Vec<Expr> = parts.collect::<Result<_>>()?;
+            parts.sort_by_key(|it| !folding::is_constant(it));
+            return Ok(Expr::And(parts));
         }
         if name == "grouping" {
             return self.grouping(&call.arguments);
@@ -133,7 +131,10 @@ impl Planner<'_> {
             }
             ("<=>", [left, right]) => {
                 check_dates(left, right)?;
-                operand::call(name, comparable(left.clone(), right.clone())?.into())
+                let types = (left.ty(), right.ty());
+                let (left, right) =
+                    (self.beside(left.clone(), &types.1)?, self.beside(right.clone(), &types.0)?);
+                operand::call(name, comparable(left, right)?.into())
             }
             ("least" | "greatest", _) => overload::extreme(name, arguments),
             ("~" | "&" | "|" | "^" | "<<" | ">>" | "bit_count", _) => {

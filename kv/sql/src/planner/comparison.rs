@@ -3,7 +3,7 @@
 //! Dates and times count as strings there, so they meet a number as a number. A constant is the exception: beside a
 //! column of a date, a time or a year, it becomes the value that the column would store.
 
-use super::operand::{as_json, as_number, read};
+use super::operand::{as_json, as_number, internal, read};
 use super::zone::stored_timestamp;
 use super::{collation, folding};
 use crate::datum::{Context, Type, Value};
@@ -68,9 +68,7 @@ fn with_temporal(temporal: Expr, other: Expr) -> Result<[Expr; 2]> {
         {
             [temporal, Expr::Constant(stored)]
         }
-        Some(_) if is_column(&temporal) && ty.is_number() => {
-            [as_real(temporal), read(other, Context::MisplacedNumber)]
-        }
+        Some(_) if is_column(&temporal) && ty.is_number() => [as_real(temporal), misplaced(other)],
         _ if ty == Type::Year => {
             return Err(Error::unsupported("comparing a YEAR with a date or a time; use YEAR()"));
         }
@@ -91,6 +89,12 @@ fn with_temporal(temporal: Expr, other: Expr) -> Result<[Expr; 2]> {
     })
 }
 
+/// Marks a constant number that the date or time column beside it could not store.
+fn misplaced(number: Expr) -> Expr {
+    let ty = number.ty();
+    Expr::Read(Box::new(number), Context::MisplacedNumber, ty)
+}
+
 fn is_column(expr: &Expr) -> bool {
     stored_timestamp(expr).unwrap_or(expr).as_slot().is_some()
 }
@@ -109,6 +113,18 @@ fn as_real(expr: Expr) -> Expr {
 
 fn as_moment(expr: Expr) -> Expr {
     read(expr, Context::ComparedMoment)
+}
+
+/// Reads the 64 bits of an integer in a list with the sign of the operand. So -1 equals the greatest `BIGINT UNSIGNED`.
+fn with_sign_of(item: Expr, operand: &Type) -> Expr {
+    let is_common =
+        item.as_constant().is_some_and(|it| (0..=i64::MAX.into()).contains(&it.to_int()));
+    match (operand, item.ty()) {
+        _ if is_common => item,
+        (Type::Bool | Type::Int(_), Type::UNSIGNED) => internal("signed", item),
+        (&Type::UNSIGNED, Type::Bool | Type::Int(_)) => internal("unsigned", item),
+        _ => item,
+    }
 }
 
 /// Converts a date or a time that is compared as a string.
@@ -162,7 +178,9 @@ impl Rule {
                 if converts_constants
                     && (own.is_number()
                         || (own.is_temporal()
-                            && operands[1..].iter().any(|it| is_storable(it, &own))))
+                            && operands[1..]
+                                .iter()
+                                .all(|it| it.ty().is_temporal() || is_storable(it, &own))))
                 {
                     Rule::Operator
                 } else {
@@ -197,6 +215,11 @@ impl Rule {
             Rule::Dates => pair.map(as_moment),
             Rule::Numbers => pair.map(as_real),
             Rule::Strings => pair.map(as_string),
+            Rule::Pairs if own.is_integer() && other.is_integer() => {
+                let [operand, item] = pair.map(as_real);
+                let item = with_sign_of(item, &own);
+                [operand, item]
+            }
             Rule::Pairs if own.is_number() || other.is_number() => {
                 pair.map(|it| if it.ty().is_string() { it } else { as_real(it) })
             }
@@ -213,28 +236,31 @@ fn is_storable(expr: &Expr, ty: &Type) -> bool {
         .is_some_and(|it| !it.is_null() && (it.means_zero_date() || ty.store(it).1.is_none()))
 }
 
-/// Fails if a date column lies between a number and a string of which only one is constant. MySQL compares the
-/// internal form of that constant with the digits of the column.
-fn check_bounds([column, bounds @ ..]: &[Expr; 3]) -> Result<()> {
-    let (ty, has) = (column.ty(), |test: fn(&Type) -> bool| bounds.iter().any(|it| test(&it.ty())));
-    if ty.is_moment()
-        && has(Type::is_number)
-        && has(Type::is_string)
-        && !bounds.iter().all(folding::is_constant)
-    {
-        return Err(Error::unsupported(
-            "a date BETWEEN a number and a string that are not both constant; convert them with CAST",
-        ));
+/// Converts the bounds of a date or time column that is compared with them as a number.
+///
+/// MySQL has by then replaced each constant that the column could store by its internal form, which lies beyond the
+/// digits of any date or time. Only the sign of that form matters.
+fn misplace_bounds([column, bounds @ ..]: &mut [Expr; 3]) {
+    let ty = column.ty();
+    for bound in bounds {
+        match folding::value(bound) {
+            Some(value) if is_storable(bound, &ty) => {
+                let digits = if value.means_zero_date() { 0.into() } else { ty.store(value).0 };
+                let sign = digits.compare(&Value::Int(0)).map_or(0, |it| it as i64);
+                *bound = Expr::Constant((sign * i64::MAX).into());
+            }
+            Some(value) if value.is_number() => *bound = misplaced(bound.clone()),
+            _ => {}
+        }
     }
-    Ok(())
 }
 
 /// Gives the operands of `BETWEEN` one collation, and returns the rule by which they are compared.
 pub(super) fn bounded(operands: &mut [Expr; 3]) -> Result<Rule> {
     without_json(&mut operands.each_mut());
     let rule = Rule::of_range(operands);
-    if rule == Rule::Operator {
-        check_bounds(operands)?;
+    if rule == Rule::Numbers && operands[0].ty().is_temporal() && is_column(&operands[0]) {
+        misplace_bounds(operands);
     }
     if rule == Rule::Numbers && operands.iter().any(|it| it.ty().is_string()) {
         operands[1..].iter_mut().for_each(|it| *it = as_real(it.clone()).cast(&Type::Double));
@@ -263,6 +289,15 @@ fn adapt(expr: Expr, other: &Expr) -> Result<Expr> {
                 folding::value(&expr).map(|it| ty.store(it)) =>
         {
             Expr::Constant(year)
+        }
+        // A constant that has a loss to report is converted when the statement runs.
+        None if ty == Type::Year
+            && is_column(other)
+            && own.is_number()
+            && folding::lossy_value(&expr)
+                .is_some_and(|it| matches!(ty.store(it), (Value::Int(1..), None))) =>
+        {
+            expr.cast(&ty)
         }
         // A double could not tell large integers apart, and drivers often send ids as text.
         Some(text @ Value::Text(..))

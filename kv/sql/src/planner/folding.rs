@@ -26,11 +26,16 @@ pub(super) fn value(expr: &Expr) -> Option<Value> {
     folder.fold(expr).filter(|_| !folder.is_lossy)
 }
 
+/// Returns the value of a small constant expression, even if computing it loses data.
+pub(super) fn lossy_value(expr: &Expr) -> Option<Value> {
+    Folder::default().fold(expr)
+}
+
 /// Returns the value of a constant string, or of a subquery column that selects one, even if computing it loses data.
 pub(super) fn string(expr: &Expr) -> Option<Value> {
     match expr {
         Expr::Field(field) => field.literal.clone().filter(Value::is_string),
-        _ if expr.ty().is_string() => Folder::default().fold(expr).filter(Value::is_string),
+        _ if expr.ty().is_string() => lossy_value(expr).filter(Value::is_string),
         _ => None,
     }
 }

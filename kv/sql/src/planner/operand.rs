@@ -135,7 +135,7 @@ pub(super) fn built_in(name: &'static str) -> &'static Function {
 }
 
 /// Applies a conversion that only the planner calls.
-fn internal(name: &'static str, operand: Expr) -> Expr {
+pub(super) fn internal(name: &'static str, operand: Expr) -> Expr {
     let function = built_in(name);
     Expr::Call(function, vec![operand], (function.returns)(&[]))
 }

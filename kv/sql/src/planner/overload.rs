@@ -1,10 +1,11 @@
 //! Functions whose implementation depends on the types of their arguments.
 
-use super::collation::{collate, is_binary, strength};
-use super::comparison::{as_string, check_dates, comparable};
+use super::collation::{self, collate, is_binary, strength};
+use super::comparison::{Rule, as_string, check_dates, comparable};
+use super::folding;
 use super::operand::{as_text, built_in, call, read, result_type};
 use crate::datum::{Collation, Context, Type, Value, Words};
-use crate::error::{Error, Result};
+use crate::error::{Error, Kind, Result};
 use crate::plan::Expr;
 use crate::syntax::ast::{Arithmetic, Comparison, Strength};
 
@@ -24,8 +25,11 @@ pub(super) fn extreme(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
         Type::Json => it.cast(&Type::TEXT.unify(&Type::Json)),
         ty => collate(it, ty.collation(), Strength::Literal),
     });
+    let strings: Vec<Expr> = strings.collect();
+    // The result is one of them, so they must fit together as the branches of a choice do.
+    collation::common(&strings, false)?;
     match form {
-        None => call(name, strings.collect()),
+        None => call(name, strings),
         Some(_) if types.iter().any(|it| it.is_time() || *it == Type::Json) => {
             Err(Error::unsupported(
                 "LEAST or GREATEST of a date and a TIME or JSON; convert them with CAST",
@@ -139,7 +143,18 @@ pub(super) fn bitwise(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
 /// Plans `NULLIF`. A date or a time becomes a string, and a literal takes the collation in which it is compared.
 pub(super) fn null_if(value: Expr, other: Expr) -> Result<Expr> {
     check_dates(&value, &other)?;
-    let pair = comparable(value.clone(), other)?;
+    let result = stored_form(&value, &other).map_or_else(|| value.clone(), Expr::Constant);
+    // Unlike an operator, it leaves a column of text its time beside a `DATE`.
+    let keeps_time = |date: &Expr, text: &Expr| {
+        date.ty() == Type::Date && text.ty().is_string() && !folding::is_constant(text)
+    };
+    let rule = if keeps_time(&value, &other) || keeps_time(&other, &value) {
+        Rule::Dates
+    } else {
+        Rule::Operator
+    };
+    let [left, right] = rule.apply([value.clone(), other]);
+    let pair = comparable(left, right)?;
     let is_converted = value.as_constant().is_some()
         && pair[0].ty().is_text()
         && pair[0].ty().collation().charset() != value.ty().collation().charset();
@@ -149,7 +164,21 @@ pub(super) fn null_if(value: Expr, other: Expr) -> Result<Expr> {
         ty => ty.without_words(),
     };
     let is_equal = Expr::Compare(Comparison::Eq, Box::new(pair));
-    Ok(Expr::Case(vec![is_equal, Expr::Constant(Value::Null), value], ty))
+    Ok(Expr::Case(vec![is_equal, Expr::Constant(Value::Null), result], ty))
+}
+
+/// Returns the integer by which MySQL replaces a constant that it compares with a `BIGINT` or `YEAR` column.
+fn stored_form(constant: &Expr, column: &Expr) -> Option<Value> {
+    let ty = column.as_slot().map(|_| column.ty())?;
+    let value = folding::value(constant)
+        .filter(|it| !matches!(it, Value::Null | Value::Bytes(_) | Value::Json(_)))?;
+    let (stored, loss) = ty.store(value.clone());
+    let is_replaced = match ty {
+        Type::Year => true,
+        Type::INT | Type::UNSIGNED => stored.to_decimal() == value.to_decimal(),
+        _ => false,
+    };
+    (is_replaced && loss != Some(Kind::OutOfRange)).then_some(stored)
 }
 
 /// Plans `FIND_IN_SET` for a `SET` column, where the position is that in the column's definition.

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use super::comparison::{Rule, bounded, check_dates, compare};
 use super::operand::{operand_columns, read};
 use super::scope::Clause;
-use super::{Planner, collation};
+use super::{Planner, collation, folding};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result};
 use crate::plan::Expr;
@@ -74,26 +74,34 @@ impl Planner<'_> {
                 rule.apply([self.beside(left, &types.1)?, self.beside(right, &types.0)?]);
             self.compared_in_utc(compare(comparison, left, right)?)
         };
+        if left.len() > 1 && matches!(comparison, Comparison::Eq | Comparison::Ne) {
+            let mut parts: Vec<Expr> =
+                (0..left.len()).map(|at| pair(comparison, at)).collect::<Result<_>>()?;
+            // As in any `AND` or `OR`, constants come first.
+            parts.sort_by_key(|it| !folding::is_constant(it));
+            return Ok(if comparison == Comparison::Eq {
+                Expr::And(parts)
+            } else {
+                Expr::Or(parts)
+            });
+        }
         let mut rest = pair(comparison, left.len() - 1)?;
         for at in (0..left.len() - 1).rev() {
             let strict =
                 if comparison.holds(Ordering::Less) { Comparison::Lt } else { Comparison::Gt };
-            rest = match comparison {
-                Comparison::Eq => Expr::And(vec![pair(comparison, at)?, rest]),
-                Comparison::Ne => Expr::Or(vec![pair(comparison, at)?, rest]),
-                _ => Expr::Or(vec![
-                    pair(strict, at)?,
-                    Expr::And(vec![pair(Comparison::Eq, at)?, rest]),
-                ]),
-            };
+            rest =
+                Expr::Or(vec![pair(strict, at)?, Expr::And(vec![pair(Comparison::Eq, at)?, rest])]);
         }
         Ok(rest)
     }
 
-    /// Prepares an operand for comparison with the type `other`. In the select list, a constant date loses its UTC offset.
-    fn beside(&self, operand: Expr, other: &Type) -> Result<Expr> {
+    /// Prepares an operand for comparison with the type `other`. In the select list and in `GROUP BY`, a constant date
+    /// loses its UTC offset.
+    pub(super) fn beside(&self, operand: Expr, other: &Type) -> Result<Expr> {
         let operand = self.dated(operand, other)?;
-        let is_shown = self.scopes.last().is_some_and(|it| it.clause == Clause::Output);
+        let is_shown = self.scopes.last().is_some_and(|it| {
+            it.clause == Clause::Output || (it.is_after_where && it.clause == Clause::Row)
+        });
         let has_offset =
             || operand.as_constant().and_then(Value::read_datetime).is_some_and(|it| it.has_offset);
         Ok(if is_shown && other.is_moment() && has_offset() {
@@ -153,6 +161,8 @@ impl Planner<'_> {
             }
             _ => None,
         };
+        // The items before the first constant are tested before the search, and may report a loss.
+        let position = tests.iter().position(|it| constant(it).is_some()).unwrap_or_default();
         let (mut values, mut others) = (Vec::new(), Vec::new());
         for test in tests {
             match constant(&test) {
@@ -165,11 +175,11 @@ impl Planner<'_> {
         }
         values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
         let search = Expr::In(Box::new(operand.remove(0)), values.into());
-        Ok(if others.is_empty() {
-            search
-        } else {
-            Expr::Or([search].into_iter().chain(others).collect())
-        })
+        if others.is_empty() {
+            return Ok(search);
+        }
+        others.insert(position, search);
+        Ok(Expr::Or(others))
     }
 }
 

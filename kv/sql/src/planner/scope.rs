@@ -18,6 +18,8 @@ pub(super) struct Scope {
     pub(super) rollup: Option<Vec<RollupKey>>,
     pub(super) named_windows: Vec<(String, ast::Window)>,
     pub(super) clause: Clause,
+    /// Whether it is that of the clauses of a `SELECT` that follow `WHERE`.
+    pub(super) is_after_where: bool,
     pub(super) aggregates: Vec<AggregateCall>,
     pub(super) windows: Vec<WindowCall>,
 }
@@ -46,6 +48,12 @@ pub(super) struct CteEntry {
 impl Scope {
     pub(super) fn of(fields: Vec<Arc<Field>>) -> Scope {
         Scope { fields, ..Scope::default() }
+    }
+
+    /// Creates the scope of the clauses of a `SELECT` that follow `WHERE`.
+    pub(super) fn after_where(fields: Vec<Arc<Field>>, select: &ast::Select) -> Scope {
+        let (named_windows, rollup) = (select.windows.clone(), select.has_rollup.then(Vec::new));
+        Scope { named_windows, rollup, is_after_where: true, ..Scope::of(fields) }
     }
 
     /// Resolves a name. Columns come before aliases, except for those in `HAVING` that are not grouped.

@@ -84,8 +84,7 @@ impl Planner<'_> {
     ) -> Result<Query> {
         let destination = std::mem::take(&mut self.destination);
         let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
-        let rollup = select.has_rollup.then(Vec::new);
-        let scope = Scope { named_windows: select.windows.clone(), rollup, ..Scope::of(fields) };
+        let scope = Scope::after_where(fields, select);
         let (clauses, Scope { aggregates, windows, rollup, .. }) =
             self.within(scope, |planner| planner.clauses(select, order, destination))?;
         let is_grouped = !clauses.group.is_empty() || !aggregates.is_empty();
