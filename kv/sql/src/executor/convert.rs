@@ -5,7 +5,8 @@ use chrono::{MappedLocalTime, TimeDelta};
 use super::Executor;
 use crate::catalog::Column;
 use crate::datum::{Type, Value, Zone, notation};
-use crate::error::{Error, Kind, Result, error};
+use crate::error::{Error, Kind, Result, bail, error};
+use crate::plan::Expr;
 
 /// A local time that occurs twice means its second moment if that is this close to the present: it came from `NOW()`.
 const PRESENT: TimeDelta = TimeDelta::minutes(5);
@@ -44,6 +45,25 @@ impl Executor<'_> {
             return Ok(if matches!(ty, Type::Enum(_)) { ty.cast("".into()) } else { ty.zero() });
         }
         Ok(converted)
+    }
+
+    /// Fails if the value of a JSON expression is a null that a column rejects. MySQL has another number for that error.
+    pub(super) fn check_json_null(
+        &self,
+        source: &Expr,
+        value: &Value,
+        column: &Column,
+        number: u64,
+    ) -> Result<()> {
+        if value.is_null()
+            && column.is_not_null
+            && self.is_strict
+            && !self.is_single_insert
+            && source.ty() == Type::Json
+        {
+            bail!(Truncated, "Data truncated for column '{}' at row {number}", column.name);
+        }
+        Ok(())
     }
 
     fn convert_moment(&self, value: &Value, column: &Column) -> Result<Converted> {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::write::{BATCH_ROWS, Changes};
 use super::{Evaluator, Executor};
 use crate::catalog::{Column, Table, floor_key};
-use crate::datum::{Type, Value};
+use crate::datum::Value;
 use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
 use crate::store::rows::{Duplicate, Row, checked};
@@ -107,19 +107,7 @@ impl Executor<'_> {
         self.step()?;
         for (at, expr) in cells.map(|(slot, it)| (slot - insert.new.first, it)) {
             let value = self.eval(expr)?;
-            // MySQL has another number for the null of a JSON function.
-            if value.is_null()
-                && columns[at].is_not_null
-                && self.is_strict
-                && !self.is_single_insert
-                && expr.ty() == Type::Json
-            {
-                bail!(
-                    Truncated,
-                    "Data truncated for column '{}' at row {number}",
-                    columns[at].name
-                );
-            }
+            self.check_json_null(expr, &value, &columns[at], number)?;
             row[at] = self.new_cell(value, &columns[at], number)?;
             self.memory.add(row[at].memory_bytes())?;
         }

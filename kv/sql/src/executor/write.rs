@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::sorter::{Sorted, Sorter};
 use super::{Evaluator, Executor};
 use crate::catalog::Table;
-use crate::datum::{Context, Value};
+use crate::datum::{Context, Type, Value, truncated};
 use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Selection, TableRef, Target};
 use crate::store::rows::{Row, checked};
@@ -137,6 +137,7 @@ impl Executor<'_> {
         let (mut found, mut seen, mut memory) =
             (self.sorter(None), HashSet::new(), self.memory.sibling());
         if self.is_strict {
+            self.check_stored_constants(&rows.conditions)?;
             self.check_constants(&rows.conditions, false)?;
         }
         self.for_each(&rows.plan, |executor| {
@@ -153,6 +154,31 @@ impl Executor<'_> {
             Ok(())
         })?;
         found.finish()
+    }
+
+    /// Reports the constants that do not fit the date, time or `BIGINT` column beside them. MySQL converts those before it
+    /// evaluates anything, so it does not matter whether a row or an earlier condition leads to them.
+    fn check_stored_constants(&mut self, exprs: &[Expr]) -> Result<()> {
+        for expr in exprs {
+            let is_bigint =
+                |it: &Expr| it.as_slot().is_some() && matches!(it.ty(), Type::INT | Type::UNSIGNED);
+            let has_bigint = matches!(expr, Expr::Compare(_, pair) if pair.iter().any(is_bigint));
+            for part in expr.children() {
+                let Expr::Read(operand, context, _) = part else { continue };
+                match (context, operand.as_constant()) {
+                    (Context::MisplacedNumber, Some(exact @ Value::Decimal(_)))
+                        if exact.truth() == Some(true) =>
+                    {
+                        self.lose(truncated("date or time", exact))?
+                    }
+                    (Context::MisplacedNumber, Some(_)) => drop(self.eval(part)?),
+                    (Context::Real, Some(_)) if has_bigint => drop(self.eval(part)?),
+                    _ => {}
+                }
+            }
+            self.check_stored_constants(expr.children())?;
+        }
+        Ok(())
     }
 
     /// Evaluates the constant parts of some conditions, until one has the `decisive` truth. An invalid number there fails a
@@ -225,8 +251,11 @@ impl Executor<'_> {
             assignments.iter().filter(|(at, it)| it.as_slot() != Some(source.first + at))
         {
             let value = self.eval(expr)?;
-            self.slots[source.first + at] =
-                self.convert(&value, &source.table.columns[*at], number)?;
+            let column = &source.table.columns[*at];
+            if matches!(expr, Expr::Call(..)) {
+                self.check_json_null(expr, &value, column, number)?;
+            }
+            self.slots[source.first + at] = self.convert(&value, column, number)?;
         }
         Ok(())
     }

@@ -174,6 +174,13 @@ impl Planner<'_> {
                     Expr::Case(parts, own) if own.is_text() => {
                         Expr::Case(map_results(parts, |it| convert(before_text(it))), ty.clone())
                     }
+                    // A string without digits has an error of its own, unless it is a literal.
+                    text if matches!(ty, Type::Decimal(..))
+                        && matches!(text.ty(), Type::Text(..) | Type::Bytes(_))
+                        && text.as_constant().is_none() =>
+                    {
+                        read(text, Context::Decimal)
+                    }
                     other => other,
                 });
                 // The cast is doubled so that `unrounded` does not take it for an implicit rounding and remove it.

@@ -106,6 +106,11 @@ pub(super) fn read(expr: Expr, context: Context) -> Expr {
             Type::Double | Type::Float,
             computed @ (Expr::Arithmetic(..) | Expr::Call(..) | Expr::Cast(..)),
         ) => internal("double_integer", computed),
+        (Context::Decimal, _, empty)
+            if empty.as_constant().is_some_and(|it| it.is_string() && it.to_bytes().is_empty()) =>
+        {
+            empty.cast(&Type::decimal(0))
+        }
         // A literal without digits is only truncated, where a column is invalid.
         (Context::Decimal, _, literal)
             if literal.as_constant().is_some_and(|it| it.is_string() && it.to_double() == 0.0) =>
