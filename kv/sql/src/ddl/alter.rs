@@ -188,6 +188,7 @@ impl Ddl<'_> {
                 && old.columns.iter().all(|old| old.id != it.id)
         };
         let insert = Insert {
+            defaulted: Vec::new(),
             target: planner.target(source.clone(), false)?,
             rows: Plan::unit(),
             missing: Vec::new(),

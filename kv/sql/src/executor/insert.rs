@@ -267,6 +267,10 @@ impl Executor<'_> {
                 if self.replace(target, &old, &new)? {
                     changes.affected += 2;
                     changes.last_id = id_of(table, &new);
+                } else if old.values == new.values
+                    && insert.defaulted.iter().any(|at| new.values[*at].is_null())
+                {
+                    changes.affected += 1;
                 } else {
                     changes.unchanged += 1;
                 }

@@ -49,6 +49,8 @@ pub(crate) struct Insert {
     pub(crate) new: TableRef,
     /// Further slots that `rows` fills, and that the assignments read.
     pub(crate) carried: Vec<Slot>,
+    /// The assigned columns whose default is a constant other than zero. MySQL counts a row once if such a column stays null.
+    pub(crate) defaulted: Vec<usize>,
     pub(crate) replace: bool,
 }
 

@@ -50,6 +50,7 @@ impl Planner<'_> {
         Ok(Insert {
             missing: Vec::new(),
             carried: Vec::new(),
+            defaulted: Vec::new(),
             target: self.target(source, true)?,
             rows,
             order: (0..table.columns.len()).collect(),

@@ -10,10 +10,11 @@ use super::Planner;
 use super::query::ordinal;
 use super::scope::{Scope, renamed};
 use super::source::table_fields;
-use crate::catalog::Table;
+use crate::catalog::{Column, Table};
+use crate::datum::Type;
 use crate::error::{Error, Result, bail};
 use crate::plan::{Field, Query, TableRef, Target};
-use crate::syntax::ast;
+use crate::syntax::{self, ast};
 
 impl Planner<'_> {
     /// Plans the assignments. A name that neither row has is looked up in `selected`.
@@ -133,4 +134,17 @@ pub(super) fn take_columns(query: &mut Query, columns: &[Arc<Field>]) -> Vec<Arc
         Arc::new(Field { slot: value.slot, ty: value.ty.clone(), ..Field::clone(column) })
     });
     named.collect()
+}
+
+/// Returns the positions of the assigned columns that are nullable, and have a literal other than zero as their default.
+pub(super) fn defaulted_columns(target: &Target) -> Vec<usize> {
+    let has_default = |at: &usize| {
+        let Column { ty, default, is_not_null, .. } = &target.source.table.columns[*at];
+        let default = default.as_deref().filter(|_| !is_not_null);
+        // The sign is no part of a literal.
+        let default = default.map(|it| syntax::expression(it.trim_start_matches('-')));
+        matches!(default, Some(Ok(ast::Expr::Literal(value)))
+            if !value.is_null() && (matches!(ty, Type::Enum(_)) || ty.cast(value.clone()) != ty.zero()))
+    };
+    target.assignments.iter().map(|it| it.0).filter(has_default).collect()
 }

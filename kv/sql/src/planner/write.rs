@@ -268,7 +268,17 @@ impl Planner<'_> {
             self.on_duplicate(insert, &source, &new, carried.clone())?
         };
         let carried = slots_of(&carried);
-        Ok(Insert { target, rows, order, missing, new, carried, replace: insert.replace })
+        let defaulted = upsert::defaulted_columns(&target);
+        Ok(Insert {
+            target,
+            rows,
+            order,
+            missing,
+            new,
+            carried,
+            defaulted,
+            replace: insert.replace,
+        })
     }
 
     /// Returns a plan that fills all columns of `new`, their positions in the order of the statement, and the fields
