@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use crate::catalog::{Check, Column, Table};
 use crate::datum::{Collation, Length, Type};
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Kind, Result, bail, error};
 use crate::syntax::ast::{Change, ColumnCollation, Position};
 
 /// MySQL's limits.
@@ -49,7 +49,11 @@ impl Draft {
                 _ => {}
             }
         }
-        draft.change_columns(old, changes)?;
+        draft.change_columns(old, changes).map_err(|error| {
+            // MySQL looks at the checks before it resolves the names of columns.
+            let broken = broken_check(old, checked, changes);
+            broken.filter(|_| error.kind == Kind::UnknownColumn).unwrap_or(error)
+        })?;
         if changes.iter().any(|it| matches!(it, Change::Convert(_))) {
             draft.convert_columns();
         }
@@ -247,11 +251,7 @@ impl Draft {
                     None if positions.iter().all(|at| *at == positions[0]) => {
                         checks.retain(|it| it != check)
                     }
-                    _ => bail!(
-                        CheckDependency,
-                        "Check constraint '{}' uses column '{name}', hence column cannot be dropped or renamed",
-                        check.name
-                    ),
+                    _ => return Err(check_dependency(check, name)),
                 }
             }
         }
@@ -352,6 +352,36 @@ pub(super) fn is_widening(old: &Type, new: &Type) -> bool {
         (Type::Enum(a), Type::Enum(b), _) => b.starts_with(a) && a.collation == b.collation,
         _ => old == new,
     }
+}
+
+/// Returns the error for a check that stays, although one of its columns is renamed or dropped.
+fn broken_check(old: &Table, checked: &[Vec<usize>], changes: &[Change]) -> Option<Error> {
+    let is_dropped = |check: &Check| {
+        changes.iter().any(|it| matches!(it, Change::DropCheck(name) | Change::DropConstraint(name) if name.eq_ignore_ascii_case(&check.name)))
+    };
+    let mut kept = old.checks.iter().zip(checked).filter(|it| !is_dropped(it.0));
+    kept.find_map(|(check, positions)| {
+        let mut lost = changes.iter().filter_map(|change| match change {
+            Change::DropColumn(name) if positions.iter().any(|at| *at != positions[0]) => {
+                Some(name)
+            }
+            Change::RenameColumn(from, to)
+            | Change::Column { replaces: Some(from), column: Column { name: to, .. }, .. } => {
+                Some(from).filter(|_| !from.eq_ignore_ascii_case(to))
+            }
+            _ => None,
+        });
+        let name = lost.find(|name| old.column(name).is_ok_and(|at| positions.contains(&at)))?;
+        Some(check_dependency(check, name))
+    })
+}
+
+fn check_dependency(check: &Check, column: &str) -> Error {
+    error!(
+        CheckDependency,
+        "Check constraint '{}' uses column '{column}', hence column cannot be dropped or renamed",
+        check.name
+    )
 }
 
 fn add_check(table: &mut Table, check: &Check) {
