@@ -26,6 +26,8 @@ pub(crate) struct Field {
     pub(crate) strength: Strength,
     /// The value that it shows, if that is a constant. An outer join can still make it null.
     pub(crate) literal: Option<Value>,
+    /// Whether a reference to it is the hexadecimal `literal` itself, which can be a number or take a collation.
+    pub(crate) is_inlined: bool,
     /// The stored column that it shows.
     pub(crate) origin: Option<(Arc<Table>, usize)>,
 }

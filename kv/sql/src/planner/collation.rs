@@ -310,7 +310,10 @@ pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
 
 /// Fails if only one of a subject and its regular expression is binary. MySQL exempts a `BLOB` subject.
 pub(super) fn check_pattern(function: &str, subject: &Expr, pattern: &Expr) -> Result<()> {
-    if (is_binary(subject) && !subject.ty().is_blob() && pattern.ty().is_text())
+    // A function that takes its character set from a bare null has the binary one.
+    let is_of_null = matches!(subject, Expr::Call(function, arguments, _)
+        if function.inherits_collation() && function.subject().is_some_and(|at| arguments[at].ty() == Type::Null));
+    if ((is_of_null || (is_binary(subject) && !subject.ty().is_blob())) && pattern.ty().is_text())
         || (is_binary(pattern) && subject.ty().is_text())
     {
         bail!(

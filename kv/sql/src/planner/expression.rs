@@ -225,6 +225,12 @@ impl Planner<'_> {
             )
         };
         match self.scopes.iter().rev().find_map(resolve) {
+            // The totals of `WITH ROLLUP` make even a literal null.
+            Some(Ok(Expr::Field(field)))
+                if field.is_inlined && self.scopes.iter().all(|it| it.rollup.is_none()) =>
+            {
+                Ok(Expr::Constant(field.literal.clone().into()))
+            }
             Some(found) => self.copy(&found?),
             None => bail!(UnknownColumn, "Unknown column '{}'", path.join(".")),
         }

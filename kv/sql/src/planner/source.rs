@@ -8,9 +8,9 @@ use super::join::{Join, RELATIONS_MAX, Relation};
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
-use crate::datum::Zone;
+use crate::datum::{Value, Zone};
 use crate::error::{Result, bail, error};
-use crate::plan::{Expr, Field, Query, TableRef, slots_of};
+use crate::plan::{Expr, Field, Operator, Plan, Query, TableRef, slots_of};
 use crate::syntax::ast;
 
 /// A join, and the columns that it makes visible.
@@ -143,7 +143,9 @@ impl Planner<'_> {
                 renamed(&items.into_iter().filter_map(field).collect::<Vec<_>>(), alias, columns)?,
             ));
         }
-        self.opaque(alias, columns, |planner| planner.query(query))
+        self.opaque(alias, columns, |planner| {
+            Ok(with_inlined_literals(planner.query(query)?, query))
+        })
     }
 
     /// Plans a query as one relation.
@@ -181,7 +183,9 @@ impl Planner<'_> {
         let ((mut join, outer), (mut other, mut inner)) =
             if kind == ast::Join::Right { (right, left) } else { (left, right) };
         if kind != ast::Join::Inner {
-            inner.iter_mut().for_each(|it| Arc::make_mut(it).is_not_null = false);
+            for field in inner.iter_mut().map(Arc::make_mut) {
+                (field.is_not_null, field.is_inlined) = (false, false);
+            }
         }
         let (conditions, fields) = match condition {
             ast::JoinCondition::On(condition) => {
@@ -212,6 +216,24 @@ impl Planner<'_> {
         }
         Ok((join, fields))
     }
+}
+
+/// Marks the hexadecimal literals of a derived table that MySQL merges into the query around it: one that reads tables,
+/// and does not group, limit or deduplicate their rows.
+fn with_inlined_literals(mut planned: Query, source: &ast::Query) -> Query {
+    if matches!(&source.body, ast::Body::Select(it) if it.from.is_some() && it.having.is_none())
+        && let Plan::Unary(input, Operator::Project(computed)) = &planned.plan
+        && !matches!(**input, Plan::Unary(_, Operator::Group { .. } | Operator::Window { .. }))
+    {
+        for field in &mut planned.fields {
+            if computed.iter().any(
+                |it| matches!(it, (slot, Expr::Constant(Value::Bytes(_))) if *slot == field.slot),
+            ) {
+                Arc::make_mut(field).is_inlined = true;
+            }
+        }
+    }
+    planned
 }
 
 /// Returns the conditions and the fields of a join on columns with the same names. These come first, and once.
@@ -257,6 +279,7 @@ pub(super) fn table_fields(source: &TableRef) -> Vec<Arc<Field>> {
         is_not_null: column.is_not_null,
         strength: ast::Strength::Column,
         literal: None,
+        is_inlined: false,
         origin: Some((source.table.clone(), at)),
     });
     fields.map(Arc::new).collect()
