@@ -21,8 +21,9 @@ const ENTRY_BYTES: u64 = 80;
 /// Values above this part of the cache are not kept.
 const LARGE_PART: u64 = 32;
 
-/// The part of the cache that the tail takes, and its maximum size in bytes.
+/// The part of the cache that the tail takes, and its sizes in bytes. A small cache has none: few groups would fit.
 const TAIL_PART: u64 = 32;
+const TAIL_BYTES_MIN: u64 = 16 << 10;
 const TAIL_BYTES_MAX: u64 = 2 << 20;
 
 /// Once the cache is full, one in this many values read from disk is admitted.
@@ -75,8 +76,11 @@ pub(super) struct Cache {
 
 impl Cache {
     pub(super) fn new(bytes: u64) -> Cache {
-        let (tail, tail_bytes) = (OnceLock::new(), (bytes / TAIL_PART).min(TAIL_BYTES_MAX));
-        let bytes = bytes - tail_bytes;
+        let tail_bytes = match bytes / TAIL_PART {
+            ..TAIL_BYTES_MIN => 0,
+            part => part.min(TAIL_BYTES_MAX),
+        };
+        let (tail, bytes) = (OnceLock::new(), bytes - tail_bytes);
         let items = (bytes / (ENTRY_BYTES + 256)) as usize;
         let values = (bytes > 0)
             .then(|| quick_cache::sync::Cache::with_weighter(items.max(1), bytes, Weigh));
@@ -107,7 +111,9 @@ impl Cache {
     /// are admitted soon, while cold ones evict little and cost little.
     pub(super) fn insert(&self, location: Location, value: &Bytes) {
         let Some(values) = &self.values else { return };
-        self.tail.get_or_init(|| Tail::new(self.tail_bytes));
+        if self.tail_bytes > 0 {
+            self.tail.get_or_init(|| Tail::new(self.tail_bytes));
+        }
         let is_full = self.filled.load(Ordering::Relaxed) >= self.bytes_max;
         if value.len() as u64 > self.value_bytes_max || (is_full && !one_in(INSERT_EVERY)) {
             return;

@@ -31,9 +31,9 @@ pub(super) struct Tail {
 }
 
 impl Tail {
-    /// Creates a ring of at most `bytes`, but of at least one word.
+    /// Creates a ring of at most `bytes`, which must be a word or more.
     pub(super) fn new(bytes: u64) -> Tail {
-        let words = (0..1_u64 << (bytes / WORD as u64).max(1).ilog2()).map(|_| AtomicU64::new(0));
+        let words = (0..1_u64 << (bytes / WORD as u64).ilog2()).map(|_| AtomicU64::new(0));
         Tail { words: words.collect(), start: AtomicU64::new(0), end: AtomicU64::new(0) }
     }
 
