@@ -143,7 +143,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Sets the values of the plan's parameters, and which slots it [reads](crate::plan::Query::read_slots).
+    /// Sets the values of the plan's parameters, and which slots it [reads](crate::plan::Statement::read_slots).
     pub(crate) fn with(self, parameters: &'a [Value], read_slots: &'a [bool]) -> Executor<'a> {
         Executor { parameters, read_slots, ..self }
     }
