@@ -34,7 +34,7 @@ pub(super) struct Eval {
 
 #[derive(Debug)]
 enum Target {
-    Script(Program, Rights),
+    Script((Program, Rights)),
     /// The words of an `FCALL`. The function is looked up when it runs, since the same transaction may load it.
     Function(Vec<Bytes>),
 }
@@ -91,7 +91,7 @@ async fn script_of(session: &Session<'_>, command: &Command) -> Result<Target, P
     if allows_oom == Some(false) && !is_read_only && session.context.is_out_of_memory() {
         return Err(Problem::Text(OUT_OF_MEMORY));
     }
-    Ok(Target::Script(program, Rights { is_read_only, allows_oom: allows_oom == Some(true) }))
+    Ok(Target::Script((program, Rights { is_read_only, allows_oom: allows_oom == Some(true) })))
 }
 
 /// Returns the function that `FCALL` names, or the error reply.
@@ -146,7 +146,7 @@ pub(super) async fn run(
 ) -> Result<Bytes, Halt> {
     let (database, version) = (session.database, session.version);
     let (found, call) = match &eval.target {
-        Target::Script(program, rights) => (Ok((program.clone(), *rights)), None),
+        Target::Script(found) => (Ok(found.clone()), None),
         Target::Function(words) => {
             (function_of(session, attempt, words).await?, Some(words.clone()))
         }
