@@ -13,6 +13,7 @@ mod alter;
 mod batch;
 pub(crate) mod cleanup;
 mod create;
+mod entries;
 mod expressions;
 mod temporary;
 mod view;
@@ -31,8 +32,8 @@ use crate::syntax::ast::{Definition, TableName};
 use draft::check_name;
 use references::{Transition, cannot_drop, cannot_truncate, require_childless};
 
-pub(crate) use batch::check_table;
 pub(crate) use edit::Editor;
+pub(crate) use entries::check_table;
 
 /// Executes one statement that changes the catalog.
 pub(crate) struct Ddl<'a> {

@@ -1,44 +1,59 @@
-//! Work on all rows of a table: filling a new index, and checking the others.
+//! Work on many keys, with a transaction for each batch.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use expr::program::Program;
 
 use super::edit::Editor;
-use crate::catalog::Table;
 use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::{Kind, Result, error};
-use crate::store::rows::{Row, checked};
 use crate::store::{Cursor, Outcome, Txn, TxnOptions};
 
 /// The number of keys that one transaction works on.
-const BATCH_KEYS: usize = 1024;
+pub(super) const BATCH_KEYS: usize = 1024;
 
 /// Maximum number of batches that are committed while the next one is read.
 const COMMITS_MAX: usize = 2;
 
-type Work<'a> = &'a mut dyn FnMut(&mut Txn, Vec<(Bytes, Bytes)>) -> Result<()>;
+type Pairs = Vec<(Bytes, Bytes)>;
 
-/// A pass over a range, with a transaction for each batch.
+/// The keys to work on.
+#[derive(Clone)]
+pub(super) enum Part {
+    /// Any number of batches.
+    Range(KeyRange),
+    /// One batch. Keys that do not exist are skipped.
+    Keys(Vec<Bytes>),
+}
+
+/// A pass over some keys.
 struct Pass<'a> {
     editor: &'a Editor<'a>,
-    work: Work<'a>,
+    work: &'a mut dyn FnMut(&mut Txn, Pairs) -> Result<()>,
     /// Batches whose commits are in flight, oldest first.
-    committing: VecDeque<(KeyRange, Option<Outcome>)>,
+    committing: VecDeque<(Part, Option<Outcome>)>,
 }
 
 /// Passes the pairs with a prefix to `work`, in a transaction for each batch.
 pub(super) fn in_batches(
     editor: &Editor<'_>,
     prefix: Vec<u8>,
-    mut work: impl FnMut(&mut Txn, Vec<(Bytes, Bytes)>) -> Result<()>,
+    work: impl FnMut(&mut Txn, Pairs) -> Result<()>,
+) -> Result<()> {
+    in_parts(editor, [Part::Range(KeyRange::with_prefix(prefix))], work)
+}
+
+/// The same for the pairs of some parts.
+pub(super) fn in_parts(
+    editor: &Editor<'_>,
+    parts: impl IntoIterator<Item = Part>,
+    mut work: impl FnMut(&mut Txn, Pairs) -> Result<()>,
 ) -> Result<()> {
     let mut pass = Pass { editor, work: &mut work, committing: VecDeque::new() };
-    let result = pass.run(KeyRange::with_prefix(prefix));
+    let result = parts.into_iter().try_for_each(|it| pass.run(it)).and_then(|()| pass.settle(0));
     // After a failure, the caller undoes the work, so no commit may still be on its way.
     pass.committing
         .into_iter()
@@ -47,126 +62,98 @@ pub(super) fn in_batches(
     result
 }
 
+impl Part {
+    /// Reads the first batch. Returns its pairs, and the range that is left, if any.
+    pub(super) fn read(&self, txn: &mut Txn) -> Result<(Pairs, Option<KeyRange>)> {
+        match self {
+            Part::Range(range) => {
+                let mut cursor = Cursor::new(range.clone(), false, Some(BATCH_KEYS));
+                // Even a program that keeps everything makes the stores take their faster way.
+                let mut program = Program::default();
+                program.has_keys = true;
+                cursor.push_down(program.encode());
+                let pairs = cursor.next_page(txn)?.unwrap_or_default();
+                Ok((pairs, Some(cursor.rest()).filter(|it| it.start < it.end)))
+            }
+            Part::Keys(keys) => {
+                let found = keys.iter().zip(txn.get_many(keys)?);
+                Ok((found.filter_map(|(key, it)| Some((key.clone(), it?))).collect(), None))
+            }
+        }
+    }
+
+    /// Returns it without the range that is left after its first batch.
+    fn before(self, rest: Option<&KeyRange>) -> Part {
+        match (self, rest) {
+            (Part::Range(range), Some(rest)) => {
+                Part::Range(KeyRange { end: rest.start.clone(), ..range })
+            }
+            (whole, _) => whole,
+        }
+    }
+
+    fn is_temporary(&self) -> bool {
+        match self {
+            Part::Range(range) => key::is_temporary(&range.start),
+            Part::Keys(keys) => keys.first().is_some_and(|it| key::is_temporary(it)),
+        }
+    }
+}
+
 impl Pass<'_> {
-    fn run(&mut self, mut rest: KeyRange) -> Result<()> {
+    fn run(&mut self, part: Part) -> Result<()> {
+        if part.is_temporary() {
+            return self.run_with_locks(part);
+        }
         let (store, options) = (self.editor.store, &self.editor.options);
         let eager =
             TxnOptions { is_optimistic: true, lock_wait: Duration::ZERO, ..options.clone() };
-        while rest.start < rest.end {
-            if key::is_temporary(&rest.start) {
-                rest = store.transact(options, |txn| self.step(txn, &rest))?;
-                continue;
-            }
+        let mut next = Some(part);
+        while let Some(part) = next {
             let mut txn = Txn::begin(store, eager.clone())?;
-            let Ok(after) = txn.write(|txn| self.step(txn, &rest)) else {
+            let Ok(rest) = txn.write(|txn| self.step(txn, &part)) else {
                 drop(txn);
-                rest = store.transact(options, |txn| self.step(txn, &rest))?;
+                next = store.transact(options, |txn| self.step(txn, &part))?.map(Part::Range);
                 continue;
             };
-            let end = if after.start < after.end { after.start.clone() } else { rest.end };
-            self.committing.push_back((KeyRange { start: rest.start, end }, txn.start_commit()));
-            rest = after;
+            self.committing.push_back((part.before(rest.as_ref()), txn.start_commit()));
+            next = rest.map(Part::Range);
             self.settle(COMMITS_MAX)?;
         }
-        self.settle(0)
+        Ok(())
     }
 
-    /// Waits until no more than `left` commits are in flight. A batch that has failed is repeated with locks.
-    fn settle(&mut self, left: usize) -> Result<()> {
+    /// Works on a part, and waits for each commit. A batch that conflicts is repeated with locks.
+    fn run_with_locks(&mut self, part: Part) -> Result<()> {
         let (store, options) = (self.editor.store, &self.editor.options);
+        let mut next = Some(part);
+        while let Some(part) = next {
+            next = store.transact(options, |txn| self.step(txn, &part))?.map(Part::Range);
+        }
+        Ok(())
+    }
+
+    /// Waits until no more than `left` commits are in flight, and repeats the batches that have failed.
+    fn settle(&mut self, left: usize) -> Result<()> {
         while self.committing.len() > left
-            && let Some((mut range, outcome)) = self.committing.pop_front()
+            && let Some((part, outcome)) = self.committing.pop_front()
         {
             let lost = |_| Err(error!(Undetermined, "The outcome of a commit is unknown"));
-            match outcome.map(|it| store.block_on(it).unwrap_or_else(lost)) {
-                Some(Ok(())) => continue,
+            match outcome.map(|it| self.editor.store.block_on(it).unwrap_or_else(lost)) {
+                Some(Ok(())) => {}
                 // Repeating it could copy its rows twice.
                 Some(Err(error)) if error.kind == Kind::Undetermined => return Err(error),
-                _ => {}
-            }
-            while range.start < range.end {
-                range = store.transact(options, |txn| self.step(txn, &range))?;
+                _ => self.run_with_locks(part)?,
             }
         }
         Ok(())
     }
 
-    /// Works on the first batch of a range. Returns the rest.
-    fn step(&mut self, txn: &mut Txn, range: &KeyRange) -> Result<KeyRange> {
+    /// Works on the first batch of a part. Returns the range that is left.
+    fn step(&mut self, txn: &mut Txn, part: &Part) -> Result<Option<KeyRange>> {
         // The commit compares the definitions that `work` depends on with the cached catalog.
         self.editor.store.leased_catalog(txn.read_ts)?;
-        let mut cursor = Cursor::new(range.clone(), false, Some(BATCH_KEYS));
-        // Even a program that keeps everything makes the stores take their faster way.
-        let mut program = Program::default();
-        program.has_keys = true;
-        cursor.push_down(program.encode());
-        let pairs = cursor.next_page(txn)?.unwrap_or_default();
-        (self.work)(txn, pairs).map(|()| cursor.rest())
+        let (pairs, rest) = part.read(txn)?;
+        (self.work)(txn, pairs).map(|()| rest)
     }
-}
-
-/// Adds the missing entries of the indexes that are not public yet.
-///
-/// Rows need no locks: a writer that makes an entry obsolete deletes its key, and so conflicts with the batch.
-pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
-    in_batches(editor, key::row_key(table.id, &[]), |txn, pairs| {
-        txn.depend_on(table)?;
-        let rows = decode(table, pairs)?;
-        for index in table.indexes.iter().filter(|it| !it.is_public()) {
-            let keys: Vec<Bytes> =
-                rows.iter().map(|it| checked(it.index_key(table, index))).collect::<Result<_>>()?;
-            if !index.is_unique {
-                // The key contains the handle, so an entry that is there already is the same.
-                rows.iter()
-                    .zip(keys)
-                    .try_for_each(|(row, key)| txn.set(key, Some(row.handle())))?;
-                continue;
-            }
-            txn.prefetch(keys.clone())?;
-            for (row, key) in rows.iter().zip(keys) {
-                match txn.get(&key)? {
-                    None => txn.set(key, Some(row.handle()))?,
-                    Some(handle) if handle == row.handle() => {}
-                    Some(_) => return Err(row.duplicate_error(table, Some(index))),
-                }
-            }
-        }
-        Ok(())
-    })
-}
-
-/// Compares each index with the rows, in one snapshot. Returns a description of each inconsistent index.
-pub(crate) fn check_table(txn: &mut Txn, table: &Table) -> Result<Vec<String>> {
-    let scan = |prefix| Cursor::new(KeyRange::with_prefix(prefix), false, None);
-    let mut problems = Vec::new();
-    for index in table.indexes.iter().filter(|it| it.is_public()) {
-        let (mut rows, mut matched, mut entries) = (0, 0, 0);
-        let mut cursor = scan(key::row_key(table.id, &[]));
-        while let Some(pairs) = cursor.next_page(txn)? {
-            let page = decode(table, pairs)?;
-            let handles = txn
-                .get_many(&page.iter().map(|it| it.index_key(table, index)).collect::<Vec<_>>())?;
-            matched += page
-                .iter()
-                .zip(handles)
-                .filter(|(row, handle)| *handle == Some(row.handle()))
-                .count();
-            rows += page.len();
-        }
-        let mut cursor = scan(key::index_prefix(table.id, index.id));
-        while let Some(pairs) = cursor.next_page(txn)? {
-            entries += pairs.len();
-        }
-        if matched != rows || matched != entries {
-            problems.push(format!(
-                "Index '{}' has {entries} entries for {rows} rows, and {matched} match",
-                index.name
-            ));
-        }
-    }
-    Ok(problems)
-}
-
-fn decode(table: &Table, pairs: Vec<(Bytes, Bytes)>) -> Result<Vec<Row>> {
-    pairs.into_iter().map(|pair| Row::decode(table, pair)).collect()
 }

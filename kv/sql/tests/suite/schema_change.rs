@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use proto::Request;
 use proto::txn::Write;
@@ -121,19 +122,54 @@ fn a_server_that_stalls_before_its_commit_loses_no_row_and_no_entry() {
     }
 }
 
+/// Connects to a server that reports the keys of each of its commits with more than a few, which are those of a backfill.
+fn backfilling(stores: &Arc<Stores>, see: impl FnMut(Vec<Bytes>) + Send + 'static) -> Session {
+    let see = Mutex::new(see);
+    connect(&stores.server(Options::default(), move |event| {
+        if let Event::Send(Request::TxnWrite(Write::Prewrite(prewrite))) = event
+            && prewrite.mutations.len() > 5
+        {
+            on_thread(|| see.lock()(prewrite.mutations.iter().map(|it| it.key.clone()).collect()));
+        }
+        true
+    }))
+}
+
 #[test]
 fn deleting_a_duplicate_keeps_the_entry_of_its_twin() {
     let (stores, mut writer) = filled(8);
-    execute(&mut writer, "UPDATE t SET k = 0 WHERE id = 7; INSERT INTO t VALUES (-1, -1)").unwrap();
-    let observed = stores.clone();
-    let mut builder = interrupted(&stores, move || {
-        // The first batch has been indexed, and the last one has not been read.
-        if observed.table_keys() == 9 + 4 {
-            execute(&mut writer, "DELETE FROM t WHERE id = 7").unwrap();
-        }
+    // The backfill has chosen its rows, so only the writer knows of the twin.
+    let mut pending = Some("USE test; INSERT INTO t VALUES (8, 7); DELETE FROM t WHERE id = 7");
+    let mut builder = backfilling(&stores, move |_| {
+        drop(pending.take().map(|it| execute(&mut writer, it).unwrap()))
     });
     execute(&mut builder, "CREATE UNIQUE INDEX k ON t (k)").unwrap();
+    assert_eq!(run(&mut builder, "SELECT id FROM t WHERE k = 7"), "8");
     assert_consistent(&mut builder, "");
+}
+
+#[test]
+fn a_backfill_writes_neighbouring_entries_together() {
+    let (stores, mut session) = filled(2500);
+    execute(&mut session, "UPDATE t SET k = id * 7919 % 2500").unwrap();
+    let batches = Arc::new(Mutex::new(Vec::new()));
+    let seen = batches.clone();
+    let mut builder = backfilling(&stores, move |keys| seen.lock().push(keys));
+    execute(&mut builder, "CREATE INDEX k ON t (k)").unwrap();
+    let mut batches = batches.lock().clone();
+    batches.iter_mut().for_each(|keys| keys.sort());
+    batches.sort();
+    assert_eq!((batches.len(), batches.concat().len()), (3, 2500));
+    assert!(batches.concat().is_sorted(), "the batches overlap");
+    assert_consistent(&mut session, "");
+}
+
+#[test]
+fn a_backfill_finds_duplicates_in_different_batches() {
+    let (_, mut session) = filled(1025);
+    execute(&mut session, "UPDATE t SET k = 1023 WHERE id = 1024").unwrap();
+    let error = execute(&mut session, "CREATE UNIQUE INDEX k ON t (k)").unwrap_err();
+    assert_eq!(error.message, "Duplicate entry '1023' for key 't.k'");
 }
 
 #[test]
