@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 import alter_rounds
 import foreign_key_rounds
 import query_rounds
+import relation_rounds
 import write_rounds
 from server_pair import REFUSED, ConnectionLostError, Pair, connected, disagreement
 from shrinking import Difference, Shrinker
@@ -28,6 +29,7 @@ FAMILIES = {
     "json": Family(query_rounds.json, query_rounds.QUERIES, 14),
     "dates": Family(query_rounds.dates, query_rounds.QUERIES, 14),
     "collations": Family(query_rounds.collations, query_rounds.QUERIES, 14),
+    "relations": Family(relation_rounds.relations, relation_rounds.QUERIES, 10),
     "writes": Family(write_rounds.writes, write_rounds.WRITES, 16),
     "alter": Family(alter_rounds.alter, alter_rounds.ALTERS, 2),
     "foreign-keys": Family(foreign_key_rounds.foreign_keys, foreign_key_rounds.WRITES, 10),

@@ -59,9 +59,12 @@ class Session:
             if not self.connection.open:
                 raise ConnectionLostError(f"port {self.port}: {statement}") from error
             return Answer(error=error.args[0], message=error.args[1])
-        rows = tuple(tuple(None if it is None else it.decode(errors="surrogateescape") for it in row)
-                     for row in cursor.fetchall())
+        rows = tuple(tuple(None if it is None else self.text(it) for it in row) for row in cursor.fetchall())
         return Answer(rows, 0 if cursor.description else count)
+
+    def text(self, cell: bytes) -> str:
+        """Decodes a cell, without the name of the database, which is not that of the other session."""
+        return cell.decode(errors="surrogateescape").replace(f"{self.database}.", "")
 
     def require(self, *statements: str) -> None:
         for statement in statements:

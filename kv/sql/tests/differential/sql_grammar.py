@@ -20,7 +20,8 @@ def choices(text: str) -> list[str]:
 class Grammar:
     """A symbol stands for one of its `words`, `leaves` or `operations`; `{symbol+}` for a list of up to three.
 
-    Words are plain syntax. Leaves are literals, or symbols of other leaves. Operations are chosen while depth is left.
+    Words are plain syntax. Leaves are literals, or made of words and other leaves. Operations are chosen while depth
+    is left.
     """
 
     def __init__(self, rng: random.Random, columns: Mapping[str, Type], words: Rules, leaves: Rules,
@@ -46,7 +47,7 @@ class Grammar:
         if alias := SYMBOL.fullmatch(template):
             return self.symbol(alias[1], depth)
         if not is_operation:
-            return Sql((template,), name.replace("_", " "))
+            return self.expand(template, 0, name.replace("_", " "))
         # The name of a function may be a word, too.
         template = re.sub(r"^\{(\w+)\}(?=\()", lambda it: self.rng.choice(self.words[it[1]]), template)
         tree = self.expand(template, depth - 1, operator_of(template))
