@@ -14,6 +14,7 @@ mod join;
 mod operand;
 mod order;
 mod overload;
+mod pattern;
 mod quotient;
 mod reuse;
 mod scope;
@@ -30,6 +31,7 @@ mod source;
 mod subquery;
 mod upsert;
 mod view;
+mod window;
 mod write;
 mod zone;
 

@@ -161,18 +161,26 @@ pub(super) static ALL: &[Function] = &[
     Strict.of("timestampdiff", 3..=3, INT, |a| {
         ok(both(a).map(|(end, start)| Unit::named(&a[2]).between(start, end)))
     }),
-    Strict.of("timediff", 2..=2, TIME, |a| {
-        let has_date = a.iter().any(|it| Type::of(it).is_moment());
-        let read = if has_date { Value::to_datetime } else { moment_of };
-        ok(match (read(&a[0]), read(&a[1])) {
-            (Some(_), Some(_)) if has_time(&a[0]) != has_time(&a[1]) => None,
-            (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
-            (None, None) => {
-                a[0].to_time().zip(a[1].to_time()).map(|(end, start)| duration(end - start))
-            }
-            _ => None,
+    Strict
+        .of("timediff", 2..=2, TIME, |a| {
+            let has_date = a.iter().any(|it| Type::of(it).is_moment());
+            let read = if has_date { Value::to_datetime } else { moment_of };
+            ok(match (read(&a[0]), read(&a[1])) {
+                (Some(_), Some(_)) if has_time(&a[0]) != has_time(&a[1]) => None,
+                (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
+                (None, None) => {
+                    a[0].to_time().zip(a[1].to_time()).map(|(end, start)| duration(end - start))
+                }
+                _ => None,
+            })
         })
-    }),
+        .warning_if(|a, result| {
+            let has_date = a.iter().any(|it| Type::of(it).is_moment());
+            let is_valid = |it: &Value| {
+                if has_date { it.to_datetime().is_some() } else { it.to_time().is_some() }
+            };
+            result.is_null() && a.iter().any(|it| it.is_string() && !is_valid(it))
+        }),
     Strict.of("convert_tz", 3..=3, DATETIME, |a| {
         let (Some(from), Some(to)) = (zone(&a[1]), zone(&a[2])) else { return ok(Value::Null) };
         // Outside of the range of Unix times, MySQL converts nothing.

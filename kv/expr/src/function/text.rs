@@ -132,7 +132,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict.of("bit_length", 1..=1, INT, |a| ok(8 * a[0].to_bytes().len())),
     Strict.of("oct", 1..=1, TEXT, |a| ok(format!("{:o}", whole_bits(&a[0])))),
-    Strict.of("crc32", 1..=1, INT, |a| ok(CRC32.checksum(&a[0].to_bytes()))),
+    Strict.of("crc32", 1..=1, UNSIGNED, |a| ok(CRC32.checksum(&a[0].to_bytes()))),
     Strict.of("to_base64", 1..=1, TEXT, |a| {
         check_size(a[0].to_bytes().len() / 2 * 3)?;
         let bytes = a[0].to_bytes();

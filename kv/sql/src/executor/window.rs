@@ -1,5 +1,6 @@
 //! Window functions. The input is sorted by partition and order, once for each function.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::{Consumer, Evaluator, Executor};
@@ -7,13 +8,15 @@ use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::Result;
 use crate::function::aggregate::Accumulator;
-use crate::function::arithmetic;
+use crate::function::{Function, arithmetic};
 use crate::plan::{Plan, Slot, WindowCall, WindowFunction};
-use crate::syntax::ast::Arithmetic;
+use crate::syntax::ast::{Arithmetic, FrameBound};
 
 struct Row {
     partition: Vec<u8>,
     order: Vec<u8>,
+    /// The value of `ORDER BY`, if the frame has a distance.
+    position: Value,
     arguments: Vec<Value>,
     kept: Vec<Value>,
 }
@@ -37,14 +40,22 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let (mut rows, mut memory) = (Vec::new(), self.memory.sibling());
+        let (start, end) = (call.frame.start.as_ref(), call.frame.end.as_ref());
+        let has_distance =
+            [start, end].iter().any(|it| matches!(it, Some(FrameBound::Distance { .. })));
         self.for_each(input, |executor| {
             let row = Row {
                 partition: key::of(&executor.eval_all(&call.partition)?),
                 order: executor.sort_key(&call.order)?,
+                position: if has_distance {
+                    executor.eval(&call.order[0].expr)?
+                } else {
+                    Value::Null
+                },
                 arguments: executor.eval_all(&call.arguments)?,
                 kept: executor.save(kept),
             };
-            memory.add(row.partition.len() + row.order.len())?;
+            memory.add(row.partition.len() + row.order.len() + row.position.memory_bytes())?;
             memory.add_row(&row.arguments)?;
             memory.add_row(&row.kept).map(|()| rows.push(row))
         })?;
@@ -59,10 +70,8 @@ impl<'a> Executor<'a> {
             };
             executor.each(0..rows.len(), |executor, at| {
                 executor.restore(kept, &rows[at].kept);
-                let mut around = |offset| executor.rows_at_offset(&partition, at, offset);
-                let start = call.frame.start.map(&mut around).transpose()?.map_or(0, |it| it.start);
-                let end =
-                    call.frame.end.map(&mut around).transpose()?.map_or(rows.len(), |it| it.end);
+                let start = start.map_or(0, |it| partition.rows_at(it, at).start);
+                let end = end.map_or(rows.len(), |it| partition.rows_at(it, at).end);
                 if start != partition.accumulated.start {
                     executor.work(end.saturating_sub(start))?;
                 }
@@ -72,38 +81,36 @@ impl<'a> Executor<'a> {
             })
         })
     }
-
-    /// Returns the rows that a bound of the frame names. If there are none, the range is where they would be.
-    fn rows_at_offset(
-        &mut self,
-        partition: &Partition<'_>,
-        at: usize,
-        offset: i64,
-    ) -> Result<Range<usize>> {
-        if partition.call.frame.is_rows {
-            let position =
-                |offset: i64| at.saturating_add_signed(offset as isize).min(partition.rows.len());
-            return Ok(position(offset)..position(offset + 1));
-        }
-        let Some(order) = partition.call.order.first().filter(|_| offset != 0) else {
-            return Ok(partition.peers(&partition.rows[at].order));
-        };
-        let offset = if order.is_descending { -offset } else { offset };
-        let value = match self.eval(&order.expr)? {
-            Value::Int(int) => {
-                Value::Int((int + i128::from(offset)).clamp(i64::MIN.into(), u64::MAX.into()))
-            }
-            other => arithmetic::apply(Arithmetic::Add, &other, &offset.into(), &Type::of(&other))?,
-        };
-        let mut key = key::of([&value]);
-        if order.is_descending {
-            key::invert(&mut key);
-        }
-        Ok(partition.peers(&key))
-    }
 }
 
 impl Partition<'_> {
+    /// Returns the rows that a bound of a row's frame names. If there are none, the range is where they would be.
+    fn rows_at(&self, bound: &FrameBound, at: usize) -> Range<usize> {
+        let Row { order, position, .. } = &self.rows[at];
+        match bound {
+            FrameBound::Rows(offset) => {
+                let row =
+                    |offset: i64| at.saturating_add_signed(offset as isize).min(self.rows.len());
+                row(*offset)..row(offset + 1)
+            }
+            FrameBound::Distance { amount, unit, is_preceding } if !position.is_null() => {
+                let is_descending = self.call.order[0].is_descending;
+                let is_lower = *is_preceding != is_descending;
+                let target = moved(position, amount, *unit, is_lower);
+                // Nulls sort first, and a null target lies beyond all other values.
+                let side = |row: &Row| {
+                    let is_above = is_lower && !row.position.is_null();
+                    let otherwise = if is_above { Ordering::Greater } else { Ordering::Less };
+                    let side = row.position.compare(&target).unwrap_or(otherwise);
+                    if is_descending { side.reverse() } else { side }
+                };
+                self.rows.partition_point(|it| side(it).is_lt())
+                    ..self.rows.partition_point(|it| side(it).is_le())
+            }
+            _ => self.peers(order),
+        }
+    }
+
     /// Returns the rows with a sort key.
     fn peers(&self, order: &[u8]) -> Range<usize> {
         self.rows.partition_point(|it| *it.order < *order)
@@ -149,6 +156,26 @@ impl Partition<'_> {
             }
         })
     }
+}
+
+/// Returns the value at a distance below or above another; null if that is out of range.
+fn moved(value: &Value, amount: &Value, unit: Option<&str>, is_lower: bool) -> Value {
+    let ty = Type::of(value);
+    let result = match unit {
+        Some(unit) => {
+            let name = if is_lower { "date_sub" } else { "date_add" };
+            let shift = Function::named(name).expect("it is a function");
+            let ty = if ty.is_time() { Type::Time(6) } else { Type::DateTime(6) };
+            shift.apply(&[value.clone(), amount.clone(), unit.into()], &ty).map(|it| it.0)
+        }
+        None => {
+            let operator = if is_lower { Arithmetic::Subtract } else { Arithmetic::Add };
+            // A decimal, since the result may lie outside of an integer's range.
+            let ty = ty.unify(&Type::of(amount)).unify(&Type::decimal(0));
+            arithmetic::apply(operator, value, amount, &ty)
+        }
+    };
+    result.unwrap_or_default()
 }
 
 /// Returns the number of a row's tile. The first tiles have one row more than the others.

@@ -1,4 +1,4 @@
-//! Calls: of aggregates, of window functions, and of functions that depend on the session.
+//! Calls: of aggregates, and of functions that depend on the session.
 
 use std::mem::replace;
 
@@ -11,12 +11,12 @@ use super::scope::{Clause, Scope};
 use super::source::table_fields;
 use super::zone::stored_timestamp;
 use crate::datum::{Context, Type, Value, time};
-use crate::error::{Error, Result, bail, error};
+use crate::error::{Error, Result, error};
 use crate::function::Function;
 use crate::function::aggregate::Aggregate;
 use crate::function::json::is_json_value;
-use crate::plan::{AggregateCall, Expr, SortKey, WindowCall, WindowFunction};
-use crate::syntax::ast::{self, Arithmetic, Frame, Strength};
+use crate::plan::{AggregateCall, Expr, SortKey};
+use crate::syntax::ast::{self, Arithmetic, Strength};
 
 impl Planner<'_> {
     pub(super) fn call(&mut self, call: &ast::Call) -> Result<Expr> {
@@ -158,7 +158,7 @@ impl Planner<'_> {
         }
     }
 
-    fn arguments(&mut self, call: &ast::Call) -> Result<Vec<Expr>> {
+    pub(super) fn arguments(&mut self, call: &ast::Call) -> Result<Vec<Expr>> {
         let convert = |(position, expr)| {
             if is_json_value(&call.name, position) { as_json(expr) } else { Ok(expr) }
         };
@@ -206,7 +206,7 @@ impl Planner<'_> {
     }
 
     /// Returns the scope that computes an aggregate or a window, if it is in one of the clauses.
-    fn host(&mut self, name: &str, clauses: &[Clause]) -> Result<&mut Scope> {
+    pub(super) fn host(&mut self, name: &str, clauses: &[Clause]) -> Result<&mut Scope> {
         let scope = self.scopes.last_mut().filter(|it| clauses.contains(&it.clause));
         scope.ok_or_else(|| {
             error!(MisplacedAggregate, "Invalid use of group or window function {name}")
@@ -275,68 +275,6 @@ impl Planner<'_> {
         Ok(Expr::Field(result))
     }
 
-    fn window(
-        &mut self,
-        call: &ast::Call,
-        window: &ast::Window,
-        aggregate: Option<Aggregate>,
-    ) -> Result<Expr> {
-        let window = complete(window, &self.host(&call.name, &[Clause::Output])?.named_windows)?;
-        if window
-            .partition
-            .iter()
-            .chain(window.order.iter().map(|it| &it.expr))
-            .any(|it| matches!(it, ast::Expr::Literal(Value::Int(_))))
-        {
-            bail!(
-                WindowByPosition,
-                "The ORDER BY or PARTITION BY of a window cannot name a position; use an expression"
-            );
-        }
-        let context = aggregate.as_ref().map_or(Context::Any, Aggregate::context);
-        let arguments: Vec<Expr> =
-            self.arguments(call)?.into_iter().map(|it| read(it, context)).collect();
-        let argument = |at: usize| arguments.get(at).map_or(Type::Null, Expr::ty);
-        let (ty, function) = match (call.name.as_str(), arguments.len(), aggregate) {
-            (_, 1, Some(function)) if function != Aggregate::JsonObject => {
-                (function.result_type(&argument(0)), WindowFunction::Aggregate(function))
-            }
-            ("row_number", 0, _) => (Type::INT, WindowFunction::RowNumber),
-            ("rank", 0, _) => (Type::INT, WindowFunction::Rank),
-            ("dense_rank", 0, _) => (Type::INT, WindowFunction::DenseRank),
-            ("percent_rank", 0, _) => (Type::Double, WindowFunction::PercentRank),
-            ("cume_dist", 0, _) => (Type::Double, WindowFunction::CumeDist),
-            ("ntile", 1, _) => (Type::INT, WindowFunction::Ntile),
-            ("lag", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(-1)),
-            ("lead", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(1)),
-            ("first_value", 1, _) | ("nth_value", 2, _) => (argument(0), WindowFunction::NthValue),
-            ("last_value", 1, _) => (argument(0), WindowFunction::LastValue),
-            (name, count, _) => {
-                bail!(DoesNotExist, "Window function {name} with {count} arguments does not exist")
-            }
-        };
-        let (partition, order) = (self.exprs(&window.partition)?, self.sort_keys(&window.order)?);
-        let frame = window.frame.unwrap_or(Frame { is_rows: false, start: None, end: Some(0) });
-        // The bounds of a `RANGE` frame are found by comparing the keys.
-        if !frame.is_rows && frame.start.or(frame.end).is_some() {
-            order.iter().try_for_each(|it| collation::common([&it.expr], true).map(drop))?;
-        }
-        let has_distance =
-            !frame.is_rows && frame.start.into_iter().chain(frame.end).any(|it| it != 0);
-        if has_distance && !matches!(&order[..], [key] if key.expr.ty().is_number()) {
-            bail!(
-                WrongArguments,
-                "A RANGE frame with a distance needs exactly one numeric ORDER BY expression"
-            );
-        }
-        self.queries += 1;
-        let result = self.field(&call.name, collation::derived(ty, &arguments, false)?);
-        let planned =
-            WindowCall { function, arguments, partition, order, frame, result: result.clone() };
-        self.host(&call.name, &[Clause::Output])?.windows.push(planned);
-        Ok(Expr::Field(result))
-    }
-
     pub(super) fn sort_keys(&mut self, order: &[ast::Order]) -> Result<Vec<SortKey>> {
         order.iter().map(|it| Ok(sort_key(self.expr(&it.expr)?, it.is_descending))).collect()
     }
@@ -360,21 +298,4 @@ fn null_as_zero(key: SortKey) -> SortKey {
     }
     let coalesce = operand::built_in("coalesce");
     SortKey { expr: Expr::Call(coalesce, vec![key.expr, Expr::Constant(ty.zero())], ty), ..key }
-}
-
-/// Adds to a window the clauses of those that it extends.
-fn complete(window: &ast::Window, named: &[(String, ast::Window)]) -> Result<ast::Window> {
-    let mut window = window.clone();
-    for (name, base) in named.iter().rev() {
-        if window.base.as_ref().is_some_and(|it| it.eq_ignore_ascii_case(name)) {
-            window.base.clone_from(&base.base);
-            window.partition.extend_from_slice(&base.partition);
-            window.order.extend_from_slice(&base.order);
-            window.frame = window.frame.or(base.frame);
-        }
-    }
-    match &window.base {
-        Some(name) => bail!(DoesNotExist, "Window name '{name}' is not defined"),
-        None => Ok(window),
-    }
 }

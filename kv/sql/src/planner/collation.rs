@@ -135,7 +135,7 @@ fn may_exceed_ascii(operand: &Expr) -> bool {
 }
 
 /// Returns the operands from which a choice or a function takes its collation.
-fn sources(expr: &Expr) -> Vec<&Expr> {
+pub(super) fn sources(expr: &Expr) -> Vec<&Expr> {
     match expr {
         Expr::Case(parts, _) => parts.chunks(2).filter_map(<[Expr]>::last).collect(),
         Expr::Call(function, arguments, _) if function.inherits_collation() => {
@@ -306,22 +306,6 @@ pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
         _ => it,
     };
     operands.into_iter().map(adopt).collect()
-}
-
-/// Fails if only one of a subject and its regular expression is binary. MySQL exempts a `BLOB` subject.
-pub(super) fn check_pattern(function: &str, subject: &Expr, pattern: &Expr) -> Result<()> {
-    // A function that takes its character set from a bare null has the binary one.
-    let is_of_null = matches!(subject, Expr::Call(function, arguments, _)
-        if function.inherits_collation() && function.subject().is_some_and(|at| arguments[at].ty() == Type::Null));
-    if ((is_of_null || (is_binary(subject) && !subject.ty().is_blob())) && pattern.ty().is_text())
-        || (is_binary(pattern) && subject.ty().is_text())
-    {
-        bail!(
-            BinaryPattern,
-            "Character set 'binary' cannot be used in conjunction with text in call to {function}."
-        );
-    }
-    Ok(())
 }
 
 /// Fails unless an operand of `COLLATE` has the character set of the collation. In MySQL, that of the catalog and of

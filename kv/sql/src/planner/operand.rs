@@ -1,7 +1,7 @@
 //! Implicit conversions. Operands are converted when they are planned, so the executor sees matching types, and each
 //! conversion that can lose data is a node that reports it.
 
-use super::{collation, folding};
+use super::{collation, folding, pattern};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result, error};
 use crate::function::Function;
@@ -15,7 +15,7 @@ pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
         return Err(argument_count(name));
     }
     if function.name().starts_with("regexp_") {
-        collation::check_pattern(name, &arguments[0], &arguments[1])?;
+        pattern::check(name, &arguments[0], &arguments[1])?;
     }
     let arguments = if function.inherits_collation() {
         collation::adopt_literals(arguments)
@@ -70,6 +70,18 @@ fn argument(function: &Function, position: usize, expr: Expr) -> Expr {
             if reads_time && matches!(shift.name(), "date_add" | "date_sub") =>
         {
             Expr::Call(shift, arguments, Type::Null)
+        }
+        // Except for a cast, the chosen branch is read as an integer without becoming a string first.
+        Expr::Case(parts, ty @ Type::Text(..))
+            if context == Context::Integer && !matches!(function.name(), "signed" | "unsigned") =>
+        {
+            let rounded = |it: Expr| match before_text(it.clone()) {
+                number if number.ty().is_number() && !number.ty().is_integer() => {
+                    internal("signed", number)
+                }
+                _ => it,
+            };
+            read(Expr::Case(map_results(parts, rounded), ty), context)
         }
         other => read(other, context),
     }

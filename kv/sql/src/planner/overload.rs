@@ -129,7 +129,11 @@ fn switch(
 }
 
 /// Plans an operation on bits. It works on binary strings, unless those are all hexadecimal literals.
-pub(super) fn bitwise(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+pub(super) fn bitwise(name: &str, mut arguments: Vec<Expr>) -> Result<Expr> {
+    // Nothing is evaluated after a null.
+    if let [Expr::Constant(Value::Null), right] = &mut arguments[..] {
+        *right = Expr::Constant(Value::Null);
+    }
     let mut operands = arguments.iter().take(if matches!(name, "<<" | ">>") { 1 } else { 2 });
     let is_bytewise =
         operands.clone().all(is_binary) && operands.any(|it| !matches!(it, Expr::Constant(_)));

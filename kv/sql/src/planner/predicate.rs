@@ -135,8 +135,11 @@ impl Planner<'_> {
             tests.push(test);
         }
         // MySQL reads both bounds, so one that can be invalid must not be skipped.
-        let can_fail = |test: &Expr| matches!(test.children(), [_, Expr::Read(..)]);
-        tests.sort_by_key(|it| !can_fail(it));
+        tests.sort_by_key(|test| match test.children() {
+            [_, Expr::Read(..)] => 0,
+            [_, Expr::Arithmetic(..) | Expr::Call(..) | Expr::Cast(..)] => 1,
+            _ => 2,
+        });
         Ok(Expr::And(tests))
     }
 

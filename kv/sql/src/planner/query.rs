@@ -176,7 +176,11 @@ impl Planner<'_> {
         let pairs = left.fields.iter().zip(&right.fields);
         let column = |(a, b): (&Arc<Field>, &Arc<Field>)| {
             let both = [a, b].map(|it| Expr::Field(it.clone()));
-            Ok(self.field(&a.name, derived(a.ty.unify(&b.ty), &both, true)?))
+            let ty = match (&a.ty, &b.ty) {
+                (Type::Float, blob) | (blob, Type::Float) if blob.is_blob() => blob.clone(),
+                (one, other) => one.unify(other),
+            };
+            Ok(self.field(&a.name, derived(ty, &both, true)?))
         };
         let fields: Vec<_> = pairs.map(column).collect::<Result<_>>()?;
         let (left, right) = (project(left, &fields), Box::new(project(right, &fields)));
@@ -263,10 +267,15 @@ pub(super) fn ordinal(expr: &ast::Expr, columns: usize) -> Result<Option<usize>>
     }
 }
 
-/// Converts a column of a query to the type that it has in a set operation. A `BIT` becomes its number there.
+/// Converts a column of a query to the type that it has in a set operation. A `BIT` becomes its number there, and a
+/// `FLOAT` has the digits of a `DOUBLE`, except in a `TEXT` or `BLOB`.
 fn unified(column: Expr, ty: &Type) -> Expr {
-    let is_text = ty.is_string() && !matches!(column.ty(), Type::Bit(_));
-    if is_text { as_text(column) } else { column }.cast(ty)
+    match column.ty() {
+        Type::Float if ty.is_string() && !ty.is_blob() => column.cast(&Type::Double),
+        own if ty.is_string() && !matches!(own, Type::Bit(_)) => as_text(column),
+        _ => column,
+    }
+    .cast(ty)
 }
 
 fn converted(from: &[Arc<Field>], to: &[Arc<Field>]) -> Vec<Expr> {

@@ -17,6 +17,7 @@ use super::query::{Slice, ordinal};
 use super::rollup::group_fields;
 use super::scope::{Clause, Scope};
 use super::{Planner, folding};
+use crate::datum::Value;
 use crate::error::{Result, bail};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{
@@ -92,6 +93,10 @@ impl Planner<'_> {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
         }
         let Clauses { outputs, computed, mut group, having, mut order } = clauses;
+        // A constant key is not even evaluated.
+        for key in group.iter_mut().filter(|it| folding::is_constant(it)) {
+            *key = Expr::Constant(Value::Null);
+        }
         let mut kept = join.slots();
         let mut locked = lock.map_or(Ok(Vec::new()), |it| locked_slots(&mut join, it))?;
         let skips_locked = lock.is_some_and(|it| it.skips_locked);

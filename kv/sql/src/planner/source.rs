@@ -218,9 +218,9 @@ impl Planner<'_> {
     }
 }
 
-/// Marks the hexadecimal literals of a derived table that MySQL merges into the query around it: one that reads tables,
-/// and does not group, limit or deduplicate their rows.
-fn with_inlined_literals(mut planned: Query, source: &ast::Query) -> Query {
+/// Marks the hexadecimal literals of a subquery that MySQL merges into the query around it: one that reads tables, and
+/// does not group, limit or deduplicate their rows.
+pub(super) fn with_inlined_literals(mut planned: Query, source: &ast::Query) -> Query {
     if matches!(&source.body, ast::Body::Select(it) if it.from.is_some() && it.having.is_none())
         && let Plan::Unary(input, Operator::Project(computed)) = &planned.plan
         && !matches!(**input, Plan::Unary(_, Operator::Group { .. } | Operator::Window { .. }))

@@ -6,6 +6,7 @@ use super::Planner;
 use super::collation::strength;
 use super::comparison::{Rule, check_dates, comparable};
 use super::operand::operand_columns;
+use super::source::with_inlined_literals;
 use crate::error::Result;
 use crate::plan::{Expr, Operator, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
@@ -44,10 +45,14 @@ impl Planner<'_> {
         if subquery.query.fields.len() != columns || row.len() > columns {
             return Err(operand_columns(columns));
         }
+        subquery.query = with_inlined_literals(subquery.query, query);
         let (mut converted, mut computed) = (Vec::new(), Vec::new());
         for (operand, field) in row.into_iter().zip(&mut subquery.query.fields) {
-            let [operand, column] =
-                self.compared([operand, Expr::Field(field.clone())], is_negated)?;
+            let column = match field.is_inlined {
+                true => Expr::Constant(field.literal.clone().into()),
+                false => Expr::Field(field.clone()),
+            };
+            let [operand, column] = self.compared([operand, column], is_negated)?;
             if column.as_slot().is_none() {
                 *field = self.field(&field.name, (column.ty(), strength(&column)));
                 computed.push((field.slot, column));

@@ -9,8 +9,8 @@ use crate::datum::Collation;
 use crate::error::{Result, bail};
 
 pub(crate) use query::{
-    Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, Item, Join, JoinCondition, Limit, Lock,
-    Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
+    Arithmetic, Body, Call, Comparison, Cte, Expr, Frame, FrameBound, Item, Join, JoinCondition,
+    Limit, Lock, Locking, Order, Query, Select, SetOperator, Source, Strength, Window,
 };
 
 #[derive(Debug)]

@@ -1,9 +1,9 @@
 //! Grammar of function calls and windows.
 
-use super::ast::{Arithmetic, Call, Expr, Frame, Window};
+use super::ast::{Arithmetic, Call, Expr, Frame, FrameBound, Window};
 use super::parser::Parser;
-use crate::datum::Length;
-use crate::error::Result;
+use crate::datum::{Length, Value};
+use crate::error::{Result, bail};
 
 /// Units of time. Each is also the name of the function that extracts it.
 const UNITS: [&str; 9] =
@@ -108,12 +108,14 @@ impl Parser<'_> {
     pub(super) fn amount(&mut self, has_unit: bool) -> Result<[Expr; 2]> {
         let amount = self.expr()?;
         let unit = match has_unit {
-            true => {
-                self.choose(COMPOUND_UNITS.map(|it| (it, it))).map_or_else(|| self.unit(), Ok)?
-            }
+            true => self.interval_unit()?,
             false => "day",
         };
         Ok([amount, Expr::literal(unit)])
+    }
+
+    fn interval_unit(&mut self) -> Result<&'static str> {
+        self.choose(COMPOUND_UNITS.map(|it| (it, it))).map_or_else(|| self.unit(), Ok)
     }
 
     fn unit(&mut self) -> Result<&'static str> {
@@ -172,21 +174,46 @@ impl Parser<'_> {
         let Some(is_rows) = self.choose([("ROWS", true), ("RANGE", false)]) else {
             return Ok(None);
         };
-        let (has_end, start) = (self.eat("BETWEEN"), self.frame_bound("UNBOUNDED PRECEDING")?);
+        let has_end = self.eat("BETWEEN");
+        let start = self.frame_bound("UNBOUNDED PRECEDING", is_rows)?;
         let end = if has_end {
-            self.after("AND", |it| it.frame_bound("UNBOUNDED FOLLOWING"))?
+            self.after("AND", |it| it.frame_bound("UNBOUNDED FOLLOWING", is_rows))?
         } else {
-            Some(0)
+            Some(current_row(is_rows))
         };
-        Ok(Some(Frame { is_rows, start, end }))
+        Ok(Some(Frame { start, end }))
     }
 
-    fn frame_bound(&mut self, unbounded: &'static str) -> Result<Option<i64>> {
-        if let Some(bound) = self.choose([(unbounded, None), ("CURRENT ROW", Some(0))]) {
+    fn frame_bound(
+        &mut self,
+        unbounded: &'static str,
+        is_rows: bool,
+    ) -> Result<Option<FrameBound>> {
+        let named = [(unbounded, None), ("CURRENT ROW", Some(current_row(is_rows)))];
+        if let Some(bound) = self.choose(named) {
             return Ok(bound);
         }
-        let distance = i64::from(self.integer::<u32>()?);
-        self.choose([("PRECEDING", Some(-distance)), ("FOLLOWING", Some(distance))])
-            .ok_or_else(|| self.error())
+        let (is_interval, amount) = (self.eat("INTERVAL"), self.literal()?);
+        let unit = is_interval.then(|| self.interval_unit()).transpose()?;
+        let side = self.choose([("PRECEDING", true), ("FOLLOWING", false)]);
+        let is_preceding = side.filter(|_| is_interval || amount.is_number());
+        let is_preceding = is_preceding.ok_or_else(|| self.error())?;
+        Ok(Some(match amount {
+            _ if is_rows && is_interval => {
+                bail!(IntervalOfRows, "INTERVAL can only be used with RANGE frames")
+            }
+            _ if !is_rows && !amount.to_text().trim_start().starts_with('-') => {
+                FrameBound::Distance { amount, unit, is_preceding }
+            }
+            Value::Int(count) => {
+                let count = count.min(u32::MAX.into()) as i64;
+                FrameBound::Rows(if is_preceding { -count } else { count })
+            }
+            _ => bail!(InvalidFrame, "The start or end of a frame is negative or not an integer"),
+        }))
     }
+}
+
+fn current_row(is_rows: bool) -> FrameBound {
+    if is_rows { FrameBound::Rows(0) } else { FrameBound::Peers }
 }

@@ -208,11 +208,20 @@ pub(crate) struct Window {
     pub(crate) frame: Option<Frame>,
 }
 
-/// The rows that a window function sees, as offsets from the current one; `None` means unbounded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// The rows that a window function sees; `None` means unbounded.
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Frame {
-    /// Whether the offsets count rows. If not, they are distances between values of `ORDER BY`.
-    pub(crate) is_rows: bool,
-    pub(crate) start: Option<i64>,
-    pub(crate) end: Option<i64>,
+    pub(crate) start: Option<FrameBound>,
+    pub(crate) end: Option<FrameBound>,
+}
+
+/// An end of a [`Frame`], relative to the current row.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum FrameBound {
+    /// An offset in rows, which is negative for preceding ones.
+    Rows(i64),
+    /// The rows that sort as the current one does.
+    Peers,
+    /// The rows whose value of `ORDER BY` is at a distance, which is a number or the amount of an interval with a `unit`.
+    Distance { amount: Value, unit: Option<&'static str>, is_preceding: bool },
 }
