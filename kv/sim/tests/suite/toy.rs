@@ -40,7 +40,7 @@ struct Stored {
     term: u64,
     vote: Option<u64>,
     commit: u64,
-    entries: Vec<(u64, u64, Vec<u8>)>,
+    entries: Vec<(u64, u64, String)>,
 }
 
 /// A portion of raft's work that is not yet written.
@@ -123,7 +123,8 @@ impl Toy {
             let Payload::Normal(data) = &entry.payload else { continue };
             let at = usize::try_from(entry.index.0).unwrap() - 1;
             self.stored.entries.truncate(at);
-            self.stored.entries.push((entry.index.0, entry.term.0, data.to_vec()));
+            let command = String::from_utf8(data.to_vec()).unwrap();
+            self.stored.entries.push((entry.index.0, entry.term.0, command));
         }
         if let Err(error) = self.save() {
             self.output.stopped = Some(error.to_string());
@@ -244,7 +245,7 @@ impl Process for Toy {
         let members = Membership::of_voters(1..=setup.stores);
         let mut storage = MemStorage::with_membership(members);
         let entries = stored.entries.iter().map(|(index, term, data)| {
-            let payload = Payload::Normal(Bytes::copy_from_slice(data));
+            let payload = Payload::Normal(Bytes::from(data.clone()));
             Entry { index: Index(*index), term: Term(*term), payload }
         });
         storage.append(&Entries::new(entries.collect()));
@@ -257,8 +258,7 @@ impl Process for Toy {
             SmallRng::seed_from_u64(setup.seed ^ setup.store << 32 ^ u64::from(setup.life));
         let mut machine = Plain::default();
         if bug == BUGS[5] && rng.random_bool(0.5) {
-            let first =
-                stored.entries.iter().find_map(|(_, _, it)| serde_json::from_slice(it).ok());
+            let first = stored.entries.iter().find_map(|(_, _, it)| serde_json::from_str(it).ok());
             first.map(|op| machine.run(&op));
         }
         let node = Node::new(Config::new(NodeId(setup.store)), storage, rng);

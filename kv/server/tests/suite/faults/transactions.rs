@@ -98,7 +98,9 @@ impl Host for Process {
     }
 
     fn pause(&self, micros: u64) -> Pending<'_, ()> {
-        Box::pin(sleep_until(Instant::now() + Duration::from_micros(micros)))
+        // The short form shares the machine with other tests.
+        let factor = if super::env("MINUTES", 0) == 0 { 10 } else { 1 };
+        Box::pin(sleep_until(Instant::now() + Duration::from_micros(factor * micros)))
     }
 
     fn is_closing(&self) -> bool {
