@@ -285,7 +285,9 @@ faults: ## kill, stop and cut off stores and schedulers for MINUTES, and judge w
 	MINUTES=$(MINUTES) SEED=$(SEED) $(CARGO) test --release $(MALLOC) --package tinykv-server --test suite faults:: $(ARGS) -- --nocapture
 
 faults-leaderless: ## the same with a leaderless cluster, whose stores also lose disks, leave and join (MINUTES=10)
-	MINUTES=$(MINUTES) $(CARGO) test --release --package tinykv-client --test cluster always_takes_writes $(ARGS) -- --nocapture
+	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
+	MINUTES=$(MINUTES) TEST_PROGRAMS=$(CURDIR)/target/release \
+	  $(CARGO) test --package tinykv-client --test cluster always_takes_writes $(ARGS) -- --nocapture
 
 MIB ?= 1024
 

@@ -22,14 +22,18 @@ pub(crate) struct Running<'a> {
 }
 
 impl Programs {
+    /// Takes the programs of this build, or those in the folder `TEST_PROGRAMS`.
     pub(crate) fn new() -> Programs {
         // On the disk of the programs, so that links to them can be made.
         let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
         let link = |from: &Path, name| std::fs::hard_link(from, folder.path().join(name)).unwrap();
-        link(Path::new(env!("CARGO_BIN_EXE_tinykv")), "tinykv");
-        let this = std::env::current_exe().unwrap();
-        link(&this, "tinykv-server");
-        link(&this, "tinyscheduler-server");
+        let (others, this) = (std::env::var_os("TEST_PROGRAMS"), std::env::current_exe().unwrap());
+        let client = Path::new(env!("CARGO_BIN_EXE_tinykv"));
+        for (name, own) in
+            [("tinykv", client), ("tinykv-server", &this), ("tinyscheduler-server", &this)]
+        {
+            link(&others.as_ref().map_or(own.into(), |it| Path::new(it).join(name)), name);
+        }
         Programs { folder }
     }
 
