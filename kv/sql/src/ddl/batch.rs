@@ -12,8 +12,8 @@ use crate::codec::range::KeyRange;
 use crate::error::{Kind, Result, error};
 use crate::store::{Cursor, Outcome, Txn, TxnOptions};
 
-/// The number of keys that one transaction works on.
-pub(super) const BATCH_KEYS: usize = 1024;
+/// The number of keys of a range that one transaction works on.
+const BATCH_KEYS: usize = 1024;
 
 /// Maximum number of batches that are committed while the next one is read.
 const COMMITS_MAX: usize = 2;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::batch::{BATCH_KEYS, Part, in_parts};
+use super::batch::{Part, in_parts};
 use super::edit::Editor;
 use crate::catalog::{Index, Table};
 use crate::codec::key;
@@ -21,7 +21,10 @@ use crate::store::{Cursor, Txn};
 const RUN_BYTES: usize = 32 << 20;
 
 /// Bytes of rows after which a batch ends.
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_ROW_BYTES: usize = 1 << 20;
+
+/// The same for its entries and row keys. A larger commit takes several requests, and so two phases.
+const BATCH_KEY_BYTES: usize = 128 << 10;
 
 /// A row of a run.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -77,12 +80,13 @@ fn next_run(
 fn batches(run: Vec<Place>) -> impl Iterator<Item = Part> {
     let mut places = run.into_iter();
     std::iter::from_fn(move || {
-        let (mut keys, mut bytes) = (Vec::new(), 0);
-        while keys.len() < BATCH_KEYS
-            && bytes < BATCH_BYTES
+        let (mut keys, mut key_bytes, mut row_bytes) = (Vec::new(), 0, 0);
+        while key_bytes < BATCH_KEY_BYTES
+            && row_bytes < BATCH_ROW_BYTES
             && let Some(place) = places.next()
         {
-            bytes += place.row_bytes;
+            key_bytes += place.entry.len() + place.row_key.len();
+            row_bytes += place.row_bytes;
             keys.push(Bytes::from(place.row_key));
         }
         keys.sort_unstable();

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::Timestamp;
+use futures_util::future::try_join_all;
 use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
@@ -44,6 +45,9 @@ const BUFFER_BYTES_MAX: usize = 16 << 20;
 
 /// Maximum number of keys that one request reads.
 pub(super) const BATCH_KEYS: usize = 256;
+
+/// Maximum number of such requests that a statement has in flight.
+const FETCHES_MAX: usize = 8;
 
 /// Maximum number of times that a statement is run because its rows have changed.
 const RUNS_MAX: usize = 256;
@@ -482,9 +486,10 @@ impl Txn {
 
     fn fetch_at(&mut self, keys: &[Bytes], ts: Timestamp) -> Result<Vec<Option<Bytes>>> {
         let (snapshot, mut values) = (self.store.txns.snapshot(ts), Vec::with_capacity(keys.len()));
-        for keys in keys.chunks(BATCH_KEYS) {
-            self.requests += 1;
-            if self.is_serializable() && ts == self.read_ts {
+        let is_recorded = self.is_serializable() && ts == self.read_ts;
+        for keys in keys.chunks(BATCH_KEYS * if is_recorded { 1 } else { FETCHES_MAX }) {
+            self.requests += keys.len().div_ceil(BATCH_KEYS) as u64;
+            if is_recorded {
                 let found = self.wait(self.inner().batch_get(keys))?;
                 self.record(
                     keys.len() * ENTRY_BYTES
@@ -494,7 +499,8 @@ impl Txn {
             } else if let [key] = keys {
                 values.push(self.wait(snapshot.get(key.clone()))?);
             } else {
-                values.extend(self.wait(snapshot.batch_get(keys.iter().cloned()))?);
+                let gets = keys.chunks(BATCH_KEYS).map(|it| snapshot.batch_get(it.iter().cloned()));
+                values.extend(self.wait(try_join_all(gets))?.into_iter().flatten());
             }
         }
         Ok(values)

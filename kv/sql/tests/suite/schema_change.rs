@@ -151,7 +151,10 @@ fn deleting_a_duplicate_keeps_the_entry_of_its_twin() {
 #[test]
 fn a_backfill_writes_neighbouring_entries_together() {
     let (stores, mut session) = filled(2500);
-    execute(&mut session, "UPDATE t SET k = id * 7919 % 2500").unwrap();
+    // About a thousand such rows fill a batch.
+    let change =
+        "ALTER TABLE t ADD pad TEXT; UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', 1000)";
+    execute(&mut session, change).unwrap();
     let batches = Arc::new(Mutex::new(Vec::new()));
     let seen = batches.clone();
     let mut builder = backfilling(&stores, move |keys| seen.lock().push(keys));
@@ -166,10 +169,12 @@ fn a_backfill_writes_neighbouring_entries_together() {
 
 #[test]
 fn a_backfill_finds_duplicates_in_different_batches() {
-    let (_, mut session) = filled(1025);
-    execute(&mut session, "UPDATE t SET k = 1023 WHERE id = 1024").unwrap();
+    let (_, mut session) = filled(2);
+    // Each row fills a batch.
+    let change = "ALTER TABLE t ADD pad LONGTEXT; UPDATE t SET k = 5, pad = REPEAT('x', 1100000)";
+    execute(&mut session, change).unwrap();
     let error = execute(&mut session, "CREATE UNIQUE INDEX k ON t (k)").unwrap_err();
-    assert_eq!(error.message, "Duplicate entry '1023' for key 't.k'");
+    assert_eq!(error.message, "Duplicate entry '5' for key 't.k'");
 }
 
 #[test]
