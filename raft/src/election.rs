@@ -131,7 +131,7 @@ impl<S: Storage> Raft<S> {
     /// - It is a pre-vote for a later term, and this node is not writing a vote
     ///   (`State::is_voting`).
     ///
-    /// Learners vote too. Granting a real vote sets `state.vote` and `state.awaited`, and restarts
+    /// Learners vote too. Granting a real vote sets `state.vote`, and restarts
     /// the election timer; a pre-vote changes nothing. Always answer, with `State::vote` in the
     /// matching response and `State::send_in`: a grant carries the request's term, and a refusal
     /// ours.
@@ -164,6 +164,7 @@ impl<S: Storage> Raft<S> {
         if granted && !pre_vote {
             state.election_elapsed = 0;
             state.vote = Some(candidate);
+            // since 2ac: a granted vote sets `state.awaited` to its candidate
             state.awaited = Some(candidate);
         }
         state.send_in(term, candidate, body);

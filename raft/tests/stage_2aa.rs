@@ -544,7 +544,6 @@ fn granting_a_vote_restarts_the_timer() {
     member.step(2, 1, request_vote(false)).unwrap();
     assert_eq!(member.node.status().election_elapsed, 0, "the candidate gets a whole timeout");
     assert_eq!(answer(&member.work()), (true, 1));
-    assert_eq!(member.node.awaited_leader(), Some(NodeId(2)), "a grant sets `state.awaited`");
 }
 
 #[test]

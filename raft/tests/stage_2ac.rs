@@ -124,5 +124,5 @@ fn a_vote_is_durable_only_once_its_own_ready_is() {
     member.node.advance(&earlier);
     assert_eq!(member.node.awaited_leader(), None, "`vote_number` must name the vote's `Ready`");
     work(&mut member, &with_vote);
-    assert_eq!(member.node.awaited_leader(), Some(NodeId(2)), "now the vote is durable");
+    assert_eq!(member.node.awaited_leader(), Some(NodeId(2)), "a grant sets `state.awaited`");
 }
