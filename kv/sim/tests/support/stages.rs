@@ -33,6 +33,8 @@ pub struct Stage {
     pub crash: bool,
     /// Every half second or so the stores are split in another way, now and then in one direction.
     pub partitions: bool,
+    /// Faults last three times as long, and are as much further apart, so that a majority gets far ahead of the others.
+    pub long_faults: bool,
     /// Maximum number of applied entries in a log before compaction.
     pub log_max: Option<u64>,
     /// Reads rely on the lease of the leader.
@@ -145,6 +147,10 @@ impl Stage {
         }
         if self.crash {
             self.add_crashes(&mut scenario);
+        }
+        if self.long_faults {
+            scenario.duration *= 3;
+            scenario.faults.iter_mut().for_each(|it| (it.at, it.lasts) = (3 * it.at, 3 * it.lasts));
         }
         scenario
     }
