@@ -83,6 +83,17 @@ fn a_transaction_calls_what_it_loads_and_loads_nothing_if_it_is_aborted() {
 }
 
 #[test]
+fn the_locals_of_a_library_keep_nothing_between_calls() {
+    let running = start::start_memory(&[]);
+    let mut client = Resp::connect(start::resp(&running));
+    let source = "#!lua name=calls
+        local calls = 0
+        redis.register_function('count', function() calls = calls + 1 return calls end)";
+    load(&mut client, source);
+    check(&mut client, &[("FCALL count 0", "1"), ("FCALL count 0", "1")]);
+}
+
+#[test]
 fn a_dump_restores_the_libraries() {
     let running = start::start_memory(&[]);
     let mut client = Resp::connect(start::resp(&running));

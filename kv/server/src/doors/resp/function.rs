@@ -19,7 +19,7 @@ use super::script::interpreter::{Program, Registered};
 use super::session::Session;
 use super::spec::{Answer, Step};
 use super::subcommands::help;
-use catalog::Catalog;
+use catalog::{Catalog, Taken};
 use listing::Listing;
 
 /// A subcommand of `FUNCTION` that needs the stored libraries.
@@ -188,16 +188,13 @@ impl Management {
             Management::List(_) | Management::Dump | Management::Stats => return Ok(Vec::new()),
         };
         removed.iter().for_each(|name| drop(catalog.libraries.remove(name)));
-        for library @ Registered { name, .. } in added {
-            if catalog.libraries.contains_key(name) {
-                let quote = if matches!(self, Management::Load(..)) { "'" } else { "" };
-                return Err(Problem::of(format_args!(
-                    "Library {quote}{name}{quote} already exists"
-                )));
+        let quote = if matches!(self, Management::Load(..)) { "'" } else { "" };
+        catalog.add(added).map_err(|taken| match taken {
+            Taken::Library(name) => {
+                Problem::of(format_args!("Library {quote}{name}{quote} already exists"))
             }
-            let taken = |function| Problem::of(format_args!("Function {function} already exists"));
-            catalog.add(library).map_err(taken)?;
-        }
+            Taken::Function(name) => Problem::of(format_args!("Function {name} already exists")),
+        })?;
         Ok(catalog.writes(&removed, added))
     }
 }

@@ -35,6 +35,13 @@ pub(super) struct Entry {
     pub(super) functions: Vec<Function>,
 }
 
+/// A name that the catalog has already.
+#[derive(Debug)]
+pub(super) enum Taken<'a> {
+    Library(&'a str),
+    Function(&'a str),
+}
+
 impl Catalog {
     /// Reads it with [`read`].
     pub(super) async fn read(
@@ -56,18 +63,22 @@ impl Catalog {
         })
     }
 
-    /// Adds a library. Returns the name of one of its functions instead, if another library has that.
-    pub(super) fn add(&mut self, library: &Registered) -> Result<(), String> {
-        let Registered { name, digest, functions, .. } = library;
+    /// Adds libraries, up to the first that has a name which is taken.
+    pub(super) fn add<'a>(&mut self, added: &'a [Registered]) -> Result<(), Taken<'a>> {
+        let folded = |function: &Function| function.name.to_ascii_lowercase();
         let others = self.libraries.values().flat_map(|it| &it.functions);
-        let taken: BTreeSet<String> = others.map(|it| it.name.to_ascii_lowercase()).collect();
-        if let Some(twin) =
-            functions.iter().find(|it| taken.contains(&it.name.to_ascii_lowercase()))
-        {
-            return Err(twin.name.clone());
+        let mut taken: BTreeSet<String> = others.map(folded).collect();
+        for Registered { name, digest, functions, .. } in added {
+            if self.libraries.contains_key(name) {
+                return Err(Taken::Library(name));
+            }
+            if let Some(twin) = functions.iter().find(|it| taken.contains(&folded(it))) {
+                return Err(Taken::Function(&twin.name));
+            }
+            taken.extend(functions.iter().map(folded));
+            let entry = Entry { digest: digest.clone(), functions: functions.clone() };
+            self.libraries.insert(name.clone(), entry);
         }
-        let entry = Entry { digest: digest.clone(), functions: functions.clone() };
-        self.libraries.insert(name.clone(), entry);
         Ok(())
     }
 
