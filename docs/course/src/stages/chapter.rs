@@ -135,7 +135,7 @@ fn is_test(name: &str, test: &str) -> bool {
 }
 
 /// Like [`is_test`], but a final `*` stands for any text.
-fn matches(pattern: &str, test: &str) -> bool {
+pub(super) fn matches(pattern: &str, test: &str) -> bool {
     let short = test.rsplit("::").next().unwrap_or(test);
     let begins = |start: &str| test.starts_with(start) || short.starts_with(start);
     pattern.strip_suffix('*').map_or_else(|| is_test(pattern, test), begins)

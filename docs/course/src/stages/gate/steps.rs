@@ -27,7 +27,7 @@ pub(super) struct Settings {
     /// By stage and stub: the expression that the chapter lets the reader use until the stub's step.
     #[serde(default)]
     interim: BTreeMap<String, BTreeMap<String, String>>,
-    /// By stage: tests that an interim body may let pass before their step.
+    /// By stage: tests that may pass before their step, by an interim body or by a function that the step only extends.
     #[serde(default)]
     accidental: BTreeMap<String, Vec<String>>,
 }
@@ -119,7 +119,9 @@ fn compare(steps: &[Step], index: usize, tests: &[Test], accidental: &[String]) 
         let name = &test.name;
         match (green.contains(&**name), &test.outcome) {
             (true, Outcome::Passed) => None,
-            (false, Outcome::Passed) if accidental.contains(name) => None,
+            (false, Outcome::Passed) if accidental.iter().any(|it| chapter::matches(it, name)) => {
+                None
+            }
             (false, Outcome::Passed) => Some(format!("{name} passes, but is not listed so far")),
             (true, outcome) => Some(format!("{name} is listed, but does not pass: {outcome:?}")),
             (false, Outcome::Hung) => Some(format!("{name} hangs")),
