@@ -202,6 +202,8 @@ impl Parser<'_> {
             _ if is_rows && is_interval => {
                 bail!(IntervalOfRows, "INTERVAL can only be used with RANGE frames")
             }
+            // MySQL wants a numeric order even then, but released programs may not have one.
+            Value::Int(0) if !is_rows && !is_interval => FrameBound::Peers,
             _ if !is_rows && !amount.to_text().trim_start().starts_with('-') => {
                 FrameBound::Distance { amount, unit, is_preceding }
             }
