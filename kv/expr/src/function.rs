@@ -21,6 +21,7 @@ use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::LazyLock;
 
+pub use self::date::is_interval;
 use crate::datum::{Collation, Context, Length, Type, Value};
 use crate::error::{Error, Kind, Result, bail, error};
 

@@ -163,8 +163,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Strict
         .of("timediff", 2..=2, TIME, |a| {
-            let has_date = a.iter().any(|it| Type::of(it).is_moment());
-            let read = if has_date { Value::to_datetime } else { moment_of };
+            let read = if has_date(a) { Value::to_datetime } else { moment_of };
             ok(match (read(&a[0]), read(&a[1])) {
                 (Some(_), Some(_)) if has_time(&a[0]) != has_time(&a[1]) => None,
                 (Some(end), Some(start)) => Some(duration(to_micros(end) - to_micros(start))),
@@ -175,9 +174,8 @@ pub(super) static ALL: &[Function] = &[
             })
         })
         .warning_if(|a, result| {
-            let has_date = a.iter().any(|it| Type::of(it).is_moment());
             let is_valid = |it: &Value| {
-                if has_date { it.to_datetime().is_some() } else { it.to_time().is_some() }
+                if has_date(a) { it.to_datetime().is_some() } else { it.to_time().is_some() }
             };
             result.is_null() && a.iter().any(|it| it.is_string() && !is_valid(it))
         }),
@@ -352,6 +350,15 @@ fn interval(amount: &Value, unit: &Value) -> Option<(i64, Unit)> {
     })?;
     let unit = if first == "year" { Unit::Months(1) } else { Unit::Micros(1) };
     Some((if text.trim_start().starts_with('-') { -sum } else { sum }, unit))
+}
+
+/// Whether an amount is valid for the unit of an `INTERVAL`.
+pub fn is_interval(amount: &Value, unit: &str) -> bool {
+    interval(amount, &unit.into()).is_some()
+}
+
+fn has_date(arguments: &[Value]) -> bool {
+    arguments.iter().any(|it| Type::of(it).is_moment())
 }
 
 fn shift(a: &[Value], sign: i64) -> Option<Value> {

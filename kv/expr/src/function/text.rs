@@ -103,7 +103,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     Characters.of("insert", 4..=4, STRING, |a| match count(&a[1]).checked_sub(1) {
         // MySQL checks the position against the length in bytes.
-        Some(kept) if kept <= length(&a[0]) && kept < a[0].to_bytes().len() => {
+        Some(kept) if kept <= length(&a[0]) && kept < byte_length(&a[0]) => {
             let rest =
                 usize::try_from(a[2].to_i64()).map_or(usize::MAX, |it| kept.saturating_add(it));
             let parts = [slice(&a[0], 0, kept)?, a[3].clone(), slice(&a[0], rest, usize::MAX)?];
@@ -218,6 +218,14 @@ fn count(value: &Value) -> usize {
 
 fn length(value: &Value) -> usize {
     value.to_text().chars().count()
+}
+
+/// Returns the length in bytes of an argument of a function on characters, which gets each byte of a binary one as a character.
+fn byte_length(value: &Value) -> usize {
+    match value {
+        Value::Text(_, Collation::Binary) => length(value),
+        _ => value.to_bytes().len(),
+    }
 }
 
 fn padding(arguments: &[Value]) -> Cow<'_, str> {

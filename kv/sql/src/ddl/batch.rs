@@ -21,7 +21,6 @@ const COMMITS_MAX: usize = 2;
 type Pairs = Vec<(Bytes, Bytes)>;
 
 /// The keys to work on.
-#[derive(Clone)]
 pub(super) enum Part {
     /// Any number of batches.
     Range(KeyRange),

@@ -232,8 +232,13 @@ impl Planner<'_> {
             (Aggregate::JsonObject, _) => return Err(argument_count(&call.name)),
             (Aggregate::Count, [_, _, ..]) if call.is_distinct => self.exprs(&call.arguments)?,
             (Aggregate::Concat(_), [argument]) => match self.expr(argument)? {
-                // Here MySQL writes a `BIT` as a number.
+                // Here MySQL writes a `BIT` as a number, and a computed double as a column would.
                 bits if matches!(bits.ty(), Type::Bit(_)) => vec![bits],
+                computed @ (Expr::Arithmetic(..) | Expr::Call(..))
+                    if computed.ty() == Type::Double =>
+                {
+                    vec![computed]
+                }
                 other => vec![operand::as_text(other)],
             },
             (_, [argument]) => match (self.expr(argument)?, function.context()) {

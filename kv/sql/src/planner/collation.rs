@@ -157,6 +157,13 @@ fn is_text_literal(expr: &Expr) -> bool {
     is_valid && strength(expr) == Strength::Literal
 }
 
+/// Whether a binary string takes its bytes only from literals that are also valid as text.
+fn is_made_of_literals(expr: &Expr) -> bool {
+    let mut bytes = sources(expr).into_iter().filter(|it| is_binary(it)).peekable();
+    is_binary(expr)
+        && (is_text_literal(expr) || (bytes.peek().is_some() && bytes.all(is_made_of_literals)))
+}
+
 /// Returns the type and the strength of a result that is one of some operands, or is made of them.
 pub(super) fn derived<'a>(
     ty: Type,
@@ -189,6 +196,7 @@ pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
             *operand = Expr::Constant(Value::of_string(bytes).with_collation(collation));
         } else if (operand.ty().is_text() && operand.ty().collation() != collation)
             || (is_binary(operand) && strongest == Strength::Explicit)
+            || (strongest > strength(operand) && is_made_of_literals(operand))
         {
             *operand = collate(
                 narrowed(operand.clone(), collation.charset())?,
@@ -258,7 +266,11 @@ pub(super) fn align_with<'a>(
     let all = || others.clone().map(|it| it as &Expr).chain([&*operand]);
     let are_strings = all().all(|it| it.ty().is_string() || it.ty() == Type::Null);
     let firmest = all().filter(|it| has_collation(it)).map(strength).max();
-    if are_strings && all().any(|it| is_binary(it) && Some(strength(it)) >= firmest) {
+    let has_bytes = |it: &Expr| is_binary(it) || matches!(it.ty(), Type::Bit(_));
+    // Beside numbers, only plain text is read the same as its bytes are.
+    let is_plain = matches!(operand.ty(), Type::Text(Length::Fixed(_) | Length::Varying(_), _))
+        && all().all(|it| !it.ty().is_temporal() && it.ty() != Type::Json);
+    if (are_strings || is_plain) && all().any(|it| has_bytes(it) && Some(strength(it)) >= firmest) {
         // MySQL goes from left to right, so bytes do not resolve an earlier conflict.
         let earlier = others.clone().map(|it| it as &Expr).take_while(|it| !is_binary(it));
         common(earlier.chain([&*operand]).filter(|it| strength(it) >= Strength::Column), true)?;

@@ -6,6 +6,7 @@ use super::{Planner, collation};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Result, bail};
 use crate::function::aggregate::Aggregate;
+use crate::function::is_interval;
 use crate::plan::{Expr, SortKey, WindowCall, WindowFunction};
 use crate::syntax::ast::{self, Frame, FrameBound};
 
@@ -68,6 +69,11 @@ fn check_bound(bound: &FrameBound, order: &[SortKey]) -> Result<()> {
         (FrameBound::Rows(_), _) => Ok(()),
         (FrameBound::Peers, _) => {
             order.iter().try_for_each(|it| collation::common([&it.expr], true).map(drop))
+        }
+        (FrameBound::Distance { amount, unit: Some(unit), .. }, _)
+            if !is_interval(amount, unit) =>
+        {
+            bail!(InvalidFrame, "The start or end of a frame is not a valid interval")
         }
         (FrameBound::Distance { unit, .. }, [key]) if key.expr.ty().is_temporal() => match unit {
             Some(_) => Ok(()),
