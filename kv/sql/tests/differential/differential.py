@@ -1,6 +1,7 @@
 """Runs seeded random statements on a local MySQL 8.4 and on tinysql-server, and fails if over 1 in 1,000 differ.
 
 It compares rows as text, the numbers of errors, and after a change the affected rows and the tables; not warnings.
+A difference is "by plan" if MySQL gives our answer once its optimizer's shortcuts are off. It counts all the same.
 Both servers need a user root without a password, and MySQL the time zone UTC. The databases that it creates and drops
 are named differential_*. PYTHONPATH must name kv/sql/tests/interop.
 """
@@ -65,7 +66,8 @@ def print_rate(name: str, outcomes: Sequence[Outcome]) -> float:
     agreed, errors = sum(it.agreed for it in outcomes), sum(it.agreed_errors for it in outcomes)
     refused, differed = sum(len(it.refusals) for it in outcomes), sum(len(it.differences) for it in outcomes)
     rate = 1000 * differed / max(1, agreed + differed)
-    print(f"{name:<14}{agreed:>8}{errors:>14}{refused:>9}{differed:>10}{rate:>11.1f}")
+    by_plan = sum(difference.is_of_plan for it in outcomes for difference in it.differences)
+    print(f"{name:<14}{agreed:>8}{errors:>14}{refused:>9}{differed:>10}{by_plan:>11}{rate:>11.2f}")
     return rate
 
 
@@ -79,7 +81,7 @@ def main() -> int:
             record(options.record, ports, options.seed, outcomes)
     print_kinds(outcomes, options.examples)
     print(f"\n{f'seed {options.seed}':<14}{'agreed':>8}{'(on an error)':>14}{'refused':>9}{'differed':>10}"
-          f"{'per 1,000':>11}")
+          f"{'(by plan)':>11}{'per 1,000':>11}")
     for family in families:
         print_rate(family, [it for it in outcomes if it.family == family])
     return int(print_rate("all", outcomes) > ALLOWED_PER_THOUSAND or not any(it.agreed for it in outcomes))

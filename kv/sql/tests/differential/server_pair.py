@@ -90,6 +90,17 @@ class Session:
             answer = dataclasses.replace(answer, contents=self.read("SELECT * FROM {} ORDER BY id", step.tables))
         return answer
 
+    def observe_unoptimized(self, query: Step) -> Answer:
+        """Makes MySQL compare each pair of rows by the query's own operators: without keys, hashes or semijoins."""
+        keys = {(row[0], row[3]) for row in self.read("SHOW INDEX FROM {}", query.tables)
+                if len(row) > 3 and row[3] != "PRIMARY"}
+        self.require("SET optimizer_switch = 'semijoin=off,materialization=off,block_nested_loop=off'",
+                     *(f"ALTER TABLE {table} ALTER INDEX {key} INVISIBLE" for table, key in keys))
+        answer = self.observe(query)
+        self.require("SET optimizer_switch = 'default'",
+                     *(f"ALTER TABLE {table} ALTER INDEX {key} VISIBLE" for table, key in keys))
+        return answer
+
 
 @dataclasses.dataclass(frozen=True)
 class Pair:

@@ -17,6 +17,7 @@ class Difference:
     kind: str
     statement: str
     details: tuple[str, ...] = ()
+    is_of_plan: bool = False  # With another plan, MySQL gives our answer.
 
 
 def line(row: Row) -> str:
@@ -125,6 +126,8 @@ class Shrinker:
         return lines
 
     def difference(self) -> Difference:
+        is_of_plan = self.step.effect is Effect.NOTHING and not disagreement(
+            self.pair.mysql.observe_unoptimized(self.step), self.answers[1])
         if self.step.effect is not Effect.SESSION:
             self.shrink_statement()
         if self.step.tables == ("t",) and self.step.effect is not Effect.SCHEMA:
@@ -132,4 +135,5 @@ class Shrinker:
             self.shrink_statement()
         expected, actual = self.answers
         details = (*self.context(), f"MySQL: {shown(expected, actual)}", f"ours:  {shown(actual, expected)}")
-        return Difference(kind_of(self.step, self.way), str(self.step.statement), details)
+        kind = kind_of(self.step, self.way) + " (by MySQL's plan)" * is_of_plan
+        return Difference(kind, str(self.step.statement), details, is_of_plan)
