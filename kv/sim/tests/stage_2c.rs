@@ -15,7 +15,6 @@ const LOG: Stage = Stage {
     unreliable: false,
     crash: false,
     partitions: false,
-    long_faults: false,
     log_max: Some(10),
     lease: false,
     moves: false,
@@ -47,7 +46,7 @@ fn snapshot_unreliable_recover() {
 
 #[test]
 fn snapshot_unreliable_recover_concurrent_partition() {
-    Stage { unreliable: true, crash: true, partitions: true, long_faults: true, ..LOG }.run();
+    Stage { unreliable: true, crash: true, partitions: true, ..LOG }.run();
 }
 
 /// A store that was away while logs were cut off can only come back by a snapshot, which also takes

@@ -21,7 +21,6 @@ const MOVES: Stage = Stage {
     unreliable: false,
     crash: false,
     partitions: false,
-    long_faults: false,
     log_max: None,
     lease: false,
     moves: true,

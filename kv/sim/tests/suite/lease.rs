@@ -7,7 +7,6 @@ const LEASE: Stage = Stage {
     unreliable: true,
     crash: false,
     partitions: true,
-    long_faults: false,
     log_max: None,
     lease: true,
     moves: false,

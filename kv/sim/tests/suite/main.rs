@@ -22,6 +22,7 @@ mod members;
 mod merge;
 mod regions;
 mod room;
+mod stage_faults;
 mod wide;
 mod world;
 

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use rand::RngExt;
 use sim::bundle::bundle;
-use sim::fault::{Fault, Planned, Target};
+use sim::fault::{Fault, Planned, Target, Way};
 use sim::network::Conditions;
-use sim::outcome::Failure;
+use sim::outcome::{Failure, Stats};
 use sim::queue::{MILLI, Micros, SECOND};
 use sim::random::stream;
 use sim::run;
@@ -31,10 +31,9 @@ pub struct Stage {
     /// Stores lose power at any time, and all at once twice in each round. What they had not synced is lost
     /// or torn.
     pub crash: bool,
-    /// Every half second or so the stores are split in another way, now and then in one direction.
+    /// Every second or so the leader is cut off, or the stores are split in another way, now and then in one direction.
+    /// Crashes are then half as frequent.
     pub partitions: bool,
-    /// Faults last three times as long, and are as much further apart, so that a majority gets far ahead of the others.
-    pub long_faults: bool,
     /// Maximum number of applied entries in a log before compaction.
     pub log_max: Option<u64>,
     /// Reads rely on the lease of the leader.
@@ -76,10 +75,10 @@ fn write_bundle(scenario: &Scenario, failure: &Failure) -> String {
 }
 
 impl Stage {
-    /// Runs it for all seeds.
-    pub fn run(self) {
+    /// Runs it for all seeds, and returns the sum of their counters.
+    pub fn run(self) -> Stats {
         let seeds = seeds(SEEDS);
-        let mut marks = BTreeSet::new();
+        let (mut marks, mut stats) = (BTreeSet::new(), Stats::default());
         for seed in seeds.clone() {
             let scenario = self.scenario(seed);
             let report = run::<Store>(&scenario, false);
@@ -92,6 +91,7 @@ impl Stage {
                 assert!(longest <= 2 * max, "SEED={seed}: a log has {longest} applied entries");
             }
             marks.extend(report.marks);
+            stats.add(&report.stats);
         }
         let expected = [
             (self.log_max.is_some(), "a log is compacted"),
@@ -102,6 +102,7 @@ impl Stage {
             // One run may do too little for it.
             assert!(marks.contains(mark) || seeds.end - seeds.start < SEEDS, "never seen: {mark}");
         }
+        stats
     }
 
     fn scenario(self, seed: u64) -> Scenario {
@@ -116,7 +117,7 @@ impl Stage {
             scenario.work[0].1 = 20 * MILLI;
             scenario.work[1].1 = 40 * MILLI;
         }
-        if self.partitions && self.clients > 1 {
+        if self.partitions && self.clients > 1 && !self.unreliable {
             // Long enough for another leader's entries to stand where those of the old one did.
             scenario.clients.timeout = 2 * SECOND;
             scenario.features.insert("deadline_ticks".to_owned(), 40);
@@ -148,20 +149,18 @@ impl Stage {
         if self.crash {
             self.add_crashes(&mut scenario);
         }
-        if self.long_faults {
-            scenario.duration *= 3;
-            scenario.faults.iter_mut().for_each(|it| (it.at, it.lasts) = (3 * it.at, 3 * it.lasts));
-        }
         scenario
     }
 
     fn add_partitions(self, scenario: &mut Scenario) {
         let mut rng = stream(scenario.seed, "partitions", 0);
-        let mut at = 300 * MILLI;
+        let mut at = SECOND;
         while at < scenario.duration {
-            let lasts = rng.random_range(500 * MILLI..700 * MILLI);
-            let fault = match rng.random_range(0..5) {
+            // Longer than an election timeout, so that the majority goes on under another leader.
+            let lasts = rng.random_range(1100 * MILLI..1500 * MILLI);
+            let fault = match rng.random_range(0..6) {
                 0 => Fault::CutOne { from: rng.random_range(1..=5), to: rng.random_range(1..=5) },
+                1..=3 => Fault::Isolate { target: Target::Leader, way: Way::Both, clients: false },
                 _ => Fault::Split { side: rng.random_range(0..1 << 5) << 1 },
             };
             scenario.faults.push(Planned { at, lasts, fault });
@@ -171,7 +170,9 @@ impl Stage {
 
     fn add_crashes(self, scenario: &mut Scenario) {
         let mut rng = stream(scenario.seed, "crashes", 0);
-        for half in 1..=6 {
+        // With partitions as well, there would hardly ever be a leader.
+        let apart: u64 = if self.partitions { 2 } else { 1 };
+        for half in (apart..=6).step_by(apart as usize) {
             let fault = Fault::PowerCut;
             let at = half * ROUND / 2 - 100 * MILLI;
             scenario.faults.push(Planned { at, lasts: 300 * MILLI, fault });
@@ -188,7 +189,7 @@ impl Stage {
             };
             let lasts = rng.random_range(100 * MILLI..SECOND);
             scenario.faults.push(Planned { at, lasts, fault });
-            at += rng.random_range(SECOND / 2..SECOND);
+            at += apart * rng.random_range(SECOND / 2..SECOND);
         }
     }
 }
