@@ -217,6 +217,7 @@ fn a_snapshot_survives_a_power_loss_at_any_moment_of_its_installation() {
     net.host(3).fs.record();
     deliver_chunks(&mut net);
     let host = net.host(3);
+    assert_eq!(host.data(), new, "without a power loss, the snapshot must be installed");
     for point in host.fs.recorded() {
         for mut restarted in host.after_power_loss(&point.fs()) {
             restarted.work();

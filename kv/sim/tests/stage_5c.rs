@@ -418,6 +418,8 @@ fn a_page_that_was_not_asked_for_ends_no_fill() {
     let mut sent = lone.step(2, Message::State { state, wants_answer: false });
     (0..2).for_each(|_| sent.extend(lone.tick()));
     let incomplete = lone.store.status().incomplete;
+    let is_fetch = |(_, message): &(_, Message)| matches!(message, Message::Fetch { .. });
+    assert!(sent.iter().any(is_fetch), "a new store must ask for the pages of its partitions");
     for (from, message) in sent {
         if let Message::Fetch { partition, .. } = message {
             let (after, objects) = (Bytes::from("elsewhere"), Vec::new());
