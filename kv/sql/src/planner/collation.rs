@@ -171,7 +171,7 @@ pub(super) fn derived<'a>(
     is_compared: bool,
 ) -> Result<(Type, Strength)> {
     let operands: Vec<&Expr> = operands.into_iter().collect();
-    let mut bytes = operands.iter().filter(|it| is_binary(it) || matches!(it.ty(), Type::Bit(_)));
+    let mut bytes = operands.iter().filter(|it| has_bytes(it));
     Ok(match common(operands.iter().copied(), is_compared)? {
         Some((collation, strength))
             if ty == Type::BYTES
@@ -252,6 +252,11 @@ pub(super) fn is_binary(expr: &Expr) -> bool {
     matches!(expr.ty(), Type::Bytes(_))
 }
 
+/// Whether an operand is a binary string where it meets text.
+fn has_bytes(expr: &Expr) -> bool {
+    matches!(expr.ty(), Type::Bytes(_) | Type::Bit(_))
+}
+
 /// Gives the operand of `IN` or `BETWEEN` the collation that applies among it and all others, if they are strings.
 pub(super) fn align_with<'a>(
     operand: &mut Expr,
@@ -266,7 +271,6 @@ pub(super) fn align_with<'a>(
     let all = || others.clone().map(|it| it as &Expr).chain([&*operand]);
     let are_strings = all().all(|it| it.ty().is_string() || it.ty() == Type::Null);
     let firmest = all().filter(|it| has_collation(it)).map(strength).max();
-    let has_bytes = |it: &Expr| is_binary(it) || matches!(it.ty(), Type::Bit(_));
     // Beside numbers, only plain text is read the same as its bytes are.
     let is_plain = matches!(operand.ty(), Type::Text(Length::Fixed(_) | Length::Varying(_), _))
         && all().all(|it| !it.ty().is_temporal() && it.ty() != Type::Json);
