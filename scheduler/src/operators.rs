@@ -15,6 +15,31 @@ const ENDED_MAX: usize = 200;
 /// Time for which a region is not moved back to a store that it has left.
 const RETURN_MS: u64 = 3_600_000;
 
+/// What a balance changes of a region. Each rests by itself after an operator, so that balancing
+/// leaders does not keep a new store empty, nor filling it keep it from leading.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Aspect {
+    Leader,
+    Peers,
+}
+
+impl Aspect {
+    /// Returns what rests after an operator.
+    fn resting_after(operator: &Operator, end: OperatorEnd) -> &'static [Aspect] {
+        let is_transfer = |step: &Action| matches!(step, Action::TransferLeader { .. });
+        let mut steps = operator.done().iter().chain(operator.remaining());
+        match operator.reason {
+            // It has neither done anything that could be undone, nor failed at it.
+            _ if end == OperatorEnd::RegionChanged && operator.done().is_empty() => &[],
+            Reason::Leaders | Reason::EvictLeaders => &[Aspect::Leader],
+            // Their result is one that the balance of either aspect could undo.
+            Reason::ByHand | Reason::Flow => &[Aspect::Leader, Aspect::Peers],
+            _ if steps.any(is_transfer) => &[Aspect::Leader, Aspect::Peers],
+            _ => &[Aspect::Peers],
+        }
+    }
+}
+
 /// All operators of a leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Operators {
@@ -27,8 +52,8 @@ pub(crate) struct Operators {
     ended: VecDeque<(Operator, OperatorEnd)>,
     /// Why the last ones failed, by id.
     causes: BTreeMap<u64, String>,
-    /// Regions whose last operator ended not long ago.
-    resting: Recent<RegionId>,
+    /// Regions, and what an operator that ended not long ago was to change of them.
+    resting: Recent<(RegionId, Aspect)>,
     /// Regions, and stores from which a peer of theirs was removed not long ago.
     left: Recent<(RegionId, StoreId)>,
     /// Number of operators so far.
@@ -89,7 +114,9 @@ impl Operators {
             self.sources.remove(&source);
         }
         self.news.push(operator.info(Some(end), now_ms));
-        self.resting.insert(region, now_ms);
+        for aspect in Aspect::resting_after(&operator, end) {
+            self.resting.insert((region, *aspect), now_ms);
+        }
         for step in operator.done() {
             if let Action::Remove { peer } = step {
                 self.left.insert((region, peer.store), now_ms);
@@ -143,9 +170,9 @@ impl Operators {
         self.running.contains_key(&region) || self.sources.contains(&region)
     }
 
-    /// Whether an operator is busy with a region, or was not long ago.
-    pub(crate) fn is_busy_or_resting(&self, region: RegionId) -> bool {
-        self.is_busy(region) || self.resting.contains(&region)
+    /// Whether an operator was busy with this aspect of a region not long ago.
+    pub(crate) fn is_resting(&self, region: RegionId, aspect: Aspect) -> bool {
+        self.resting.contains(&(region, aspect))
     }
 
     /// Whether an operator has removed a region's peer from a store not long ago.

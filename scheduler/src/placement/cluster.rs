@@ -10,7 +10,7 @@ use proto::peer::{Peer, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Reason, StoreState};
 
 use crate::operator::Operator;
-use crate::operators::Operators;
+use crate::operators::{Aspect, Operators};
 use crate::places::{Crowding, Place, Places};
 use crate::regions::{Known, Regions};
 use crate::state::{State, StoreRecord};
@@ -157,9 +157,14 @@ impl<'a> Cluster<'a> {
         !self.operators.is_busy(region) && !self.planned.contains(&region)
     }
 
-    /// Whether a region may be moved for the sake of balance: it is free, and was not moved lately.
+    /// Whether a balance may change one aspect of a region: it is free, and that aspect has rested.
+    pub(crate) fn may_balance(&self, region: RegionId, aspect: Aspect) -> bool {
+        self.is_free(region) && !self.operators.is_resting(region, aspect)
+    }
+
+    /// Whether a balance may change both the leader and the peers of a region.
     pub(crate) fn is_settled(&self, region: RegionId) -> bool {
-        !self.operators.is_busy_or_resting(region) && !self.planned.contains(&region)
+        self.may_balance(region, Aspect::Leader) && self.may_balance(region, Aspect::Peers)
     }
 
     /// Whether a region may move to a store for the sake of balance: it has not left that one lately.

@@ -9,6 +9,7 @@ use proto::scheduler::{Action, Reason};
 
 use super::cluster::{Cluster, Row};
 use super::turns::Turns;
+use crate::operators::Aspect;
 use crate::regions::Known;
 
 /// Two stores may differ by this part of the mean number of leaders, and by one more.
@@ -48,7 +49,7 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns, hot: u64) {
     };
     let may_move = |cluster: &Cluster<'_>, known: &Known| {
         let region = known.region().id;
-        cluster.is_settled(region) && known.flow.at(cluster.now_ms) < hot
+        cluster.may_balance(region, Aspect::Leader) && known.flow.at(cluster.now_ms) < hot
     };
     // Move leaders away from the stores that have the most.
     for (_, source) in stores.iter().take_while(|(leaders, _)| leaders - least > tolerance) {

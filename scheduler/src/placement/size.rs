@@ -12,6 +12,7 @@ use proto::scheduler::Reason;
 use super::cluster::{Cluster, Row};
 use super::steps;
 use super::turns::Turns;
+use crate::operators::Aspect;
 use crate::regions::{Known, REGION_COST_BYTES};
 
 /// Number of regions without data that are tried at a time.
@@ -110,7 +111,7 @@ fn may_move(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> bool {
     let is_whole = peers.len() == cluster.config.replicas as usize && known.report.down.is_empty();
     is_whole
         && peers.iter().all(|it| !it.learner && (it.id == peer.id || known.is_healthy(*it)))
-        && cluster.is_settled(known.region().id)
+        && cluster.may_balance(known.region().id, Aspect::Peers)
         && cluster.can_send(known)
 }
 

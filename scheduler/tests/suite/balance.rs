@@ -87,6 +87,57 @@ fn a_new_store_takes_its_share() {
 }
 
 #[test]
+fn a_transfer_of_the_lead_does_not_keep_a_region_from_a_new_store() {
+    let mut world = World::new(Config::default(), 1);
+    let stores: Vec<StoreId> = (0..3).map(|_| world.add_store(&[])).collect();
+    world.fill(&vec![stores; 60], |_| MIB);
+    world.run(60_000);
+    assert!(world.transfers > 30, "most regions have a new leader");
+    let new = [world.add_store(&[]), world.add_store(&[])];
+    world.run(Config::default().cool_down_ms / 2);
+    let peers = new.map(|store| world.stores[&store].peers);
+    assert_eq!(peers, [30, 30], "each region moves once");
+}
+
+#[test]
+fn a_new_store_leads_regions_as_soon_as_it_has_them() {
+    let mut world = World::new(Config::default(), 1);
+    let stores: Vec<StoreId> = (0..4).map(|_| world.add_store(&[])).collect();
+    let places = (0..60).map(|at| (at..at + 3).map(|it| stores[it % 3]).collect());
+    world.fill(&places.collect::<Vec<_>>(), |_| MIB);
+    world.run(Config::default().cool_down_ms / 2);
+    let leaders = world.leaders();
+    assert!(leaders.values().all(|leaders| (14..=16).contains(leaders)), "{leaders:?}");
+}
+
+#[test]
+fn a_transfer_that_a_split_overtakes_is_planned_again() {
+    let mut shell = Shell::new(Options::default(), 1);
+    let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
+    let bounds: [&[u8]; 3] = [b"", b"m", b""];
+    let mut transfers_at = |version: u64| {
+        for store in stores {
+            shell.heartbeat(Heartbeat { store, ..Heartbeat::default() });
+        }
+        for (id, range) in [100, 200].into_iter().zip(bounds.windows(2)) {
+            let region = Region {
+                id: RegionId(id),
+                start: Bytes::from_static(range[0]),
+                end: Bytes::from_static(range[1]),
+                epoch: Epoch { version, ..Epoch::FIRST },
+                peers: stores.iter().map(|store| Peer::voter(id + store.0, store.0)).collect(),
+            };
+            let leader = region.peers[0];
+            shell.report(RegionReport { leader, region, ..RegionReport::default() });
+        }
+        (0..10).for_each(|_| shell.scheduler.tick(100));
+        shell.operators().iter().filter(|it| it.end.is_none()).count()
+    };
+    // Each new version ends the transfer that runs.
+    assert_eq!([2, 3, 4, 5].map(&mut transfers_at), [1; 4]);
+}
+
+#[test]
 fn empty_regions_are_spread_by_their_number() {
     let mut world = World::new(Config::default(), 1);
     let stores: Vec<StoreId> = (0..6).map(|_| world.add_store(&[])).collect();
