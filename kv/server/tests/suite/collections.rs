@@ -91,7 +91,8 @@ fn collections_live_among_strings_across_regions() {
 
 #[test]
 fn every_way_of_removing_a_collection_frees_its_elements() {
-    let running = start::start_memory(&[]);
+    // lsm and RocksDB do not count the bytes of live keys.
+    let running = start::start(&["--engine=memory"]);
     let mut client = Resp::connect(start::resp(&running));
     for members in [3, 500] {
         let add = (0..members).fold("ZADD a".to_owned(), |words, it| format!("{words} {it} m{it}"));

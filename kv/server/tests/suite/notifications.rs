@@ -44,8 +44,11 @@ fn check_events(writer: &mut Resp, subscriber: &mut Resp) {
 
 #[test]
 fn a_standalone_store_announces_changes_expiry_and_eviction() {
-    let running =
-        start::start_memory(&["--notify-keyspace-events=EAn", "--maxmemory-policy=allkeys-lru"]);
+    let running = start::start(&[
+        "--engine=memory",
+        "--notify-keyspace-events=EAn",
+        "--maxmemory-policy=allkeys-lru",
+    ]);
     let connect = || Resp::connect(start::resp(&running));
     let (mut writer, mut subscriber) = (connect(), subscribe(connect()));
     check_events(&mut writer, &mut subscriber);
