@@ -296,6 +296,9 @@ pub(super) async fn report(
         if std::mem::replace(&mut last, failure) != failure {
             match &response {
                 Ok(_) => log::info!("the scheduler is reached again"),
+                Err(error @ LinkError::Refused(_)) => {
+                    log::warn!("the scheduler does not take this store's reports"; "error" => error.to_string())
+                }
                 Err(error) => {
                     log::warn!("the scheduler is not reached: nothing is moved, transactions wait, and other \
                     requests are served as before"; "error" => error.to_string())
