@@ -107,7 +107,7 @@ check-all: export PATH := $(CURDIR)/target/python/bin:$(PATH)
 check-all: ## .ci/run, and the checks that take long (hours)
 	.ci/run
 	$(MAKE) --keep-going grpc-check benches-check test-lsm test-rocksdb sim sim-raft course-gate mutants designs \
-	  faults rolling-update test-browser test-prometheus test-package test-install
+	  faults rolling-update test-browser test-prometheus test-package test-install pgo
 
 PYTHON_SOURCE = $(shell git ls-files '*.py' | grep -v /test_ | grep -vxF "$$(sed -n 's/^ *"\(.*\)",$$/\1/p' .ci/ruff.toml)")
 # Checked apart, since some of its modules have the same names as those of the SQL tests.
@@ -335,6 +335,10 @@ bench-backup: ## time of backups and of a restore, and what writers notice (MIB=
 rolling-update: ## update a loaded cluster from the newest release, or from the programs in the folder OLD
 	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	old=$${OLD:-$$(.ci/build-release $(RELEASE))} && OLD=$$old kv/server/bench/rolling.sh
+
+.PHONY: pgo
+pgo: ## build faster programs into target/pgo/bin, by profile-guided optimization (needs llvm-tools, sysbench; 40 minutes)
+	CARGO='$(CARGO)' .ci/pgo $(MALLOC)
 
 deb: sql-release ## build a Debian package into target/debian (needs dpkg-dev)
 	docs/ops/debian/build.sh
