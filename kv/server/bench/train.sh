@@ -1,7 +1,8 @@
 #!/bin/sh
 # Gives the programs in BIN a little of each kind of work, so that `make pgo` learns where their time goes. The compiler
-# takes code that never runs here for rare, so a new door, mode or engine needs a few lines. Every process is stopped
-# with SIGTERM, since it writes its counts when it exits. The stores take the ports from PORT on, and SQL the next.
+# treats code that never runs here as cold, so add a load for each new door, mode or engine. Every process is stopped
+# with SIGTERM, since it writes its counts when it exits. The ports PORT to PORT + 21 must be free.
+# With --check, it only checks that the load generators are installed.
 # shellcheck disable=SC2086
 set -eu
 
@@ -33,9 +34,9 @@ bench() { quietly tinykv bench --keys $KEYS --value-size 50-500 --warm-up 0s --d
 redis() {
     address=$(sed -n 's/^ready .*resp=\([^ ,]*\).*/\1/p' "$work/ready")
     set -- -h "${address%:*}" -p "${address##*:}" -q -r $KEYS -d 100 -n "$@"
-    redis-benchmark "$@" -t set,get,incr,mset,lpush,rpush,lpop,rpop,sadd,spop,hset,zadd,zpopmin >"$work/report"
-    redis-benchmark "$@" eval "redis.call('hincrby', KEYS[1], 'n', 1) return redis.call('hgetall', KEYS[1])" 1 \
-        hash:__rand_int__ >"$work/report"
+    quietly redis-benchmark "$@" -t set,get,incr,mset,lpush,rpush,lpop,rpop,sadd,spop,hset,zadd,zpopmin
+    quietly redis-benchmark "$@" eval "redis.call('hincrby', KEYS[1], 'n', 1) return redis.call('hgetall', KEYS[1])" 1 \
+        hash:__rand_int__
 }
 
 sql() { mysql --host 127.0.0.1 --port $((PORT + 20)) --user root test --execute "$1" >"$work/report"; }
@@ -67,7 +68,7 @@ bench --fill --mix get:50,set:50 --level quorum
 stop_cluster
 
 echo 'a cluster with TLS'
-RUNS=1 REQUESTS=20000 PORT=$PORT BIN=$BIN "$here/tls.sh" >"$work/report"
+quietly env RUNS=1 REQUESTS=20000 PORT="$PORT" BIN="$BIN" "$here/tls.sh"
 
 echo 'a cluster with a scheduler'
 start_cluster 3 30
@@ -79,7 +80,7 @@ for commit in one-phase async two-phase; do bench --txn $commit --mix get:30,set
 redis 3000
 
 echo "TiKV's client"
-python3 "$here/../tests/outside/interop/tikv_python.py" "$scheduler" >"$work/report"
+quietly python3 "$here/../tests/outside/interop/tikv_python.py" "$scheduler"
 
 echo SQL
 "$BIN/tinysql-server" --store=tikv --path="$scheduler" --port=$((PORT + 20)) --status=$((PORT + 21)) >"$work/sql" 2>&1 &
