@@ -15,8 +15,8 @@ const ENDED_MAX: usize = 200;
 /// Time for which a region is not moved back to a store that it has left.
 const RETURN_MS: u64 = 3_600_000;
 
-/// What a balance changes of a region. Each rests by itself after an operator, so that balancing
-/// leaders does not keep a new store empty, nor filling it keep it from leading.
+/// The part of a region's placement that an operator changes. Each part has its own cool-down, so a
+/// leader transfer does not delay a move to a new store, and a move does not delay a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Aspect {
     Leader,
@@ -24,15 +24,15 @@ pub(crate) enum Aspect {
 }
 
 impl Aspect {
-    /// Returns what rests after an operator.
+    /// Returns the aspects whose cool-down starts when an operator ends.
     fn resting_after(operator: &Operator, end: OperatorEnd) -> &'static [Aspect] {
         let is_transfer = |step: &Action| matches!(step, Action::TransferLeader { .. });
         let mut steps = operator.done().iter().chain(operator.remaining());
         match operator.reason {
-            // It has neither done anything that could be undone, nor failed at it.
+            // A split or another change overtook it before its first step, so it may be planned again.
             _ if end == OperatorEnd::RegionChanged && operator.done().is_empty() => &[],
             Reason::Leaders | Reason::EvictLeaders => &[Aspect::Leader],
-            // Their result is one that the balance of either aspect could undo.
+            // Either a transfer or a move could undo their result.
             Reason::ByHand | Reason::Flow => &[Aspect::Leader, Aspect::Peers],
             _ if steps.any(is_transfer) => &[Aspect::Leader, Aspect::Peers],
             _ => &[Aspect::Peers],
@@ -52,7 +52,7 @@ pub(crate) struct Operators {
     ended: VecDeque<(Operator, OperatorEnd)>,
     /// Why the last ones failed, by id.
     causes: BTreeMap<u64, String>,
-    /// Regions, and what an operator that ended not long ago was to change of them.
+    /// The aspects of regions that are in their cool-down.
     resting: Recent<(RegionId, Aspect)>,
     /// Regions, and stores from which a peer of theirs was removed not long ago.
     left: Recent<(RegionId, StoreId)>,
@@ -170,7 +170,7 @@ impl Operators {
         self.running.contains_key(&region) || self.sources.contains(&region)
     }
 
-    /// Whether an operator was busy with this aspect of a region not long ago.
+    /// Whether this aspect of a region is in its cool-down.
     pub(crate) fn is_resting(&self, region: RegionId, aspect: Aspect) -> bool {
         self.resting.contains(&(region, aspect))
     }

@@ -30,7 +30,7 @@ pub struct Config {
     pub snapshots_per_store: u32,
     /// Number of leadership transfers to or from a store at a time.
     pub transfers_per_store: u32,
-    /// Time after an operator during which its region is not moved again for the sake of balance.
+    /// Time before balancing moves a region again. Leader transfers and moves of peers count separately.
     pub cool_down_ms: u64,
     /// Percentage of its disk that a store must have free to get new peers, where 4 GiB are always enough. Stores
     /// that call themselves short of space get none in any case.
