@@ -33,12 +33,22 @@ impl Script {
     ///
     /// The whole text of the error reply, if the shebang line is invalid.
     pub fn new(source: Bytes) -> Result<Script, String> {
+        let digest = sha1_hex(&source);
+        Script::with_digest(source, digest)
+    }
+
+    /// The same for a source whose [digest](Script::digest) is known. Interpreters find compiled scripts by it.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Script::new`].
+    pub fn with_digest(source: Bytes, digest: String) -> Result<Script, String> {
         let (mut body_start, mut is_read_only) = (0, false);
         if source.starts_with(b"#!") {
             body_start = memchr::memchr(b'\n', &source).ok_or("ERR Invalid script shebang")?;
             is_read_only = has_no_writes(&String::from_utf8_lossy(&source[..body_start]))?;
         }
-        Ok(Script { digest: sha1_hex(&source), source, body_start, is_read_only })
+        Ok(Script { digest, source, body_start, is_read_only })
     }
 
     /// Returns the source, including the shebang line.

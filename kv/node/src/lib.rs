@@ -47,7 +47,7 @@ pub use pins::read_page;
 pub use proto::outcome::{Failure, Outcome, RequestError, Response, Time, Ttl};
 pub use raw::codec::{decode_chunk, encode_chunk};
 pub use raw::command::{Chunk, Command, Condition, Expiry, Read, When, Write};
-pub use raw::draft::Draft;
+pub use raw::draft::{Draft, RegionView};
 pub use raw::error::engine_failure;
 pub use raw::format;
 pub use raw::hold::settled_value;

@@ -11,13 +11,14 @@ mod reduced;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, Engine, View};
+use engine::{Cf, Engine, Range, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::store::response_bytes;
 
 use crate::cluster::trial::{TrialTask, Tried};
 use crate::pins::BackupTask;
 use crate::raw::command::{Chunk, Command, Read};
+use crate::raw::draft::RegionView;
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
 use crate::raw::scan::{Scan, scan};
@@ -65,6 +66,8 @@ pub(crate) struct CommandsTask {
     /// Tick until which another store may be asked if this one cannot read its data; `None` on a store
     /// that stands alone.
     pub(crate) deadline: Option<u64>,
+    /// For a draft's fetch, all the engine's keys for which the view is valid.
+    pub(crate) range: Option<Box<Range>>,
 }
 
 /// Source of a read: the engine's present state or a view.
@@ -192,6 +195,16 @@ impl<R> ReadTask<R> {
         }
     }
 
+    /// Returns its view, if it is the fetch of a [`Draft`](crate::Draft).
+    pub fn region_view(&self) -> Option<RegionView> {
+        let ReadOp::Commands(CommandsTask { source: Source::View(timed), range, .. }) = &self.op
+        else {
+            return None;
+        };
+        let range = range.as_deref()?.clone();
+        Some(RegionView { view: Arc::clone(&timed.view), time: timed.time, range })
+    }
+
     /// Runs it if that needs no disk. `now` is the time for what is read without a view.
     ///
     /// # Errors
@@ -277,7 +290,7 @@ impl Source {
 
 impl CommandsTask {
     fn run<R>(self, to: ReadTo<R>, now: Time) -> ReadDone<R> {
-        let CommandsTask { chunk, source, deadline } = self;
+        let CommandsTask { chunk, source, deadline, .. } = self;
         let run = |read: &Command| match (source.run(read, now), deadline) {
             (Err(Error::Engine(error)), Some(deadline)) if error.is_unreadable() => {
                 Err((deadline, error))

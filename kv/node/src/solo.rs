@@ -25,7 +25,7 @@ use crate::memory::MemoryLimit;
 use crate::pins::Pins;
 use crate::raw::command::{Chunk, Command};
 use crate::raw::error::{Error, engine_failure};
-use crate::raw::format::{VALUE_BYTES_MAX, VERSION};
+use crate::raw::format::{VALUE_BYTES_MAX, VERSION, encode_range};
 use crate::raw::sweep::{expiring, sweep};
 use crate::raw::write::Writer;
 use crate::read_task::{
@@ -353,7 +353,10 @@ pub(crate) fn read_task<R>(
                 true => Ok(Source::Engine(Arc::clone(engine))),
                 false => view().map(Source::View),
             };
-            source.map(|source| ReadOp::Commands(CommandsTask { chunk, source, deadline: None }))
+            let range = chunk.is_fetch().then(|| Box::new(encode_range(b"", None)));
+            source.map(|source| {
+                ReadOp::Commands(CommandsTask { chunk, source, deadline: None, range })
+            })
         }
         Op::Scan(scan) => view().map(|view| {
             let mut progress = ScanProgress::new(scan);

@@ -146,7 +146,9 @@ impl<R> Router<R> {
             Event::Done(job, outcome) => self.finish(job.origin, outcome),
             Event::Refused(job, error) => self.write_refused(job, error),
             Event::Reroute(job) => self.queue.push_back(job),
-            Event::Permitted(reader, view, index) => self.permitted(reader, view, index),
+            Event::Permitted(reader, view, index, range) => {
+                self.permitted(reader, view, index, range)
+            }
             Event::Unconfirmed(region, reader) => {
                 self.readers.entry(region).or_default().push(reader)
             }

@@ -67,7 +67,8 @@ pub(super) enum Event<R> {
     /// The job must be routed again.
     Reroute(Job<R>),
     /// The reader may read this view. Its index is applied in the view, and serves other stores as the read index.
-    Permitted(Reader<R>, TimedView, ReadIndex),
+    /// A draft's fetch also gets the range of the region.
+    Permitted(Reader<R>, TimedView, ReadIndex, Option<Box<engine::Range>>),
     /// The reader needs a new read index.
     Unconfirmed(RegionId, Reader<R>),
     /// The region does not confirm the reader.

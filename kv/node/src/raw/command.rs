@@ -312,6 +312,11 @@ pub struct When {
 }
 
 impl Chunk {
+    /// Whether it fetches keys for a [`Draft`](crate::Draft).
+    pub(crate) fn is_fetch(&self) -> bool {
+        matches!(self.commands.first().and_then(Command::typed), Some(Typed::Fetch { .. }))
+    }
+
     /// Whether all of its commands are reads.
     #[must_use]
     pub fn is_read(&self) -> bool {

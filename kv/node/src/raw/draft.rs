@@ -9,11 +9,13 @@
 //! raw keys. The header of a collection changes with every element, so it stands for all of them.
 
 mod fetched;
+mod region_view;
 
 use std::collections::BTreeSet;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Durability, Engine, Memory};
+use engine::{Cf, Memory};
 use proto::outcome::{Failure, Response, Time};
 use types::layout::{ELEMENTS, Key, element_key};
 use types::{Changes, Patch, Span, Stored, View};
@@ -25,7 +27,8 @@ use super::read::alive;
 use super::typed::respond;
 use super::typed::step::Typed;
 use super::write::Writer;
-use fetched::Fetched;
+use fetched::{Fetched, Viewed};
+pub use region_view::RegionView;
 
 /// Maximum bytes that a draft reads, and that its commands take.
 const BYTES_MAX: usize = 256 << 20;
@@ -84,7 +87,26 @@ impl Draft {
     /// # Errors
     /// The fetch that it needs first. Nothing was executed.
     pub fn execute(&mut self, command: &Command) -> std::result::Result<Response, Chunk> {
+        self.execute_with(command, &[])
+    }
+
+    /// The same, but reads what it can from views instead of fetching it, and so may wait for the disk. The views of an
+    /// earlier call must keep their positions.
+    ///
+    /// # Errors
+    /// Those of [`Draft::execute`].
+    pub fn execute_with(
+        &mut self,
+        command: &Command,
+        views: &[RegionView],
+    ) -> std::result::Result<Response, Chunk> {
         let keys = command.keys();
+        for key in &keys {
+            self.fetched.look(key, views);
+            if self.fetched.bytes > BYTES_MAX {
+                return Ok(Response::Failed(Failure::TooMuch { limit: BYTES_MAX }));
+            }
+        }
         let fetch = self.fetch(&keys);
         if !fetch.commands.is_empty() {
             return Err(fetch);
@@ -92,7 +114,8 @@ impl Draft {
         if self.bytes > BYTES_MAX {
             return Ok(Response::Failed(Failure::TooMuch { limit: BYTES_MAX }));
         }
-        let view = self.changes.over(&self.fetched);
+        let below = Viewed { fetched: &self.fetched, views };
+        let view = self.changes.over(&below);
         let executed = match command.call() {
             Some(call) => call
                 .execute(&view, CLUSTER_VALUE_BYTES_MAX)
@@ -112,9 +135,15 @@ impl Draft {
         {
             self.times_of_day.insert(*time);
         }
-        self.bytes += changes.bytes();
+        self.bytes += changes.bytes().max(usize::from(!changes.is_empty()));
         self.changes.extend(changes);
         Ok(response)
+    }
+
+    /// Returns the bytes that its commands have written. Each command that writes adds at least one.
+    #[must_use]
+    pub fn written_bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Returns the keys that it has read.
@@ -178,21 +207,28 @@ impl Draft {
     }
 }
 
-/// Executes a command of the raw API on an engine that has only its keys.
+/// Executes a command of the raw API in a batch that begins with the values of its keys.
 fn execute_raw(view: &dyn View, command: &Command, keys: &[Key]) -> Result<(Response, Changes)> {
-    let (engine, mut batch) = (Memory::new(), Batch::new());
+    static EMPTY: LazyLock<Memory> = LazyLock::new(Memory::new);
+    let mut writer =
+        Writer::new(&*EMPTY, view.now(), [true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
     for key in keys {
         if let Ok(Some(Stored { data, expiry, .. })) = view.value(key) {
-            batch.put(key.0, encode_key(&key.1), encode_value(&data, expiry));
+            writer.overlay.batch.put(key.0, encode_key(&key.1), encode_value(&data, expiry));
         }
     }
-    engine.write(batch, Durability::Never)?;
-    let mut writer =
-        Writer::new(&engine, view.now(), [true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
+    let given = writer.overlay.batch.len();
     let (response, mut changes) = (writer.execute(command)?, Changes::default());
-    for (cf, key) in
-        keys.iter().filter(|(cf, key)| writer.overlay.is_written(*cf, &encode_key(key)))
-    {
+    let written: BTreeSet<Key> = writer.overlay.batch.writes()[given..]
+        .iter()
+        .filter_map(|write| match write {
+            engine::Write::Put { cf, key, .. } | engine::Write::Delete { cf, key } => {
+                Some((*cf, key.clone()))
+            }
+            engine::Write::DeleteRange { .. } => None,
+        })
+        .collect();
+    for (cf, key) in keys.iter().filter(|(cf, key)| written.contains(&(*cf, encode_key(key)))) {
         let value = alive(&writer.overlay, *cf, key, view.now())?;
         changes.set((*cf, key.clone()), value.map(|it| Stored::new(it.data, it.expiry)));
     }

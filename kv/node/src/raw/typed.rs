@@ -70,7 +70,7 @@ pub(super) fn respond(call: &Call, executed: Executed) -> (Response, Changes) {
 }
 
 /// The collections of a source, with the error that made them unavailable.
-struct Collections<'a, S: ?Sized> {
+pub(super) struct Collections<'a, S: ?Sized> {
     source: &'a S,
     now: Time,
     error: RefCell<Option<Error>>,
@@ -82,7 +82,7 @@ struct Collections<'a, S: ?Sized> {
 type Found = (Key, Bytes, Option<Value>);
 
 impl<'a, S: Source + ?Sized> Collections<'a, S> {
-    fn new(source: &'a S, now: Time) -> Self {
+    pub(super) fn new(source: &'a S, now: Time) -> Self {
         Collections { source, now, error: RefCell::new(None), first: OnceCell::new() }
     }
 

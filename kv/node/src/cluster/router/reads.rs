@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engine::Range;
 use mark::mark;
 use proto::outcome::RequestError;
 use proto::peer::{Region, RegionError, RegionId, StoreId};
@@ -184,11 +185,20 @@ impl<R> Router<R> {
     }
 
     /// Handles a reader whose read index is confirmed and applied.
-    pub(super) fn permitted(&mut self, reader: Reader<R>, view: TimedView, index: ReadIndex) {
+    pub(super) fn permitted(
+        &mut self,
+        reader: Reader<R>,
+        view: TimedView,
+        index: ReadIndex,
+        range: Option<Box<Range>>,
+    ) {
         match reader.of {
             ReaderOf::Commands(job, chunk) => {
                 let (source, deadline) = (Source::View(view), Some(job.deadline));
-                self.hand_out(*job, ReadOp::Commands(CommandsTask { chunk, source, deadline }));
+                self.hand_out(
+                    *job,
+                    ReadOp::Commands(CommandsTask { chunk, source, deadline, range }),
+                );
             }
             ReaderOf::Part(slot) => {
                 if let Some((gather, views)) = self.gathers.set_view(slot, view) {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engine::Range;
 use mark::mark;
 use proto::outcome::{RequestError, Time};
 use proto::peer::{RegionError, RegionId};
@@ -194,7 +195,8 @@ impl<R> Reads<R> {
         let event = match core.view.get() {
             Ok(view) => {
                 let view = TimedView { view: view.clone(), time };
-                Event::Permitted(reader, view, ReadIndex { index, time })
+                let range = fetched_range(&core.regions, region, &reader);
+                Event::Permitted(reader, view, ReadIndex { index, time }, range)
             }
             Err(error) => {
                 Event::ReadFailed(reader, RequestError::Engine(crate::engine_failure(&error)))
@@ -307,6 +309,16 @@ pub(super) fn listed_keys<R>(reader: &Reader<R>) -> impl Iterator<Item = Target<
         read @ (TxnRead::ScanLocks { .. } | TxnRead::Versions { .. }) => Some(read.target()),
         _ => None,
     })
+}
+
+/// Returns the range of a region, if a reader fetches for a draft and the region has not split or merged since it asked.
+fn fetched_range<R>(regions: &Regions, region: RegionId, reader: &Reader<R>) -> Option<Box<Range>> {
+    if !matches!(&reader.of, ReaderOf::Commands(_, chunk) if chunk.is_fetch()) {
+        return None;
+    }
+    let region = regions.region(region).filter(|it| it.epoch.version == reader.version)?;
+    let end = (!region.end.is_empty()).then(|| region.end.clone());
+    Some(Box::new(Range { start: region.start.clone(), end }))
 }
 
 /// Whether a reader must see a prewrite in flight. One whose keys are not known must see all.

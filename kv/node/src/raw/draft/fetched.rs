@@ -9,6 +9,7 @@ use proto::outcome::{Failure, Response, Time};
 use types::layout::{Key, generation};
 use types::{Element, Span, Stored, Unavailable, View};
 
+use super::RegionView;
 use crate::clock::conversion_ms;
 use crate::raw::format::{Value, decode_value};
 use crate::raw::typed::step::digest_of;
@@ -35,9 +36,21 @@ pub(super) struct Known {
     elements: BTreeMap<Bytes, Bytes>,
     /// The ends of the ranges in which all elements are known, by their starts. They do not touch.
     covered: BTreeMap<Bytes, Bytes>,
+    /// The position of the view from which the key was read, and which has its elements too.
+    view: Option<usize>,
+}
+
+/// What was fetched, and the views that stand in for fetches.
+pub(super) struct Viewed<'a> {
+    pub(super) fetched: &'a Fetched,
+    pub(super) views: &'a [RegionView],
 }
 
 impl Known {
+    fn generation(&self) -> Option<u64> {
+        generation(&self.value.as_ref()?.data)
+    }
+
     fn cover(&mut self, mut start: Bytes, mut end: Bytes) {
         while let Some((from, to)) =
             self.covered.range(..=end.clone()).next_back().filter(|(_, to)| **to >= start)
@@ -84,8 +97,39 @@ impl Fetched {
             .and_then(|it| it.first_chunk().copied())
             .ok_or(Failure::Conflict)?;
         let value = parts.next().flatten().and_then(|it| decode_value(&it).ok());
-        let (time, digest) = (Time(u64::from_be_bytes(time)), digest_of(value.as_ref()));
-        let now = *self.now.get_or_insert(time);
+        let known = self.insert(key, value, Time(u64::from_be_bytes(time)))?;
+        let mut bytes = 0;
+        for span in spans {
+            let found: Vec<Element> =
+                std::iter::from_fn(|| Some((parts.next()??, parts.next()??))).collect();
+            let Span { start, end, .. } = examined(span, &found);
+            known.cover(start, end);
+            bytes += found.iter().map(|(subkey, value)| subkey.len() + value.len()).sum::<usize>();
+            known.elements.extend(found);
+        }
+        self.bytes += bytes;
+        Ok(())
+    }
+
+    /// Reads a key that it lacks from a view, if one can tell.
+    pub(super) fn look(&mut self, key: &Key, views: &[RegionView]) {
+        if !self.keys.contains_key(key)
+            && let Some(at) = views.iter().position(|view| view.covers(key))
+            && let Some(value) = views[at].value(key)
+            && let Ok(known) = self.insert(key, value, views[at].time)
+        {
+            known.view = Some(at);
+        }
+    }
+
+    /// Records the value of a key at a time of its region. Fails with `Conflict` if it had another before.
+    fn insert(
+        &mut self,
+        key: &Key,
+        value: Option<Value>,
+        time: Time,
+    ) -> Result<&mut Known, Failure> {
+        let (digest, now) = (digest_of(value.as_ref()), *self.now.get_or_insert(time));
         self.bytes += key.1.len() + value.as_ref().map_or(0, |it| it.data.len());
         let converted = |Value { data, expiry }| {
             let shift = conversion_ms(now.0.checked_signed_diff(time.0).unwrap_or(0));
@@ -100,20 +144,9 @@ impl Fetched {
             value: value.map(converted),
             elements: BTreeMap::new(),
             covered: BTreeMap::new(),
+            view: None,
         });
-        if known.digest != digest {
-            return Err(Failure::Conflict);
-        }
-        for span in spans {
-            let found: Vec<Element> =
-                std::iter::from_fn(|| Some((parts.next()??, parts.next()??))).collect();
-            let Span { start, end, .. } = examined(span, &found);
-            known.cover(start, end);
-            self.bytes +=
-                found.iter().map(|(subkey, value)| subkey.len() + value.len()).sum::<usize>();
-            known.elements.extend(found);
-        }
-        Ok(())
+        if known.digest == digest { Ok(known) } else { Err(Failure::Conflict) }
     }
 }
 
@@ -140,9 +173,7 @@ impl View for Fetched {
 
     fn elements(&self, key: &Key, wanted: u64, span: &Span) -> Result<Vec<Element>, Unavailable> {
         let known = self.keys.get(key).ok_or(Unavailable)?;
-        if span.is_empty()
-            || known.value.as_ref().and_then(|it| generation(&it.data)) != Some(wanted)
-        {
+        if span.is_empty() || known.generation() != Some(wanted) {
             return Ok(Vec::new());
         }
         let range = known.elements.range(span.start.clone()..span.end.clone());
@@ -157,5 +188,45 @@ impl View for Fetched {
         let missing = span.clone().take(span.limit.max(READ_AHEAD));
         self.misses.borrow_mut().entry(key.clone()).or_default().push(missing);
         Ok(Vec::new())
+    }
+}
+
+impl Viewed<'_> {
+    /// Returns the view that has the elements of a stored collection.
+    fn view_of(&self, key: &Key, wanted: u64) -> Option<&RegionView> {
+        let known = self.fetched.keys.get(key)?;
+        self.views.get(known.view?).filter(|_| known.generation() == Some(wanted))
+    }
+}
+
+/// Where a view fails, the read becomes a miss: the node then reports the error, or asks another replica.
+impl View for Viewed<'_> {
+    fn now(&self) -> Time {
+        self.fetched.now()
+    }
+
+    fn value(&self, key: &Key) -> Result<Option<Stored>, Unavailable> {
+        self.fetched.value(key)
+    }
+
+    fn element(
+        &self,
+        key: &Key,
+        generation: u64,
+        subkey: &[u8],
+    ) -> Result<Option<Bytes>, Unavailable> {
+        let found =
+            self.view_of(key, generation).and_then(|it| it.element(key, generation, subkey));
+        found.map_or_else(|| self.fetched.element(key, generation, subkey), Ok)
+    }
+
+    fn elements(
+        &self,
+        key: &Key,
+        generation: u64,
+        span: &Span,
+    ) -> Result<Vec<Element>, Unavailable> {
+        let found = self.view_of(key, generation).and_then(|it| it.elements(key, generation, span));
+        found.map_or_else(|| self.fetched.elements(key, generation, span), Ok)
     }
 }
