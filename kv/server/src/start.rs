@@ -177,7 +177,10 @@ fn start_workers(context: &Arc<Context>, control: &Control) -> io::Result<Vec<Wo
         0 => thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)),
         threads => threads,
     };
-    (0..threads).map(|index| Worker::start(index, Arc::clone(context), control.pages())).collect()
+    let batches = Arc::default();
+    let start =
+        |index| Worker::start(index, Arc::clone(context), control.pages(), Arc::clone(&batches));
+    (0..threads).map(start).collect()
 }
 
 /// Warns if other machines can reach a door while the default user has no password.

@@ -173,6 +173,11 @@ impl Connection {
         }
     }
 
+    /// Whether it was closed, or has ended.
+    pub(crate) fn has_ended(&self) -> bool {
+        matches!(*self.task.lock(), Task::Closed)
+    }
+
     /// Aborts its task.
     pub(crate) fn close(&self) {
         if let Task::Running(task) = std::mem::replace(&mut *self.task.lock(), Task::Closed) {

@@ -14,12 +14,12 @@ use super::demands::Demands;
 use crate::acl::{Demand, Denial, DeniedAttempt, Login, Scope};
 
 /// The user of a connection, and the checks of its requests. Denials are counted and logged here.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Gate {
     context: Arc<Context>,
     connection: Arc<Connection>,
     /// `None` until the client has authenticated.
-    login: Option<Login>,
+    login: Option<Arc<Login>>,
 }
 
 /// An admitted operation in flight, for [`Gate::finish`].
@@ -33,8 +33,17 @@ impl Gate {
     /// Creates the gate of a new connection, which is logged in if the default user needs no password.
     pub(super) fn new(context: &Arc<Context>, connection: &Arc<Connection>) -> Gate {
         DEFAULT_USER.clone_into(&mut connection.names.lock().user);
-        let login = context.users.login(None, connection.peer.ip(), None).ok();
+        let login = context.users.login(None, connection.peer.ip(), None).ok().map(Arc::new);
         Gate { context: Arc::clone(context), connection: Arc::clone(connection), login }
+    }
+
+    pub(super) fn connection(&self) -> &Arc<Connection> {
+        &self.connection
+    }
+
+    /// Returns the name of the user; `None` until the client has authenticated.
+    pub(super) fn user(&self) -> Option<&str> {
+        self.login.as_ref().map(|login| login.name())
     }
 
     pub(super) fn is_authenticated(&self) -> bool {
@@ -43,7 +52,7 @@ impl Gate {
 
     /// Whether every request is admitted, so that none needs to be described.
     pub(super) fn is_unrestricted(&self) -> bool {
-        self.login.as_ref().is_some_and(Login::is_unrestricted)
+        self.login.as_ref().is_some_and(|login| login.is_unrestricted())
     }
 
     /// Logs in with credentials. Without them it keeps the present user, or tries the default one. After a
@@ -54,8 +63,9 @@ impl Gate {
         }
         let name = credentials.map_or(DEFAULT_USER, |it| &it.user);
         let login =
-            self.context.users.login(credentials, self.connection.peer.ip(), self.login.as_ref());
-        self.login = Some(login.inspect_err(|it| self.record(it, name, Scope::TopLevel))?);
+            self.context.users.login(credentials, self.connection.peer.ip(), self.login.as_deref());
+        self.login =
+            Some(Arc::new(login.inspect_err(|it| self.record(it, name, Scope::TopLevel))?));
         name.clone_into(&mut self.connection.names.lock().user);
         Ok(())
     }

@@ -24,7 +24,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 pub(crate) use channels::{Channels, Publication, Subscriber};
 pub(crate) use notifier::Notifier;
 pub(crate) use relay::Relay;
-pub(crate) use reservations::Reservations;
+pub(crate) use reservations::{Reservation, Reservations};
 pub(crate) use runs::{Run, Runs};
 pub(crate) use scripts::Scripts;
 pub(crate) use waiters::{Baton, Handover, Place, Unblocked, Waiters, Wake};

@@ -6,7 +6,7 @@
 //!      read            answered at once if that is allowed and no command waits in the chunk
 //!      write           joins the chunk, as do reads after it
 //!      scan, object    an operation of its own, as are commands that block or name several collections
-//!      script          attempts in a draft
+//!      script          joins the scripts before it, which run in a batch with those of other connections
 //!  at the end of the input: the chunk is executed, and all answers leave in one write
 //! ```
 //!
@@ -16,6 +16,7 @@ mod acl;
 mod args;
 mod attempt;
 mod attempts;
+mod batch;
 mod bits;
 mod blocking;
 mod client;
@@ -35,6 +36,7 @@ mod keys;
 mod object_render;
 mod objects;
 mod permissions;
+mod pipeline;
 mod problem;
 mod publish;
 mod queued;
@@ -63,9 +65,11 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use proto::resp::{Limits, RequestDecoder, Writer};
 
+pub(crate) use batch::Batches;
 pub(crate) use permissions::OPERATIONS;
+use pipeline::Pipeline;
 pub(crate) use script::interpreter::STACK_BYTES as SCRIPT_STACK_BYTES;
-use session::Session;
+use session::{Session, connected};
 pub(crate) use table::COMMANDS;
 
 use crate::doors::context::Context;
@@ -80,6 +84,7 @@ pub(crate) async fn serve(
     stream: Stream,
     context: &Arc<Context>,
     mailbox: &Arc<Mailbox>,
+    batches: &Arc<Batches>,
 ) -> io::Result<()> {
     let request_bytes_max = context.config.max_request_size.bytes();
     let mut decoder = RequestDecoder::new(Limits {
@@ -88,6 +93,7 @@ pub(crate) async fn serve(
         ..Limits::default()
     });
     let mut session = Session::new(context, mailbox, stream);
+    let mut scripts = Pipeline::new(batches);
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     while !context.is_stopping() && session.read(&mut input).await? {
         let mut begun = false;
@@ -100,38 +106,38 @@ pub(crate) async fn serve(
                         session.begin();
                         session.connection.begin();
                     }
-                    dispatch::run(&mut session, command, &mut output).await;
+                    dispatch::run(&mut session, &mut scripts, command, &mut output).await;
                     if output.len() >= FLUSH_BYTES {
-                        session.complete(&mut output).await;
+                        dispatch::complete(&mut session, &mut scripts, &mut output).await;
                         slowlog::lap(&mut session);
-                        session.stream.write(&mut output).await?;
+                        session.write(&mut output).await?;
                         session.count();
                         // The client may have delayed the write.
                         session.begin();
                     }
                     if session.is_over {
                         session.count();
-                        return session.stream.finish(&mut output).await;
+                        return connected(&mut session.stream).finish(&mut output).await;
                     }
                 }
                 Ok(None) => break,
                 Err(error) => {
                     context.metrics.rejected.protocol.inc();
-                    session.complete(&mut output).await;
+                    dispatch::complete(&mut session, &mut scripts, &mut output).await;
                     session.count();
                     Writer::new(&mut output, session.version).error(&error.to_string());
-                    return session.stream.finish(&mut output).await;
+                    return connected(&mut session.stream).finish(&mut output).await;
                 }
             }
         }
-        session.complete(&mut output).await;
+        dispatch::complete(&mut session, &mut scripts, &mut output).await;
         slowlog::lap(&mut session);
         subscribe::deliver(&mut session, &mut output);
         if session.is_over {
-            return session.stream.finish(&mut output).await;
+            return connected(&mut session.stream).finish(&mut output).await;
         }
         if !output.is_empty() {
-            session.stream.write(&mut output).await?;
+            session.write(&mut output).await?;
         }
         if begun {
             session.count();

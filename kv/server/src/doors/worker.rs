@@ -44,6 +44,7 @@ pub(crate) struct Shared {
     pub(crate) mailbox: Arc<Mailbox>,
     /// Pages of the status address, which clients of HTTP get at the native one, too.
     pages: axum::Router,
+    batches: Arc<resp::Batches>,
     stop: Notify,
 }
 
@@ -53,9 +54,11 @@ impl Worker {
         index: usize,
         context: Arc<Context>,
         pages: axum::Router,
+        batches: Arc<resp::Batches>,
     ) -> io::Result<Worker> {
         let mailbox = Arc::new(Mailbox::new(Arc::clone(&context.service)));
-        let shared = Arc::new(Shared { index, context, mailbox, pages, stop: Notify::new() });
+        let shared =
+            Arc::new(Shared { index, context, mailbox, pages, batches, stop: Notify::new() });
         // A round serves all connections with input before it asks for more, so that their writes form
         // one group.
         let mut builder = Builder::new_current_thread();
@@ -134,7 +137,7 @@ impl Shared {
         }
         let stream = Stream::new(socket, Arc::clone(connection), Arc::clone(&self.context));
         match connection.door {
-            Door::Resp => resp::serve(stream, &self.context, &self.mailbox).await,
+            Door::Resp => resp::serve(stream, &self.context, &self.mailbox, &self.batches).await,
             Door::Native => native::serve(stream, &self.context, &self.mailbox).await,
         }
     }

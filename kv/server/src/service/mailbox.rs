@@ -7,10 +7,12 @@
 //! Where a sync is quick, the hand-over costs as much as the sync. So a worker waits for the disk
 //! itself if that delays no other client: all its clients wait for the same sync.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
-use node::{Op, Outcome, Read, ReadDone, ReadTask, Request, RequestError, Response, Time};
+use node::{
+    Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request, RequestError, Response, Time,
+};
 use parking_lot::Mutex;
 use proto::admin;
 use proto::peer::{Epoch, RegionId};
@@ -80,6 +82,17 @@ impl Mailbox {
         let (to, outcome) = oneshot::channel();
         self.submit(op, region, Destination::Once(to))?;
         outcome.await.unwrap_or_else(|_| Err(RequestError::lost()))
+    }
+
+    /// Runs the fetch of a draft. Also returns its view, if it was read from one region of this store.
+    pub(crate) async fn fetch(
+        &self,
+        op: Op,
+    ) -> Result<(Vec<Response>, Option<RegionView>), RequestError> {
+        let ((to, outcome), slot) = (oneshot::channel(), Arc::new(OnceLock::new()));
+        self.submit(op, None, Destination::Fetch(to, Arc::clone(&slot)))?;
+        let responses = outcome.await.unwrap_or_else(|_| Err(RequestError::lost()))?;
+        Ok((responses, slot.get().cloned()))
     }
 
     /// Submits an operation, whose outcome goes to `to`; region errors too, if it names a region.
@@ -153,6 +166,11 @@ impl Mailbox {
     #[expect(clippy::result_large_err, reason = "the task is handed back, not reported")]
     fn read(&self, task: ReadTask<Reply>) {
         self.reads.fetch_add(1, Ordering::Relaxed);
+        if let Some(slot) = task.client().and_then(Reply::view_slot)
+            && let Some(view) = task.region_view()
+        {
+            slot.get_or_init(|| view);
+        }
         let mut task =
             match reduce(task, false).or_else(|task| task.run_nowait(self.service.clock.now())) {
                 Ok(done) => return self.service.read_done(done),

@@ -1,8 +1,8 @@
 //! Destinations of outcomes: [`Reply`].
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
-use node::{Outcome, ReadTask, RequestError};
+use node::{Outcome, ReadTask, RegionView, RequestError};
 use proto::store::outcome_bytes;
 use tokio::sync::{mpsc, oneshot};
 
@@ -30,6 +30,8 @@ pub(crate) struct Reply {
 pub(crate) enum Destination {
     /// A task that waits for this outcome alone.
     Once(oneshot::Sender<Outcome>),
+    /// The same for the fetch of a draft, which also wants the view that it is read from.
+    Fetch(oneshot::Sender<Outcome>, Arc<OnceLock<RegionView>>),
     /// A connection that waits for the outcomes of many requests.
     Tagged(TaggedReply),
 }
@@ -129,6 +131,12 @@ impl Reply {
         to.program.as_deref()
     }
 
+    /// Returns the place for the view of the request, if it wants one.
+    pub(super) fn view_slot(&self) -> Option<&OnceLock<RegionView>> {
+        let Some(Destination::Fetch(_, slot)) = &self.to else { return None };
+        Some(slot)
+    }
+
     /// Answers with an outcome.
     pub(crate) fn answer(mut self, outcome: Outcome) {
         self.send(outcome);
@@ -138,7 +146,7 @@ impl Reply {
         // An error means that the connection has ended.
         match self.to.take() {
             None => {}
-            Some(Destination::Once(to)) => drop(to.send(outcome)),
+            Some(Destination::Once(to) | Destination::Fetch(to, _)) => drop(to.send(outcome)),
             Some(Destination::Tagged(to)) => to.send(outcome, self.is_read),
         }
     }

@@ -32,6 +32,7 @@ mod resp;
 #[cfg(feature = "rocksdb")]
 mod rocksdb;
 mod rot;
+mod script_batches;
 mod scripts;
 mod shards;
 mod shared_users;

@@ -1,8 +1,9 @@
 //! Turns for scripts, which keep them from spoiling each other's attempts: [`Reservations`].
 //!
 //! A script commits only if its keys are unchanged. So the scripts of a store wait for older ones that name the same keys.
-//! One that fails all the same becomes *urgent*: all younger writes of its keys wait, at every store. The oldest never
-//! waits, so each gets its turn. Every reservation ends by itself.
+//! One that fails all the same becomes *urgent*: all younger writes of its keys wait, at every store. So does one whose keys
+//! another store has reserved, since it would fail. The oldest never waits, so each gets its turn. Every reservation ends by
+//! itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -66,6 +67,13 @@ impl Reservations {
         self.wait(self.relay.ticket(), keys, true).await;
     }
 
+    /// Whether a store other than that of the ticket has reserved one of the keys.
+    fn is_contended(&self, (_, own): Ticket, keys: &BTreeSet<Key>) -> bool {
+        let is_rival =
+            |((_, store), entry): (&Ticket, &Entry)| *store != own && !entry.keys.is_disjoint(keys);
+        self.has_urgent() && self.entries.lock().iter().any(is_rival)
+    }
+
     pub(super) fn note_remote(&self, ticket: Ticket, keys: Vec<doors::Key>, ms: u64) {
         let keys = keys.into_iter().filter_map(|(cf, key)| Some((Cf::from_number(cf)?, key)));
         self.insert(ticket, keys.collect(), Duration::from_millis(ms), true);
@@ -115,7 +123,7 @@ impl Reservations {
 impl Reservation<'_> {
     /// Waits for its turn at keys, which other stores leave to it for `lease`.
     pub(crate) async fn renew(&mut self, keys: &BTreeSet<Key>, lease: Duration, is_urgent: bool) {
-        self.is_urgent |= is_urgent;
+        self.is_urgent |= is_urgent || self.all.is_contended(self.ticket, keys);
         self.all.insert(self.ticket, keys.clone(), LEASE_MAX, self.is_urgent);
         if self.is_urgent {
             let keys = keys.iter().map(|(cf, key)| (*cf as u8, key.clone())).collect();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -25,21 +25,31 @@ pub(crate) struct Run {
     pub(crate) call: Option<Vec<Bytes>>,
     pub(crate) begun: Instant,
     is_killed: AtomicBool,
+    is_overdue: AtomicBool,
 }
 
 /// Keeps a run listed until it is dropped.
 pub(crate) struct Listed<'a> {
     runs: &'a Runs,
     pub(crate) run: Arc<Run>,
-    is_overdue: bool,
 }
 
 impl Runs {
     /// Lists a new run.
     pub(crate) fn begin(&self, call: Option<Vec<Bytes>>) -> Listed<'_> {
-        let run = Arc::new(Run::new(call));
+        let (is_killed, is_overdue) = Default::default();
+        let run = Arc::new(Run { call, begun: Instant::now(), is_killed, is_overdue });
         self.running.lock().push(Arc::clone(&run));
-        Listed { runs: self, run, is_overdue: false }
+        Listed { runs: self, run }
+    }
+
+    /// Counts a run as overdue from `busy-reply-threshold` on.
+    #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
+    pub(crate) fn note_age(&self, run: &Run, age: Duration) {
+        let ms = self.busy_after_ms.load(Relaxed);
+        if ms > 0 && age >= Duration::from_millis(ms) && !run.is_overdue.swap(true, Relaxed) {
+            self.overdue.fetch_add(1, Relaxed);
+        }
     }
 
     /// Stops all functions, or all scripts.
@@ -71,11 +81,6 @@ impl Runs {
 }
 
 impl Run {
-    /// Creates a run that is not listed, so that no client can kill it.
-    pub(crate) fn new(call: Option<Vec<Bytes>>) -> Run {
-        Run { call, begun: Instant::now(), is_killed: AtomicBool::new(false) }
-    }
-
     #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
     pub(crate) fn is_killed(&self) -> bool {
         self.is_killed.load(Relaxed)
@@ -93,21 +98,9 @@ impl Run {
     }
 }
 
-impl Listed<'_> {
-    /// Counts the run as overdue from `busy-reply-threshold` on. It never returns.
-    pub(crate) async fn become_overdue<T>(&mut self) -> T {
-        if let ms @ 1.. = self.runs.busy_after_ms.load(Relaxed) {
-            tokio::time::sleep(std::time::Duration::from_millis(ms)).await;
-            self.is_overdue = true;
-            self.runs.overdue.fetch_add(1, Relaxed);
-        }
-        std::future::pending().await
-    }
-}
-
 impl Drop for Listed<'_> {
     fn drop(&mut self) {
-        self.runs.overdue.fetch_sub(self.is_overdue.into(), Relaxed);
+        self.runs.overdue.fetch_sub(self.run.is_overdue.load(Relaxed).into(), Relaxed);
         self.runs.running.lock().retain(|run| !Arc::ptr_eq(run, &self.run));
     }
 }

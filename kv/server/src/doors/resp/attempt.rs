@@ -1,18 +1,27 @@
 //! One attempt at commands that run in a [`Draft`]: [`Attempt`].
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use bytes::Bytes;
 use engine::Cf;
-use node::{Chunk, Command, Draft, Failure, Op, Read, RequestError, Response, Walk, Write};
+use node::{
+    Chunk, Command, Draft, Failure, Op, Outcome, Read, RegionView, RequestError, Response, Walk,
+    Write,
+};
 use proto::doors::Question;
 use proto::outcome::Effect;
+use proto::store::response_bytes;
 use types::events::Event;
 use types::layout::Key;
 
 use super::events::Observed;
 use super::session::Session;
 
+/// Maximum number of views that an attempt keeps.
+const VIEWS_MAX: usize = 16;
+
 /// Why an attempt ends early.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Halt {
     /// Others have changed its keys.
     Conflict,
@@ -27,8 +36,13 @@ pub(super) struct Attempt {
     /// What it publishes once it has committed.
     pub(super) publications: Vec<Question>,
     pub(super) events: Vec<Event>,
-    /// Number of the fetches of keys. After one of a single key, all that it has read is of one moment.
-    pub(super) fetched: usize,
+    /// Number of moments at which it has read: one for each view, and one for each key that was fetched without.
+    pub(super) moments: usize,
+    /// Whether its commands run where they may wait for the disk, and so can read views.
+    pub(super) uses_views: bool,
+    views: Vec<RegionView>,
+    /// The values of the keys of libraries, where it has read them past the draft.
+    pub(super) libraries: BTreeMap<Bytes, Option<Bytes>>,
 }
 
 impl From<RequestError> for Halt {
@@ -48,10 +62,36 @@ impl Halt {
     pub(super) fn refused(reason: &str) -> Halt {
         Halt::Error(RequestError::Refused(reason.to_owned()))
     }
+
+    /// Returns what the client is told after the last attempt.
+    pub(super) fn into_outcome(self) -> Outcome {
+        match self {
+            Halt::Failed(failure) => Ok(vec![Response::Failed(failure)]),
+            Halt::Error(error) => Err(error),
+            Halt::Conflict => Err(RequestError::Busy(
+                "others kept changing the keys, and nothing was done: try again".to_owned(),
+            )),
+        }
+    }
 }
 
 impl Attempt {
-    /// Reads keys or elements into the draft.
+    fn has_view(&self, key: &Key) -> bool {
+        self.views.iter().any(|view| view.covers(key))
+    }
+
+    /// Prepares to read keys from views: gets the view of the first, and fetches those that it lacks.
+    pub(super) async fn prefetch(
+        &mut self,
+        session: &mut Session<'_>,
+        keys: &BTreeSet<Key>,
+    ) -> Result<(), Halt> {
+        self.uses_views = true;
+        self.fetch(session, self.draft.fetch(keys.first())).await?;
+        self.fetch(session, self.draft.fetch(keys.iter().filter(|key| !self.has_view(key)))).await
+    }
+
+    /// Reads keys or elements into the draft, or gets a view that has them.
     pub(super) async fn fetch(
         &mut self,
         session: &mut Session<'_>,
@@ -60,8 +100,16 @@ impl Attempt {
         if fetch.commands.is_empty() {
             return Ok(());
         }
-        self.fetched += fetch.commands.len();
-        let responses = session.execute_now(fetch.clone().into()).await?;
+        let (responses, view) = session.fetch(fetch.clone()).await?;
+        // If an earlier view has the key, that view could not answer, and the responses are needed.
+        if let Some(view) = view.filter(|_| self.uses_views && self.views.len() < VIEWS_MAX)
+            && fetch.commands[0].keys().iter().all(|key| view.covers(key) && !self.has_view(key))
+        {
+            self.views.push(view);
+            self.moments += 1;
+            return Ok(());
+        }
+        self.moments += fetch.commands.len();
         self.draft.absorb(&fetch, responses).map_err(|failure| match failure {
             Failure::Conflict => Halt::Conflict,
             Failure::SeveralRegions => Halt::refused(
@@ -106,8 +154,14 @@ impl Attempt {
         command: &Command,
     ) -> Result<Response, Halt> {
         loop {
-            match self.draft.execute(command) {
-                Ok(response) => return Ok(response),
+            let views = if self.uses_views { &self.views[..] } else { &[] };
+            match self.draft.execute_with(command, views) {
+                Ok(response) => {
+                    session
+                        .gate
+                        .charge(|| if views.is_empty() { 0 } else { response_bytes(&response) });
+                    return Ok(response);
+                }
                 Err(fetch) => self.fetch(session, fetch).await?,
             }
         }

@@ -1,8 +1,11 @@
 //! Scripts, and commands on collections in several regions: they run in a draft, again and again until it commits.
 
 use std::collections::BTreeSet;
+use std::slice::from_ref;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::future::join_all;
 use node::{Chunk, Command, Failure, Outcome, RequestError, Response};
 use types::layout::Key;
 
@@ -10,9 +13,11 @@ use super::args::is;
 use super::attempt::{Attempt, Halt};
 use super::function::{Management, catalog};
 use super::problem::Problem;
-use super::script::{self, Eval};
+use super::script::{Eval, runner};
 use super::session::Session;
 use super::swap;
+use crate::doors::context::Context;
+use crate::doors::hub::Reservation;
 
 /// Shortest time for which an attempt keeps other stores from its keys.
 const LEASE_MIN: Duration = Duration::from_millis(500);
@@ -28,7 +33,7 @@ const COMMIT_BYTES_MAX: usize = 64 << 20;
 pub(super) enum Item {
     Command(Command),
     /// Answered as a call is.
-    Script(Eval),
+    Script(Arc<Eval>),
     /// Answered as a call is.
     Function(Management),
     /// `SWAPDB`.
@@ -43,8 +48,64 @@ impl Item {
     ) -> Result<Item, Problem> {
         match is(command, 0, "function") {
             true => Management::parse(session, command).await.map(Item::Function),
-            false => Eval::parse(session, command).await.map(Item::Script),
+            false => Eval::parse(session, command).await.map(|it| Item::Script(Arc::new(it))),
         }
+    }
+}
+
+/// What an attempt executes.
+pub(super) trait Work {
+    type Done;
+
+    /// Executes it on a new attempt. It will probably read these keys.
+    fn execute(
+        &self,
+        session: &mut Session<'_>,
+        attempt: &mut Attempt,
+        keys: &BTreeSet<Key>,
+    ) -> impl Future<Output = Result<Self::Done, Halt>> + Send;
+}
+
+/// Items, with a response for each.
+impl Work for [Item] {
+    type Done = Vec<Response>;
+
+    async fn execute(
+        &self,
+        session: &mut Session<'_>,
+        attempt: &mut Attempt,
+        keys: &BTreeSet<Key>,
+    ) -> Result<Vec<Response>, Halt> {
+        attempt.fetch(session, attempt.draft.fetch(keys)).await?;
+        let mut responses = Vec::with_capacity(self.len());
+        for item in self {
+            responses.push(match item {
+                Item::Command(command) => attempt.execute(session, command).await?,
+                Item::Swap(databases) => swap::run(session, attempt, *databases).await?,
+                Item::Function(it) => Response::Values(vec![Some(it.run(session, attempt).await?)]),
+                Item::Script(eval) => {
+                    let ran = runner::run(session, attempt, from_ref(eval)).await?.remove(0)?;
+                    session.script_error = ran.error_code;
+                    Response::Values(vec![Some(ran.reply)])
+                }
+            });
+        }
+        Ok(responses)
+    }
+}
+
+/// The scripts of a batch.
+impl Work for [Arc<Eval>] {
+    type Done = runner::Results;
+
+    async fn execute(
+        &self,
+        session: &mut Session<'_>,
+        attempt: &mut Attempt,
+        keys: &BTreeSet<Key>,
+    ) -> Result<runner::Results, Halt> {
+        attempt.prefetch(session, keys).await?;
+        runner::run(session, attempt, self).await
     }
 }
 
@@ -54,70 +115,80 @@ pub(super) async fn run(
     watched: Vec<Command>,
     items: &[Item],
 ) -> Outcome {
-    let context = session.context;
     let named = |item: &Item| match item {
         Item::Command(command) => command.keys(),
-        Item::Script(eval) => eval.keys(),
+        Item::Script(eval) => eval.keys().collect(),
         Item::Function(_) => vec![catalog::KEY],
         Item::Swap(_) => Vec::new(),
     };
-    let mut keys: BTreeSet<Key> = items.iter().flat_map(named).collect();
-    let (mut reservation, mut lease) = (context.hub.reservations.begin(), LEASE_MIN);
-    let deadline = Instant::now() + context.config.request_timeout.0;
-    for number in 0.. {
-        reservation.renew(&keys, lease, number > 0).await;
-        let (begun, mut attempt) = (Instant::now(), Attempt::default());
-        let executed = execute(session, &mut attempt, &keys, items).await;
-        keys.extend(attempt.draft.keys().cloned());
-        let publications = std::mem::take(&mut attempt.publications);
-        let events = std::mem::take(&mut attempt.events);
-        let committed = match executed {
-            Ok(responses) => {
-                commit(session, attempt, &watched).await.map(|is_done| is_done.then_some(responses))
-            }
-            Err(halt) => Err(halt),
-        };
-        match committed {
-            Ok(Some(responses)) => {
-                context.hub.notifier.publish(events);
-                drop(reservation);
-                for publication in publications {
-                    context.hub.ask(publication).await;
-                }
-                return Ok([vec![Response::Changed(true); watched.len()], responses].concat());
-            }
-            Ok(None) => return Ok(vec![Response::Changed(false)]),
-            Err(Halt::Failed(failure)) => return Ok(vec![Response::Failed(failure)]),
-            Err(Halt::Error(error)) => return Err(error),
-            Err(Halt::Conflict) if number >= ATTEMPTS_MIN && Instant::now() >= deadline => break,
-            Err(Halt::Conflict) => lease = lease.max(3 * begun.elapsed()),
+    let attempts = Attempts::new(session.context, items.iter().flat_map(named).collect());
+    match attempts.commit(session, &watched, items).await {
+        Ok(Some(responses)) => {
+            Ok([vec![Response::Changed(true); watched.len()], responses].concat())
         }
+        Ok(None) => Ok(vec![Response::Changed(false)]),
+        Err(halt) => halt.into_outcome(),
     }
-    Err(RequestError::Busy(
-        "others kept changing the keys, and nothing was done: try again".to_owned(),
-    ))
 }
 
-async fn execute(
-    session: &mut Session<'_>,
-    attempt: &mut Attempt,
-    keys: &BTreeSet<Key>,
-    items: &[Item],
-) -> Result<Vec<Response>, Halt> {
-    let fetch = attempt.draft.fetch(keys);
-    attempt.fetch(session, fetch).await?;
-    let mut responses = Vec::with_capacity(items.len());
-    for item in items {
-        responses.push(match item {
-            Item::Command(command) => attempt.execute(session, command).await?,
-            Item::Swap(databases) => swap::run(session, attempt, *databases).await?,
-            Item::Function(it) => Response::Values(vec![Some(it.run(session, attempt).await?)]),
-            Item::Script(eval) => {
-                Response::Values(vec![Some(script::run(session, attempt, eval).await?)])
-            }
-        });
+/// The attempts at some work, with their place in the order of the store's scripts.
+#[derive(Debug)]
+pub(super) struct Attempts<'a> {
+    reservation: Reservation<'a>,
+    /// The keys that the work declares, and those that earlier attempts have read.
+    keys: BTreeSet<Key>,
+    deadline: Instant,
+}
+
+impl<'a> Attempts<'a> {
+    pub(super) fn new(context: &'a Context, keys: BTreeSet<Key>) -> Attempts<'a> {
+        let deadline = Instant::now() + context.config.request_timeout.0;
+        Attempts { reservation: context.hub.reservations.begin(), keys, deadline }
     }
-    Ok(responses)
+
+    /// Waits for older work on its keys.
+    pub(super) async fn wait_for_turn(&mut self) {
+        self.reservation.renew(&self.keys, LEASE_MIN, false).await;
+    }
+
+    pub(super) fn add_keys(&mut self, keys: BTreeSet<Key>) {
+        self.keys.extend(keys);
+    }
+
+    /// Executes the work until it commits, and publishes its messages. Returns `None` if a watched key was written.
+    pub(super) async fn commit<W: Work + ?Sized>(
+        mut self,
+        session: &mut Session<'_>,
+        watched: &[Command],
+        work: &W,
+    ) -> Result<Option<W::Done>, Halt> {
+        let (hub, mut lease, mut number) = (&session.context.hub, LEASE_MIN, 0);
+        loop {
+            self.reservation.renew(&self.keys, lease, number > 0).await;
+            let (begun, mut attempt) = (Instant::now(), Attempt::default());
+            let executed = work.execute(session, &mut attempt, &self.keys).await;
+            self.keys.extend(attempt.draft.keys().cloned());
+            let publications = std::mem::take(&mut attempt.publications);
+            let events = std::mem::take(&mut attempt.events);
+            let committed = match executed {
+                Ok(done) => commit(session, attempt, watched).await.map(|it| it.then_some(done)),
+                Err(halt) => Err(halt),
+            };
+            match committed {
+                Ok(Some(done)) => {
+                    hub.notifier.publish(events);
+                    drop(self.reservation);
+                    // Each is sent when it is first polled, so they leave in order.
+                    join_all(publications.into_iter().map(|it| hub.ask(it))).await;
+                    return Ok(Some(done));
+                }
+                Err(Halt::Conflict) if number < ATTEMPTS_MIN || Instant::now() < self.deadline => {
+                    (lease, number) = (lease.max(3 * begun.elapsed()), number + 1);
+                }
+                other => return other,
+            }
+        }
+    }
 }
 
 /// Commits an attempt. Returns false if a watched key was written.
@@ -128,7 +199,8 @@ async fn commit(
 ) -> Result<bool, Halt> {
     let chunk =
         Chunk { commands: [watched.to_vec(), attempt.draft.commit()].concat(), is_atomic: true };
-    if attempt.fetched <= 1 && chunk.is_read() {
+    if attempt.moments <= 1 && chunk.is_read() {
+        session.context.service.memory.touch(&chunk);
         return Ok(true);
     }
     if chunk.bytes() > COMMIT_BYTES_MAX {

@@ -12,7 +12,7 @@ use types::{Call, Group, Waiting};
 
 use super::attempts::{self, Item};
 use super::render::Render;
-use super::session::Session;
+use super::session::{Session, connected};
 use crate::doors::hub::{Baton, Place, Unblocked, Wake};
 
 /// Interval at which a blocked client looks at its keys although nobody has woken it.
@@ -91,11 +91,11 @@ async fn wait(
     let deadline = waiting.timeout.and_then(|it| Instant::now().checked_add(it));
     let mut look = Instant::now() + LOOK_EVERY;
     place.block();
-    session.is_over |= session.stream.write(output).await.is_err();
+    session.is_over |= session.write(output).await.is_err();
     while !session.is_over {
         let mut baton = tokio::select! {
             biased;
-            read = session.stream.read(&mut session.early), if session.early.len() < EARLY_BYTES_MAX => {
+            read = connected(&mut session.stream).read(&mut session.early), if session.early.len() < EARLY_BYTES_MAX => {
                 session.is_over = !read.unwrap_or(false);
                 continue;
             }

@@ -5,6 +5,7 @@ use proto::resp::{Command, Writer};
 
 use super::args::is;
 use super::attempts::{self, Item};
+use super::pipeline::Pipeline;
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
 use super::render::Render;
@@ -16,11 +17,26 @@ use super::{
     subscribe, table,
 };
 
-/// Executes a command of a connection, or appends it to the chunk.
-pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mut BytesMut) {
+/// Executes the pending scripts or the pending chunk, and appends the answers. At most one of them has commands.
+pub(super) async fn complete(
+    session: &mut Session<'_>,
+    scripts: &mut Pipeline<'_>,
+    output: &mut BytesMut,
+) {
+    scripts.complete(session, output).await;
+    session.complete(output).await;
+}
+
+/// Executes a command of a connection, or appends it to the chunk or to the scripts.
+pub(super) async fn run(
+    session: &mut Session<'_>,
+    scripts: &mut Pipeline<'_>,
+    command: Command,
+    output: &mut BytesMut,
+) {
     let replies = session.replies;
     if replies == Replies::All {
-        return run_one(session, command, output).await;
+        return run_one(session, scripts, command, output).await;
     }
     session.complete(output).await;
     subscribe::deliver(session, output);
@@ -30,8 +46,8 @@ pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mu
     if replies == Replies::SkipNext {
         session.replies = Replies::SkipThis;
     }
-    run_one(session, command, output).await;
-    session.complete(output).await;
+    run_one(session, scripts, command, output).await;
+    complete(session, scripts, output).await;
     // `CLIENT REPLY ON` is answered itself.
     if session.replies != Replies::All && !is_pushed {
         output.truncate(answered);
@@ -41,11 +57,16 @@ pub(super) async fn run(session: &mut Session<'_>, command: Command, output: &mu
     }
 }
 
-async fn run_one(session: &mut Session<'_>, command: Command, output: &mut BytesMut) {
+async fn run_one(
+    session: &mut Session<'_>,
+    scripts: &mut Pipeline<'_>,
+    command: Command,
+    output: &mut BytesMut,
+) {
     let spec = match table::find(&command) {
         Ok(spec) => spec,
         Err(problem) => {
-            session.complete(output).await;
+            complete(session, scripts, output).await;
             session.context.metrics.resp.unknown.inc();
             let problem = refused(session, &command, problem);
             if is_web_request(command.name()) {
@@ -58,12 +79,15 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
     };
     session.last = spec.name;
     if let Err(problem) = admit(session, spec, &command) {
-        session.complete(output).await;
+        complete(session, scripts, output).await;
         refused(session, &command, problem).write(&mut Writer::new(output, session.version));
         return session.count_rejected(spec.index, output);
     }
-    if !spec.joins_chunk() {
-        session.complete(output).await;
+    let is_script = spec.is_script() && session.transaction.is_none();
+    // A script may follow scripts, and a command on keys may follow its like.
+    let joins = if scripts.is_empty() { spec.joins_chunk() } else { is_script };
+    if !joins {
+        complete(session, scripts, output).await;
         slowlog::lap(session);
         if session.replies == Replies::All {
             subscribe::deliver(session, output);
@@ -77,6 +101,10 @@ async fn run_one(session: &mut Session<'_>, command: Command, output: &mut Bytes
         let problem = Problem::of(format_args!("Can't execute '{}': {only}", spec.name));
         problem.write(&mut Writer::new(output, session.version));
         return session.count_rejected(spec.index, output);
+    }
+    if is_script {
+        Box::pin(scripts.join(session, (spec, &command), output)).await;
+        return session.timed.push(command);
     }
     let classes = session.context.hub.notifier.classes();
     match acl::may_change_users(session, spec, &command) {
@@ -164,7 +192,7 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
             session.complete(output).await;
             Box::pin(blocking::run(session, call, output)).await
         }
-        Ok(Step::Script) => Box::pin(run_script(session, command, output)).await,
+        Ok(Step::Script) => Box::pin(manage_functions(session, command, output)).await,
         Ok(Step::Swap(databases)) => {
             let outcome =
                 Box::pin(attempts::run(session, Vec::new(), &[Item::Swap(databases)])).await;
@@ -202,7 +230,12 @@ fn is_web_request(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
 }
 
-async fn run_script(session: &mut Session<'_>, command: &Command, output: &mut BytesMut) -> bool {
+/// `FUNCTION`
+async fn manage_functions(
+    session: &mut Session<'_>,
+    command: &Command,
+    output: &mut BytesMut,
+) -> bool {
     let item = Item::of_scripting(session, command).await;
     let Ok(item) =
         item.inspect_err(|problem| problem.write(&mut Writer::new(output, session.version)))

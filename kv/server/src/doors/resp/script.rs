@@ -1,17 +1,18 @@
 //! `EVAL`, `FCALL` and their kin.
 //!
-//! The script runs on a thread of its own, and sends each of its commands to the task of its connection, which executes it
-//! on the draft of the [attempt](super::attempts). So nothing is written unless the script ends, and others are served
-//! meanwhile.
+//! A script runs on a thread beside the worker, and executes its commands there, on the draft of an
+//! [attempt](super::attempts). So nothing is written unless the script ends, and others are served meanwhile.
 
 mod calls;
+mod host;
 pub(super) mod interpreter;
+pub(super) mod runner;
 
-use std::sync::Arc;
+use std::sync::OnceLock;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use proto::doors::Question;
-use proto::resp::{Command, Value, Writer, parse_integer};
+use proto::resp::{Command, parse_integer};
 use types::layout::{self, Key};
 
 use super::args::{NOT_INTEGER, is, kept, rest};
@@ -19,9 +20,9 @@ use super::attempt::{Attempt, Halt};
 use super::collections::check_releases;
 use super::function;
 use super::problem::{OUT_OF_MEMORY, Problem};
-use super::session::Session;
-use crate::doors::hub::{Hub, Run};
-use interpreter::{Ask, Program};
+use super::session::{Caller, Session};
+use crate::doors::hub::Hub;
+use interpreter::Program;
 
 /// A script or a function, with its arguments.
 #[derive(Debug)]
@@ -29,7 +30,9 @@ pub(super) struct Eval {
     target: Target,
     names: Vec<Bytes>,
     arguments: Vec<Bytes>,
-    database: u8,
+    pub(super) caller: Caller,
+    /// Why an earlier run was stopped. It does not run again then.
+    halted: OnceLock<Halt>,
 }
 
 #[derive(Debug)]
@@ -40,7 +43,7 @@ enum Target {
 }
 
 /// The commands that a script may call, beside the permissions of its user.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Rights {
     is_read_only: bool,
     allows_oom: bool,
@@ -67,12 +70,12 @@ impl Eval {
             false => script_of(session, command).await?,
         };
         let arguments = names.split_off(count);
-        Ok(Eval { target, arguments, names, database: session.database })
+        Ok(Eval { target, arguments, names, caller: session.caller(), halted: OnceLock::new() })
     }
 
     /// Returns the keys that it declares.
-    pub(super) fn keys(&self) -> Vec<Key> {
-        self.names.iter().map(|name| layout::key(self.database, name)).collect()
+    pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
+        self.names.iter().map(|name| layout::key(self.caller.database, name))
     }
 }
 
@@ -130,68 +133,11 @@ pub(super) async fn load(hub: &Hub, source: Bytes) -> Result<Program, Problem> {
 pub(super) async fn find(hub: &Hub, digest: &[u8]) -> Option<Program> {
     let digest = Bytes::from(digest.to_ascii_lowercase());
     let source = match hub.scripts.get(&digest) {
-        Some(source) => source,
+        Some(source) => return Program::known(source, &digest),
         None if digest.len() == 40 => hub.ask(Question::Script(digest.clone())).await.pop()?.0,
         None => return None,
     };
-    hub.scripts.insert(&digest, &source);
-    Program::new(source).ok()
-}
-
-/// Runs a script or a function on a draft, and returns its reply in RESP.
-pub(super) async fn run(
-    session: &mut Session<'_>,
-    attempt: &mut Attempt,
-    eval: &Eval,
-) -> Result<Bytes, Halt> {
-    let (database, version) = (session.database, session.version);
-    let (found, call) = match &eval.target {
-        Target::Script(found) => (Ok(found.clone()), None),
-        Target::Function(words) => {
-            (function_of(session, attempt, words).await?, Some(words.clone()))
-        }
-    };
-    let value = match found {
-        Ok(found) => {
-            session.select(eval.database);
-            let mut listed = session.context.hub.runs.begin(call);
-            let run = Arc::clone(&listed.run);
-            tokio::select! {
-                value = serve(session, attempt, eval, found, run) => value,
-                never = listed.become_overdue() => never,
-            }
-        }
-        Err(text) => Ok(Value::Error(text.into())),
-    };
-    session.select(database);
-    session.version = version;
-    let mut reply = BytesMut::new();
-    Writer::new(&mut reply, version).value(&value?);
-    Ok(reply.freeze())
-}
-
-/// Starts a script, and answers it until it ends.
-async fn serve(
-    session: &mut Session<'_>,
-    attempt: &mut Attempt,
-    eval: &Eval,
-    (program, rights): (Program, Rights),
-    run: Arc<Run>,
-) -> Result<Value, Halt> {
-    let mut asks = program.start(run, eval.names.clone(), eval.arguments.clone(), session.version);
-    loop {
-        match asks.recv().await {
-            Some(Ask::Call(words, version, reply)) => {
-                session.version = version;
-                drop(reply.send(calls::call(session, attempt, &words, rights).await?));
-            }
-            Some(Ask::MayCall(words, reply)) => drop(reply.send(calls::may_call(session, &words))),
-            Some(Ask::End(result)) => return result.map_err(Halt::refused),
-            None => {
-                return Err(Halt::refused(
-                    "the script ended by a defect of the server, and wrote nothing",
-                ));
-            }
-        }
-    }
+    let program = Program::new(source.clone()).ok()?;
+    hub.scripts.insert(program.digest(), &source);
+    Some(program)
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
-use node::{Chunk, Command as NodeCommand, Op, Outcome, RequestError, Response, Time};
+use node::{Chunk, Command as NodeCommand, Op, Outcome, RegionView, RequestError, Response, Time};
 use proto::outcome::each;
 use proto::resp::{Command, Version, Writer};
 use proto::store::{outcome_bytes, response_bytes};
@@ -31,9 +31,10 @@ const CHUNK_BYTES_MAX: usize = 1 << 20;
 #[derive(Debug)]
 pub(crate) struct Session<'a> {
     pub(crate) context: &'a Arc<Context>,
-    mailbox: &'a Arc<Mailbox>,
+    pub(super) mailbox: &'a Arc<Mailbox>,
     pub(crate) connection: Arc<Connection>,
-    pub(super) stream: Stream,
+    /// `None` in a [detached](Session::detached) session.
+    pub(super) stream: Option<Stream>,
     pub(super) gate: Gate,
     /// RESP version of the connection.
     pub(crate) version: Version,
@@ -68,7 +69,7 @@ pub(crate) struct Session<'a> {
     begun: Instant,
     /// Whether a command of that input timed out waiting for a leader. The other commands of the input
     /// arrived with it, so they fail at once: otherwise a pipeline would wait once per command.
-    is_leaderless: bool,
+    pub(super) is_leaderless: bool,
     /// Executed commands of that input: index in the command table, and whether the command succeeded.
     /// Their latency is measured once for all of them.
     counts: Vec<(usize, bool)>,
@@ -77,6 +78,14 @@ pub(crate) struct Session<'a> {
     /// Commands that are timed together for the slow log, and when the first began.
     pub(super) timed: Vec<Command>,
     pub(super) timed_since: Instant,
+}
+
+/// The user and the settings of a connection, for the scripts that it has sent.
+#[derive(Clone, Debug)]
+pub(super) struct Caller {
+    pub(super) gate: Gate,
+    pub(super) database: u8,
+    pub(super) version: Version,
 }
 
 /// Which commands of a connection are answered, as `CLIENT REPLY` sets it.
@@ -90,6 +99,11 @@ pub(super) enum Replies {
     None,
 }
 
+/// Returns the stream of a session that is not detached.
+pub(super) fn connected(stream: &mut Option<Stream>) -> &mut Stream {
+    stream.as_mut().expect("scripts neither read input nor send answers")
+}
+
 impl<'a> Session<'a> {
     /// Creates the state of a new connection.
     pub(crate) fn new(
@@ -97,15 +111,27 @@ impl<'a> Session<'a> {
         mailbox: &'a Arc<Mailbox>,
         stream: Stream,
     ) -> Session<'a> {
+        let gate = Gate::new(context, &stream.connection);
+        let caller = Caller { gate, database: 0, version: Version::V2 };
+        Session { stream: Some(stream), ..Session::detached(context, mailbox, caller) }
+    }
+
+    /// Creates a session that executes commands for a client, away from the task of its connection.
+    pub(super) fn detached(
+        context: &'a Arc<Context>,
+        mailbox: &'a Arc<Mailbox>,
+        Caller { gate, database, version }: Caller,
+    ) -> Session<'a> {
+        let begun = Instant::now();
         Session {
             context,
             mailbox,
-            connection: Arc::clone(&stream.connection),
-            gate: Gate::new(context, &stream.connection),
-            stream,
-            version: Version::V2,
+            connection: Arc::clone(gate.connection()),
+            gate,
+            stream: None,
+            version,
             is_over: false,
-            database: 0,
+            database,
             subscriber: None,
             wakes: Wakes::default(),
             early: BytesMut::new(),
@@ -119,13 +145,22 @@ impl<'a> Session<'a> {
             transaction: None,
             watched: Vec::new(),
             now: context.now(),
-            begun: Instant::now(),
+            begun,
             is_leaderless: false,
             counts: Vec::new(),
             script_error: None,
             timed: Vec::new(),
-            timed_since: Instant::now(),
+            timed_since: begun,
         }
+    }
+
+    pub(super) fn caller(&self) -> Caller {
+        Caller { gate: self.gate.clone(), database: self.database, version: self.version }
+    }
+
+    /// Sends answers to the client.
+    pub(super) async fn write(&mut self, output: &mut BytesMut) -> std::io::Result<()> {
+        connected(&mut self.stream).write(output).await
     }
 
     /// Records the arrival of input.
@@ -146,7 +181,9 @@ impl<'a> Session<'a> {
 
     pub(super) fn select(&mut self, database: u8) {
         self.database = database;
-        self.connection.names.lock().database = database;
+        if self.stream.is_some() {
+            self.connection.names.lock().database = database;
+        }
     }
 
     /// Whether it is a subscriber in RESP2, whose replies could not be told from publications.
@@ -166,6 +203,11 @@ impl<'a> Session<'a> {
             self.context.metrics.resp.count(index, is_ok, took);
         }
         self.connection.names.lock().command = self.last;
+        self.count_lookups();
+    }
+
+    /// Updates the metrics of the keys that reads have found and not found.
+    pub(super) fn count_lookups(&mut self) {
         let lookups = &self.context.metrics.resp;
         if self.hits > 0 {
             lookups.hits.inc_by(std::mem::take(&mut self.hits));
@@ -279,6 +321,21 @@ impl<'a> Session<'a> {
         outcome
     }
 
+    /// The same for the fetch of a draft, which may come with a view.
+    pub(super) async fn fetch(
+        &mut self,
+        fetch: Chunk,
+    ) -> Result<(Vec<Response>, Option<RegionView>), RequestError> {
+        if self.is_leaderless {
+            return Err(RequestError::NoLeader);
+        }
+        let result = self.mailbox.fetch(fetch.into()).await;
+        self.gate.charge(|| result.iter().flat_map(|it| &it.0).map(response_bytes).sum());
+        self.is_leaderless = matches!(result, Err(RequestError::NoLeader));
+        self.now = self.context.now();
+        result
+    }
+
     /// Executes a read at once if it needs neither disk access nor another store, and no command is
     /// pending before it. Returns whether it succeeded; `None` if it was not executed.
     pub(super) fn read_now(
@@ -318,12 +375,13 @@ impl<'a> Session<'a> {
 
     /// Reads input, or waits for a publication. Returns false at the end of the stream.
     pub(super) async fn read(&mut self, input: &mut BytesMut) -> std::io::Result<bool> {
-        self.stream.kept_bytes = self.transaction.as_ref().map_or(0, Transaction::bytes);
+        let stream = connected(&mut self.stream);
+        stream.kept_bytes = self.transaction.as_ref().map_or(0, Transaction::bytes);
         match &self.subscriber {
             _ if !self.early.is_empty() => input.unsplit(std::mem::take(&mut self.early)),
-            None => return self.stream.read(input).await,
+            None => return stream.read(input).await,
             Some(subscriber) => tokio::select! {
-                read = self.stream.read(input) => return read,
+                read = stream.read(input) => return read,
                 () = subscriber.filled() => {}
             },
         }
@@ -390,7 +448,7 @@ impl<'a> Session<'a> {
             self.renders = renders;
             if answered < len {
                 self.chunk = chunk.commands[answered..].to_vec();
-                if self.stream.write(output).await.is_err() {
+                if self.write(output).await.is_err() {
                     // The client is gone.
                     self.is_over = true;
                     self.chunk.clear();

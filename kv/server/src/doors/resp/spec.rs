@@ -98,6 +98,11 @@ impl Spec {
             && !self.flags.contains(&"blocking")
     }
 
+    /// Whether it runs a script or a function.
+    pub(crate) fn is_script(&self) -> bool {
+        self.group == Group::Scripting && self.keys != Keys::Fixed(0, 0, 0)
+    }
+
     /// Whether it is a read or a write of keys.
     pub(crate) fn touches_keys(&self) -> bool {
         self.flags.iter().any(|flag| matches!(*flag, "readonly" | "write"))

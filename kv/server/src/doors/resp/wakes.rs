@@ -55,6 +55,11 @@ impl Wakes {
         self.turn = baton.map(|it| (it.key().clone(), it.writer.clone()));
     }
 
+    /// Adds the wait for the clients that a batch of scripts has woken.
+    pub(super) fn add_handover(&mut self, handover: Option<Handover>) {
+        self.handover = handover.or(self.handover.take());
+    }
+
     /// Takes the wait for the woken clients, if there are any. As in Redis, they are served before the next command.
     pub(super) fn take_handover(&mut self) -> Option<Handover> {
         self.handover.take()

@@ -120,7 +120,7 @@ fn source_key(library: &str) -> Key {
     (KEY.0, [&KEY.1, library.as_bytes()].concat().into())
 }
 
-/// Reads a key through the draft if that has the catalog, as it does for `FUNCTION`, and else past it.
+/// Reads a key through the draft if that has the catalog, as it does for `FUNCTION`, and else past it, once an attempt.
 ///
 /// `FCALL` alone must not add the catalog to its draft: every call would then span two regions, and hold the same key.
 async fn read(
@@ -128,14 +128,18 @@ async fn read(
     attempt: &mut Attempt,
     (cf, key): Key,
 ) -> Result<Option<Bytes>, Halt> {
-    let get = Command::from(Read::Get { cf, key });
+    let get = Command::from(Read::Get { cf, key: key.clone() });
+    if let Some(value) = attempt.libraries.get(&key) {
+        return Ok(value.clone());
+    }
     let has_catalog = attempt.draft.keys().any(|key| *key == KEY);
     let response = match has_catalog {
         true => Some(attempt.execute(session, &get).await?),
         false => session.execute_now(Chunk::from(vec![get]).into()).await?.pop(),
     };
     match response {
-        Some(Response::Value(value)) => Ok(value),
+        Some(Response::Value(value)) if has_catalog => Ok(value),
+        Some(Response::Value(value)) => Ok(attempt.libraries.entry(key).or_insert(value).clone()),
         Some(Response::Failed(failure)) => Err(Halt::Failed(failure)),
         _ => Err(Halt::Conflict),
     }

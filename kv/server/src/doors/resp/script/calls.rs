@@ -31,7 +31,6 @@ fn find(words: &[Bytes]) -> Result<(&'static Spec, Command), bool> {
 /// Checks that a script may call a command now.
 fn admit(
     session: &Session<'_>,
-    attempt: &Attempt,
     spec: &Spec,
     command: &Command,
     rights: Rights,
@@ -49,12 +48,7 @@ fn admit(
             "{name} command is not allowed with BLOCK option from scripts"
         )));
     }
-    // As in Redis, a script that has begun to write may go on.
-    if spec.flags.contains(&"denyoom")
-        && !rights.allows_oom
-        && attempt.draft.changed().next().is_none()
-        && session.context.is_out_of_memory()
-    {
+    if spec.flags.contains(&"denyoom") && !rights.allows_oom && session.context.is_out_of_memory() {
         return Err(Problem::Text(OUT_OF_MEMORY));
     }
     Ok(())
@@ -102,7 +96,7 @@ pub(super) async fn call(
             output.extend_from_slice(b"-ERR Unknown Redis command called from script\r\n")
         }
         Ok((spec, command)) => {
-            match admit(session, attempt, spec, &command, rights) {
+            match admit(session, spec, &command, rights) {
                 Ok(()) => execute(session, attempt, spec, &command, &mut output).await?,
                 Err(problem) => {
                     problem.write(&mut Writer::new(&mut output, session.version));

@@ -3,22 +3,11 @@
 use bytes::Bytes;
 use proto::resp::{Value, Version};
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
 
 #[cfg(not(feature = "scripts"))]
 pub(crate) use absent::{Program, STACK_BYTES};
 #[cfg(feature = "scripts")]
 pub(crate) use present::{Program, STACK_BYTES};
-
-/// What a running script asks of the task of its connection.
-#[derive(Debug)]
-#[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
-pub(crate) enum Ask {
-    Call(Vec<Bytes>, Version, oneshot::Sender<Value>),
-    MayCall(Vec<Bytes>, oneshot::Sender<Result<bool, String>>),
-    /// Its result, or why it was stopped.
-    End(Result<Value, &'static str>),
-}
 
 /// A library whose body has run without an error.
 #[derive(Debug)]
@@ -40,15 +29,16 @@ pub(crate) struct Function {
 #[cfg(feature = "scripts")]
 mod present {
     use std::cell::RefCell;
+    use std::rc::Rc;
     use std::sync::Arc;
     use std::time::{Duration, Instant};
 
     pub(crate) use lua::STACK_BYTES;
-    use lua::{Host, Interpreter, Library, Script, Stop};
-    use tokio::sync::mpsc;
+    use lua::{Interpreter, Library, Script, Stop};
     use tokio::task::spawn_blocking;
 
-    use super::{Ask, Bytes, Function, Registered, Value, Version, oneshot};
+    use super::super::host::Host;
+    use super::{Bytes, Function, Registered, Value, Version};
     use crate::doors::hub::Run;
     use crate::doors::resp::problem::Problem;
 
@@ -72,17 +62,26 @@ mod present {
         Function(Library, String),
     }
 
-    /// The way from a script to its connection.
-    #[derive(Clone)]
+    /// The way from a script to the server.
     struct Line {
-        asks: mpsc::UnboundedSender<Ask>,
+        host: Rc<RefCell<Host>>,
         run: Arc<Run>,
+    }
+
+    /// The host of a library that is being loaded, which can execute no command.
+    struct Loading {
         deadline: Instant,
     }
 
     impl Program {
         pub(crate) fn new(source: Bytes) -> Result<Program, Problem> {
             Script::new(source).map(Program::Script).map_err(Problem::Owned)
+        }
+
+        /// Returns a script that was loaded before, without hashing it again.
+        pub(crate) fn known(source: Bytes, digest: &[u8]) -> Option<Program> {
+            let digest = String::from_utf8(digest.to_vec()).ok()?;
+            Script::with_digest(source, digest).ok().map(Program::Script)
         }
 
         /// Returns `None` if the source is not that of a library.
@@ -123,30 +122,25 @@ mod present {
             checked.await.map_err(Problem::of)?.map_err(Problem::Owned)
         }
 
-        /// Starts it. It stops if the receiver is dropped.
-        pub(crate) fn start(
-            self,
+        /// Runs it on this thread, with its keys and its arguments. The error says why it was stopped.
+        pub(in super::super) fn run(
+            &self,
+            host: Rc<RefCell<Host>>,
             run: Arc<Run>,
-            keys: Vec<Bytes>,
-            arguments: Vec<Bytes>,
+            [keys, arguments]: [&[Bytes]; 2],
             version: Version,
-        ) -> mpsc::UnboundedReceiver<Ask> {
-            let (asks, receiver) = mpsc::unbounded_channel();
-            spawn_blocking(move || {
-                let line = Line { asks, run, deadline: Instant::now() + TIME_MAX };
-                let host = Box::new(line.clone());
-                let result = INTERPRETER.with_borrow_mut(|it| match &self {
-                    Program::Script(script) => it.run(script, &keys, &arguments, version, host),
-                    Program::Function(library, name) => {
-                        it.call((library, name), &keys, &arguments, version, host)
-                    }
-                });
-                drop(line.asks.send(Ask::End(result.map_err(|Stop| match line.run.is_killed() {
-                    true => "Script killed by user with SCRIPT KILL...",
-                    false => "the script ran for more than 10 seconds, and wrote nothing",
-                }))));
+        ) -> Result<Value, &'static str> {
+            let line = Box::new(Line { host, run: Arc::clone(&run) });
+            let result = INTERPRETER.with_borrow_mut(|it| match self {
+                Program::Script(script) => it.run(script, keys, arguments, version, line),
+                Program::Function(library, name) => {
+                    it.call((library, name), keys, arguments, version, line)
+                }
             });
-            receiver
+            result.map_err(|Stop| match run.is_killed() {
+                true => "Script killed by user with SCRIPT KILL...",
+                false => "the script ran for more than 10 seconds, and wrote nothing",
+            })
         }
     }
 
@@ -155,11 +149,9 @@ mod present {
         pub(crate) async fn new(source: Bytes) -> Result<Registered, Problem> {
             let library = Library::new(source.clone()).map_err(Problem::Owned)?;
             let (name, digest) = (library.name().to_owned(), library.digest().to_owned());
-            // The body can ask nothing, but it stops if the receiver is dropped.
-            let ((asks, _receiver), run) = (mpsc::unbounded_channel(), Arc::new(Run::new(None)));
             let registered = spawn_blocking(move || {
-                let line = Line { asks, run, deadline: Instant::now() + LOAD_TIME_MAX };
-                INTERPRETER.with_borrow_mut(|it| it.register(&library, Box::new(line)))
+                let host = Box::new(Loading { deadline: Instant::now() + LOAD_TIME_MAX });
+                INTERPRETER.with_borrow_mut(|it| it.register(&library, host))
             });
             let timeout =
                 Problem::Text("ERR Error registering functions: ERR FUNCTION LOAD timeout");
@@ -178,47 +170,64 @@ mod present {
         }
     }
 
-    impl Line {
-        fn ask<T>(&self, ask: impl FnOnce(oneshot::Sender<T>) -> Ask) -> Option<T> {
-            let (sender, answer) = oneshot::channel();
-            self.asks.send(ask(sender)).ok()?;
-            answer.blocking_recv().ok()
-        }
-    }
-
-    impl Host for Line {
+    impl lua::Host for Line {
         fn call(&mut self, words: Vec<Bytes>, version: Version) -> Result<Value, Stop> {
-            (!self.is_stopped())
-                .then(|| self.ask(|reply| Ask::Call(words, version, reply)))
-                .flatten()
-                .ok_or(Stop)
+            if self.is_stopped() {
+                return Err(Stop);
+            }
+            self.host.borrow_mut().call(&words, version).ok_or(Stop)
         }
 
         fn may_call(&mut self, words: Vec<Bytes>) -> Result<bool, String> {
-            self.ask(|reply| Ask::MayCall(words, reply)).unwrap_or(Ok(false))
+            self.host.borrow().may_call(&words)
         }
 
         fn log(&mut self, level: u8, message: &[u8]) {
-            let message = message[..message.len().min(1024)].escape_ascii().to_string();
-            match level {
-                0 | 1 => log::debug!("a script logs"; "message" => message),
-                _ => log::info!("a script logs"; "message" => message),
-            }
+            write_log(level, message);
         }
 
         fn is_stopped(&mut self) -> bool {
-            self.asks.is_closed() || self.run.is_killed() || Instant::now() >= self.deadline
+            let (host, age) = (self.host.borrow(), self.run.begun.elapsed());
+            host.context.hub.runs.note_age(&self.run, age);
+            host.is_abandoned() || self.run.is_killed() || age >= TIME_MAX
+        }
+    }
+
+    impl lua::Host for Loading {
+        fn call(&mut self, _: Vec<Bytes>, _: Version) -> Result<Value, Stop> {
+            Err(Stop)
+        }
+
+        fn may_call(&mut self, _: Vec<Bytes>) -> Result<bool, String> {
+            Ok(false)
+        }
+
+        fn log(&mut self, level: u8, message: &[u8]) {
+            write_log(level, message);
+        }
+
+        fn is_stopped(&mut self) -> bool {
+            Instant::now() >= self.deadline
+        }
+    }
+
+    fn write_log(level: u8, message: &[u8]) {
+        let message = message[..message.len().min(1024)].escape_ascii().to_string();
+        match level {
+            0 | 1 => log::debug!("a script logs"; "message" => message),
+            _ => log::info!("a script logs"; "message" => message),
         }
     }
 }
 
 #[cfg(not(feature = "scripts"))]
 mod absent {
+    use std::cell::RefCell;
+    use std::rc::Rc;
     use std::sync::Arc;
 
-    use tokio::sync::mpsc;
-
-    use super::{Ask, Bytes, Registered, Version};
+    use super::super::host::Host;
+    use super::{Bytes, Registered, Value, Version};
     use crate::doors::hub::Run;
     use crate::doors::resp::problem::Problem;
 
@@ -242,6 +251,10 @@ mod absent {
             Err(ABSENT)
         }
 
+        pub(crate) fn known(_: Bytes, _: &[u8]) -> Option<Program> {
+            None
+        }
+
         pub(crate) fn of_function(_: Bytes, _: &str) -> Option<Program> {
             None
         }
@@ -262,14 +275,14 @@ mod absent {
             match *self {}
         }
 
-        pub(crate) fn start(
-            self,
+        pub(in super::super) fn run(
+            &self,
+            _: Rc<RefCell<Host>>,
             _: Arc<Run>,
-            _: Vec<Bytes>,
-            _: Vec<Bytes>,
+            _: [&[Bytes]; 2],
             _: Version,
-        ) -> mpsc::UnboundedReceiver<Ask> {
-            match self {}
+        ) -> Result<Value, &'static str> {
+            match *self {}
         }
     }
 }
