@@ -175,6 +175,7 @@ pub const PRODUCT: &[&str] = &[
     "an atomic chunk over several regions changes nothing",
     "an atomic chunk over several regions is decided",
     "an atomic chunk over several regions is given up for its store",
+    "atomic chunks with a common key run as one",
     "commands wait for keys that are held",
     "each region counts its keys",
     "expired keys are removed",

@@ -81,6 +81,8 @@ pub(super) enum Origin<R> {
     Client(R),
     /// A request that was divided: this job is one part of it.
     Part { whole: u64, place: usize },
+    /// Atomic chunks of clients that run as one, with the number of their group.
+    Group(u64),
     /// Another store, with its number for the message.
     Store { store: StoreId, id: u64 },
     /// This store itself, which needs no outcome.

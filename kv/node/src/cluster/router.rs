@@ -13,12 +13,14 @@
 //! | a leader, or the region of a key | [`parking`] |
 //! | the answer of another store | [`questions`] |
 //! | its parts | [`wholes`], [`atomic`], [`tracked`] |
+//! | an earlier atomic chunk with one of its keys | [`groups`] |
 //! | the views of several regions | [`gathers`] |
 //!
 //! [`topology`] knows the way to each region. [`route`], [`reads`], [`remote`] and [`steps`] move jobs between these places.
 
 mod atomic;
 mod gathers;
+mod groups;
 mod parking;
 mod places;
 mod questions;
@@ -43,6 +45,7 @@ use proto::store::StoreMessage;
 use proto::txn::Timestamp;
 
 use self::gathers::Gathers;
+use self::groups::Groups;
 use self::parking::Parking;
 use self::questions::Questions;
 use self::timestamps::Issued;
@@ -78,6 +81,7 @@ pub(super) struct Router<R> {
     parking: Parking<R>,
     questions: Questions<R>,
     wholes: Wholes<R>,
+    groups: Groups<R>,
     tickets: Tickets,
     gathers: Gathers<R>,
     /// Jobs whose read task runs and comes back here, by arrival.
@@ -113,6 +117,7 @@ impl<R> Router<R> {
             parking: Parking::default(),
             questions: Questions::new(options.life),
             wholes: Wholes::default(),
+            groups: Groups::default(),
             tickets: Tickets::default(),
             gathers: Gathers::default(),
             reading: BTreeMap::new(),
@@ -183,6 +188,7 @@ impl<R> Router<R> {
         for job in self.issued.expire(now).into_iter().chain(unread).collect::<Vec<_>>() {
             self.give_up(job);
         }
+        self.groups.take_overdue(now).into_iter().for_each(|members| self.begin_group(members));
         self.expire_questions();
         let keys = self.topology.keys_to_locate(regions, &self.parking, now);
         self.locate(&keys);
@@ -257,7 +263,7 @@ impl<R> Router<R> {
     /// Returns the number of requests, and of parts of requests, that wait in it.
     pub(super) fn len(&self) -> usize {
         let waiting = self.issued.len() + self.parking.len() + self.questions.len();
-        waiting + self.queue.len() + self.readers.len() + self.reading.len()
+        waiting + self.groups.len() + self.queue.len() + self.readers.len() + self.reading.len()
     }
 
     pub(super) fn parked(&self) -> usize {
@@ -379,6 +385,11 @@ impl<R> Router<R> {
             Origin::Client(reply) => self.out.answers.push((reply, outcome)),
             Origin::Store { store, id } => self.answer_store(store, id, vec![outcome]),
             Origin::Own => {}
+            Origin::Group(number) => {
+                let ended = self.groups.end(number, outcome);
+                self.out.answers.extend(ended.answers);
+                ended.next.into_iter().for_each(|members| self.begin_group(members));
+            }
             Origin::Part { whole, place } => match self.wholes.part_done(whole, place, outcome) {
                 None => {}
                 Some(Joined::Outcome(origin, outcome)) => self.finish(origin, outcome),

@@ -15,18 +15,16 @@ use proto::txn::Read as TxnRead;
 use raftstore::KeySpan;
 
 use super::Router;
-use super::atomic::AtomicChunk;
 use super::gathers::{Gather, Gathered};
 use super::places::Places;
 use super::topology::Topology;
-use super::wholes::{Caller, Whole};
+use super::wholes::Whole;
 use crate::cluster::job::{Job, Origin, RoutedWrite, Via, Work};
 use crate::cluster::room::{Room, WriteDecision};
 use crate::cluster::shards::{Regions, Shards};
 use crate::cluster::split::{Place, Split, Target, Unplaced, place};
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::format::encode_range;
-use crate::raw::hold::HoldId;
 use crate::raw::scan::Scan;
 use crate::raw::span::span_of;
 use crate::raw::ticket::NoReceipt;
@@ -107,17 +105,7 @@ impl<R> Router<R> {
                 self.finish(job.origin, Ok(NoReceipt::Divided.encode()))
             }
             Ok(Place::Several(split)) => self.split(job, split),
-            Ok(Place::Atomic(chunk)) => {
-                mark!("an atomic chunk has keys in several regions");
-                let id = HoldId { store: pass.shards.regions().id(), job: job.arrival };
-                let begun = AtomicChunk::begin(id, chunk, self.topology.directory(), self.now);
-                let Job { origin, via, deadline, arrival, .. } = job;
-                self.continue_atomic(
-                    arrival,
-                    Caller { origin, via: via.of_parts(), deadline },
-                    begun,
-                );
-            }
+            Ok(Place::Atomic(chunk)) => self.begin_atomic(job, chunk),
             Err(Unplaced(key)) => self.parking.park_unlocated(key, job),
         }
     }

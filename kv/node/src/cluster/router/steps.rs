@@ -1,4 +1,4 @@
-//! The jobs of requests that take one step after another: [atomic chunks](super::atomic) and
+//! The jobs of requests that take one step after another: [atomic chunks](super::atomic), their [groups](super::groups), and
 //! [tracked writes](super::tracked).
 
 use std::collections::BTreeMap;
@@ -10,6 +10,7 @@ use proto::peer::RegionId;
 
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
+use super::groups::{Member, regions_of};
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
@@ -21,6 +22,37 @@ use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
 const SETTLE_TICKS: u32 = 100;
 
 impl<R> Router<R> {
+    /// Begins an atomic chunk whose keys are in several regions. That of a client becomes part of a group if it can.
+    pub(super) fn begin_atomic(&mut self, job: Job<R>, chunk: Chunk) {
+        mark!("an atomic chunk has keys in several regions");
+        let (Job { origin, via, deadline, arrival, .. }, directory) =
+            (job, self.topology.directory());
+        match origin {
+            Origin::Client(reply) if let Some(regions) = regions_of(&chunk, directory) => {
+                let member = Member::new(reply, chunk, deadline, regions);
+                if let Some(first) = self.groups.join(member, self.now.ticks) {
+                    self.begin_group(vec![first]);
+                }
+            }
+            origin => {
+                let id = HoldId { store: self.topology.own(), job: arrival };
+                let begun = AtomicChunk::begin(id, chunk, directory, self.now);
+                self.continue_atomic(
+                    arrival,
+                    Caller { origin, via: via.of_parts(), deadline },
+                    begun,
+                );
+            }
+        }
+    }
+
+    /// Routes the chunks of a group as one job.
+    pub(super) fn begin_group(&mut self, members: Vec<Member<R>>) {
+        let number = self.numbers.next();
+        let (chunk, deadline) = self.groups.begin(number, members);
+        self.enqueue(chunk.into(), Origin::Group(number), Via::Direct, deadline);
+    }
+
     /// Takes the next steps of an atomic chunk, or answers it.
     pub(super) fn continue_atomic(
         &mut self,
