@@ -171,3 +171,35 @@ fn scripts_that_only_read_see_transfers_between_regions_whole() {
     });
     check(&mut cluster.client(3), &[("HGET z n", "\"60\""), ("HGET a2 n", "\"-120\"")]);
 }
+
+/// A single command and a transaction, each over both regions, share batches with a script.
+#[test]
+fn moves_between_regions_from_many_clients_take_each_element_once() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let elements = Vec::from_iter((0..60).map(|it| it.to_string()));
+    cluster.client(1).expect(&format!("RPUSH a {}", elements.join(" ")), "60");
+    let take = |mut client: Resp, way: usize| {
+        let mut once = || match way {
+            0 => client.run("RPOPLPUSH a z"),
+            1 => {
+                let transaction = b"MULTI\r\nSADD seen 1\r\nRPOPLPUSH a z\r\nEXEC\r\n";
+                client.send_raw(transaction);
+                replies(&mut client, 4).remove(3)
+            }
+            _ => pipeline(&mut client, &[eval("return redis.call('rpoplpush', 'a', 'z')", "a")])
+                .remove(0),
+        };
+        [(); 10].map(|()| once().split('"').nth(1).expect("it is an element").to_owned())
+    };
+    let mut taken: Vec<String> = thread::scope(|scope| {
+        let clients = [(1, 0), (1, 0), (1, 1), (1, 2), (2, 1), (2, 0)];
+        let threads = clients.map(|(store, way)| {
+            let client = cluster.client(store);
+            scope.spawn(move || take(client, way))
+        });
+        threads.into_iter().flat_map(|it| it.join().unwrap()).collect()
+    });
+    taken.sort_by_key(|it| it.parse::<u8>().unwrap());
+    assert_eq!(taken, elements);
+    check(&mut cluster.client(3), &[("LLEN a", "0"), ("LLEN z", "60")]);
+}

@@ -8,7 +8,7 @@ use node::{
     Chunk, Command, Draft, Failure, Op, Outcome, Read, RegionView, RequestError, Response, Walk,
     Write,
 };
-use proto::doors::Question;
+use proto::doors::{Question, Topic};
 use proto::outcome::Effect;
 use proto::store::response_bytes;
 use types::events::Event;
@@ -36,6 +36,8 @@ pub(super) struct Attempt {
     /// What it publishes once it has committed.
     pub(super) publications: Vec<Question>,
     pub(super) events: Vec<Event>,
+    /// The number of receivers of each channel that it publishes to. Counting them takes a round to all stores.
+    pub(super) receivers: BTreeMap<(Topic, Bytes), u64>,
     /// Number of moments at which it has read: one for each view, and one for each key that was fetched without.
     pub(super) moments: usize,
     /// Whether its commands run where they may wait for the disk, and so can read views.

@@ -84,9 +84,9 @@ impl Work for [Item] {
                 Item::Swap(databases) => swap::run(session, attempt, *databases).await?,
                 Item::Function(it) => Response::Values(vec![Some(it.run(session, attempt).await?)]),
                 Item::Script(eval) => {
-                    let ran = runner::run(session, attempt, from_ref(eval)).await?.remove(0)?;
+                    let mut ran = runner::run(session, attempt, from_ref(eval)).await?.remove(0)?;
                     session.script_error = ran.error_code;
-                    Response::Values(vec![Some(ran.reply)])
+                    ran.responses.remove(0)
                 }
             });
         }
@@ -117,7 +117,7 @@ pub(super) async fn run(
 ) -> Outcome {
     let named = |item: &Item| match item {
         Item::Command(command) => command.keys(),
-        Item::Script(eval) => eval.keys().collect(),
+        Item::Script(eval) => eval.keys(),
         Item::Function(_) => vec![catalog::KEY],
         Item::Swap(_) => Vec::new(),
     };

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Instant;
 
-use node::RequestError;
+use node::{Command, Outcome, RequestError};
 use parking_lot::Mutex;
 use proto::outcome::Effect;
 use tokio::sync::oneshot;
@@ -48,37 +48,77 @@ struct Job {
     scripts: Vec<Arc<Eval>>,
     /// When the connection first submitted them. The oldest job runs first.
     since: Instant,
-    verdict: oneshot::Sender<Verdict>,
+    /// Takes the verdict, and the wait for the blocked clients that the batch has woken.
+    verdict: oneshot::Sender<(Verdict, Option<Handover>)>,
 }
 
 /// What became of a job.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// The results of its first scripts, if any; the others have had no effect. The handover waits for the blocked clients
-    /// that the batch has woken.
-    Done(Results, Option<Handover>),
+    /// The results of its first scripts, if any; the others have had no effect.
+    Done(Results),
     /// The batch has failed without an effect, which may be the fault of any one script.
     Separate,
     /// Each script has failed so.
     Failed(Halt),
 }
 
+impl Verdict {
+    fn halt(&self) -> Option<&Halt> {
+        match self {
+            Verdict::Done(results) => results.last()?.as_ref().err(),
+            Verdict::Separate => None,
+            Verdict::Failed(halt) => Some(halt),
+        }
+    }
+}
+
 impl Batches {
     /// Runs scripts in a batch, with others unless `is_alone`.
     pub(super) async fn run(
         self: &Arc<Self>,
-        session: &Session<'_>,
+        session: &mut Session<'_>,
         scripts: Vec<Arc<Eval>>,
         since: Instant,
         is_alone: bool,
     ) -> Verdict {
+        if session.is_leaderless {
+            return Verdict::Failed(Halt::Error(RequestError::NoLeader));
+        }
         let (verdict, receiver) = oneshot::channel();
         if let Some(batch) = self.add(Job { scripts, since, verdict }, is_alone) {
             // The batch outlives a connection that is killed.
             let (context, mailbox) = (Arc::clone(session.context), Arc::clone(session.mailbox));
             tokio::spawn(Arc::clone(self).take_turn(batch, context, mailbox));
         }
-        receiver.await.unwrap_or_else(|_| Verdict::Failed(Halt::Error(RequestError::lost())))
+        let lost = || (Verdict::Failed(Halt::Error(RequestError::lost())), None);
+        let (verdict, handover) = receiver.await.unwrap_or_else(|_| lost());
+        session.wakes.add_handover(handover);
+        session.is_leaderless = matches!(verdict.halt(), Some(Halt::Error(RequestError::NoLeader)));
+        session.now = session.context.now();
+        verdict
+    }
+
+    /// Executes commands atomically in a batch. Returns what a chunk of them would.
+    pub(super) async fn execute(
+        self: &Arc<Self>,
+        session: &mut Session<'_>,
+        commands: Vec<Command>,
+    ) -> Outcome {
+        let script = Arc::new(Eval::of_commands(session, commands));
+        let (since, mut is_alone) = (Instant::now(), false);
+        loop {
+            match self.run(session, vec![Arc::clone(&script)], since, is_alone).await {
+                Verdict::Done(results) if results.is_empty() => {}
+                Verdict::Done(mut results) => {
+                    return results
+                        .remove(0)
+                        .map_or_else(Halt::into_outcome, |ran| Ok(ran.responses));
+                }
+                Verdict::Separate => is_alone = true,
+                Verdict::Failed(halt) => return halt.into_outcome(),
+            }
+        }
     }
 
     /// Adds a job to an open batch with one of its keys, or else returns a new batch.
@@ -137,10 +177,11 @@ impl Batches {
                 let is_common = matches!(&halt, Halt::Error(error)
                     if *error == RequestError::NoLeader || error.effect() == Effect::Unknown);
                 for job in jobs {
-                    drop(job.verdict.send(match is_common || scripts.len() == 1 {
+                    let verdict = match is_common || scripts.len() == 1 {
                         true => Verdict::Failed(halt.clone()),
                         false => Verdict::Separate,
-                    }));
+                    };
+                    drop(job.verdict.send((verdict, None)));
                 }
             }
         }
@@ -163,7 +204,7 @@ async fn answer(jobs: Vec<Job>, results: Results, woken: Option<Handover>) {
         let handover = woken.is_some().then(Handover::default);
         waiting.extend(handover.as_ref().map(|it| it.sender.clone()));
         let own = results.by_ref().take(job.scripts.len()).collect();
-        drop(job.verdict.send(Verdict::Done(own, handover)));
+        drop(job.verdict.send((Verdict::Done(own), handover)));
     }
     if let Some(woken) = woken {
         woken.finish().await;

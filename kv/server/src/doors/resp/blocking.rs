@@ -1,5 +1,6 @@
 //! Commands on collections that run by themselves: those with several keys, and those that block.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -11,6 +12,7 @@ use types::layout::Key;
 use types::{Call, Group, Waiting};
 
 use super::attempts::{self, Item};
+use super::batch::Batches;
 use super::render::Render;
 use super::session::{Session, connected};
 use crate::doors::hub::{Baton, Place, Unblocked, Wake};
@@ -22,12 +24,20 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
 /// Executes a call, waits if it blocks, and appends its answer. Returns whether that is no error.
-pub(super) async fn run(session: &mut Session<'_>, call: Call, output: &mut BytesMut) -> bool {
+pub(super) async fn run(
+    session: &mut Session<'_>,
+    batches: &Arc<Batches>,
+    call: Call,
+    output: &mut BytesMut,
+) -> bool {
     let waiters = &session.context.hub.waiters;
     let may_block = call.spec().flags.contains(&"blocking");
     let place =
         may_block.then(|| waiters.enter(awaited(&call), rivalry(&call), session.connection.id));
-    let mut outcome = execute(session, &call).await;
+    let mut outcome = match in_one_region(session, &call).await {
+        Some(outcome) => outcome,
+        None => batches.execute(session, vec![call.clone().into()]).await,
+    };
     if let Some((place, waiting)) = place.zip(waiting_of(&outcome)) {
         session.count();
         session.connection.names.lock().is_blocked = true;
@@ -52,15 +62,14 @@ pub(super) async fn run(session: &mut Session<'_>, call: Call, output: &mut Byte
     session.answer_all(Render::Called, &outcome, output)
 }
 
-/// Executes a call in the region of its keys, or in a draft if they are in several.
-async fn execute(session: &mut Session<'_>, call: &Call) -> Outcome {
-    if !call.needs_draft() {
-        let outcome = session.execute(Chunk::from(vec![call.clone().into()]).into()).await;
-        if !matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)])) {
-            return outcome;
-        }
+/// Executes a call in the region of its keys; `None` if it needs a draft, as it does if they are in several.
+async fn in_one_region(session: &mut Session<'_>, call: &Call) -> Option<Outcome> {
+    if call.needs_draft() {
+        return None;
     }
-    attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await
+    let outcome = session.execute(Chunk::from(vec![call.clone().into()]).into()).await;
+    let is_refused = matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)]));
+    (!is_refused).then_some(outcome)
 }
 
 fn waiting_of(outcome: &Outcome) -> Option<Waiting> {
@@ -141,7 +150,11 @@ async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) ->
         }
     }
     session.wakes.set_turn(baton);
-    let outcome = execute(session, call).await;
+    let outcome = match in_one_region(session, call).await {
+        Some(outcome) => outcome,
+        // A batch would not know that this client has the baton.
+        None => attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await,
+    };
     session.wakes.set_turn(None);
     let had_no_effect = outcome.as_ref().is_err_and(|it| it.effect() == Effect::None);
     (!had_no_effect && waiting_of(&outcome).is_none()).then_some(outcome)

@@ -1,10 +1,13 @@
 //! Dispatch of commands: looks each up in the table, and executes its next step.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
 use super::args::is;
 use super::attempts::{self, Item};
+use super::batch::Batches;
 use super::pipeline::Pipeline;
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
@@ -108,8 +111,8 @@ async fn run_one(
     }
     let classes = session.context.hub.notifier.classes();
     match acl::may_change_users(session, spec, &command) {
-        true => Box::pin(execute_and_share(session, spec, &command, output)).await,
-        false => execute(session, spec, &command, output).await,
+        true => Box::pin(execute_and_share(session, scripts.batches, spec, &command, output)).await,
+        false => execute(session, scripts.batches, spec, &command, output).await,
     }
     // The answer leaves only when all stores publish the new classes.
     let hub = &session.context.hub;
@@ -146,13 +149,14 @@ fn admit(session: &mut Session<'_>, spec: &Spec, command: &Command) -> Result<()
 /// Executes a command that may change users, and answers once the cluster has the change.
 async fn execute_and_share(
     session: &mut Session<'_>,
+    batches: &Arc<Batches>,
     spec: &Spec,
     command: &Command,
     output: &mut BytesMut,
 ) {
     let (context, before, answered) =
         (session.context, session.context.users.lines(), output.len());
-    execute(session, spec, command, output).await;
+    execute(session, batches, spec, command, output).await;
     let Some((sync, local)) = context.user_sync() else { return };
     let has_changed = context.users.lines() != before;
     // The answers of a transaction stand, and its changes are sent again later.
@@ -167,7 +171,13 @@ async fn execute_and_share(
 }
 
 /// Executes an admitted command, queues it, or appends it to the chunk.
-async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, output: &mut BytesMut) {
+async fn execute(
+    session: &mut Session<'_>,
+    batches: &Arc<Batches>,
+    spec: &Spec,
+    command: &Command,
+    output: &mut BytesMut,
+) {
     if let Some(transaction) = &mut session.transaction
         && !runs_at_once(spec)
     {
@@ -190,7 +200,7 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
         }
         Ok(Step::Call(call)) => {
             session.complete(output).await;
-            Box::pin(blocking::run(session, call, output)).await
+            Box::pin(blocking::run(session, batches, call, output)).await
         }
         Ok(Step::Script) => Box::pin(manage_functions(session, command, output)).await,
         Ok(Step::Swap(databases)) => {
@@ -210,7 +220,7 @@ async fn execute(session: &mut Session<'_>, spec: &Spec, command: &Command, outp
             session.complete(output).await;
             objects::run(session, request, render, output).await
         }
-        Ok(Step::Transaction(it)) => Box::pin(exec::run(session, it, output)).await,
+        Ok(Step::Transaction(it)) => Box::pin(exec::run(session, batches, it, output)).await,
         Ok(Step::Watch(keys)) => run_watch(session, keys, output).await,
         Ok(Step::RandomKey) => random_key::run(session, output).await,
         Ok(Step::Size) => keys::run_size(session, output).await,

@@ -3,12 +3,15 @@
 //! Those on keys form one atomic chunk. If there is a script among them, or collections in several regions, they run in a
 //! draft instead.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use node::{Chunk, Command as NodeCommand, Failure, Outcome, Read, Response};
 use proto::resp::{Command, Writer};
 use types::Call;
 
 use super::attempts::{self, Item};
+use super::batch::Batches;
 use super::problem::{Problem, revoked};
 use super::queued::Transaction;
 use super::render::{Render, write_error};
@@ -35,6 +38,7 @@ enum Source {
 /// Executes the commands of a transaction, and appends their answers. Returns whether the transaction was executed.
 pub(super) async fn run(
     session: &mut Session<'_>,
+    batches: &Arc<Batches>,
     transaction: Transaction,
     output: &mut BytesMut,
 ) -> bool {
@@ -48,7 +52,7 @@ pub(super) async fn run(
         ));
     }
     let (conditions, len) = (watched.len(), items.len());
-    let outcome = execute(session, watched, items).await;
+    let outcome = execute(session, batches, watched, items).await;
     let mut writer = Writer::new(output, session.version);
     let mut is_ok = false;
     match outcome {
@@ -177,6 +181,7 @@ async fn plan(
 /// Executes items atomically, after the conditions of `WATCH`.
 async fn execute(
     session: &mut Session<'_>,
+    batches: &Arc<Batches>,
     watched: Vec<NodeCommand>,
     items: Vec<Item>,
 ) -> Outcome {
@@ -191,15 +196,18 @@ async fn execute(
     };
     // A draft does not make ranges atomic.
     let names_keys = commands.iter().all(|it| it.call().is_some() || !it.keys().is_empty());
-    let commands = [watched.clone(), commands].concat();
-    if commands.is_empty() {
+    let chunk = Chunk { commands: [&watched[..], &commands].concat(), is_atomic: true };
+    if chunk.commands.is_empty() {
         return Ok(Vec::new());
     }
-    match session.execute(Chunk { commands, is_atomic: true }.into()).await? {
+    match session.execute(chunk.into()).await? {
         responses
             if names_keys && responses.contains(&Response::Failed(Failure::SeveralRegions)) =>
         {
-            attempts::run(session, watched, &items).await
+            match watched.is_empty() {
+                true => batches.execute(session, commands).await,
+                false => attempts::run(session, watched, &items).await,
+            }
         }
         responses => Ok(responses),
     }

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::BytesMut;
-use node::{RequestError, Response};
 use proto::resp::{Command, Writer};
 
 use super::attempt::Halt;
@@ -25,7 +24,7 @@ const BYTES_MAX: usize = 1 << 20;
 /// The scripts of a connection that have not been answered. Any other command [completes](Pipeline::complete) them first.
 #[derive(Debug)]
 pub(super) struct Pipeline<'a> {
-    batches: &'a Arc<Batches>,
+    pub(super) batches: &'a Arc<Batches>,
     /// Each with the index of its command in the table.
     scripts: VecDeque<(usize, Arc<Eval>)>,
     bytes: usize,
@@ -76,14 +75,8 @@ impl<'a> Pipeline<'a> {
         while !self.scripts.is_empty() {
             let count = if is_alone { 1 } else { self.scripts.len() };
             let scripts = self.scripts.iter().take(count).map(|it| Arc::clone(&it.1)).collect();
-            let verdict = match session.is_leaderless {
-                true => Verdict::Failed(Halt::Error(RequestError::NoLeader)),
-                false => self.batches.run(session, scripts, since, is_alone).await,
-            };
-            session.now = session.context.now();
-            match verdict {
-                Verdict::Done(results, handover) => {
-                    session.wakes.add_handover(handover);
+            match self.batches.run(session, scripts, since, is_alone).await {
+                Verdict::Done(results) => {
                     results.into_iter().for_each(|it| self.answer(session, it, output));
                 }
                 Verdict::Separate => is_alone = true,
@@ -107,11 +100,10 @@ impl<'a> Pipeline<'a> {
         output: &mut BytesMut,
     ) {
         let (index, _) = self.scripts.pop_front().expect("each result has its script");
-        let outcome = result.map_or_else(Halt::into_outcome, |Ran { reply, error_code }| {
+        let outcome = result.map_or_else(Halt::into_outcome, |Ran { responses, error_code }| {
             session.script_error = error_code;
-            Ok(vec![Response::Values(vec![Some(reply)])])
+            Ok(responses)
         });
-        session.is_leaderless |= outcome == Err(RequestError::NoLeader);
         let is_ok = session.answer_all(Render::Called, &outcome, output);
         session.count_one(index, is_ok, output);
     }

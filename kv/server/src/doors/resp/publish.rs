@@ -29,10 +29,9 @@ pub(super) fn publication(
     Ok(Some(Question::Publish(topic, bytes(command, 1), Some(bytes(command, 2)))))
 }
 
-/// Asks all stores, and appends the sum of their numbers.
-pub(super) async fn count(session: &Session<'_>, question: Question, output: &mut BytesMut) {
-    let sum: u64 = session.context.hub.ask(question).await.iter().map(|(_, count)| count).sum();
-    Writer::new(output, session.version).integer(sum.cast_signed());
+/// Asks all stores, and returns the sum of their numbers.
+pub(super) async fn count(session: &Session<'_>, question: Question) -> u64 {
+    session.context.hub.ask(question).await.iter().map(|(_, count)| count).sum()
 }
 
 /// Executes one of the commands, and appends its answer.
@@ -42,7 +41,8 @@ pub(super) async fn run(
     output: &mut BytesMut,
 ) -> Result<(), Problem> {
     if let Some(question) = publication(session, command)? {
-        count(session, question, output).await;
+        let receivers = count(session, question).await;
+        Writer::new(output, session.version).integer(receivers.cast_signed());
         return Ok(());
     }
     let subcommand = command[1].to_ascii_lowercase();

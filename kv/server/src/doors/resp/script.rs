@@ -40,6 +40,8 @@ enum Target {
     Script((Program, Rights)),
     /// The words of an `FCALL`. The function is looked up when it runs, since the same transaction may load it.
     Function(Vec<Bytes>),
+    /// Commands that need a draft. They take their turn as a script does, and so share its batches.
+    Commands(Vec<node::Command>),
 }
 
 /// The commands that a script may call, beside the permissions of its user.
@@ -73,9 +75,18 @@ impl Eval {
         Ok(Eval { target, arguments, names, caller: session.caller(), halted: OnceLock::new() })
     }
 
+    /// Creates the script that consists of these commands.
+    pub(super) fn of_commands(session: &Session<'_>, commands: Vec<node::Command>) -> Eval {
+        let (target, (names, arguments, halted)) = (Target::Commands(commands), Default::default());
+        Eval { target, names, arguments, caller: session.caller(), halted }
+    }
+
     /// Returns the keys that it declares.
-    pub(super) fn keys(&self) -> impl Iterator<Item = Key> {
-        self.names.iter().map(|name| layout::key(self.caller.database, name))
+    pub(super) fn keys(&self) -> Vec<Key> {
+        match &self.target {
+            Target::Commands(commands) => commands.iter().flat_map(node::Command::keys).collect(),
+            _ => self.names.iter().map(|name| layout::key(self.caller.database, name)).collect(),
+        }
     }
 }
 

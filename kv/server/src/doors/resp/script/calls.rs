@@ -1,5 +1,6 @@
 //! The commands that a script calls.
 
+use std::collections::btree_map::Entry;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
@@ -166,7 +167,13 @@ async fn answer(
         Ok(Step::Ask) => match publish::publication(session, command) {
             Ok(Some(Question::Publish(topic, channel, message))) => {
                 attempt.publications.push(Question::Publish(topic, channel.clone(), message));
-                publish::count(session, Question::Publish(topic, channel, None), output).await;
+                let receivers = match attempt.receivers.entry((topic, channel.clone())) {
+                    Entry::Occupied(known) => *known.get(),
+                    Entry::Vacant(place) => *place.insert(
+                        publish::count(session, Question::Publish(topic, channel, None)).await,
+                    ),
+                };
+                Writer::new(output, session.version).integer(receivers.cast_signed());
                 Ok(())
             }
             Ok(_) => publish::run(session, command, output).await,

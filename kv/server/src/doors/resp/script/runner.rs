@@ -5,8 +5,10 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
+use node::Response;
 use proto::resp::{Value, Writer};
+use proto::store::response_bytes;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
@@ -26,8 +28,8 @@ const DEFECT: &str = "the script ended by a defect of the server, and wrote noth
 /// The answer of a script that has run to its end.
 #[derive(Debug)]
 pub(in crate::doors::resp) struct Ran {
-    /// Its reply in RESP.
-    pub(in crate::doors::resp) reply: Bytes,
+    /// The responses to its commands, if it consists of such, and otherwise its reply in the form of a call's.
+    pub(in crate::doors::resp) responses: Vec<Response>,
     /// The error code of its last command, which is counted already.
     pub(in crate::doors::resp) error_code: Option<String>,
 }
@@ -74,7 +76,7 @@ fn run_all(host: &Rc<RefCell<Host>>, scripts: &[Arc<Eval>]) -> Result<Results, H
         let before = effects();
         match script.halted.get().cloned().map_or_else(|| run_one(host, script), Err) {
             Ok(ran) => {
-                reply_bytes += ran.reply.len();
+                reply_bytes += ran.responses.iter().map(response_bytes).sum::<usize>();
                 results.push(Ok(ran));
             }
             Err(Halt::Conflict) => return Err(Halt::Conflict),
@@ -108,6 +110,15 @@ fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
                 host.block_on(async |session, attempt| function_of(session, attempt, words).await);
             (found?, Some(words.clone()))
         }
+        Target::Commands(commands) => {
+            return host.block_on(async |session, attempt| {
+                let mut responses = Vec::with_capacity(commands.len());
+                for command in commands {
+                    responses.push(attempt.execute(session, command).await?);
+                }
+                Ok(Ran { responses, error_code: None })
+            });
+        }
     };
     let version = script.caller.version;
     let value = match found {
@@ -125,5 +136,8 @@ fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
     };
     let mut reply = BytesMut::new();
     Writer::new(&mut reply, version).value(&value);
-    Ok(Ran { reply: reply.freeze(), error_code: host.error_code.take() })
+    Ok(Ran {
+        responses: vec![Response::Values(vec![Some(reply.freeze())])],
+        error_code: host.error_code.take(),
+    })
 }
