@@ -68,3 +68,28 @@ fn a_chunk_that_cannot_hold_its_keys_does_not_fail_the_others() {
         "{refused:?}"
     );
 }
+
+fn put_both(value: Bytes) -> Command {
+    let pairs = [1, 2].map(|region| (key(region).into(), value.clone())).to_vec();
+    Write::PutMany { cf: Cf::Default, pairs, expiry: Expiry::Never }.into()
+}
+
+fn get_both() -> Command {
+    Read::GetMany { cf: Cf::Default, keys: vec![key(1).into(), key(2).into()] }.into()
+}
+
+#[test]
+fn a_pipeline_runs_as_one_up_to_its_last_command_over_several_regions() {
+    let put = || put_both("1".into());
+    let (outcomes, entries) = together(vec![vec![put(), add(1), put(), add(2), get_both()].into()]);
+    assert_eq!(outcomes, [Ok(vec![Response::Done, Response::Integer(2), Response::Done])]);
+    assert!(entries <= 6, "{entries} entries");
+}
+
+#[test]
+fn a_pipeline_is_answered_up_to_a_command_that_cannot_hold_its_keys() {
+    let long = Bytes::from([key(2).as_bytes(), &[b'x'; 70_000]].concat());
+    let bad = Read::GetMany { cf: Cf::Default, keys: vec![key(1).into(), long] }.into();
+    let (outcomes, _) = together(vec![vec![get_both(), get_both(), bad, get_both()].into()]);
+    assert_eq!(outcomes, [Ok(vec![Response::Values(vec![None, None]); 2])]);
+}

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use mark::mark;
-use proto::outcome::{Effect, Outcome, RequestError, Response};
+use proto::outcome::{Effect, Failure, Outcome, RequestError, Response};
 use proto::peer::RegionId;
 use proto::store::outcome_bytes;
 
@@ -19,6 +19,7 @@ use crate::cluster::directory::Directory;
 use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::format::encode_key;
 use crate::raw::hold::Key;
+use crate::raw::span::names_all_keys;
 
 /// Maximum size of a group: its keys, counted once for each command, and its bytes.
 const KEYS_MAX: usize = 512;
@@ -51,7 +52,7 @@ struct Group<R> {
     regions: BTreeSet<RegionId>,
 }
 
-/// The atomic chunk of a client.
+/// The atomic chunk of a client, or the first commands of its pipeline.
 #[derive(Debug)]
 pub(super) struct Member<R> {
     reply: R,
@@ -69,25 +70,55 @@ pub(super) struct Ended<R> {
     pub(super) next: Vec<Vec<Member<R>>>,
 }
 
-/// Returns the regions of a chunk, if it can be part of a group. A condition would end the commands of the others, and a
+/// Returns the regions of commands, if they can be part of a group. A condition would end the commands of the others, and a
 /// region without a leader would stall them.
-pub(super) fn regions_of(chunk: &Chunk, directory: &Directory) -> Option<BTreeSet<RegionId>> {
-    let is_step =
-        |it: &Command| matches!(it, Command::Write(Write::Hold(_) | Write::Expect { .. }));
-    if chunk.commands.iter().any(is_step) {
-        return None;
-    }
+pub(super) fn regions_of(
+    commands: &[Command],
+    directory: &Directory,
+) -> Option<BTreeSet<RegionId>> {
+    let is_plain = |it: &Command| {
+        names_all_keys(it) && !matches!(it, Command::Write(Write::Hold(_) | Write::Expect { .. }))
+    };
     let led = |(_, key): Key| {
         let id = directory.region_of(&encode_key(&key))?.id;
         directory.leader(id).map(|_| id)
     };
-    chunk.commands.iter().flat_map(Command::keys).map(led).collect()
+    commands
+        .iter()
+        .all(is_plain)
+        .then(|| commands.iter().flat_map(Command::keys).map(led).collect())?
+}
+
+/// Returns the first commands of a pipeline that run as one: all read or all write, and the last spans regions, as the first does.
+pub(super) fn first_of<'a>(pipeline: &'a [Command], directory: &Directory) -> &'a [Command] {
+    let (mut len, mut keys, mut bytes) = (1, 0, 0);
+    for (at, command) in pipeline.iter().enumerate() {
+        (keys, bytes) = (keys + command.keys().len(), bytes + command.bytes());
+        let fits =
+            keys <= KEYS_MAX && bytes <= BYTES_MAX && command.is_read() == pipeline[0].is_read();
+        match regions_of(std::slice::from_ref(command), directory).filter(|_| fits) {
+            None => break,
+            Some(regions) if regions.len() > 1 => len = at + 1,
+            Some(_) => {}
+        }
+    }
+    &pipeline[..len]
 }
 
 impl<R> Member<R> {
     pub(super) fn new(reply: R, chunk: Chunk, deadline: u64, regions: BTreeSet<RegionId>) -> Self {
         let keys = chunk.commands.iter().flat_map(Command::keys).collect();
         Member { reply, chunk, deadline, keys, regions }
+    }
+
+    /// Whether it has several commands of a pipeline. Its client asks again for those that get no response.
+    fn is_divisible(&self) -> bool {
+        !self.chunk.is_atomic && self.chunk.commands.len() > 1
+    }
+
+    fn halved(mut self) -> Self {
+        self.chunk.commands.truncate(self.chunk.commands.len() / 2);
+        Member::new(self.reply, self.chunk, self.deadline, self.regions)
     }
 }
 
@@ -136,15 +167,29 @@ impl<R> Groups<R> {
         }
         let next_len = (RESPONSE_BYTES * members.len() / outcome_bytes(&outcome).max(1)).max(1);
         let mut ended = Ended { answers: Vec::new(), next: Vec::new() };
+        let is_shared = members.len() > 1;
+        let mut again = |member: Member<R>| {
+            ended.next.push(vec![if is_shared { member } else { member.halved() }]);
+        };
         match outcome {
-            outcome if members.len() > 1 && may_be_fault_of_one(&outcome) => {
-                ended.next.extend(members.into_iter().map(|it| vec![it]));
+            outcome
+                if (is_shared || members[0].is_divisible()) && may_be_fault_of_one(&outcome) =>
+            {
+                members.into_iter().for_each(again);
             }
             Ok(responses) => {
                 let mut responses = responses.into_iter();
-                for Member { reply, chunk, .. } in members {
-                    let own = responses.by_ref().take(chunk.commands.len()).collect();
-                    ended.answers.push((reply, Ok(own)));
+                for member in members {
+                    let own: Vec<Response> =
+                        responses.by_ref().take(member.chunk.commands.len()).collect();
+                    // The limit on responses holds for the whole group.
+                    let is_cut = own
+                        .iter()
+                        .any(|it| matches!(it, Response::Failed(Failure::TooMuch { .. })));
+                    match is_cut && member.chunk.is_read() && (is_shared || member.is_divisible()) {
+                        true => again(member),
+                        false => ended.answers.push((member.reply, Ok(own))),
+                    }
                 }
             }
             Err(error) => {

@@ -105,7 +105,7 @@ impl<R> Router<R> {
                 self.finish(job.origin, Ok(NoReceipt::Divided.encode()))
             }
             Ok(Place::Several(split)) => self.split(job, split),
-            Ok(Place::Atomic(chunk)) => self.begin_atomic(job, chunk),
+            Ok(Place::Atomic(atomic)) => self.begin_atomic(job, atomic, &chunk),
             Err(Unplaced(key)) => self.parking.park_unlocated(key, job),
         }
     }

@@ -10,7 +10,7 @@ use proto::peer::RegionId;
 
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
-use super::groups::{Member, regions_of};
+use super::groups::{Member, first_of, regions_of};
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
@@ -22,13 +22,17 @@ use crate::raw::hold::{Hold, HoldAction, HoldId, HoldStep, Key};
 const SETTLE_TICKS: u32 = 100;
 
 impl<R> Router<R> {
-    /// Begins an atomic chunk whose keys are in several regions. That of a client becomes part of a group if it can.
-    pub(super) fn begin_atomic(&mut self, job: Job<R>, chunk: Chunk) {
+    /// Begins an atomic chunk whose keys are in several regions. It is what was `requested`, or the first command of that
+    /// pipeline. That of a client becomes part of a group if it can.
+    pub(super) fn begin_atomic(&mut self, job: Job<R>, chunk: Chunk, requested: &Chunk) {
         mark!("an atomic chunk has keys in several regions");
         let (Job { origin, via, deadline, arrival, .. }, directory) =
             (job, self.topology.directory());
+        let (commands, is_atomic) = (&requested.commands[..], requested.is_atomic);
+        let commands = if is_atomic { commands } else { first_of(commands, directory) };
         match origin {
-            Origin::Client(reply) if let Some(regions) = regions_of(&chunk, directory) => {
+            Origin::Client(reply) if let Some(regions) = regions_of(commands, directory) => {
+                let chunk = Chunk { commands: commands.to_vec(), is_atomic };
                 let member = Member::new(reply, chunk, deadline, regions);
                 if let Some(first) = self.groups.join(member, self.now.ticks) {
                     self.begin_group(vec![first]);
