@@ -2,7 +2,8 @@
 //!
 //! A write of a key sends a [`Baton`] along the key's queue, from the oldest client on. Whoever has it tries its command
 //! again. Stores tell each other the oldest ticket of each queue: so a write wakes only the stores that wait, and a client
-//! lets an older one at another store go first. Clients also look for themselves every second, in case a message was lost.
+//! leaves its turn to an older one at another store, until that store tells that it is served. Clients also look for
+//! themselves every second, in case a message was lost.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,17 +14,14 @@ use bytes::Bytes;
 use engine::Cf;
 use parking_lot::Mutex;
 use proto::doors::{self, DoorMessage, Ticket};
-use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
 use types::layout::Key;
 
 use super::relay::Relay;
 
 /// Time for which another store's ticket counts unless it is repeated.
 const REMOTE_LIFE: Duration = Duration::from_secs(3);
-
-/// Longest time for which a client lets an older one at another store go first.
-const COURTESY: Duration = Duration::from_millis(50);
 
 /// Longest time for which a writer's next command waits for the clients that it has woken.
 const HANDOVER: Duration = Duration::from_millis(250);
@@ -35,7 +33,6 @@ pub(crate) struct Waiters {
     state: Mutex<State>,
     /// Number of queues, which writers read without the lock.
     queues: AtomicUsize,
-    remote_changed: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +51,14 @@ struct Queue {
     remote: BTreeMap<u64, (Ticket, Instant)>,
     /// The ticket that the other stores were last told.
     announced: Option<Ticket>,
+    /// The client that has left the last write to older ones at other stores.
+    deferred: Option<Ticket>,
+}
+
+impl Queue {
+    fn has_remote_before(&self, ticket: Ticket) -> bool {
+        self.remote.values().any(|(other, until)| *other < ticket && *until > Instant::now())
+    }
 }
 
 /// Why a blocked client goes on.
@@ -78,6 +83,8 @@ pub(crate) struct Baton {
     holder: Ticket,
     /// The kinds of elements that the key was found not to have.
     lacks: Vec<&'static str>,
+    /// Whether an earlier holder was served.
+    is_used: bool,
     /// Lives as long as the writer has to wait; `None` if the writer is at another store.
     pub(crate) writer: Option<mpsc::Sender<()>>,
 }
@@ -106,12 +113,7 @@ fn on_wire((cf, key): &Key) -> doors::Key {
 
 impl Waiters {
     pub(super) fn new(relay: Arc<Relay>) -> Waiters {
-        Waiters {
-            relay,
-            state: Mutex::default(),
-            queues: AtomicUsize::new(0),
-            remote_changed: Notify::new(),
-        }
+        Waiters { relay, state: Mutex::default(), queues: AtomicUsize::new(0) }
     }
 
     /// Whether nobody waits for any key.
@@ -174,7 +176,12 @@ impl Waiters {
         Cf::from_number(cf).into_iter().for_each(|cf| self.start((cf, key.clone()), None));
     }
 
-    pub(super) fn note_remote(&self, store: u64, (cf, key): doors::Key, since: Option<Ticket>) {
+    pub(super) fn note_remote(
+        self: &Arc<Self>,
+        store: u64,
+        (cf, key): doors::Key,
+        since: Option<Ticket>,
+    ) {
         let (Some(cf), now) = (Cf::from_number(cf), Instant::now()) else { return };
         let key = (cf, key);
         self.update(&key, |queue| match since {
@@ -185,8 +192,11 @@ impl Waiters {
             Some(_) => {}
             None => drop(queue.remote.remove(&store)),
         });
-        self.remote_changed.notify_waiters();
         let mut state = self.state.lock();
+        let is_next = state.queues.get_mut(&key).is_some_and(|queue| {
+            let is_next = queue.deferred.is_some_and(|it| !queue.has_remote_before(it));
+            queue.deferred.take_if(|_| is_next).is_some()
+        });
         if state.swept.is_none_or(|it| it + REMOTE_LIFE < now) {
             state.swept = Some(now);
             state
@@ -194,10 +204,21 @@ impl Waiters {
                 .retain(|_, it| !it.local.is_empty() || it.remote.values().any(|it| it.1 > now));
             self.queues.store(state.queues.len(), SeqCst);
         }
+        drop(state);
+        if is_next {
+            self.start(key, None);
+        }
     }
 
     fn start(self: &Arc<Self>, key: Key, writer: Option<mpsc::Sender<()>>) {
-        drop(Baton { waiters: Arc::clone(self), key, holder: (0, 0), lacks: Vec::new(), writer });
+        drop(Baton {
+            waiters: Arc::clone(self),
+            key,
+            holder: (0, 0),
+            lacks: Vec::new(),
+            is_used: false,
+            writer,
+        });
     }
 
     /// Changes the queue of a key, which exists only while somebody waits.
@@ -255,19 +276,23 @@ impl Baton {
         self.lacks.extend(kind);
     }
 
-    /// Waits a little while an older client is blocked on the key at another store.
-    pub(crate) async fn let_older_go_first(&self) {
-        let (waiters, now) = (&self.waiters, Instant::now());
-        let is_older = |queue: &Queue| {
-            queue.remote.values().any(|(ticket, until)| *ticket < self.holder && *until > now)
-        };
-        loop {
-            let changed = waiters.remote_changed.notified();
-            let has_older = waiters.state.lock().queues.get(&self.key).is_some_and(is_older);
-            if !has_older || timeout_at(now + COURTESY, changed).await.is_err() {
-                return;
-            }
-        }
+    /// Whether the key was just written here, and nobody has taken from it since.
+    pub(crate) fn is_fresh(&self) -> bool {
+        self.writer.is_some() && !self.is_used
+    }
+
+    /// Notes that the holder was served.
+    pub(crate) fn use_up(&mut self) {
+        self.is_used = true;
+    }
+
+    /// Whether an older client is blocked on the key at another store. If so, a new baton starts here once none is.
+    pub(crate) fn defers(&self) -> bool {
+        let mut state = self.waiters.state.lock();
+        let Some(queue) = state.queues.get_mut(&self.key) else { return false };
+        let defers = queue.has_remote_before(self.holder);
+        queue.deferred = defers.then_some(self.holder);
+        defers
     }
 
     /// Returns the next client that may find something.
@@ -295,6 +320,7 @@ impl Drop for Baton {
                 key,
                 holder,
                 lacks,
+                is_used: self.is_used,
                 writer: self.writer.take(),
             })));
         }
@@ -313,5 +339,33 @@ impl Handover {
     pub(crate) async fn finish(mut self) {
         drop(self.sender);
         let _ = timeout(HANDOVER, self.receiver.recv()).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise the client would sit out its courtesy for each element that an older one takes.
+    #[test]
+    fn a_client_that_has_deferred_gets_its_turn_once_no_older_one_is_left() {
+        let relay = Arc::new(Relay::new(None, 1, Arc::default()));
+        let (waiters, key) = (Arc::new(Waiters::new(relay)), (Cf::Default, Bytes::from("list")));
+        let announce = |store, since| waiters.note_remote(store, on_wire(&key), since);
+        announce(2, Some((1, 2)));
+        announce(3, Some((2, 3)));
+        let mut place = waiters.enter(std::slice::from_ref(&key), Some("list"), 7);
+        let mut defers = || match place.wakes.try_recv() {
+            Ok(Wake::Turn(baton)) => Some(baton.defers()),
+            _ => None,
+        };
+        waiters.wake(&key, || None);
+        assert_eq!(defers(), Some(true));
+        announce(2, None);
+        assert_eq!(defers(), None, "the client of store 3 is older too");
+        announce(3, Some((u64::MAX, 3)));
+        assert_eq!(defers(), Some(false));
+        announce(3, None);
+        assert_eq!(defers(), None, "it has had its turn");
     }
 }

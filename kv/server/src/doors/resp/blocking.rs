@@ -20,6 +20,9 @@ use crate::doors::hub::{Baton, Place, Unblocked, Wake};
 /// Interval at which a blocked client looks at its keys although nobody has woken it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
+/// Longest time for which a client leaves an element to an older one at another store.
+const COURTESY: Duration = Duration::from_millis(50);
+
 /// Bytes of further commands that are read from a blocked client, in order to notice that it leaves.
 const EARLY_BYTES_MAX: usize = 1 << 20;
 
@@ -122,11 +125,17 @@ async fn wait(
                 Wake::Unblocked(how) => return Err(how),
             },
         };
+        if let Some(baton) = baton.as_mut().filter(|it| rivalry(call).is_some() && it.defers()) {
+            look = look.min(Instant::now() + COURTESY);
+            baton.lacks(rivalry(call));
+            continue;
+        }
         if let Some(outcome) =
             retry(session, &call.resumed(waiting, rand::random()), baton.as_ref()).await
         {
             // It no longer counts as blocked when the baton goes on.
             drop(place);
+            baton.iter_mut().for_each(Baton::use_up);
             return Ok(outcome);
         }
         baton.iter_mut().for_each(|it| it.lacks(rivalry(call)));
@@ -137,17 +146,12 @@ async fn wait(
 /// Makes another attempt; `None` if the client goes on waiting, as it does while a leader is missing.
 async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) -> Option<Outcome> {
     session.begin();
-    if rivalry(call).is_some() {
-        if let Some(baton) = baton {
-            baton.let_older_go_first().await;
-        }
-        // An attempt is a write, and most that no local writer has caused would find nothing.
-        if baton.is_none_or(|it| it.writer.is_none()) {
-            let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
-            let looks: Vec<Command> = awaited(call).iter().map(look).collect();
-            let found = session.execute(Chunk::from(looks).into()).await.ok()?;
-            found.into_iter().find(|it| *it != Response::Count(0))?;
-        }
+    // An attempt is a write, and all but the first after a local write would mostly find nothing.
+    if rivalry(call).is_some() && !baton.is_some_and(Baton::is_fresh) {
+        let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
+        let looks: Vec<Command> = awaited(call).iter().map(look).collect();
+        let found = session.execute(Chunk::from(looks).into()).await.ok()?;
+        found.into_iter().find(|it| *it != Response::Count(0))?;
     }
     session.wakes.set_turn(baton);
     let outcome = match in_one_region(session, call).await {
