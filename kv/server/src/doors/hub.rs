@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engine::Cf;
+use futures_util::future::join_all;
 use node::Removed;
 use parking_lot::Mutex;
 use proto::doors::{Counts, DoorMessage, Question};
@@ -35,6 +36,10 @@ use crate::drive::Mode;
 
 /// Interval at which a changed setting is repeated, for the stores that have started since.
 const REPEAT_EVERY: Duration = Duration::from_secs(1);
+
+/// Number and bytes of a client's publications at which it waits for the other stores, whose queues would drop more.
+const UNANSWERED_MAX: usize = 24;
+const UNANSWERED_BYTES_MAX: usize = 64 << 10;
 
 /// The subscribers, blocked clients and scripts of a store.
 #[derive(Debug)]
@@ -126,6 +131,28 @@ impl Hub {
         let mut counts = self.answer(&question);
         counts.extend(self.relay.ask(question).await);
         counts
+    }
+
+    /// Sends publications in their order, and returns the number of receivers of each.
+    pub(crate) async fn publish(&self, publications: Vec<Question>) -> Vec<u64> {
+        let (mut left, mut receivers) = (publications.into_iter().peekable(), Vec::new());
+        while left.peek().is_some() {
+            let (mut asked, mut bytes) = (Vec::new(), 0);
+            while asked.len() < UNANSWERED_MAX
+                && bytes < UNANSWERED_BYTES_MAX
+                && let Some(question) = left.next()
+            {
+                if let Question::Publish(_, channel, Some(message)) = &question {
+                    bytes += channel.len() + message.len();
+                }
+                asked.push(self.ask(question));
+            }
+            // Each is sent when it is first polled, so they leave in order.
+            let answers = join_all(asked).await;
+            receivers
+                .extend(answers.iter().map(|it| it.iter().map(|(_, count)| count).sum::<u64>()));
+        }
+        receivers
     }
 
     fn answer(&self, question: &Question) -> Counts {

@@ -6,8 +6,8 @@
 //!      read            answered at once if that is allowed and no command waits in the chunk
 //!      write           joins the chunk, as do reads after it
 //!      scan, object    an operation of its own, as are commands that block or name several collections
-//!      script          joins the scripts before it, which run in a batch with those of other connections
-//!  at the end of the input: the chunk is executed, and all answers leave in one write
+//!      script, EXEC    joins its like in the pipeline, as does PUBLISH; scripts run in batches with those of other connections
+//!  at the end of the input: what is pending is executed, and all answers leave in one write
 //! ```
 //!
 //! Answers leave in the order of the commands, in the words of redis; the commands follow redis 7.0.
@@ -93,7 +93,7 @@ pub(crate) async fn serve(
         ..Limits::default()
     });
     let mut session = Session::new(context, mailbox, stream);
-    let mut scripts = Pipeline::new(batches);
+    let mut pipeline = Pipeline::new(batches);
     let (mut input, mut output) = (BytesMut::new(), BytesMut::new());
     while !context.is_stopping() && session.read(&mut input).await? {
         let mut begun = false;
@@ -106,9 +106,9 @@ pub(crate) async fn serve(
                         session.begin();
                         session.connection.begin();
                     }
-                    dispatch::run(&mut session, &mut scripts, command, &mut output).await;
+                    dispatch::run(&mut session, &mut pipeline, command, &mut output).await;
                     if output.len() >= FLUSH_BYTES {
-                        dispatch::complete(&mut session, &mut scripts, &mut output).await;
+                        dispatch::complete(&mut session, &mut pipeline, &mut output).await;
                         slowlog::lap(&mut session);
                         session.write(&mut output).await?;
                         session.count();
@@ -123,14 +123,14 @@ pub(crate) async fn serve(
                 Ok(None) => break,
                 Err(error) => {
                     context.metrics.rejected.protocol.inc();
-                    dispatch::complete(&mut session, &mut scripts, &mut output).await;
+                    dispatch::complete(&mut session, &mut pipeline, &mut output).await;
                     session.count();
                     Writer::new(&mut output, session.version).error(&error.to_string());
                     return connected(&mut session.stream).finish(&mut output).await;
                 }
             }
         }
-        dispatch::complete(&mut session, &mut scripts, &mut output).await;
+        dispatch::complete(&mut session, &mut pipeline, &mut output).await;
         slowlog::lap(&mut session);
         subscribe::deliver(&mut session, &mut output);
         if session.is_over {

@@ -25,6 +25,7 @@ mod maxmemory;
 mod native;
 mod notifications;
 mod peers;
+mod pipelines;
 mod recovery;
 mod redis_crate;
 mod regions;

@@ -5,7 +5,6 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use futures_util::future::join_all;
 use node::{Chunk, Command, Failure, Outcome, RequestError, Response};
 use types::layout::Key;
 
@@ -178,8 +177,7 @@ impl<'a> Attempts<'a> {
                 Ok(Some(done)) => {
                     hub.notifier.publish(events);
                     drop(self.reservation);
-                    // Each is sent when it is first polled, so they leave in order.
-                    join_all(publications.into_iter().map(|it| hub.ask(it))).await;
+                    hub.publish(publications).await;
                     return Ok(Some(done));
                 }
                 Err(Halt::Conflict) if number < ATTEMPTS_MIN || Instant::now() < self.deadline => {

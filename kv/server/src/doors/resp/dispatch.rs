@@ -1,14 +1,12 @@
 //! Dispatch of commands: looks each up in the table, and executes its next step.
 
-use std::sync::Arc;
-
 use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
 use super::args::is;
 use super::attempts::{self, Item};
-use super::batch::Batches;
-use super::pipeline::Pipeline;
+use super::exec::Planned;
+use super::pipeline::{Kind, Pipeline};
 use super::problem::{OUT_OF_MEMORY, Problem};
 use super::queued::Transaction;
 use super::render::Render;
@@ -16,30 +14,30 @@ use super::session::{Replies, Session};
 use super::spec::{Group, Spec, Step};
 use super::transaction::run_watch;
 use super::{
-    acl, blocking, database, exec, keyless, keys, objects, permissions, random_key, scan, slowlog,
+    acl, blocking, database, keyless, keys, objects, permissions, random_key, scan, slowlog,
     subscribe, table,
 };
 
-/// Executes the pending scripts or the pending chunk, and appends the answers. At most one of them has commands.
+/// Executes the pending commands of the pipeline or of the chunk, and adds the answers. At most one of them has commands.
 pub(super) async fn complete(
     session: &mut Session<'_>,
-    scripts: &mut Pipeline<'_>,
+    pipeline: &mut Pipeline<'_>,
     output: &mut BytesMut,
 ) {
-    scripts.complete(session, output).await;
+    pipeline.complete(session, output).await;
     session.complete(output).await;
 }
 
-/// Executes a command of a connection, or appends it to the chunk or to the scripts.
+/// Executes a command of a connection, or appends it to the chunk or to the pipeline.
 pub(super) async fn run(
     session: &mut Session<'_>,
-    scripts: &mut Pipeline<'_>,
+    pipeline: &mut Pipeline<'_>,
     command: Command,
     output: &mut BytesMut,
 ) {
     let replies = session.replies;
     if replies == Replies::All {
-        return run_one(session, scripts, command, output).await;
+        return run_one(session, pipeline, command, output).await;
     }
     session.complete(output).await;
     subscribe::deliver(session, output);
@@ -49,8 +47,8 @@ pub(super) async fn run(
     if replies == Replies::SkipNext {
         session.replies = Replies::SkipThis;
     }
-    run_one(session, scripts, command, output).await;
-    complete(session, scripts, output).await;
+    run_one(session, pipeline, command, output).await;
+    complete(session, pipeline, output).await;
     // `CLIENT REPLY ON` is answered itself.
     if session.replies != Replies::All && !is_pushed {
         output.truncate(answered);
@@ -62,14 +60,14 @@ pub(super) async fn run(
 
 async fn run_one(
     session: &mut Session<'_>,
-    scripts: &mut Pipeline<'_>,
+    pipeline: &mut Pipeline<'_>,
     command: Command,
     output: &mut BytesMut,
 ) {
     let spec = match table::find(&command) {
         Ok(spec) => spec,
         Err(problem) => {
-            complete(session, scripts, output).await;
+            complete(session, pipeline, output).await;
             session.context.metrics.resp.unknown.inc();
             let problem = refused(session, &command, problem);
             if is_web_request(command.name()) {
@@ -82,15 +80,14 @@ async fn run_one(
     };
     session.last = spec.name;
     if let Err(problem) = admit(session, spec, &command) {
-        complete(session, scripts, output).await;
+        complete(session, pipeline, output).await;
         refused(session, &command, problem).write(&mut Writer::new(output, session.version));
         return session.count_rejected(spec.index, output);
     }
-    let is_script = spec.is_script() && session.transaction.is_none();
-    // A script may follow scripts, and a command on keys may follow its like.
-    let joins = if scripts.is_empty() { spec.joins_chunk() } else { is_script };
+    let kind = Kind::of(session, spec);
+    let joins = pipeline.pending().map_or(spec.joins_chunk(), |pending| kind == Some(pending));
     if !joins {
-        complete(session, scripts, output).await;
+        complete(session, pipeline, output).await;
         slowlog::lap(session);
         if session.replies == Replies::All {
             subscribe::deliver(session, output);
@@ -105,14 +102,19 @@ async fn run_one(
         problem.write(&mut Writer::new(output, session.version));
         return session.count_rejected(spec.index, output);
     }
-    if is_script {
-        Box::pin(scripts.join(session, (spec, &command), output)).await;
-        return session.timed.push(command);
-    }
     let classes = session.context.hub.notifier.classes();
-    match acl::may_change_users(session, spec, &command) {
-        true => Box::pin(execute_and_share(session, scripts.batches, spec, &command, output)).await,
-        false => execute(session, scripts.batches, spec, &command, output).await,
+    match kind {
+        Some(Kind::Scripts) => {
+            Box::pin(pipeline.add_script(session, (spec, &command), output)).await
+        }
+        Some(Kind::Publications) => {
+            Box::pin(pipeline.add_publication(session, (spec, &command), output)).await
+        }
+        _ if acl::may_change_users(session, spec, &command) => {
+            pipeline.complete(session, output).await;
+            Box::pin(execute_and_share(session, pipeline, spec, &command, output)).await;
+        }
+        _ => execute(session, pipeline, spec, &command, output).await,
     }
     // The answer leaves only when all stores publish the new classes.
     let hub = &session.context.hub;
@@ -122,7 +124,7 @@ async fn run_one(
         Box::pin(hub.ask(setting)).await;
     }
     session.timed.push(command);
-    if !spec.joins_chunk() {
+    if !spec.joins_chunk() && pipeline.pending().is_none() {
         session.complete(output).await;
         slowlog::lap(session);
     }
@@ -149,14 +151,14 @@ fn admit(session: &mut Session<'_>, spec: &Spec, command: &Command) -> Result<()
 /// Executes a command that may change users, and answers once the cluster has the change.
 async fn execute_and_share(
     session: &mut Session<'_>,
-    batches: &Arc<Batches>,
+    pipeline: &mut Pipeline<'_>,
     spec: &Spec,
     command: &Command,
     output: &mut BytesMut,
 ) {
     let (context, before, answered) =
         (session.context, session.context.users.lines(), output.len());
-    execute(session, batches, spec, command, output).await;
+    execute(session, pipeline, spec, command, output).await;
     let Some((sync, local)) = context.user_sync() else { return };
     let has_changed = context.users.lines() != before;
     // The answers of a transaction stand, and its changes are sent again later.
@@ -173,7 +175,7 @@ async fn execute_and_share(
 /// Executes an admitted command, queues it, or appends it to the chunk.
 async fn execute(
     session: &mut Session<'_>,
-    batches: &Arc<Batches>,
+    pipeline: &mut Pipeline<'_>,
     spec: &Spec,
     command: &Command,
     output: &mut BytesMut,
@@ -192,7 +194,7 @@ async fn execute(
         problem.write(&mut writer);
         return session.count_rejected(spec.index, output);
     }
-    let mut writer = Writer::new(output, session.version);
+    let (mut writer, batches) = (Writer::new(output, session.version), pipeline.batches);
     let is_ok = match database::step(session, spec, command, &mut writer) {
         Ok(Step::Replied) => true,
         Ok(step @ (Step::Describe | Step::Ask)) => {
@@ -200,6 +202,10 @@ async fn execute(
         }
         Ok(Step::Call(call)) => {
             session.complete(output).await;
+            if Kind::of(session, spec) == Some(Kind::Transactions) {
+                let alone = (spec.index, vec![call.into()], None);
+                return Box::pin(pipeline.transactions.add(session, batches, alone, output)).await;
+            }
             Box::pin(blocking::run(session, batches, call, output)).await
         }
         Ok(Step::Script) => Box::pin(manage_functions(session, command, output)).await,
@@ -220,7 +226,9 @@ async fn execute(
             session.complete(output).await;
             objects::run(session, request, render, output).await
         }
-        Ok(Step::Transaction(it)) => Box::pin(exec::run(session, batches, it, output)).await,
+        Ok(Step::Transaction(it)) => {
+            return Box::pin(run_transaction(session, pipeline, (spec, it), output)).await;
+        }
         Ok(Step::Watch(keys)) => run_watch(session, keys, output).await,
         Ok(Step::RandomKey) => random_key::run(session, output).await,
         Ok(Step::Size) => keys::run_size(session, output).await,
@@ -238,6 +246,29 @@ async fn execute(
 /// in its body: as in redis, the connection is closed before they are read.
 fn is_web_request(name: &[u8]) -> bool {
     name.eq_ignore_ascii_case(b"post") || name.eq_ignore_ascii_case(b"host:")
+}
+
+/// `EXEC`
+async fn run_transaction(
+    session: &mut Session<'_>,
+    pipeline: &mut Pipeline<'_>,
+    (spec, transaction): (&Spec, Transaction),
+    output: &mut BytesMut,
+) {
+    let batches = pipeline.batches;
+    match Planned::new(session, transaction).await.into_plain() {
+        Ok((commands, answers)) => {
+            pipeline
+                .transactions
+                .add(session, batches, (spec.index, commands, Some(answers)), output)
+                .await;
+        }
+        Err(planned) => {
+            pipeline.complete(session, output).await;
+            let is_ok = planned.run(session, batches, output).await;
+            session.count_one(spec.index, is_ok, output);
+        }
+    }
 }
 
 /// `FUNCTION`

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use node::{Chunk, Command as NodeCommand, Failure, Outcome, Read, Response};
+use node::{Chunk, Command as NodeCommand, Failure, Op, Outcome, Read, Response};
 use proto::resp::{Command, Writer};
 use types::Call;
 
@@ -22,6 +22,7 @@ use super::{database, keyless, objects, permissions, random_key, script_cache};
 use crate::acl::Scope;
 
 /// Source of the answer to a queued command.
+#[derive(Debug)]
 enum Source {
     /// The last of the next responses, which are so many.
     Responses(usize, Render),
@@ -35,44 +36,109 @@ enum Source {
     Later(Command),
 }
 
-/// Executes the commands of a transaction, and appends their answers. Returns whether the transaction was executed.
-pub(super) async fn run(
-    session: &mut Session<'_>,
-    batches: &Arc<Batches>,
-    transaction: Transaction,
-    output: &mut BytesMut,
-) -> bool {
-    let (watched, database) = (std::mem::take(&mut session.watched), session.database);
-    let (mut items, mut sources) = (Vec::new(), Vec::with_capacity(transaction.queued.len()));
-    for (index, command) in transaction.queued {
-        let spec = &COMMANDS[index];
-        sources.push((
-            spec,
-            plan(session, spec, command, &mut items).await.unwrap_or_else(Source::Refused),
-        ));
+/// A transaction whose commands are parsed.
+#[derive(Debug)]
+pub(super) struct Planned {
+    watched: Vec<NodeCommand>,
+    items: Vec<Item>,
+    answers: Answers,
+}
+
+/// How the outcome of a transaction becomes its answer.
+#[derive(Debug)]
+pub(super) struct Answers {
+    sources: Vec<(&'static Spec, Source)>,
+    /// The numbers of the conditions of `WATCH`, and of the items.
+    conditions: usize,
+    items: usize,
+    /// The database before the transaction.
+    database: u8,
+}
+
+impl Planned {
+    pub(super) async fn new(session: &mut Session<'_>, transaction: Transaction) -> Planned {
+        let (watched, database) = (std::mem::take(&mut session.watched), session.database);
+        let (mut items, mut sources) = (Vec::new(), Vec::with_capacity(transaction.queued.len()));
+        for (index, command) in transaction.queued {
+            let spec = &COMMANDS[index];
+            sources.push((
+                spec,
+                plan(session, spec, command, &mut items).await.unwrap_or_else(Source::Refused),
+            ));
+        }
+        let answers = Answers { sources, conditions: watched.len(), items: items.len(), database };
+        Planned { watched, items, answers }
     }
-    let (conditions, len) = (watched.len(), items.len());
-    let outcome = execute(session, batches, watched, items).await;
-    let mut writer = Writer::new(output, session.version);
-    let mut is_ok = false;
-    match outcome {
-        Err(error) => write_error(&error, &mut writer),
-        Ok(responses) if let Some(reason) = abort_of(&responses, conditions + len) => {
-            writer.error(&format!("EXECABORT Transaction discarded because {reason}"));
-        }
-        Ok(responses)
-            if responses[..conditions.min(responses.len())].contains(&Response::Changed(false)) =>
-        {
-            writer.null_array();
-            is_ok = true;
-        }
-        Ok(responses) => {
-            answer(session, sources, &responses[conditions..], output).await;
-            return true;
+
+    /// Returns its commands, if it can be executed together with other transactions.
+    pub(super) fn into_plain(self) -> Result<(Vec<NodeCommand>, Answers), Planned> {
+        let is_plain = |it: &(_, Source)| matches!(it.1, Source::Responses(..));
+        match commands_of(&self.items) {
+            Some(commands)
+                if self.watched.is_empty()
+                    && !commands.is_empty()
+                    && commands.iter().all(names_keys)
+                    && self.answers.sources.iter().all(is_plain) =>
+            {
+                Ok((commands, self.answers))
+            }
+            _ => Err(self),
         }
     }
-    session.select(database);
-    is_ok
+
+    /// Executes it, and appends its answer. Returns whether that is no error.
+    pub(super) async fn run(
+        self,
+        session: &mut Session<'_>,
+        batches: &Arc<Batches>,
+        output: &mut BytesMut,
+    ) -> bool {
+        let (database, outcome) =
+            (self.answers.database, execute(session, batches, self.watched, self.items).await);
+        if !self.answers.is_executed(&outcome) {
+            session.select(database);
+        }
+        self.answers.write(session, outcome, output).await
+    }
+}
+
+impl Answers {
+    fn is_aborted(&self, responses: &[Response]) -> bool {
+        responses[..self.conditions.min(responses.len())].contains(&Response::Changed(false))
+    }
+
+    fn is_executed(&self, outcome: &Outcome) -> bool {
+        outcome.as_ref().is_ok_and(|it| {
+            abort_of(it, self.conditions + self.items).is_none() && !self.is_aborted(it)
+        })
+    }
+
+    /// Appends the answer of the transaction. Returns whether that is no error.
+    pub(super) async fn write(
+        self,
+        session: &mut Session<'_>,
+        outcome: Outcome,
+        output: &mut BytesMut,
+    ) -> bool {
+        let mut writer = Writer::new(output, session.version);
+        match outcome {
+            Err(error) => write_error(&error, &mut writer),
+            Ok(responses)
+                if let Some(reason) = abort_of(&responses, self.conditions + self.items) =>
+            {
+                writer.error(&format!("EXECABORT Transaction discarded because {reason}"));
+            }
+            Ok(responses) if self.is_aborted(&responses) => {
+                writer.null_array();
+                return true;
+            }
+            Ok(responses) => {
+                answer(session, self.sources, &responses[self.conditions..], output).await;
+                return true;
+            }
+        }
+        false
+    }
 }
 
 async fn answer(
@@ -103,7 +169,7 @@ async fn answer(
 }
 
 /// Returns the reason if none of `len` commands was executed because of a failure.
-fn abort_of(responses: &[Response], len: usize) -> Option<String> {
+pub(super) fn abort_of(responses: &[Response], len: usize) -> Option<String> {
     responses.iter().find_map(|response| match response {
         Response::Failed(it @ Failure::SeveralRegions) => Some(it.to_string()),
         Response::Failed(it @ Failure::OutOfMemory) => Some(format!("of: OOM {it}")),
@@ -178,6 +244,39 @@ async fn plan(
     Ok(source)
 }
 
+/// Returns the commands of items, if a node can execute them all.
+fn commands_of(items: &[Item]) -> Option<Vec<NodeCommand>> {
+    let command = |item: &Item| match item {
+        Item::Command(command) if !command.call().is_some_and(Call::needs_draft) => {
+            Some(command.clone())
+        }
+        _ => None,
+    };
+    items.iter().map(command).collect()
+}
+
+/// Whether a draft can execute a command atomically, as it cannot one on a range.
+fn names_keys(command: &NodeCommand) -> bool {
+    command.call().is_some() || !command.keys().is_empty()
+}
+
+fn is_divided(outcome: &Outcome) -> bool {
+    outcome.as_ref().is_ok_and(|it| it.contains(&Response::Failed(Failure::SeveralRegions)))
+}
+
+/// Executes an atomic chunk, or a single command, that names its keys: in a draft if it has collections in several regions.
+pub(super) async fn in_any_regions(
+    session: &mut Session<'_>,
+    batches: &Arc<Batches>,
+    chunk: Chunk,
+) -> Outcome {
+    let chunk = Arc::new(chunk);
+    match session.execute(Op::Commands(Arc::clone(&chunk))).await {
+        outcome if is_divided(&outcome) => batches.execute(session, chunk.commands.clone()).await,
+        outcome => outcome,
+    }
+}
+
 /// Executes items atomically, after the conditions of `WATCH`.
 async fn execute(
     session: &mut Session<'_>,
@@ -185,30 +284,21 @@ async fn execute(
     watched: Vec<NodeCommand>,
     items: Vec<Item>,
 ) -> Outcome {
-    let command = |item: &Item| match item {
-        Item::Command(command) if !command.call().is_some_and(Call::needs_draft) => {
-            Some(command.clone())
-        }
-        _ => None,
-    };
-    let Some(commands) = items.iter().map(command).collect::<Option<Vec<_>>>() else {
+    let Some(commands) = commands_of(&items) else {
         return attempts::run(session, watched, &items).await;
     };
-    // A draft does not make ranges atomic.
-    let names_keys = commands.iter().all(|it| it.call().is_some() || !it.keys().is_empty());
-    let chunk = Chunk { commands: [&watched[..], &commands].concat(), is_atomic: true };
+    let fits_draft = commands.iter().all(names_keys);
+    let chunk = Chunk { commands: [watched.clone(), commands].concat(), is_atomic: true };
     if chunk.commands.is_empty() {
         return Ok(Vec::new());
     }
-    match session.execute(chunk.into()).await? {
-        responses
-            if names_keys && responses.contains(&Response::Failed(Failure::SeveralRegions)) =>
-        {
-            match watched.is_empty() {
-                true => batches.execute(session, commands).await,
-                false => attempts::run(session, watched, &items).await,
-            }
+    if fits_draft && watched.is_empty() {
+        return in_any_regions(session, batches, chunk).await;
+    }
+    match session.execute(chunk.into()).await {
+        outcome if fits_draft && is_divided(&outcome) => {
+            attempts::run(session, watched, &items).await
         }
-        responses => Ok(responses),
+        outcome => outcome,
     }
 }

@@ -1,4 +1,4 @@
-//! Consecutive scripts in the input of a connection, which run together: [`Pipeline`].
+//! Consecutive scripts in the input of a connection, which run together: [`Scripts`].
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -7,13 +7,13 @@ use std::time::Instant;
 use bytes::BytesMut;
 use proto::resp::{Command, Writer};
 
-use super::attempt::Halt;
-use super::batch::{Batches, Verdict};
-use super::render::Render;
-use super::script::Eval;
-use super::script::runner::Ran;
-use super::session::Session;
-use super::spec::Spec;
+use crate::doors::resp::attempt::Halt;
+use crate::doors::resp::batch::{Batches, Verdict};
+use crate::doors::resp::render::Render;
+use crate::doors::resp::script::Eval;
+use crate::doors::resp::script::runner::Ran;
+use crate::doors::resp::session::Session;
+use crate::doors::resp::spec::Spec;
 
 /// Number of scripts at which they are run.
 const SCRIPTS_MAX: usize = 128;
@@ -21,28 +21,24 @@ const SCRIPTS_MAX: usize = 128;
 /// Bytes of arguments at which the scripts are run, and of answers at which these are sent.
 const BYTES_MAX: usize = 1 << 20;
 
-/// The scripts of a connection that have not been answered. Any other command [completes](Pipeline::complete) them first.
-#[derive(Debug)]
-pub(super) struct Pipeline<'a> {
-    pub(super) batches: &'a Arc<Batches>,
+/// The scripts of a connection that have not been answered.
+#[derive(Debug, Default)]
+pub(super) struct Scripts {
     /// Each with the index of its command in the table.
     scripts: VecDeque<(usize, Arc<Eval>)>,
     bytes: usize,
 }
 
-impl<'a> Pipeline<'a> {
-    pub(super) fn new(batches: &'a Arc<Batches>) -> Pipeline<'a> {
-        Pipeline { batches, scripts: VecDeque::new(), bytes: 0 }
-    }
-
+impl Scripts {
     pub(super) fn is_empty(&self) -> bool {
         self.scripts.is_empty()
     }
 
     /// Appends `EVAL`, `FCALL` or one of their kin, and runs the scripts once there are enough.
-    pub(super) async fn join(
+    pub(super) async fn add(
         &mut self,
         session: &mut Session<'_>,
+        batches: &Arc<Batches>,
         (spec, command): (&Spec, &Command),
         output: &mut BytesMut,
     ) {
@@ -51,11 +47,11 @@ impl<'a> Pipeline<'a> {
                 self.bytes += command.iter().map(<[u8]>::len).sum::<usize>();
                 self.scripts.push_back((spec.index, Arc::new(script)));
                 if self.scripts.len() >= SCRIPTS_MAX || self.bytes >= BYTES_MAX {
-                    self.complete(session, output).await;
+                    self.run(session, batches, output).await;
                 }
             }
             Err(problem) => {
-                self.complete(session, output).await;
+                self.run(session, batches, output).await;
                 problem.write(&mut Writer::new(output, session.version));
                 session.count_one(spec.index, false, output);
             }
@@ -63,19 +59,18 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Runs the scripts, and appends their answers.
-    pub(super) async fn complete(&mut self, session: &mut Session<'_>, output: &mut BytesMut) {
+    pub(super) async fn run(
+        &mut self,
+        session: &mut Session<'_>,
+        batches: &Arc<Batches>,
+        output: &mut BytesMut,
+    ) {
         self.bytes = 0;
-        if !self.scripts.is_empty() {
-            Box::pin(self.run(session, output)).await;
-        }
-    }
-
-    async fn run(&mut self, session: &mut Session<'_>, output: &mut BytesMut) {
         let (since, mut is_alone) = (Instant::now(), false);
         while !self.scripts.is_empty() {
             let count = if is_alone { 1 } else { self.scripts.len() };
             let scripts = self.scripts.iter().take(count).map(|it| Arc::clone(&it.1)).collect();
-            match self.batches.run(session, scripts, since, is_alone).await {
+            match batches.run(session, scripts, since, is_alone).await {
                 Verdict::Done(results) => {
                     results.into_iter().for_each(|it| self.answer(session, it, output));
                 }
