@@ -6,6 +6,7 @@
 //! themselves every second, in case a message was lost.
 
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use std::time::Duration;
@@ -26,6 +27,9 @@ const REMOTE_LIFE: Duration = Duration::from_secs(3);
 /// Longest time for which a writer's next command waits for the clients that it has woken.
 const HANDOVER: Duration = Duration::from_millis(250);
 
+/// The holder of a baton that no client has had yet.
+const START: Ticket = (0, 0);
+
 /// The queues of all keys.
 #[derive(Debug)]
 pub(crate) struct Waiters {
@@ -45,14 +49,23 @@ struct State {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// The clients here, each with the kind of elements that it competes for, if any.
-    local: BTreeMap<Ticket, (Option<&'static str>, mpsc::UnboundedSender<Wake>)>,
+    /// The clients here.
+    local: BTreeMap<Ticket, Waiter>,
     /// The oldest ticket at each other store, and until when it counts.
     remote: BTreeMap<u64, (Ticket, Instant)>,
     /// The ticket that the other stores were last told.
     announced: Option<Ticket>,
     /// The client that has left the last write to older ones at other stores.
     deferred: Option<Ticket>,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    /// The kind of elements that it competes for, if any.
+    kind: Option<&'static str>,
+    sender: mpsc::UnboundedSender<Wake>,
+    /// Whether it is the first holder of a baton from a local write, and so will probably be served.
+    is_claimed: bool,
 }
 
 impl Queue {
@@ -83,8 +96,10 @@ pub(crate) struct Baton {
     holder: Ticket,
     /// The kinds of elements that the key was found not to have.
     lacks: Vec<&'static str>,
-    /// Whether an earlier holder was served.
-    is_used: bool,
+    /// Whether it has [claimed](Waiter::is_claimed) its holder.
+    has_claim: bool,
+    /// Whether it has passed over claimed clients. It then goes to them last.
+    has_skipped: bool,
     /// Lives as long as the writer has to wait; `None` if the writer is at another store.
     pub(crate) writer: Option<mpsc::Sender<()>>,
 }
@@ -142,7 +157,8 @@ impl Waiters {
             keys.iter().map(|(cf, key)| (*cf, Bytes::copy_from_slice(key))).collect();
         let (ticket, (sender, wakes)) = (self.relay.ticket(), mpsc::unbounded_channel());
         for key in &keys {
-            self.update(key, |queue| drop(queue.local.insert(ticket, (kind, sender.clone()))));
+            let waiter = Waiter { kind, sender: sender.clone(), is_claimed: false };
+            self.update(key, |queue| drop(queue.local.insert(ticket, waiter)));
         }
         Place { waiters: Arc::clone(self), keys, ticket, connection, sender, wakes }
     }
@@ -211,14 +227,8 @@ impl Waiters {
     }
 
     fn start(self: &Arc<Self>, key: Key, writer: Option<mpsc::Sender<()>>) {
-        drop(Baton {
-            waiters: Arc::clone(self),
-            key,
-            holder: (0, 0),
-            lacks: Vec::new(),
-            is_used: false,
-            writer,
-        });
+        let (waiters, (lacks, has_claim, has_skipped)) = (Arc::clone(self), Default::default());
+        drop(Baton { waiters, key, holder: START, lacks, has_claim, has_skipped, writer });
     }
 
     /// Changes the queue of a key, which exists only while somebody waits.
@@ -276,16 +286,6 @@ impl Baton {
         self.lacks.extend(kind);
     }
 
-    /// Whether the key was just written here, and nobody has taken from it since.
-    pub(crate) fn is_fresh(&self) -> bool {
-        self.writer.is_some() && !self.is_used
-    }
-
-    /// Notes that the holder was served.
-    pub(crate) fn use_up(&mut self) {
-        self.is_used = true;
-    }
-
     /// Whether an older client is blocked on the key at another store. If so, a new baton starts here once none is.
     pub(crate) fn defers(&self) -> bool {
         let mut state = self.waiters.state.lock();
@@ -296,31 +296,43 @@ impl Baton {
     }
 
     /// Returns the next client that may find something.
-    fn next(&self) -> Option<(Ticket, mpsc::UnboundedSender<Wake>)> {
-        let state = self.waiters.state.lock();
-        let mut later = state
-            .queues
-            .get(&self.key)?
-            .local
-            .range(self.holder..)
-            .filter(|it| *it.0 != self.holder);
-        let (ticket, (_, sender)) =
-            later.find(|(_, (kind, _))| kind.is_none_or(|it| !self.lacks.contains(&it)))?;
-        Some((*ticket, sender.clone()))
+    fn next(&mut self) -> Option<(Ticket, mpsc::UnboundedSender<Wake>)> {
+        let mut state = self.waiters.state.lock();
+        let local = &mut state.queues.get_mut(&self.key)?.local;
+        if let Some(holder) = local.get_mut(&self.holder).filter(|_| self.has_claim) {
+            holder.is_claimed = false;
+        }
+        self.has_claim = false;
+        // Concurrent writes go to different clients, whose attempts then share a sync.
+        if self.holder == START
+            && self.writer.is_some()
+            && let Some((at, (ticket, free))) =
+                local.iter_mut().enumerate().find(|it| !it.1.1.is_claimed)
+        {
+            free.is_claimed = free.kind.is_some();
+            (self.has_claim, self.has_skipped) = (free.is_claimed, at > 0);
+            return Some((*ticket, free.sender.clone()));
+        }
+        let after = |ticket| {
+            let mut later = local.range((Bound::Excluded(ticket), Bound::Unbounded));
+            later.find(|(_, it)| it.kind.is_none_or(|kind| !self.lacks.contains(&kind)))
+        };
+        let skipped = || std::mem::take(&mut self.has_skipped).then(|| after(START))?;
+        let (ticket, waiter) = after(self.holder).or_else(skipped)?;
+        Some((*ticket, waiter.sender.clone()))
     }
 }
 
 impl Drop for Baton {
     fn drop(&mut self) {
         if let Some((holder, sender)) = self.next() {
-            let (waiters, key, lacks) =
-                (Arc::clone(&self.waiters), self.key.clone(), std::mem::take(&mut self.lacks));
             drop(sender.send(Wake::Turn(Baton {
-                waiters,
-                key,
+                waiters: Arc::clone(&self.waiters),
+                key: self.key.clone(),
                 holder,
-                lacks,
-                is_used: self.is_used,
+                lacks: std::mem::take(&mut self.lacks),
+                has_claim: self.has_claim,
+                has_skipped: self.has_skipped,
                 writer: self.writer.take(),
             })));
         }
@@ -367,5 +379,25 @@ mod tests {
         assert_eq!(defers(), Some(false));
         announce(3, None);
         assert_eq!(defers(), None, "it has had its turn");
+    }
+
+    #[test]
+    fn concurrent_writes_wake_different_clients_and_none_is_left_out() {
+        let relay = Arc::new(Relay::new(None, 1, Arc::default()));
+        let (waiters, key) = (Arc::new(Waiters::new(relay)), (Cf::Default, Bytes::from("list")));
+        let [mut older, mut younger] =
+            [1, 2].map(|id| waiters.enter(std::slice::from_ref(&key), Some("list"), id));
+        let take = |place: &mut Place| match place.wakes.try_recv() {
+            Ok(Wake::Turn(baton)) => baton,
+            other => panic!("no turn: {other:?}"),
+        };
+        let writer = Handover::default();
+        (0..2).for_each(|_| waiters.wake(&key, || Some(writer.sender.clone())));
+        let (mut first, second) = (take(&mut older), take(&mut younger));
+        first.lacks(Some("list"));
+        drop(first);
+        // The younger one is served, and the second write may have added more.
+        drop((younger, second));
+        take(&mut older);
     }
 }

@@ -135,7 +135,6 @@ async fn wait(
         {
             // It no longer counts as blocked when the baton goes on.
             drop(place);
-            baton.iter_mut().for_each(Baton::use_up);
             return Ok(outcome);
         }
         baton.iter_mut().for_each(|it| it.lacks(rivalry(call)));
@@ -146,8 +145,8 @@ async fn wait(
 /// Makes another attempt; `None` if the client goes on waiting, as it does while a leader is missing.
 async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) -> Option<Outcome> {
     session.begin();
-    // An attempt is a write, and all but the first after a local write would mostly find nothing.
-    if rivalry(call).is_some() && !baton.is_some_and(Baton::is_fresh) {
+    // An attempt is a write, and most that no local writer has caused would find nothing.
+    if rivalry(call).is_some() && baton.is_none_or(|it| it.writer.is_none()) {
         let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
         let looks: Vec<Command> = awaited(call).iter().map(look).collect();
         let found = session.execute(Chunk::from(looks).into()).await.ok()?;
