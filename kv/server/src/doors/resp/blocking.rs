@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 use types::layout::Key;
 use types::{Call, Group, Waiting};
 
-use super::attempts::{self, Item};
+use super::attempt::Attempt;
 use super::batch::Batches;
 use super::render::Render;
 use super::session::{Session, connected};
@@ -37,14 +37,11 @@ pub(super) async fn run(
     let may_block = call.spec().flags.contains(&"blocking");
     let place =
         may_block.then(|| waiters.enter(awaited(&call), rivalry(&call), session.connection.id));
-    let mut outcome = match in_one_region(session, &call).await {
-        Some(outcome) => outcome,
-        None => batches.execute(session, vec![call.clone().into()]).await,
-    };
+    let mut outcome = execute(session, batches, &call, may_block).await;
     if let Some((place, waiting)) = place.zip(waiting_of(&outcome)) {
         session.count();
         session.connection.names.lock().is_blocked = true;
-        let ended = wait(session, place, (&call, &waiting), output).await;
+        let ended = wait(session, batches, place, (&call, &waiting), output).await;
         session.connection.names.lock().is_blocked = false;
         // The wait counts neither as latency nor as a slow request.
         session.begin();
@@ -65,14 +62,30 @@ pub(super) async fn run(
     session.answer_all(Render::Called, &outcome, output)
 }
 
-/// Executes a call in the region of its keys; `None` if it needs a draft, as it does if they are in several.
-async fn in_one_region(session: &mut Session<'_>, call: &Call) -> Option<Outcome> {
-    if call.needs_draft() {
-        return None;
+/// Executes a call in the region of its keys, or in a draft if they are in several. With `may_find_nothing` it first looks
+/// whether it would block.
+async fn execute(
+    session: &mut Session<'_>,
+    batches: &Arc<Batches>,
+    call: &Call,
+    may_find_nothing: bool,
+) -> Outcome {
+    let command = Command::from(call.clone());
+    if !call.needs_draft() {
+        let outcome = session.execute(Chunk::from(vec![command.clone()]).into()).await;
+        if !matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)])) {
+            return outcome;
+        }
     }
-    let outcome = session.execute(Chunk::from(vec![call.clone().into()]).into()).await;
-    let is_refused = matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)]));
-    (!is_refused).then_some(outcome)
+    // Finding nothing needs no commit, which would hold the keys: any write since the client was queued wakes it.
+    if may_find_nothing
+        && rivalry(call).is_some()
+        && let Ok(response) = Attempt::default().execute(session, &command).await
+        && Called::of(&response).is_some_and(|it| it.waiting.is_some())
+    {
+        return Ok(vec![response]);
+    }
+    batches.execute(session, vec![command]).await
 }
 
 fn waiting_of(outcome: &Outcome) -> Option<Waiting> {
@@ -96,6 +109,7 @@ fn rivalry(call: &Call) -> Option<&'static str> {
 /// Tries a call again whenever its keys may have changed, until it has an outcome or its time is up.
 async fn wait(
     session: &mut Session<'_>,
+    batches: &Arc<Batches>,
     mut place: Place,
     (call, waiting): (&Call, &Waiting),
     output: &mut BytesMut,
@@ -131,7 +145,7 @@ async fn wait(
             continue;
         }
         if let Some(outcome) =
-            retry(session, &call.resumed(waiting, rand::random()), baton.as_ref()).await
+            retry(session, batches, &call.resumed(waiting, rand::random()), baton.as_ref()).await
         {
             // It no longer counts as blocked when the baton goes on.
             drop(place);
@@ -143,7 +157,12 @@ async fn wait(
 }
 
 /// Makes another attempt; `None` if the client goes on waiting, as it does while a leader is missing.
-async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) -> Option<Outcome> {
+async fn retry(
+    session: &mut Session<'_>,
+    batches: &Arc<Batches>,
+    call: &Call,
+    baton: Option<&Baton>,
+) -> Option<Outcome> {
     session.begin();
     // An attempt is a write, and most that no local writer has caused would find nothing.
     if rivalry(call).is_some() && baton.is_none_or(|it| it.writer.is_none()) {
@@ -153,11 +172,7 @@ async fn retry(session: &mut Session<'_>, call: &Call, baton: Option<&Baton>) ->
         found.into_iter().find(|it| *it != Response::Count(0))?;
     }
     session.wakes.set_turn(baton);
-    let outcome = match in_one_region(session, call).await {
-        Some(outcome) => outcome,
-        // A batch would not know that this client has the baton.
-        None => attempts::run(session, Vec::new(), &[Item::Command(call.clone().into())]).await,
-    };
+    let outcome = execute(session, batches, call, false).await;
     session.wakes.set_turn(None);
     let had_no_effect = outcome.as_ref().is_err_and(|it| it.effect() == Effect::None);
     (!had_no_effect && waiting_of(&outcome).is_none()).then_some(outcome)

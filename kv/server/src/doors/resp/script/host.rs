@@ -13,6 +13,9 @@ use crate::doors::resp::attempt::{Attempt, Halt};
 use crate::doors::resp::session::{Caller, Session};
 use crate::service::Mailbox;
 
+/// Why a script was stopped that nobody waits for.
+pub(super) const GONE: &str = "the client is gone";
+
 /// Executes the commands of scripts on their own thread. Only what the draft lacks goes through the worker.
 #[derive(Debug)]
 pub(super) struct Host {
@@ -45,7 +48,7 @@ impl Host {
                 biased;
                 result = action(&mut session, &mut self.attempt) => result,
                 // A worker that has stopped would never answer.
-                _ = self.awaited.changed() => Err(Halt::refused("the client is gone")),
+                _ = self.awaited.changed() => Err(Halt::refused(GONE)),
             }
         });
         session.count_lookups();

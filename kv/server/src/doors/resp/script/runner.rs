@@ -12,7 +12,7 @@ use proto::store::response_bytes;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
-use super::host::Host;
+use super::host::{GONE, Host};
 use super::{Eval, Rights, Target, function_of};
 use crate::doors::resp::attempt::{Attempt, Halt};
 use crate::doors::resp::session::Session;
@@ -102,6 +102,9 @@ fn run_all(host: &Rc<RefCell<Host>>, scripts: &[Arc<Eval>]) -> Result<Results, H
 fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
     let mut host = shared.borrow_mut();
     (host.caller, host.error_code) = (script.caller.clone(), None);
+    if host.is_abandoned() {
+        return Err(Halt::refused(GONE));
+    }
     host.written_before = host.attempt.draft.written_bytes();
     let (found, call) = match &script.target {
         Target::Script(found) => (Ok(found.clone()), None),
