@@ -11,6 +11,9 @@ use crate::layout::Kind;
 use crate::reply::{NO_KEY, Reply, Result};
 use crate::workspace::{Collection, Workspace};
 
+/// Number of entries in a node of a stream of Redis, by default.
+const NODE_ENTRIES: u64 = 100;
+
 /// Number of entries and deliveries that `FULL` shows by default.
 const SHOWN: usize = 10;
 
@@ -85,9 +88,9 @@ fn progress(space: &Workspace<'_>, group: &Group) -> Result<Fields> {
 fn summary(space: &Workspace<'_>, stream: &Collection) -> Result<Fields> {
     Ok(vec![
         ("length", stream.len().into()),
-        // There is no such tree, but clients expect the fields.
-        ("radix-tree-keys", Reply::Integer(0)),
-        ("radix-tree-nodes", Reply::Integer(0)),
+        // There is no such tree. Clients expect the fields, and that they grow with the stream.
+        ("radix-tree-keys", stream.len().div_ceil(NODE_ENTRIES).into()),
+        ("radix-tree-nodes", (stream.len().div_ceil(NODE_ENTRIES) + 1).into()),
         ("last-generated-id", Id(stream.header.last_id).into()),
         ("max-deleted-entry-id", Id(stream.header.deleted_id).into()),
         ("entries-added", stream.header.counter.into()),

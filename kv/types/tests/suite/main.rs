@@ -228,3 +228,13 @@ fn a_hyperloglog_has_the_size_and_the_estimate_that_it_has_in_redis() {
     keys.run("bitfield text set u8 200 1");
     assert!(keys.run("pfadd text a").starts_with("-WRONGTYPE Key is not a valid HyperLogLog"));
 }
+
+/// Redis's own suite adds entries until there are more than 20.
+#[test]
+fn the_nodes_that_a_stream_reports_grow_with_it() {
+    let mut keys = Keys::default();
+    (0..201).for_each(|_| drop(keys.run("xadd s * f v")));
+    let info = keys.run("xinfo stream s");
+    let after = info.split_once("radix-tree-keys").unwrap().1;
+    assert_eq!(after.chars().find(char::is_ascii_digit), Some('3'), "{info}");
+}
