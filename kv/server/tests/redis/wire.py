@@ -35,6 +35,10 @@ def command(*words: bytes | str | int) -> list[bytes]:
     return [word if isinstance(word, bytes) else str(word).encode() for word in words]
 
 
+def encode(words: Command) -> bytes:
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(it), it) for it in words)
+
+
 class Connection:
     """A connection to a port of the loopback interface. Its methods raise OSError if the server breaks it."""
 
@@ -51,8 +55,9 @@ class Connection:
         self.send(command(*words))
         return self.read()
 
-    def send(self, words: Command) -> None:
-        self._socket.sendall(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(it), it) for it in words))
+    def send(self, *commands: Command) -> None:
+        """Sends commands in one write."""
+        self._socket.sendall(b"".join(map(encode, commands)))
 
     def read(self) -> Reply:
         line = self._input.readline()
