@@ -117,7 +117,7 @@ python-check: ## lint new Python with ruff, and check its types with mypy
 	ruff check --no-cache --config .ci/ruff.toml
 	MYPYPATH=kv/sql/tests/interop:kv/bench/kit mypy --strict --follow-imports silent --untyped-calls-exclude cluster \
 	  --cache-dir target/mypy $(filter-out $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
-	mypy --strict --cache-dir target/mypy-redis $(filter $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
+	MYPYPATH=kv/bench/kit mypy --strict --cache-dir target/mypy-redis $(filter $(REDIS_TESTS)/%,$(PYTHON_SOURCE))
 
 released-api: ## compile the examples and public-API tests of the newest release against today's libraries
 	CARGO='$(CARGO)' .ci/released-api $(RELEASE)
@@ -205,7 +205,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The Redis protocol. ARGS chooses the server: --stores 5, --sync always, --port 6380 or --redis.
-.PHONY: test-redis-suite test-redis-differential test-redis-programs redis-release
+.PHONY: test-redis-suite test-redis-differential test-redis-pipelines test-redis-programs bench-redis-programs redis-release
 REDIS_PYTHON = BIN=target/release $(PYTHON) -B
 
 redis-release:
@@ -217,8 +217,14 @@ test-redis-suite: redis-release ## run Redis's own tests on it (REDIS_SOURCE=che
 test-redis-differential: redis-release ## compare random commands with redis-server 7.0 (ARGS='--stores 5 --seed 1')
 	$(REDIS_PYTHON) $(REDIS_TESTS)/differential.py $(ARGS)
 
+test-redis-pipelines: redis-release ## the same for random pipelines of commands, transactions and scripts
+	$(REDIS_PYTHON) $(REDIS_TESTS)/pipelines.py $(ARGS)
+
 test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other programs of Redis on it (ARGS='--stores 5 celery')
 	$(REDIS_PYTHON) $(REDIS_TESTS)/programs.py $(ARGS)
+
+bench-redis-programs: redis-release ## compare the rates of BullMQ, a rate limiter and blocking pops with redis-server (ARGS='--stores 3')
+	PYTHONPATH=kv/bench/kit $(REDIS_PYTHON) $(REDIS_TESTS)/rates.py $(ARGS)
 
 # The SQL server.
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql

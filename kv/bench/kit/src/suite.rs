@@ -54,6 +54,11 @@ pub const ALL: &[Suite] = &[
         "One store beside Redis",
         &[("RUNS", "1"), ("REQUESTS", "50000"), ("PIPELINES", "1")],
     ),
+    suite(
+        "redis-programs",
+        "Queues, a rate limiter and a cache beside Redis",
+        &[("ARGS", "--runs 1")],
+    ),
     suite("pools", "Server threads and read pools", &[("RUNS", "1")]),
     suite(
         "cluster",
