@@ -60,6 +60,12 @@ impl Relay {
         (self.last_ticket.fetch_add(1, Relaxed), self.store)
     }
 
+    /// Makes all further tickets later than one of another store. Otherwise a store whose clock is ahead would wait for
+    /// those that the others take after it.
+    pub(super) fn observe(&self, (time, _): Ticket) {
+        self.last_ticket.fetch_max(time.saturating_add(1), Relaxed);
+    }
+
     /// Returns a store whose release lacks collections, if there is one. It would skip their raft entries.
     pub(crate) fn outdated_store(&self) -> Option<u64> {
         let cluster = self.cluster.as_ref()?;

@@ -75,6 +75,7 @@ impl Reservations {
     }
 
     pub(super) fn note_remote(&self, ticket: Ticket, keys: Vec<doors::Key>, ms: u64) {
+        self.relay.observe(ticket);
         let keys = keys.into_iter().filter_map(|(cf, key)| Some((Cf::from_number(cf)?, key)));
         self.insert(ticket, keys.collect(), Duration::from_millis(ms), true);
     }
@@ -140,5 +141,24 @@ impl Drop for Reservation<'_> {
         if self.is_urgent {
             self.all.relay.broadcast(&DoorMessage::Release(self.ticket));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_store_whose_clock_is_ahead_gets_its_turn() {
+        let reservations = Reservations::new(Arc::new(Relay::new(None, 1, Arc::default())));
+        let (keys, ahead) = (BTreeSet::from([(Cf::Default, "key".into())]), (u64::MAX / 2, 2));
+        reservations.note_remote(ahead, vec![(Cf::Default as u8, "key".into())], 10_000);
+        let mut later = reservations.begin();
+        assert_eq!(later.renew(&keys, LEASE_MAX, false).now_or_never(), None, "it waits");
+        assert!(later.is_urgent, "it tells the other store, whose scripts would spoil its attempt");
+        reservations.release(ahead);
+        assert_eq!(later.renew(&keys, LEASE_MAX, false).now_or_never(), Some(()));
     }
 }

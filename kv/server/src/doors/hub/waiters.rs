@@ -200,6 +200,7 @@ impl Waiters {
     ) {
         let (Some(cf), now) = (Cf::from_number(cf), Instant::now()) else { return };
         let key = (cf, key);
+        since.into_iter().for_each(|ticket| self.relay.observe(ticket));
         self.update(&key, |queue| match since {
             // The key may have been written here before this store knew.
             Some(ticket) if queue.remote.insert(store, (ticket, now + REMOTE_LIFE)).is_none() => {
@@ -375,7 +376,7 @@ mod tests {
         assert_eq!(defers(), Some(true));
         announce(2, None);
         assert_eq!(defers(), None, "the client of store 3 is older too");
-        announce(3, Some((u64::MAX, 3)));
+        announce(3, Some((u64::MAX / 2, 3)));
         assert_eq!(defers(), Some(false));
         announce(3, None);
         assert_eq!(defers(), None, "it has had its turn");

@@ -107,7 +107,7 @@ fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
     }
     host.written_before = host.attempt.draft.written_bytes();
     let (found, call) = match &script.target {
-        Target::Script(found) => (Ok(found.clone()), None),
+        Target::Script(found) => (Ok(found).cloned(), None),
         Target::Function(words) => {
             let found =
                 host.block_on(async |session, attempt| function_of(session, attempt, words).await);
