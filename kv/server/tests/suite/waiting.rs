@@ -1,5 +1,7 @@
 //! Clients that wait: in blocking commands, and for publications.
 
+use std::time::{Duration, Instant};
+
 use testkit::wait_until;
 
 use crate::collections::{FLAGS, check};
@@ -73,4 +75,18 @@ fn a_subscriber_that_does_not_read_is_cut_off() {
         .take_while(|_| publisher.run_words(&[b"PUBLISH", b"news", &message]) == "1")
         .count();
     assert!((32..200).contains(&taken), "{taken}");
+}
+
+#[test]
+fn a_writer_waits_for_a_chain_of_blocked_moves_across_regions() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let mut there = block(&cluster, 1, "BRPOPLPUSH a z 0", 1);
+    let mut back = block(&cluster, 1, "BRPOPLPUSH z b 0", 2);
+    let mut writer = cluster.client(1);
+    let begun = Instant::now();
+    writer.expect("RPUSH a job", "1");
+    let len = writer.run("LLEN b");
+    // A writer waits no longer than this.
+    assert!(len == "1" || begun.elapsed() >= Duration::from_millis(250), "the job is on its way");
+    assert_eq!([&mut there, &mut back].map(next), ["\"job\""; 2]);
 }

@@ -93,7 +93,9 @@ impl Batches {
         }
         let lost = || (Verdict::Failed(Halt::Error(RequestError::lost())), None);
         let (verdict, handover) = receiver.await.unwrap_or_else(|_| lost());
-        session.wakes.add_handover(handover);
+        if let Some(handover) = handover {
+            session.wakes.add_handover(handover);
+        }
         session.is_leaderless = matches!(verdict.halt(), Some(Halt::Error(RequestError::NoLeader)));
         session.now = session.context.now();
         verdict

@@ -55,9 +55,15 @@ impl Wakes {
         self.turn = baton.map(|it| (it.key().clone(), it.writer.clone()));
     }
 
-    /// Adds the wait for the clients that a batch of scripts has woken.
-    pub(super) fn add_handover(&mut self, handover: Option<Handover>) {
-        self.handover = handover.or(self.handover.take());
+    /// Adds the wait for the clients that a batch of scripts has woken. With a baton, it is the baton's writer that waits.
+    pub(super) fn add_handover(&mut self, handover: Handover) {
+        let Some((_, writer)) = &self.turn else { return self.handover = Some(handover) };
+        if let Some(writer) = writer.clone() {
+            tokio::spawn(async move {
+                handover.finish().await;
+                drop(writer);
+            });
+        }
     }
 
     /// Takes the wait for the woken clients, if there are any. As in Redis, they are served before the next command.
