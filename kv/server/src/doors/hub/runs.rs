@@ -44,7 +44,6 @@ impl Runs {
     }
 
     /// Counts a run as overdue from `busy-reply-threshold` on.
-    #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
     pub(crate) fn note_age(&self, run: &Run, age: Duration) {
         let ms = self.busy_after_ms.load(Relaxed);
         if ms > 0 && age >= Duration::from_millis(ms) && !run.is_overdue.swap(true, Relaxed) {

@@ -1,14 +1,17 @@
 //! The server as a running script sees it: [`Host`].
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::resp::{Value, Version};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use super::interpreter::Server;
 use super::{Rights, calls};
 use crate::doors::context::Context;
+use crate::doors::hub::Run;
 use crate::doors::resp::attempt::{Attempt, Halt};
 use crate::doors::resp::session::{Caller, Session};
 use crate::service::Mailbox;
@@ -35,7 +38,6 @@ pub(super) struct Host {
     pub(super) halt: Option<Halt>,
 }
 
-#[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
 impl Host {
     /// Runs an action in a session of the caller, and blocks while it waits for the node.
     pub(super) fn block_on<T>(
@@ -56,8 +58,14 @@ impl Host {
         result
     }
 
-    /// `redis.call`. Returns `None` if the script must stop.
-    pub(super) fn call(&mut self, words: &[Bytes], version: Version) -> Option<Value> {
+    /// Whether nobody could get the reply of the running script.
+    pub(super) fn is_abandoned(&self) -> bool {
+        self.awaited.has_changed().is_err() || self.caller.gate.connection().has_ended()
+    }
+}
+
+impl Server for Host {
+    fn call(&mut self, words: &[Bytes], version: Version) -> Option<Value> {
         let has_written = self.attempt.draft.written_bytes() > self.written_before;
         // As in Redis, a script that has begun to write may go on.
         let rights = Rights { allows_oom: self.rights.allows_oom || has_written, ..self.rights };
@@ -67,14 +75,13 @@ impl Host {
             .ok()
     }
 
-    /// `redis.acl_check_cmd`
-    pub(super) fn may_call(&self, words: &[Bytes]) -> Result<bool, String> {
+    fn may_call(&self, words: &[Bytes]) -> Result<bool, String> {
         let session = Session::detached(&self.context, &self.mailbox, self.caller.clone());
         calls::may_call(&session, words)
     }
 
-    /// Whether nobody could get the reply of the running script.
-    pub(super) fn is_abandoned(&self) -> bool {
-        self.awaited.has_changed().is_err() || self.caller.gate.connection().has_ended()
+    fn poll(&self, run: &Run, age: Duration) -> bool {
+        self.context.hub.runs.note_age(run, age);
+        !self.is_abandoned()
     }
 }

@@ -1,13 +1,29 @@
 //! Lua on threads beside the workers: [`Program`]. A server that is built without the feature `scripts` refuses them.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use proto::resp::{Value, Version};
 use serde::{Deserialize, Serialize};
 
+use crate::doors::hub::Run;
 #[cfg(not(feature = "scripts"))]
 pub(crate) use absent::{Program, STACK_BYTES};
 #[cfg(feature = "scripts")]
 pub(crate) use present::{Program, STACK_BYTES};
+
+/// What a running script asks of the server.
+#[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
+pub(crate) trait Server {
+    /// `redis.call`. Returns `None` if the script must stop.
+    fn call(&mut self, words: &[Bytes], version: Version) -> Option<Value>;
+
+    /// `redis.acl_check_cmd`
+    fn may_call(&self, words: &[Bytes]) -> Result<bool, String>;
+
+    /// Notes for how long the script has run. Returns whether its reply is still awaited.
+    fn poll(&self, run: &Run, age: Duration) -> bool;
+}
 
 /// A library whose body has run without an error.
 #[derive(Debug)]
@@ -37,8 +53,7 @@ mod present {
     use lua::{Interpreter, Library, Script, Stop};
     use tokio::task::spawn_blocking;
 
-    use super::super::host::Host;
-    use super::{Bytes, Function, Registered, Value, Version};
+    use super::{Bytes, Function, Registered, Server, Value, Version};
     use crate::doors::hub::Run;
     use crate::doors::resp::problem::Problem;
 
@@ -64,7 +79,7 @@ mod present {
 
     /// The way from a script to the server.
     struct Line {
-        host: Rc<RefCell<Host>>,
+        server: Rc<RefCell<dyn Server>>,
         run: Arc<Run>,
     }
 
@@ -123,14 +138,14 @@ mod present {
         }
 
         /// Runs it on this thread, with its keys and its arguments. The error says why it was stopped.
-        pub(in super::super) fn run(
+        pub(crate) fn run(
             &self,
-            host: Rc<RefCell<Host>>,
+            server: Rc<RefCell<dyn Server>>,
             run: Arc<Run>,
             [keys, arguments]: [&[Bytes]; 2],
             version: Version,
         ) -> Result<Value, &'static str> {
-            let line = Box::new(Line { host, run: Arc::clone(&run) });
+            let line = Box::new(Line { server, run: Arc::clone(&run) });
             let result = INTERPRETER.with_borrow_mut(|it| match self {
                 Program::Script(script) => it.run(script, keys, arguments, version, line),
                 Program::Function(library, name) => {
@@ -175,11 +190,11 @@ mod present {
             if self.is_stopped() {
                 return Err(Stop);
             }
-            self.host.borrow_mut().call(&words, version).ok_or(Stop)
+            self.server.borrow_mut().call(&words, version).ok_or(Stop)
         }
 
         fn may_call(&mut self, words: Vec<Bytes>) -> Result<bool, String> {
-            self.host.borrow().may_call(&words)
+            self.server.borrow().may_call(&words)
         }
 
         fn log(&mut self, level: u8, message: &[u8]) {
@@ -187,9 +202,8 @@ mod present {
         }
 
         fn is_stopped(&mut self) -> bool {
-            let (host, age) = (self.host.borrow(), self.run.begun.elapsed());
-            host.context.hub.runs.note_age(&self.run, age);
-            host.is_abandoned() || self.run.is_killed() || age >= TIME_MAX
+            let age = self.run.begun.elapsed();
+            !self.server.borrow().poll(&self.run, age) || self.run.is_killed() || age >= TIME_MAX
         }
     }
 
@@ -226,8 +240,7 @@ mod absent {
     use std::rc::Rc;
     use std::sync::Arc;
 
-    use super::super::host::Host;
-    use super::{Bytes, Registered, Value, Version};
+    use super::{Bytes, Registered, Server, Value, Version};
     use crate::doors::hub::Run;
     use crate::doors::resp::problem::Problem;
 
@@ -275,9 +288,9 @@ mod absent {
             match *self {}
         }
 
-        pub(in super::super) fn run(
+        pub(crate) fn run(
             &self,
-            _: Rc<RefCell<Host>>,
+            _: Rc<RefCell<dyn Server>>,
             _: Arc<Run>,
             _: [&[Bytes]; 2],
             _: Version,

@@ -131,7 +131,12 @@ fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
             drop(host);
             let listed = context.hub.runs.begin(call);
             let inputs = [&script.names[..], &script.arguments];
-            let result = program.run(Rc::clone(shared), Arc::clone(&listed.run), inputs, version);
+            let result = program.run(
+                Rc::<RefCell<Host>>::clone(shared),
+                Arc::clone(&listed.run),
+                inputs,
+                version,
+            );
             host = shared.borrow_mut();
             result.map_err(|reason| host.halt.take().unwrap_or_else(|| Halt::refused(reason)))?
         }
