@@ -25,7 +25,7 @@ fn counts(count: i64) -> Outcome {
     Ok(vec![Response::Integer(count); 2])
 }
 
-/// Gives store 1 all chunks at once. Returns their outcomes, and the number of entries that they have taken.
+/// Submits all chunks to store 1 in one round. Returns their outcomes, and the number of raft entries proposed.
 fn together(chunks: Vec<Chunk>) -> (Vec<Outcome>, u64) {
     let mut cluster = Cluster::hibernating(2, ReadMode::Quorum);
     let calls = 1000..1000 + chunks.len() as u64;

@@ -133,6 +133,11 @@ impl Hub {
         counts
     }
 
+    /// Asks all stores, and returns the sum of their numbers.
+    pub(crate) async fn count(&self, question: Question) -> u64 {
+        self.ask(question).await.iter().map(|(_, count)| count).sum()
+    }
+
     /// Sends publications in their order, and returns the number of receivers of each.
     pub(crate) async fn publish(&self, publications: Vec<Question>) -> Vec<u64> {
         let (mut left, mut receivers) = (publications.into_iter().peekable(), Vec::new());
@@ -145,12 +150,10 @@ impl Hub {
                 if let Question::Publish(_, channel, Some(message)) = &question {
                     bytes += channel.len() + message.len();
                 }
-                asked.push(self.ask(question));
+                asked.push(self.count(question));
             }
             // Each is sent when it is first polled, so they leave in order.
-            let answers = join_all(asked).await;
-            receivers
-                .extend(answers.iter().map(|it| it.iter().map(|(_, count)| count).sum::<u64>()));
+            receivers.extend(join_all(asked).await);
         }
         receivers
     }

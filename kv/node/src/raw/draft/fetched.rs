@@ -40,7 +40,7 @@ pub(super) struct Known {
     view: Option<usize>,
 }
 
-/// What was fetched, and the views that stand in for fetches.
+/// Reads keys from a [`Fetched`], and the elements of a key from the view in which that key was found.
 pub(super) struct Viewed<'a> {
     pub(super) fetched: &'a Fetched,
     pub(super) views: &'a [RegionView],

@@ -72,6 +72,15 @@ impl Queue {
     fn has_remote_before(&self, ticket: Ticket) -> bool {
         self.remote.values().any(|(other, until)| *other < ticket && *until > Instant::now())
     }
+
+    /// Ends the deferral if no older client is left at another store. Returns whether it did.
+    fn end_deferral(&mut self) -> bool {
+        let is_over = self.deferred.is_some_and(|it| !self.has_remote_before(it));
+        if is_over {
+            self.deferred = None;
+        }
+        is_over
+    }
 }
 
 /// Why a blocked client goes on.
@@ -210,10 +219,7 @@ impl Waiters {
             None => drop(queue.remote.remove(&store)),
         });
         let mut state = self.state.lock();
-        let is_next = state.queues.get_mut(&key).is_some_and(|queue| {
-            let is_next = queue.deferred.is_some_and(|it| !queue.has_remote_before(it));
-            queue.deferred.take_if(|_| is_next).is_some()
-        });
+        let is_next = state.queues.get_mut(&key).is_some_and(Queue::end_deferral);
         if state.swept.is_none_or(|it| it + REMOTE_LIFE < now) {
             state.swept = Some(now);
             state

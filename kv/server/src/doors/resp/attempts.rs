@@ -52,7 +52,7 @@ impl Item {
     }
 }
 
-/// What an attempt executes.
+/// Commands or scripts that [`Attempts`] runs on a new draft until it commits.
 pub(super) trait Work {
     type Done;
 

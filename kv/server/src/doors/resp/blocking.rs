@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use node::{Called, Chunk, Command, Failure, Outcome, Read, Response};
+use node::{Called, Chunk, Command, Outcome, Read, Response};
 use proto::outcome::Effect;
 use proto::resp::Writer;
 use tokio::time::{Instant, sleep_until};
@@ -13,6 +13,7 @@ use types::{Call, Group, Waiting};
 
 use super::attempt::Attempt;
 use super::batch::Batches;
+use super::exec::is_divided;
 use super::render::Render;
 use super::session::{Session, connected};
 use crate::doors::hub::{Baton, Place, Unblocked, Wake};
@@ -73,7 +74,7 @@ async fn execute(
     let command = Command::from(call.clone());
     if !call.needs_draft() {
         let outcome = session.execute(Chunk::from(vec![command.clone()]).into()).await;
-        if !matches!(outcome.as_deref(), Ok([Response::Failed(Failure::SeveralRegions)])) {
+        if !is_divided(&outcome) {
             return outcome;
         }
     }

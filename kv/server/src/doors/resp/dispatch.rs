@@ -208,7 +208,7 @@ async fn execute(
             }
             Box::pin(blocking::run(session, batches, call, output)).await
         }
-        Ok(Step::Script) => Box::pin(manage_functions(session, command, output)).await,
+        Ok(Step::Script) => Box::pin(run_unbatched(session, command, output)).await,
         Ok(Step::Swap(databases)) => {
             let outcome =
                 Box::pin(attempts::run(session, Vec::new(), &[Item::Swap(databases)])).await;
@@ -271,8 +271,8 @@ async fn run_transaction(
     }
 }
 
-/// `FUNCTION`
-async fn manage_functions(
+/// Runs `FUNCTION`, or a script in the leaderless mode, outside any batch.
+async fn run_unbatched(
     session: &mut Session<'_>,
     command: &Command,
     output: &mut BytesMut,

@@ -42,6 +42,8 @@ pub(super) struct Planned {
     watched: Vec<NodeCommand>,
     items: Vec<Item>,
     answers: Answers,
+    /// The database before the transaction.
+    database: u8,
 }
 
 /// How the outcome of a transaction becomes its answer.
@@ -51,8 +53,6 @@ pub(super) struct Answers {
     /// The numbers of the conditions of `WATCH`, and of the items.
     conditions: usize,
     items: usize,
-    /// The database before the transaction.
-    database: u8,
 }
 
 impl Planned {
@@ -66,8 +66,8 @@ impl Planned {
                 plan(session, spec, command, &mut items).await.unwrap_or_else(Source::Refused),
             ));
         }
-        let answers = Answers { sources, conditions: watched.len(), items: items.len(), database };
-        Planned { watched, items, answers }
+        let answers = Answers { sources, conditions: watched.len(), items: items.len() };
+        Planned { watched, items, answers, database }
     }
 
     /// Returns its commands, if it can be executed together with other transactions.
@@ -93,10 +93,9 @@ impl Planned {
         batches: &Arc<Batches>,
         output: &mut BytesMut,
     ) -> bool {
-        let (database, outcome) =
-            (self.answers.database, execute(session, batches, self.watched, self.items).await);
+        let outcome = execute(session, batches, self.watched, self.items).await;
         if !self.answers.is_executed(&outcome) {
-            session.select(database);
+            session.select(self.database);
         }
         self.answers.write(session, outcome, output).await
     }
@@ -260,7 +259,8 @@ fn names_keys(command: &NodeCommand) -> bool {
     command.call().is_some() || !command.keys().is_empty()
 }
 
-fn is_divided(outcome: &Outcome) -> bool {
+/// Whether the node has refused a chunk because its collections are in several regions.
+pub(super) fn is_divided(outcome: &Outcome) -> bool {
     outcome.as_ref().is_ok_and(|it| it.contains(&Response::Failed(Failure::SeveralRegions)))
 }
 

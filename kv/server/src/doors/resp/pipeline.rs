@@ -46,7 +46,7 @@ pub(super) enum Kind {
 impl Kind {
     pub(super) fn of(session: &Session<'_>, spec: &Spec) -> Option<Kind> {
         match spec.name {
-            // Its commands on sets take another way, which would pass pending ones.
+            // There a command on a set runs at once, and so would overtake pending transactions.
             _ if session.context.config.is_leaderless() => None,
             "discard" | "watch" | "quit" | "reset" => None,
             _ if session.transaction.is_some() => Some(Kind::Transactions),

@@ -29,11 +29,6 @@ pub(super) fn publication(
     Ok(Some(Question::Publish(topic, bytes(command, 1), Some(bytes(command, 2)))))
 }
 
-/// Asks all stores, and returns the sum of their numbers.
-pub(super) async fn count(session: &Session<'_>, question: Question) -> u64 {
-    session.context.hub.ask(question).await.iter().map(|(_, count)| count).sum()
-}
-
 /// Executes one of the commands, and appends its answer.
 pub(super) async fn run(
     session: &Session<'_>,
@@ -41,7 +36,7 @@ pub(super) async fn run(
     output: &mut BytesMut,
 ) -> Result<(), Problem> {
     if let Some(question) = publication(session, command)? {
-        let receivers = count(session, question).await;
+        let receivers = session.context.hub.count(question).await;
         Writer::new(output, session.version).integer(receivers.cast_signed());
         return Ok(());
     }

@@ -170,7 +170,7 @@ async fn answer(
                 let receivers = match attempt.receivers.entry((topic, channel.clone())) {
                     Entry::Occupied(known) => *known.get(),
                     Entry::Vacant(place) => *place.insert(
-                        publish::count(session, Question::Publish(topic, channel, None)).await,
+                        session.context.hub.count(Question::Publish(topic, channel, None)).await,
                     ),
                 };
                 Writer::new(output, session.version).integer(receivers.cast_signed());

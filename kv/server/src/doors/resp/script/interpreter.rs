@@ -12,7 +12,7 @@ pub(crate) use absent::{Program, STACK_BYTES};
 #[cfg(feature = "scripts")]
 pub(crate) use present::{Program, STACK_BYTES};
 
-/// What a running script asks of the server.
+/// Executes the commands of a running script, and tells the interpreter when to stop it.
 #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "no script runs"))]
 pub(crate) trait Server {
     /// `redis.call`. Returns `None` if the script must stop.
