@@ -52,6 +52,7 @@ mod read;
 mod record;
 mod reduce;
 mod scan;
+mod versions;
 mod visibility;
 
 pub use command::{Command, Executed, execute};

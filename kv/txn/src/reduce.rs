@@ -3,6 +3,8 @@
 //! They pass many more keys than they return, so they borrow from the engine, and look at the locks afterwards: in just
 //! the range that they have covered.
 
+use std::mem::take;
+
 use bytes::Bytes;
 use engine::{Cf, Direction, Next, Range, View, Visitor, Walk};
 use proto::txn::pushdown::Reducer;
@@ -11,6 +13,7 @@ use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
 use crate::keys::{TIMESTAMP_BYTES, invalid, range_of, user_key};
 use crate::lock::Lock;
 use crate::record::Record;
+use crate::versions::{Run, STEPS_MAX};
 use crate::visibility::{Meeting, meet};
 
 /// Maximum number of locks that one response reports.
@@ -23,8 +26,14 @@ struct Pass<'a> {
     ts: Timestamp,
     /// Number of further records after which the pass ends with the next key.
     records_left: usize,
-    /// Of a backward pass, the encoded key that it is at, and its newest visible record so far, which may be empty.
-    pending: (Vec<u8>, Vec<u8>),
+    /// The key that it is at.
+    run: Run,
+    /// That key's newest visible record so far, if the reducer has yet to get it. Otherwise it is empty.
+    pending: Vec<u8>,
+    /// Whether the reducer has got that key.
+    is_settled: bool,
+    /// Whether the walk has stopped in order to seek past that key.
+    seeks: bool,
     /// The encoded key after which the pass has ended early.
     last: Option<Vec<u8>>,
 }
@@ -44,8 +53,17 @@ pub fn reduce(
         return Ok(None);
     };
     let direction = if *reverse { Direction::Backward } else { Direction::Forward };
-    let (ts, pending) = (point.ts, (Vec::new(), Vec::new()));
-    let mut pass = Pass { view, reducer, ts, records_left: records_max, pending, last: None };
+    let mut pass = Pass {
+        view,
+        reducer,
+        ts: point.ts,
+        records_left: records_max,
+        run: Run::default(),
+        pending: Vec::new(),
+        is_settled: false,
+        seeks: false,
+        last: None,
+    };
     pass.run(range_of(start, end.as_deref()), direction)?;
     let last = pass.last.as_deref().map(user_key).transpose()?;
     let next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
@@ -82,6 +100,21 @@ fn blocking_locks(
 
 impl Pass<'_> {
     fn run(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
+        self.walk(range.clone(), direction)?;
+        while take(&mut self.seeks) {
+            if !self.is_settled {
+                let deciding = self.run.deciding(self.view, self.ts)?;
+                self.pending = deciding.map_or_else(Vec::new, |(_, record)| record.to_vec());
+            }
+            self.walk(self.run.beyond(&range, direction), direction)?;
+        }
+        match self.last {
+            None => self.settle_pending().map(|_| self.last = None),
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn walk(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
         let (view, mut failure) = (self.view, None);
         let mut visit = |key: &[u8], record: &[u8]| {
             self.visit(key, record, direction).unwrap_or_else(|error| {
@@ -90,11 +123,7 @@ impl Pass<'_> {
             })
         };
         view.walk(Walk::new(Cf::Write, range, direction), &mut Visitor::new(&mut visit))?;
-        match failure {
-            Some(error) => Err(error),
-            None if self.last.is_none() => self.settle_pending().map(|_| self.last = None),
-            None => Ok(()),
-        }
+        failure.map_or(Ok(()), Err)
     }
 
     fn visit(&mut self, key: &[u8], record: &[u8], direction: Direction) -> engine::Result<Next> {
@@ -103,31 +132,33 @@ impl Pass<'_> {
         let (parsed, _) = Record::parse(record).ok_or_else(|| invalid("a record"))?;
         let is_visible = parsed.is_visible() && !u64::from_be_bytes(*inverted) <= self.ts.0;
         self.records_left = self.records_left.saturating_sub(1);
-        if direction == Direction::Forward {
-            return Ok(match is_visible {
-                false => Next::Pair,
-                true if self.settle(key, record)? => Next::Prefix(key.len()),
-                true => Next::Stop,
-            });
-        }
-        // The oldest version comes first, so a key is settled when the next one begins.
-        if key != self.pending.0 {
-            if !self.settle_pending()? {
+        if key != self.run.key {
+            self.is_settled = false;
+            if !self.pending.is_empty() && !self.settle_pending()? {
                 return Ok(Next::Stop);
             }
-            key.clone_into(&mut self.pending.0);
         }
+        self.seeks = self.run.add(key) || self.is_settled;
+        if self.seeks {
+            return Ok(Next::Stop);
+        }
+        if is_visible && direction == Direction::Forward {
+            self.is_settled = true;
+            let skip = Next::PrefixUpTo { len: key.len(), keys: STEPS_MAX };
+            return Ok(if self.settle(key, record)? { skip } else { Next::Stop });
+        }
+        // Backward, the oldest version comes first, so a key is settled when the next one begins.
         if is_visible {
-            record.clone_into(&mut self.pending.1);
+            record.clone_into(&mut self.pending);
         }
         Ok(Next::Pair)
     }
 
     fn settle_pending(&mut self) -> engine::Result<bool> {
-        let (key, mut record) = std::mem::take(&mut self.pending);
+        let (key, mut record) = (take(&mut self.run.key), take(&mut self.pending));
         let goes_on = record.is_empty() || self.settle(&key, &record)?;
         record.clear();
-        self.pending = (key, record);
+        (self.run.key, self.pending) = (key, record);
         Ok(goes_on)
     }
 

@@ -4,13 +4,14 @@ use std::iter::Peekable;
 
 use bytes::{Bytes, BytesMut};
 use engine::{Cf, Direction, Entries, Pairs, Range, View};
-use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response};
+use proto::txn::{KeyError, Read, ReadPoint, RecordKind, Response, Timestamp};
 
 use crate::error::{Error, Result};
 use crate::keys::{invalid, range_of, split_version, user_key};
 use crate::lock::Lock;
 use crate::mvcc::Reader;
 use crate::record::Record;
+use crate::versions::{record_keys, records};
 use crate::visibility::{Meeting, locked_value, meet};
 
 /// Bytes of keys and values after which a part of a scan ends.
@@ -74,10 +75,16 @@ struct Found {
 }
 
 impl<'a> Cursor<'a> {
-    /// Begins a pass over a range of encoded keys, of which about `limit` will be taken.
-    fn new(view: &'a dyn View, range: Range, direction: Direction, limit: u32) -> Cursor<'a> {
-        let records = view.iter(Cf::Write, range.clone(), direction).peekable();
-        let ahead = view.keys(Cf::Write, range.clone(), direction);
+    /// Begins a pass at a timestamp over a range of encoded keys, of which about `limit` will be taken.
+    fn new(
+        view: &'a dyn View,
+        range: Range,
+        direction: Direction,
+        ts: Timestamp,
+        limit: u32,
+    ) -> Cursor<'a> {
+        let records = records(view, range.clone(), direction, ts).peekable();
+        let ahead = record_keys(view, range.clone(), direction);
         let windows = Windows {
             view,
             ahead,
@@ -150,7 +157,7 @@ impl<'a> Cursor<'a> {
 
 /// Executes a [`Read::Scan`], treating each key as a get would.
 ///
-/// Walk a `Cursor` over `range_of` the bounds with `peek` and `take`; `user_key` decodes a key. For
+/// Walk a `Cursor` over `range_of` the bounds, at `point.ts`, with `peek` and `take`; `user_key` decodes a key. For
 /// a lock, `meet` decides: `Stop` adds a `KeyError::Locked` and goes on, and `Through` uses
 /// `locked_value`. Otherwise a `Put` record has a value (`Reader::value_of`). With `keys_only`,
 /// values are empty.
@@ -165,7 +172,8 @@ pub(crate) fn scan(reader: Reader<'_>, read: &Read) -> Result<Response> {
         unreachable!("the caller has matched it")
     };
     let direction = if *reverse { Direction::Backward } else { Direction::Forward };
-    let mut cursor = Cursor::new(reader.view, range_of(start, end.as_deref()), direction, *limit);
+    let range = range_of(start, end.as_deref());
+    let mut cursor = Cursor::new(reader.view, range, direction, point.ts, *limit);
     let (mut pairs, mut locks, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, None);
     while let Some(encoded) = cursor.peek()? {
         let key = user_key(&encoded)?;

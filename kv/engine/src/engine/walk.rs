@@ -1,5 +1,7 @@
 //! A pass over a range that copies neither keys nor values: see [`View::walk`](crate::View::walk).
 
+use std::cell::Cell;
+
 use crate::{Cf, Direction, Range};
 
 /// The pairs of a walk.
@@ -34,6 +36,14 @@ pub enum Next {
     Prefix(usize),
     /// None.
     Stop,
+    /// As [`Next::Prefix`], but at most `keys` keys are skipped. A visitor that gets the same prefix again knows that a
+    /// new walk beyond it may be cheaper.
+    PrefixUpTo {
+        /// Length of the prefix.
+        len: usize,
+        /// Maximum number of skipped keys.
+        keys: usize,
+    },
 }
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Next;
@@ -43,27 +53,35 @@ pub struct Visitor<'a> {
     visit: Visit<'a>,
     /// Empty if no key is skipped.
     skipped: Vec<u8>,
+    /// The number of further keys that may be skipped.
+    skips_left: Cell<usize>,
 }
 
 impl<'a> Visitor<'a> {
     /// Wraps a function.
     pub fn new(visit: Visit<'a>) -> Visitor<'a> {
-        Visitor { visit, skipped: Vec::new() }
+        Visitor { visit, skipped: Vec::new(), skips_left: Cell::new(0) }
     }
 
     /// Whether the pair of a key is not wanted.
     #[must_use]
     pub fn skips(&self, key: &[u8]) -> bool {
-        !self.skipped.is_empty() && key.starts_with(&self.skipped)
+        let left = self.skips_left.get();
+        let skips = left > 0 && !self.skipped.is_empty() && key.starts_with(&self.skipped);
+        self.skips_left.set(left - usize::from(skips));
+        skips
     }
 
     /// Passes a pair on. Returns whether the walk continues.
     pub fn visit(&mut self, key: &[u8], value: &[u8]) -> bool {
         let next = (self.visit)(key, value);
-        self.skipped.clear();
-        if let Next::Prefix(len) = next {
-            self.skipped.extend_from_slice(&key[..len.min(key.len())]);
-        }
+        let (len, keys) = match next {
+            Next::Prefix(len) => (len, usize::MAX),
+            Next::PrefixUpTo { len, keys } => (len, keys),
+            Next::Pair | Next::Stop => (0, 0),
+        };
+        key[..len.min(key.len())].clone_into(&mut self.skipped);
+        self.skips_left.set(keys);
         next != Next::Stop
     }
 }

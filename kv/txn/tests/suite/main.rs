@@ -7,5 +7,6 @@ mod model;
 mod pessimistic;
 mod reduce;
 mod scan;
+mod versions;
 
 use txn_testkit::store;

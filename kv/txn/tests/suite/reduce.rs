@@ -8,7 +8,7 @@ use proto::txn::{KeyError, Read, ReadPoint, Response};
 use crate::store::{Store, b, only_error, prewrite, put, ts};
 
 /// Keeps all pairs, up to a number.
-struct Keep(Vec<(Bytes, Bytes)>, usize);
+pub(crate) struct Keep(pub(crate) Vec<(Bytes, Bytes)>, pub(crate) usize);
 
 impl Reducer for Keep {
     fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
