@@ -197,6 +197,34 @@ fn every_other_write_meets_a_deferred_lock() {
 }
 
 #[test]
+fn the_next_holder_of_a_lock_is_proposed_with_the_commit_before_it() {
+    let mut world = World::new(in_memory);
+    let patient =
+        |start_ts| PessimisticLock { takes_newest: true, wait_ms: 1000, ..lock(&["a"], start_ts) };
+    world.run(patient(200));
+    let [second, third] = [210, 220].map(|start_ts| world.send(patient(start_ts)));
+    let before = world.proposed();
+    // Nothing is committed while the followers are silent.
+    world.cluster.silent.extend(STORES.into_iter().filter(|it| *it != world.leader));
+    world.send(commit(&["a"], 200));
+    assert_eq!((world.proposed(), world.response(second)), (before + 2, None));
+    world.cluster.silent.clear();
+    let txn::Response::Locked { values, .. } = world.wait(second) else { panic!() };
+    assert_eq!((values, world.response(third)), (vec![Some("200".into())], None));
+}
+
+#[test]
+fn a_request_that_does_not_wait_is_refused_by_a_queue_without_an_entry() {
+    let mut world = World::new(in_memory);
+    world.run(PessimisticLock { takes_newest: true, ..lock(&["a"], 200) });
+    world.send(PessimisticLock { wait_ms: 1000, ..lock(&["a"], 210) });
+    world.cluster.silent.extend(STORES.into_iter().filter(|it| *it != world.leader));
+    let before = world.proposed();
+    assert!(matches!(error(&world.run(lock(&["a"], 220))), KeyError::Locked(_)));
+    assert_eq!(world.proposed(), before);
+}
+
+#[test]
 fn the_owner_drops_only_the_locks_that_it_does_not_need() {
     let mut world = World::new(in_memory);
     world.run(lock(&["a", "b", "c"], 200));

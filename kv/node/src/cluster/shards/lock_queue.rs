@@ -5,6 +5,9 @@
 //! nor cost an entry. Of those that wait for the same key one is executed at a time: the others would only meet its lock.
 //! The oldest transaction goes first, since it is the most likely to hold locks that others need.
 //!
+//! A waiter that takes the newest version does not wait until the holder's last step is applied. It is proposed right
+//! behind that step, so a hot key changes hands in one round of raft instead of two.
+//!
 //! Waits are reported to the scheduler, which detects deadlocks over all regions, and again when the lock has passed to
 //! another transaction. The one that would close a cycle is refused.
 
@@ -14,9 +17,11 @@ use bytes::Bytes;
 use mark::mark;
 use proto::outcome::{Response, Time};
 use proto::txn::{
-    KeyError, PessimisticLock, Response as TxnResponse, Timestamp, WaitFor, Write as Step,
+    CommitMode, KeyError, PessimisticLock, Response as TxnResponse, Target, Timestamp, WaitFor,
+    Write as Step,
 };
 
+use super::trials::deferrable;
 use super::view::RoundView;
 use crate::cluster::job::{Now, RoutedWrite};
 use crate::cluster::trial::only_step;
@@ -86,15 +91,48 @@ impl<R> LockQueue<R> {
         let Some(request) = is_new.then(|| patient_request(&write.chunk)).flatten() else {
             return Some(write);
         };
-        let is_ahead = |it: &&Waiting<R>| {
-            request.keys.contains(&it.wait.key)
-                && ![it.wait.holder, it.wait.waiter].contains(&request.start_ts)
-        };
-        let Some(ahead) = self.waiting.values().find(is_ahead) else { return Some(write) };
+        let Some(ahead) = self.ahead_of(request) else { return Some(write) };
         let (lock, refusal) =
             ((ahead.wait.key.clone(), ahead.wait.holder), first_error(&ahead.refusal));
         self.add(write, lock, refusal, now);
         None
+    }
+
+    /// Returns the refusal of a request for locks in memory that does not wait, if others wait for one of its keys. It
+    /// would cost an entry to learn the same. The refusal may name an earlier holder.
+    pub(super) fn refusal_of(&self, write: &RoutedWrite<R>) -> Option<Vec<Response>> {
+        let request = deferrable(write).filter(|it| it.wait_ms == 0)?;
+        Some(first_error(&self.ahead_of(request)?.refusal))
+    }
+
+    /// Takes the requests that follow a chunk into the log, since it ends the locks for which they wait.
+    pub(super) fn release_behind(&mut self, chunk: &Chunk) -> Vec<Boxed<R>> {
+        let Some(step) =
+            only_step(chunk).filter(|it| !self.waiting.is_empty() && unlocks(&it.write))
+        else {
+            return Vec::new();
+        };
+        let (Target::Keys(keys), holder) = (step.write.target(), step.write.start_ts()) else {
+            return Vec::new();
+        };
+        let keys: HashSet<&Bytes> = keys.into_iter().collect();
+        // One that is being executed comes first, so that no other is taken for its key.
+        let mut queued: Vec<_> =
+            self.waiting.values_mut().filter(|it| keys.contains(&it.wait.key)).collect();
+        queued.sort_by_key(|it| (it.write.is_some(), it.wait.waiter));
+        let mut served = HashSet::new();
+        queued.retain(|it| served.insert(it.wait.key.clone()) && it.wait.holder == holder);
+        let takes_newest =
+            |write: &mut Boxed<R>| patient_request(&write.chunk).is_some_and(|it| it.takes_newest);
+        queued.into_iter().filter_map(|it| it.write.take_if(takes_newest)).collect()
+    }
+
+    /// Returns another transaction that waits for a key of a request.
+    fn ahead_of(&self, request: &PessimisticLock) -> Option<&Waiting<R>> {
+        self.waiting.values().find(|it| {
+            request.keys.contains(&it.wait.key)
+                && ![it.wait.holder, it.wait.waiter].contains(&request.start_ts)
+        })
     }
 
     fn add(
@@ -210,6 +248,15 @@ fn patient_request(chunk: &Chunk) -> Option<&PessimisticLock> {
     match &only_step(chunk)?.write {
         Step::PessimisticLock(request) if request.wait_ms > 0 => Some(request),
         _ => None,
+    }
+}
+
+/// Whether a step usually leaves its keys without a lock.
+fn unlocks(step: &Step) -> bool {
+    match step {
+        Step::Prewrite(prewrite) => prewrite.mode == CommitMode::OnePhase,
+        Step::Commit { .. } | Step::Rollback { .. } | Step::PessimisticRollback { .. } => true,
+        _ => false,
     }
 }
 

@@ -74,6 +74,9 @@ impl<R> Writes<R> {
     pub(super) fn submit(&mut self, core: &mut Core<R>, write: Boxed<R>) {
         let Some(write) = core.holds.queue_behind_others(write) else { return };
         let Some(write) = self.locks.queue_behind_others(write, core.now) else { return };
+        if let Some(refusal) = self.locks.refusal_of(&write) {
+            return self.end(core, Event::Done(write.job, Ok(refusal)));
+        }
         let region = write.target.region;
         let led = involves_watches(&write.chunk).then(|| leadership(&core.regions, region));
         let proposed = self.proposed.values().map(|it| &*it.chunk);
@@ -156,13 +159,18 @@ impl<R> Writes<R> {
         }
     }
 
-    /// Proposes a write after the deferred locks and the trials on its keys.
+    /// Proposes a write after the deferred locks and the trials on its keys, and before the waiters that it frees.
     fn propose_in_order(&mut self, core: &mut Core<R>, write: Boxed<R>) {
         let locks = self.deferred.take_touched(&write.chunk, core.now);
         for earlier in locks.into_iter().chain(self.trials.take_touched(&write.chunk)) {
             self.propose(core, earlier);
         }
+        let successors = self.locks.release_behind(&write.chunk);
         self.propose(core, write);
+        for successor in successors {
+            mark!("a request for a lock follows the holder's last step into the log");
+            self.submit(core, successor);
+        }
     }
 
     /// Proposes the locks that have been deferred long enough. That wakes a region that hibernates.
