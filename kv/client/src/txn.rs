@@ -12,6 +12,7 @@
 //! primary, and resolves the lock: [`locks`].
 
 mod cluster;
+mod finishing;
 mod options;
 mod requests;
 
@@ -27,6 +28,7 @@ mod commit;
 mod garbage;
 mod large;
 mod pessimistic;
+mod rewrite;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

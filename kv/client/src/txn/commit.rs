@@ -102,10 +102,12 @@ impl Transaction {
             }
         };
         // Committed. A client that encounters a remaining lock first resolves it too.
+        let noted = txns.finishing.note(start_ts, commit_ts);
         txns.cluster.clone().spawn(Box::pin(async move {
             for keys in keys.chunks(STEP_KEYS) {
                 drop(txns.step(Write::Commit { keys: keys.to_vec(), start_ts, commit_ts }).await);
             }
+            drop(noted);
         }));
         Ok(commit_ts)
     }

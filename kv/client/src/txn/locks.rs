@@ -5,8 +5,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::scheduler;
 use proto::txn::{
-    CheckTxnStatus, KeyError, LockInfo, ReadPoint, Response, StatusAction, Timestamp, TxnStatus,
-    WaitFor, Write,
+    CheckTxnStatus, KeyError, LockInfo, LockKind, ReadPoint, Response, StatusAction, Timestamp,
+    TxnStatus, WaitFor, Write,
 };
 use tokio::sync::oneshot;
 
@@ -17,11 +17,17 @@ use crate::error::{Error, Result};
 /// Longest time for which a request waits for other transactions' locks.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// Shortest limit of that time.
+const WAIT_MIN: Duration = Duration::from_millis(1);
+
 /// Time to live of locks in milliseconds. A transaction that takes longer renews them.
 pub(super) const LOCK_TTL_MS: u64 = 3000;
 
 /// Time in milliseconds after which the scheduler is told again that a transaction still waits.
 const WAIT_KNOWN_MS: u64 = 1000;
+
+/// Time in milliseconds for which a request waits in a store's queue before it asks whether the holder is alive.
+const TRUST_MS: u64 = 250;
 
 /// Maximum number of keys that one request locks, commits or rolls back.
 pub(super) const STEP_KEYS: usize = 1024;
@@ -51,6 +57,8 @@ pub(super) struct Patience {
     pauses: u32,
     /// Whether the request waits in the queue of a store instead of being sent again and again.
     is_queued: bool,
+    /// Whether the next request waits although nobody has checked the holder.
+    is_trusting: bool,
     /// Time in milliseconds until a lock that it met expires.
     expires_ms: u64,
     /// Longest wait; `None` means [`WAIT_MAX`].
@@ -69,17 +77,37 @@ impl Patience {
 
     /// Limits the wait. Locks that are met first are resolved in any case: their transactions may have ended.
     pub(super) fn at_most(self, limit: Duration) -> Patience {
-        Patience { limit: Some(limit.max(Duration::from_millis(1))), ..self }
+        Patience { limit: Some(limit.max(WAIT_MIN)), ..self }
     }
 
-    /// Returns the time in milliseconds for which a store should let the next request wait. It is 0 until the
-    /// scheduler knows of the wait, and ends when the lock may have expired.
+    /// Begins the wait without checking the holders, if these are the first locks that it meets and none has expired.
+    /// Most end within moments, and the store reports the wait itself. Returns whether it does so.
+    pub(super) fn trust(&mut self, errors: &[KeyError], now: Timestamp) -> bool {
+        let is_fresh =
+            |it: &KeyError| matches!(it, KeyError::Locked(lock) if !lock.is_expired(now));
+        self.is_trusting =
+            self.since.is_none() && !self.never_waits() && errors.iter().all(is_fresh);
+        if self.is_trusting {
+            self.since = Some(now);
+        }
+        self.is_trusting
+    }
+
+    /// Whether it has the least limit, which only lets a commit in progress finish.
+    fn never_waits(&self) -> bool {
+        self.limit == Some(WAIT_MIN)
+    }
+
+    /// Returns the time in milliseconds for which a store should let the next request wait. Unless it
+    /// [trusts](Patience::trust) the holder, that is 0 until the scheduler knows of the wait, and ends when the lock may
+    /// have expired.
     pub(super) fn wait_ms(&mut self) -> u64 {
+        let limit_ms = self.limit.unwrap_or(WAIT_MAX).as_millis() as u64;
         match self.told {
+            None if self.is_trusting => TRUST_MS.min(limit_ms),
             None => 0,
             Some(_) => {
                 let pause_ms = self.next_pause().as_millis() as u64;
-                let limit_ms = self.limit.unwrap_or(WAIT_MAX).as_millis() as u64;
                 self.expires_ms.clamp(pause_ms, WAIT_KNOWN_MS).min(limit_ms)
             }
         }
@@ -149,6 +177,10 @@ impl Transactions {
                     self.roll_back(keys, start_ts).await?;
                 }
                 Fate::Later => point.ignored.push(start_ts),
+                // Reporting a wait that does not take place could make another transaction the victim of a deadlock.
+                Fate::Alive if patience.never_waits() && lock.kind == LockKind::Pessimistic => {
+                    return Err(Error::LockTimeout { after: WAIT_MIN });
+                }
                 Fate::Alive => {
                     is_alive = true;
                     patience.expires_ms = expires_ms;

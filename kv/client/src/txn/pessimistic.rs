@@ -27,6 +27,17 @@ struct Granted {
     is_durable: bool,
 }
 
+/// How a request for locks treats a version that is newer than its timestamp.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnNewer {
+    /// It locks that version.
+    Take,
+    /// It fails, and a second request locks that version.
+    Retry,
+    /// It fails.
+    Fail,
+}
+
 impl Transaction {
     /// Locks a key until this transaction ends, and reads its latest value. If another transaction holds the lock,
     /// waits for it up to the lock wait limit.
@@ -47,7 +58,7 @@ impl Transaction {
             keys.iter().cloned().partition(|it| self.is_in_memory(it));
         let mut values = BTreeMap::new();
         for keys in self.requests(&new) {
-            values.extend(keys.iter().zip(self.lock(keys, None).await?.values));
+            values.extend(keys.iter().zip(self.lock(keys, None, OnNewer::Retry).await?.values));
         }
         if !again.is_empty() {
             let latest = self.snapshot.txns().snapshot(ReadPoint::LATEST);
@@ -66,13 +77,44 @@ impl Transaction {
     /// # Errors
     /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
     pub async fn lock_keys(&mut self, keys: &[Bytes], read_ts: Timestamp) -> Result<bool> {
-        let is_locked = |key: &Bytes| self.writes.get(key).is_some_and(|it| it.is_locked);
-        let keys: Vec<Bytes> = keys.iter().filter(|key| !is_locked(key)).cloned().collect();
+        let keys: Vec<Bytes> = keys.iter().filter(|key| !self.has_locked(key)).cloned().collect();
         let mut is_unchanged = true;
         for keys in self.requests(&keys) {
-            is_unchanged &= self.lock(keys, Some(read_ts)).await?.since <= read_ts;
+            is_unchanged &= self.lock(keys, Some(read_ts), OnNewer::Retry).await?.since <= read_ts;
         }
         Ok(is_unchanged)
+    }
+
+    /// Locks a key as [`Transaction::lock_keys`] does, for a caller that has no use for a newer version. One that has
+    /// changed may stay unlocked: see [`Transaction::has_locked`].
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn lock_if_unchanged(&mut self, key: Bytes, read_ts: Timestamp) -> Result<bool> {
+        if self.has_locked(&key) {
+            return Ok(true);
+        }
+        let allows_memory = self.allows_memory_locks;
+        match self.lock(&[key], Some(read_ts), OnNewer::Fail).await {
+            Err(Error::Conflict { source }) if is_newer_version(&source) => {
+                // Any late copy of the request meets the same version.
+                self.allows_memory_locks = allows_memory;
+                Ok(false)
+            }
+            granted => Ok(granted?.since <= read_ts),
+        }
+    }
+
+    /// Locks a key only during the commit, which fails if the key has changed since the start. That takes no request of
+    /// its own, and keeps nobody out before.
+    pub fn lock_at_commit(&mut self, key: Bytes) {
+        self.change(key);
+    }
+
+    /// Whether it remembers a pessimistic lock on a key.
+    #[must_use]
+    pub fn has_locked(&self, key: &Bytes) -> bool {
+        self.writes.get(key).is_some_and(|it| it.is_locked)
     }
 
     /// Limits how long locking and committing wait for the locks of others. The default is ten seconds.
@@ -92,7 +134,8 @@ impl Transaction {
         let others: Vec<Bytes> =
             others.iter().filter(|it| !self.is_in_memory(it)).cloned().collect();
         for keys in others.chunks(STEP_KEYS) {
-            is_unchanged &= self.request_locks(keys, Some(read_ts), true).await?.since <= read_ts;
+            is_unchanged &=
+                self.request_locks(keys, Some(read_ts), OnNewer::Take).await?.since <= read_ts;
         }
         Ok(is_unchanged)
     }
@@ -122,14 +165,20 @@ impl Transaction {
     }
 
     /// Locks and remembers at least one key. Values are read if there is no `read_ts`.
-    async fn lock(&mut self, keys: &[Bytes], read_ts: Option<Timestamp>) -> Result<Granted> {
+    async fn lock(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+        on_newer: OnNewer,
+    ) -> Result<Granted> {
         // After a failure or a cancellation, a late copy of the request could replace a lost lock by one of another
         // version. So all further locks are durable then.
         let allows_memory = std::mem::take(&mut self.allows_memory_locks);
         // A key that is locked already may be newer than the start.
-        let is_locked = |key| self.writes.get(key).is_some_and(|it: &Change| it.is_locked);
-        let takes_newest = !allows_memory || keys.len() > MEMORY_KEYS || keys.iter().any(is_locked);
-        let granted = self.request_locks(keys, read_ts, takes_newest).await?;
+        let is_locked = |key| self.has_locked(key);
+        let is_durable = !allows_memory || keys.len() > MEMORY_KEYS || keys.iter().any(is_locked);
+        let on_newer = if is_durable { OnNewer::Take } else { on_newer };
+        let granted = self.request_locks(keys, read_ts, on_newer).await?;
         self.allows_memory_locks = allows_memory;
         if self.primary.is_none() {
             let (txns, primary) = (self.snapshot.txns(), keys[0].clone());
@@ -149,8 +198,9 @@ impl Transaction {
         &mut self,
         keys: &[Bytes],
         read_ts: Option<Timestamp>,
-        mut takes_newest: bool,
+        on_newer: OnNewer,
     ) -> Result<Granted> {
+        let mut takes_newest = on_newer == OnNewer::Take;
         self.check_failure()?;
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         let mut patience = Patience::in_queue(start_ts).at_most(self.lock_wait);
@@ -178,10 +228,13 @@ impl Transaction {
                     break (for_update_ts, Vec::new());
                 }
                 Response::Failed(mut errors) => {
-                    if !std::mem::replace(&mut takes_newest, true) {
+                    if !std::mem::replace(&mut takes_newest, true) && on_newer == OnNewer::Retry {
                         errors.retain(|it| !is_newer_version(it));
                     }
-                    self.overcome(errors, &mut patience).await?;
+                    // After a newer version, too, the next request is likely to meet a lock.
+                    if !patience.trust(&errors, start_ts.after_ms(age_ms)) {
+                        self.overcome(errors, &mut patience).await?;
+                    }
                 }
                 _ => return Err(unexpected()),
             }

@@ -9,6 +9,7 @@ use proto::txn::{KeyError, LockInfo, Read, ReadPoint, Response, Timestamp, Versi
 use proto::{Request, Response as AnyResponse, admin};
 
 use super::Cluster;
+use super::finishing::Finishing;
 use crate::client::Client;
 use crate::error::{Error, OTHER_REQUEST, Result};
 
@@ -19,13 +20,14 @@ pub(super) const LOCKS: u32 = 256;
 #[derive(Clone)]
 pub struct Transactions {
     pub(super) cluster: Arc<dyn Cluster>,
+    pub(super) finishing: Finishing,
 }
 
 impl Transactions {
     /// Returns the transactional API of a cluster.
     #[must_use]
     pub fn new(cluster: Arc<dyn Cluster>) -> Transactions {
-        Transactions { cluster }
+        Transactions { cluster, finishing: Finishing::default() }
     }
 
     /// See [`Client::timestamp`].

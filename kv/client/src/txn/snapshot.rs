@@ -155,8 +155,12 @@ impl Snapshot {
         let mut patience = Patience::new(None);
         loop {
             match self.txns.read_with(read(point.clone()), program).await? {
-                Response::Failed(errors) => {
-                    Box::pin(self.txns.resolve_for(&mut point, errors, &mut patience)).await?;
+                Response::Failed(mut errors) => {
+                    let met = errors.len();
+                    self.txns.finishing.explain(&mut errors, &mut point);
+                    if errors.len() == met {
+                        Box::pin(self.txns.resolve_for(&mut point, errors, &mut patience)).await?;
+                    }
                 }
                 response => return Ok(response),
             }
