@@ -22,6 +22,7 @@ mod local;
 mod named_locks;
 pub(crate) mod rows;
 mod statistics;
+mod turns;
 mod txn;
 
 use std::sync::Arc;
@@ -63,6 +64,10 @@ pub(crate) struct Store {
     confirmed: Mutex<Option<Duration>>,
     counters: counter::Batches,
     stripes: Arc<guard::Stripes>,
+    /// The keys that autocommit statements are writing.
+    turns: Arc<turns::Turns<Box<txn::Group>>>,
+    /// The rows that sessions have locked with `SKIP LOCKED`, which the others skip without a request.
+    picks: Arc<turns::Turns<()>>,
     pub(crate) statistics: statistics::Known,
     pub(crate) temp: Arc<TempSpace>,
 }
@@ -79,6 +84,8 @@ impl Store {
             confirmed: Mutex::default(),
             counters: Mutex::default(),
             stripes: Arc::default(),
+            turns: Arc::default(),
+            picks: Arc::default(),
             statistics: statistics::Known::default(),
             temp: Arc::default(),
         }

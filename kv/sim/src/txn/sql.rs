@@ -1,11 +1,12 @@
 //! Workload of SQL servers: the lists and the bank of [`workload`](super::workload), as statements.
 //!
-//! Each client is a SQL server with one session. Its statements run in [fibers](sql::Fiber), so the world's events drive
+//! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
 //! the planner, the executor and the commit as a runtime would.
 
 use std::sync::{Arc, LazyLock, PoisonError};
 
 use client::{Cluster, Transactions};
+use futures_util::future::join_all;
 use sql::{Fiber, Instance, Kind, Options, Rows, Session, Value};
 use tokio::runtime::{Builder, Runtime};
 
@@ -15,6 +16,9 @@ use crate::queue::Micros;
 
 /// Stack of a statement. Those of the workloads are shallow.
 const STACK_BYTES: usize = 1 << 20;
+
+/// Number of sessions of a crowd.
+const CROWD: usize = 5;
 
 /// Rows of each table.
 const ROWS: u64 = 4;
@@ -41,7 +45,8 @@ pub(crate) struct Connection(Option<Session>);
 
 /// A SQL server that runs the workload.
 pub(crate) struct SqlProgram {
-    program: Program,
+    program: Arc<Program>,
+    instance: Arc<Instance>,
     connection: Connection,
     /// The place of the current transaction in the log.
     number: usize,
@@ -121,7 +126,9 @@ impl SqlProgram {
     async fn start(program: Program) -> SqlProgram {
         loop {
             match connect(program.cluster.clone()).await {
-                Ok(connection) => return SqlProgram { program, connection, number: 0 },
+                Ok((instance, connection)) => {
+                    return SqlProgram { program: program.into(), instance, connection, number: 0 };
+                }
                 Err(_) => program.host.pause(THINK).await,
             }
         }
@@ -154,21 +161,47 @@ impl SqlProgram {
             1..5 => vec![self.read(id, "").await?],
             5..7 => self.scan().await?,
             7..10 => vec![self.balances(self.any_total()).await?],
-            10..14 => {
-                let (statement, step) = self.append(id, 0);
-                return self.commit(&statement, vec![step], false).await;
-            }
+            10..14 => return self.autocommit(id, self.random(3) > 0).await,
             14..16 => {
-                let (from, to) = (id, (id + 1) % ROWS);
-                let transfer = format!(
-                    "UPDATE accounts SET balance = balance + IF(id = {from}, -1, 1) WHERE id IN ({from}, {to})"
-                );
-                return self.commit(&transfer, Vec::new(), false).await;
+                self.crowd(id).await?;
+                Vec::new()
             }
             16..26 => return self.appends().await,
             _ => return self.transfer().await,
         };
         self.note(Outcome::Committed, steps);
+        Ok(())
+    }
+
+    /// Appends to a list, or else makes a transfer from an account, in one statement.
+    async fn autocommit(&mut self, id: u64, appends: bool) -> sql::Result<()> {
+        if appends {
+            let (statement, step) = self.append(id, 0);
+            return self.commit(&statement, vec![step], false).await;
+        }
+        let (from, to) = (id, (id + 1) % ROWS);
+        let transfer = format!(
+            "UPDATE accounts SET balance = balance + IF(id = {from}, -1, 1) WHERE id IN ({from}, {to})"
+        );
+        self.commit(&transfer, Vec::new(), false).await
+    }
+
+    /// Lets several sessions write at once, mostly the same row, so that their statements share commits.
+    async fn crowd(&self, id: u64) -> sql::Result<()> {
+        let (mut statements, appends) = (Vec::new(), self.random(3) > 0);
+        for _ in 0..CROWD {
+            let mut connection = Connection::open(&self.instance).await?;
+            connection.query(SET_UP[0]).await?;
+            let (program, instance) = (self.program.clone(), self.instance.clone());
+            let mut member = SqlProgram { program, instance, connection, number: 0 };
+            let id = (id + u64::from(self.random(4) == 0)) % ROWS;
+            statements.push(async move {
+                member.begin();
+                member.autocommit(id, appends).await
+            });
+        }
+        // Errors are recorded in the log.
+        join_all(statements).await;
         Ok(())
     }
 
@@ -261,7 +294,7 @@ impl SqlProgram {
     }
 
     fn begin(&mut self) {
-        let Program { place, host, log, .. } = &self.program;
+        let Program { place, host, log, .. } = &*self.program;
         let mut log = log.lock().unwrap_or_else(PoisonError::into_inner);
         self.number = log.len();
         let (begin, end, outcome) = (host.now(), Micros::MAX, Outcome::Aborted);
@@ -290,12 +323,13 @@ impl SqlProgram {
     }
 }
 
-async fn connect(cluster: Arc<dyn Cluster>) -> sql::Result<Connection> {
-    let mut connection = Connection::open(&open(cluster).await?).await?;
+async fn connect(cluster: Arc<dyn Cluster>) -> sql::Result<(Arc<Instance>, Connection)> {
+    let instance = open(cluster).await?;
+    let mut connection = Connection::open(&instance).await?;
     for statement in SET_UP {
         connection.query(statement).await?;
     }
-    Ok(connection)
+    Ok((instance, connection))
 }
 
 fn read_of(row: &[Value]) -> Step {

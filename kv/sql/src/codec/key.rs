@@ -61,6 +61,11 @@ pub(crate) fn guard(key: &[u8], stripe: u8) -> Vec<u8> {
     [table, b"_g", rest, &[stripe]].concat()
 }
 
+/// Whether a key is a row, an index entry or a guard, and not one of the catalog.
+pub(crate) fn is_of_table(key: &[u8]) -> bool {
+    key.starts_with(b"t")
+}
+
 pub(crate) fn is_guard(key: &[u8]) -> bool {
     key.starts_with(b"t") && key.get(..ROW_PREFIX_BYTES).is_some_and(|it| it.ends_with(b"_g"))
 }

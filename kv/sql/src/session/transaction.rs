@@ -144,7 +144,7 @@ impl Session {
             return if access == Access::Read {
                 Txn::begin(store, options.clone())?.read(body)
             } else {
-                store.transact(options, body)
+                store.autocommit(options, body)
             };
         };
         txn.options.lock_wait = options.lock_wait;

@@ -116,8 +116,10 @@ impl Commit {
                 (writes.keys().cloned().collect(), inner.start_ts());
             interrupt.block_on(&store.runtime, inner.lock_keys(&keys, start_ts))??;
         }
+        let mut inner = with_writes(inner, writes);
+        interrupt.block_on(&store.runtime, inner.rewrite_locked_keys())??;
         // Not interruptible: the outcome would be unknown.
-        outcome_of(store.block_on(with_writes(inner, writes).commit_under(lease)))
+        outcome_of(store.block_on(inner.commit_under(lease)))
     }
 
     fn run_large(self, store: &Store, lease: Option<Lease>) -> Result<()> {

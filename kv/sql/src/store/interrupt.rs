@@ -17,6 +17,8 @@ struct State {
     is_raised: bool,
     /// Whether it stays raised for later statements.
     is_final: bool,
+    /// Whether only the present run has to stop.
+    is_evicted: bool,
     deadline: Option<Instant>,
 }
 
@@ -24,6 +26,16 @@ impl Interrupt {
     /// Interrupts the running statement; with `is_final`, all later ones too.
     pub(crate) fn raise(&self, is_final: bool) {
         self.0.send_modify(|it| (it.is_raised, it.is_final) = (true, it.is_final || is_final));
+    }
+
+    /// Stops the present run of a statement, until [`Interrupt::take_eviction`].
+    pub(super) fn evict(&self) {
+        self.0.send_modify(|it| it.is_evicted = true);
+    }
+
+    /// Ends an eviction. Returns whether there was one.
+    pub(super) fn take_eviction(&self) -> bool {
+        self.0.send_if_modified(|it| std::mem::take(&mut it.is_evicted))
     }
 
     /// Begins a statement, which may have a time limit.
@@ -36,7 +48,7 @@ impl Interrupt {
     pub(crate) fn check(&self) -> Result<()> {
         fiber::share();
         match *self.0.borrow() {
-            State { is_raised: true, .. } => Err(interrupted()),
+            State { is_raised: true, .. } | State { is_evicted: true, .. } => Err(interrupted()),
             State { deadline: Some(deadline), .. } if deadline <= Instant::now() => {
                 Err(timed_out())
             }
@@ -58,7 +70,7 @@ impl Interrupt {
         fiber::wait(runtime, async {
             tokio::select! {
                 biased;
-                _ = state.wait_for(|it| it.is_raised) => Err(interrupted()),
+                _ = state.wait_for(|it| it.is_raised || it.is_evicted) => Err(interrupted()),
                 Some(()) = expiry => Err(timed_out()),
                 output = future => Ok(output),
             }

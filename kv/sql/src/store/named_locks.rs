@@ -1,6 +1,6 @@
 //! The locks of `GET_LOCK`: [`NamedLocks`].
 //!
-//! Each is a transaction that locks one key and never commits. So all servers respect it, and it expires soon after its
+//! Each is a transaction that locks one key and writes nothing. So all servers respect it, and it expires soon after its
 //! server has died.
 
 use std::collections::BTreeMap;
@@ -53,7 +53,8 @@ impl NamedLocks {
         match own {
             None => return Ok((!self.is_free(&name)?).then_some(false)),
             Some((txn, count @ 2..)) => drop(self.held.lock().insert(name, (txn, count - 1))),
-            Some(last) => drop(last),
+            // A commit bounds the records that the key collects, and a rollback does not. Either releases the lock.
+            Some((txn, _)) => drop(txn.commit()),
         }
         Ok(Some(true))
     }

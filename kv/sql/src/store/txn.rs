@@ -14,6 +14,9 @@
 //! Optimistic and serializable transactions never leave their
 //! snapshot, and fail instead.
 
+mod group;
+mod locks;
+
 use std::collections::{BTreeMap, HashMap};
 use std::mem::take;
 use std::ops::Range;
@@ -27,18 +30,18 @@ use proto::txn::ReadPoint;
 
 use super::buffer::{Buffer, ENTRY_BYTES, Entry};
 use super::commit::{Commit, Outcome, all_keys, schema_changed};
-use super::guard::{STRIPES, Stripe};
+use super::guard::Stripe;
+use super::turns::Held;
 use super::{Interrupt, LocalRows, Store};
 use crate::catalog::{Catalog, IndexState, Name, Table};
 use crate::codec::key;
 use crate::codec::range::KeyRange;
-use crate::error::{Error, Kind, Result, bail, error};
+use crate::error::{Error, Result, bail, error};
+
+pub(super) use group::Group;
 
 /// Maximum number of locks that the client's transaction remembers, and that one call takes beyond them.
 const LOCKS_MAX: usize = 4096;
-
-/// Maximum bytes of the locked rows that are remembered for later statements.
-const LOCKED_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum bytes of writes, and of each set of keys, before they move to a temporary file.
 const BUFFER_BYTES_MAX: usize = 16 << 20;
@@ -85,7 +88,7 @@ pub(crate) struct Txn {
     is_timeless: bool,
     /// The catalog that has to stay recent until a statement ends that began without a timestamp.
     assumed_catalog: Option<Arc<Catalog>>,
-    /// Whether the start timestamp is new enough for the next statement.
+    /// Whether `read_ts` is new enough for the next statement.
     pub(crate) is_fresh: bool,
     pub(super) buffer: Buffer,
     /// Memory of the reads that `inner` remembers, in bytes.
@@ -94,6 +97,13 @@ pub(crate) struct Txn {
     wanted: Option<Buffer>,
     /// Whether the running statement has locked a row that is newer than its snapshot.
     is_outrun: bool,
+    /// Whether an optimistic statement has failed while it took locks. One of them may be on a row that is newer than the
+    /// snapshot, and would hide that conflict from the commit.
+    has_unchecked_locks: bool,
+    /// `Some` if it is that of autocommit statements.
+    sharing: Option<group::Sharing>,
+    /// The rows that it has locked with `SKIP LOCKED`.
+    picks: Option<Held<()>>,
     /// Its choice among the [guards](super::guard) of a key.
     stripe: Option<Stripe>,
     /// The number of locks that `inner` was asked to remember, and the keys of all others.
@@ -159,6 +169,9 @@ impl Txn {
             recorded_bytes: 0,
             wanted: None,
             is_outrun: false,
+            has_unchecked_locks: false,
+            sharing: None,
+            picks: None,
             stripe: None,
             remembered_locks: 0,
             further_locks: buffer(),
@@ -223,6 +236,9 @@ impl Txn {
     }
 
     pub(crate) fn commit(mut self) -> Result<()> {
+        if self.has_unchecked_locks && !self.buffer.is_empty() {
+            return Err(changed());
+        }
         let local = self.local_writes()?;
         self.end().map_or(Ok(()), |commit| commit.run(&self.store))?;
         self.options.local.iter().zip([local]).for_each(|(rows, writes)| rows.apply(writes));
@@ -314,6 +330,7 @@ impl Txn {
 
     /// The same for keys that the statement is going to lock, whatever their values are.
     pub(crate) fn get_to_lock(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        keys.iter().try_for_each(|key| self.claim(key))?;
         self.get_with(keys, |txn, keys| {
             let fits = txn.remembered_locks + keys.len() <= LOCKS_MAX;
             match txn.is_timeless && fits && keys.iter().all(|it| key::is_row_key(it)) {
@@ -346,49 +363,10 @@ impl Txn {
         Ok(())
     }
 
-    /// Keeps other transactions from removing a row key or a unique entry, to which this one refers.
-    pub(crate) fn rely_on(&mut self, key: &[u8]) -> Result<()> {
-        let stripe =
-            self.stripe.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).number;
-        self.lock(key::guard(key, stripe).into())
-    }
-
-    /// Waits at the end of the statement for all transactions that [rely on](Txn::rely_on) a key, and keeps others out.
-    pub(crate) fn withdraw(&mut self, key: &[u8]) -> Result<()> {
-        (0..STRIPES).try_for_each(|stripe| self.lock(key::guard(key, stripe).into()))
-    }
-
-    /// Locks a row at once. Returns `false` if another transaction has its lock.
-    pub(crate) fn try_lock(&mut self, key: Bytes) -> Result<bool> {
-        if self.wanted.is_none() || key::is_temporary(&key) {
-            return Ok(true);
-        }
-        let (keys, wait, mark) =
-            (&[key], take(&mut self.options.lock_wait), self.further_locks.mark());
-        let locked = self.lock_now(keys);
-        self.options.lock_wait = wait;
-        if locked.as_ref().is_err_and(|it| it.kind == Kind::LockTimeout) {
-            self.further_locks.undo_to(mark);
-            return Ok(false);
-        }
-        self.is_outrun |= !(locked? || self.is_merely_touched(keys)?);
-        Ok(true)
-    }
-
-    /// Locks a key at the end of the statement, unless that only reads.
-    pub(crate) fn lock(&mut self, key: Bytes) -> Result<()> {
-        match &mut self.wanted {
-            Some(wanted) if !self.locked.0.contains_key(&key) => {
-                wanted.insert(key, Entry::default())
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Locks and writes a key; `None` deletes it.
     pub(crate) fn set(&mut self, key: Bytes, value: Option<Bytes>) -> Result<()> {
         self.buffer.insert(key.clone(), Entry { value, is_dirty: true })?;
-        if self.options.is_optimistic { Ok(()) } else { self.lock(key) }
+        if self.options.is_optimistic { self.claim(&key) } else { self.lock(key) }
     }
 
     /// Whether a scan of a range has to be merged with the transaction's own writes.
@@ -447,14 +425,18 @@ impl Txn {
     }
 
     fn choose_snapshot(&mut self, is_newest: bool) -> Result<()> {
-        let is_stale = !take(&mut self.is_fresh) && is_newest;
-        self.read_ts = if is_stale {
-            self.wait(self.store.txns.timestamp())?
-        } else {
-            self.inner().start_ts()
+        self.read_ts = match (is_newest, take(&mut self.is_fresh)) {
+            (true, true) => self.read_ts,
+            (true, false) => self.wait(self.store.txns.timestamp())?,
+            (false, _) => self.inner().start_ts(),
         };
         self.is_timeless = false;
         Ok(())
+    }
+
+    /// Tells other autocommit statements that this one will write or lock a key of a table.
+    fn claim(&mut self, key: &Bytes) -> Result<()> {
+        self.sharing.as_mut().filter(|_| key::is_of_table(key)).map_or(Ok(()), |it| it.claim(key))
     }
 
     /// Looks keys up in the transaction, and passes the others to `fetch`.
@@ -466,7 +448,9 @@ impl Txn {
         let (mut values, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
         for key in keys {
             let locked = || self.wanted.as_ref().and(self.locked.0.get(key));
-            let read = || self.prefetched.get(key).or_else(locked).cloned();
+            let shared =
+                || self.sharing.as_ref().filter(|_| !self.is_timeless)?.read(key, self.read_ts);
+            let read = || self.prefetched.get(key).or_else(locked).or_else(shared).cloned();
             let local = || {
                 self.options.local.as_ref().filter(|_| key::is_temporary(key)).map(|it| it.get(key))
             };
@@ -481,7 +465,9 @@ impl Txn {
 
     fn fetch(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
         let ts = self.snapshot()?;
-        self.fetch_at(keys, ts)
+        let values = self.fetch_at(keys, ts)?;
+        self.sharing.iter_mut().for_each(|it| it.remember(keys, &values, ts));
+        Ok(values)
     }
 
     fn fetch_at(&mut self, keys: &[Bytes], ts: Timestamp) -> Result<Vec<Option<Bytes>>> {
@@ -504,78 +490,6 @@ impl Txn {
             }
         }
         Ok(values)
-    }
-
-    /// Locks rows, in the order of their keys, and returns their newest values.
-    fn fetch_by_locks(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
-        let mut sorted = keys.to_vec();
-        sorted.sort();
-        let inner = self.inner.as_mut().expect("the transaction has not ended");
-        inner.limit_lock_wait(self.options.lock_wait);
-        (self.remembered_locks, self.requests) =
-            (self.remembered_locks + keys.len(), self.requests + 1);
-        let values = self
-            .options
-            .interrupt
-            .block_on(&self.store.runtime, inner.batch_get_for_update(&sorted))??;
-        for (key, value) in sorted.iter().zip(&values) {
-            let bytes =
-                self.locked.1 + ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
-            if bytes <= LOCKED_BYTES_MAX {
-                self.locked.0.insert(key.clone(), value.clone());
-                self.locked.1 = bytes;
-            }
-        }
-        Ok(keys.iter().map(|key| values[sorted.partition_point(|it| it < key)].clone()).collect())
-    }
-
-    /// Locks the keys of a statement. Returns whether its result stands.
-    fn acquire(&mut self, mut wanted: Buffer) -> Result<bool> {
-        // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
-        for wants_rows in [true, false] {
-            let (mut rest, mut is_unchanged) = (all_keys(), true);
-            while !rest.is_empty() {
-                let mut keys = Vec::new();
-                for key in wanted.page(&mut rest, false, LOCKS_MAX)?.into_keys() {
-                    if key::is_row_key(&key) == wants_rows
-                        && !(self.options.is_optimistic && self.buffer.is_dirty(&key)?)
-                    {
-                        keys.push(key);
-                    }
-                }
-                is_unchanged &= self.lock_now(&keys)? || self.is_merely_touched(&keys)?;
-            }
-            if !is_unchanged {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    }
-
-    /// Checks keys that have newer versions, in a transaction that cannot leave its snapshot. Another one may have only
-    /// locked them, or have been rolled back.
-    fn is_merely_touched(&mut self, keys: &[Bytes]) -> Result<bool> {
-        if self.follows_commits() {
-            return Ok(false);
-        }
-        // A guard has no value that would show the change.
-        let is_same = !keys.iter().any(|it| key::is_guard(it))
-            && self.fetch(keys)? == self.fetch_at(keys, self.store.timestamp()?)?;
-        if is_same { Ok(true) } else { Err(changed()) }
-    }
-
-    /// Returns whether the keys are known to be unchanged since the statement's snapshot.
-    fn lock_now(&mut self, keys: &[Bytes]) -> Result<bool> {
-        let Some(inner) = self.inner.as_mut().filter(|_| !keys.is_empty()) else { return Ok(true) };
-        inner.limit_lock_wait(self.options.lock_wait);
-        let since = if self.is_timeless { inner.start_ts() } else { self.read_ts };
-        let (interrupt, runtime) = (&self.options.interrupt, &self.store.runtime);
-        self.remembered_locks += keys.len();
-        if self.remembered_locks <= LOCKS_MAX {
-            return Ok(interrupt.block_on(runtime, inner.lock_keys(keys, since))??);
-        }
-        keys.iter().try_for_each(|key| self.further_locks.insert(key.clone(), Entry::default()))?;
-        Ok(interrupt.block_on(runtime, inner.lock_many(keys, since))??)
     }
 }
 

@@ -64,7 +64,8 @@ fn no_interleaving_of_a_new_child_and_the_removal_of_its_parent_leaves_an_orphan
         for (mode, [first, second]) in
             MODES.iter().flat_map(|it| [(it, [child, parent]), (it, [parent, child])])
         {
-            let (first, mut winners) = (mode.replace("{}", first), [false; 2]);
+            // An autocommit statement locks and commits in its last request, so it has no time to keep the other out.
+            let (first, mut winners) = (mode.replace("{}", first), [*mode == "{}", false]);
             for number in 0.. {
                 let (stores, mut session) = family(&constraint);
                 let Some(done) = race(&stores, &first, second, number) else { break };

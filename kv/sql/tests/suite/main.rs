@@ -5,6 +5,7 @@
 mod answers;
 mod auto_increment;
 mod charsets;
+mod contention;
 mod costs;
 mod flags;
 mod foreign_keys;

@@ -70,8 +70,16 @@ impl Stores {
         options: Options,
         observe: impl Fn(Event<'_>) -> bool + Send + Sync + 'static,
     ) -> Arc<Instance> {
-        let link = Arc::new(Link { stores: self.clone(), observe });
+        let link = self.link(observe);
         Instance::open(link, RUNTIME.handle().clone(), options, "").expect("the cluster is up")
+    }
+
+    /// Returns a server's way to the cluster.
+    pub fn link(
+        self: &Arc<Stores>,
+        observe: impl Fn(Event<'_>) -> bool + Send + Sync + 'static,
+    ) -> Arc<dyn Cluster> {
+        Arc::new(Link { stores: self.clone(), observe })
     }
 
     /// Starts a server that never blocks, and connects to it.

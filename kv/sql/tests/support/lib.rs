@@ -3,3 +3,4 @@
 #![allow(missing_docs, reason = "only tests use it")]
 
 pub mod cluster;
+pub mod stepped;

@@ -1,0 +1,187 @@
+//! The locks of a [`Txn`]: those that a statement takes at its end, and those that it takes at once.
+
+use std::mem::take;
+
+use bytes::Bytes;
+
+use super::{LOCKS_MAX, Txn, changed};
+use crate::codec::key;
+use crate::error::{Kind, Result};
+use crate::store::buffer::{Buffer, ENTRY_BYTES, Entry};
+use crate::store::commit::all_keys;
+use crate::store::guard::STRIPES;
+use crate::store::turns::{Claim, Held};
+
+/// Maximum bytes of the locked rows that are remembered for later statements.
+const LOCKED_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum number of rows of `SKIP LOCKED` of which a transaction tells the other sessions.
+const PICKS_MAX: usize = 256;
+
+impl Txn {
+    /// Keeps other transactions from removing a row key or a unique entry, to which this one refers.
+    pub(crate) fn rely_on(&mut self, key: &[u8]) -> Result<()> {
+        let stripe =
+            self.stripe.get_or_insert_with(|| self.store.stripes.take(self.read_ts.0)).number;
+        self.lock(key::guard(key, stripe).into())
+    }
+
+    /// Waits at the end of the statement for all transactions that [rely on](Txn::rely_on) a key, and keeps others out.
+    pub(crate) fn withdraw(&mut self, key: &[u8]) -> Result<()> {
+        (0..STRIPES).try_for_each(|stripe| self.lock(key::guard(key, stripe).into()))
+    }
+
+    /// Locks a row at once. Returns `false` if another transaction has its lock, or had it during this statement.
+    pub(crate) fn try_lock(&mut self, key: Bytes) -> Result<bool> {
+        if self.wanted.is_none() || key::is_temporary(&key) {
+            return Ok(true);
+        }
+        let is_own = self.inner().has_locked(&key) || self.further_locks.get(&key)?.is_some();
+        let picks = self.picks.get_or_insert_with(|| Held::new(&self.store.picks));
+        let picked = picks.len();
+        if !is_own && picked < PICKS_MAX && picks.claim(&key) != Claim::Granted {
+            return Ok(false);
+        }
+        let (wait, mark) = (take(&mut self.options.lock_wait), self.further_locks.mark());
+        let locked = match self.pick(key) {
+            Err(error) if error.kind == Kind::LockTimeout => {
+                self.further_locks.undo_to(mark);
+                Ok(false)
+            }
+            locked => locked,
+        };
+        self.options.lock_wait = wait;
+        if locked != Ok(true) {
+            self.picks.iter_mut().for_each(|it| it.truncate(picked));
+        }
+        locked
+    }
+
+    /// Locks a key at the end of the statement, unless that only reads.
+    pub(crate) fn lock(&mut self, key: Bytes) -> Result<()> {
+        self.claim(&key)?;
+        match &mut self.wanted {
+            Some(wanted) if !self.locked.0.contains_key(&key) => {
+                wanted.insert(key, Entry::default())
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Locks rows, in the order of their keys, and returns their newest values.
+    pub(super) fn fetch_by_locks(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
+        let mut sorted = keys.to_vec();
+        sorted.sort();
+        let inner = self.inner.as_mut().expect("the transaction has not ended");
+        inner.limit_lock_wait(self.options.lock_wait);
+        (self.remembered_locks, self.requests) =
+            (self.remembered_locks + keys.len(), self.requests + 1);
+        let values = self
+            .options
+            .interrupt
+            .block_on(&self.store.runtime, inner.batch_get_for_update(&sorted))??;
+        for (key, value) in sorted.iter().zip(&values) {
+            let bytes =
+                self.locked.1 + ENTRY_BYTES + key.len() + value.as_ref().map_or(0, Bytes::len);
+            if bytes <= LOCKED_BYTES_MAX {
+                self.locked.0.insert(key.clone(), value.clone());
+                self.locked.1 = bytes;
+            }
+        }
+        Ok(keys.iter().map(|key| values[sorted.partition_point(|it| it < key)].clone()).collect())
+    }
+
+    /// Locks the keys of a statement. Returns whether its result stands.
+    pub(super) fn acquire(&mut self, mut wanted: Buffer) -> Result<bool> {
+        // Rows come first. Otherwise two writers of one row could deadlock over its index entries.
+        for wants_rows in [true, false] {
+            let (mut rest, mut is_unchanged) = (all_keys(), true);
+            while !rest.is_empty() {
+                let mut keys = Vec::new();
+                for key in wanted.page(&mut rest, false, LOCKS_MAX)?.into_keys() {
+                    if key::is_row_key(&key) == wants_rows
+                        && !(self.options.is_optimistic && self.buffer.is_dirty(&key)?)
+                    {
+                        keys.push(key);
+                    }
+                }
+                is_unchanged &= self.lock_at_commit(&keys) || self.lock_checked(&keys)?;
+            }
+            if !is_unchanged {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Locks a row for [`Txn::try_lock`]. Returns `false` if it is skipped because it has changed.
+    fn pick(&mut self, key: Bytes) -> Result<bool> {
+        if self.follows_commits() && !self.is_timeless && self.remembered_locks < LOCKS_MAX {
+            let inner = self.inner.as_mut().expect("the transaction has not ended");
+            inner.limit_lock_wait(self.options.lock_wait);
+            let lock = inner.lock_if_unchanged(key.clone(), self.read_ts);
+            let is_unchanged = self.options.interrupt.block_on(&self.store.runtime, lock)??;
+            if !inner.has_locked(&key) {
+                return Ok(false);
+            }
+            self.remembered_locks += 1;
+            self.is_outrun |= !is_unchanged;
+        } else {
+            self.is_outrun |= !self.lock_checked(&[key])?;
+        }
+        Ok(true)
+    }
+
+    /// Leaves the locks of an optimistic autocommit statement to its commit, which follows at once. Returns `false` for
+    /// any other statement, or too many keys.
+    fn lock_at_commit(&mut self, keys: &[Bytes]) -> bool {
+        let fits = self.remembered_locks + keys.len() <= LOCKS_MAX;
+        let is_left = fits && self.sharing.is_some() && self.options.is_optimistic;
+        let Some(inner) = self.inner.as_mut().filter(|_| is_left) else { return false };
+        keys.iter().for_each(|key| inner.lock_at_commit(key.clone()));
+        self.remembered_locks += keys.len();
+        true
+    }
+
+    /// Locks keys. Returns whether the statement has seen their locked versions.
+    fn lock_checked(&mut self, keys: &[Bytes]) -> Result<bool> {
+        let is_guest = self.sharing.as_ref().is_some_and(|it| it.is_guest);
+        if self.options.is_optimistic && is_guest && !keys.is_empty() {
+            // A failure would doom the whole group.
+            self.options.interrupt.evict();
+            self.options.interrupt.check()?;
+        }
+        let result = self.lock_now(keys).and_then(|it| Ok(it || self.is_merely_touched(keys)?));
+        if let Err(error) = &result {
+            let has_locked_none = error.kind == Kind::LockTimeout && keys.len() == 1;
+            self.has_unchecked_locks |= self.options.is_optimistic && !has_locked_none;
+        }
+        result
+    }
+
+    /// Checks keys that have newer versions, in a transaction that cannot leave its snapshot. Another one may have only
+    /// locked them, or have been rolled back.
+    fn is_merely_touched(&mut self, keys: &[Bytes]) -> Result<bool> {
+        if self.follows_commits() {
+            return Ok(false);
+        }
+        // A guard has no value that would show the change.
+        let is_same = !keys.iter().any(|it| key::is_guard(it))
+            && self.fetch(keys)? == self.fetch_at(keys, self.store.timestamp()?)?;
+        if is_same { Ok(true) } else { Err(changed()) }
+    }
+
+    /// Returns whether the keys are known to be unchanged since the statement's snapshot.
+    fn lock_now(&mut self, keys: &[Bytes]) -> Result<bool> {
+        let Some(inner) = self.inner.as_mut().filter(|_| !keys.is_empty()) else { return Ok(true) };
+        inner.limit_lock_wait(self.options.lock_wait);
+        let since = if self.is_timeless { inner.start_ts() } else { self.read_ts };
+        let (interrupt, runtime) = (&self.options.interrupt, &self.store.runtime);
+        self.remembered_locks += keys.len();
+        if self.remembered_locks <= LOCKS_MAX {
+            return Ok(interrupt.block_on(runtime, inner.lock_keys(keys, since))??);
+        }
+        keys.iter().try_for_each(|key| self.further_locks.insert(key.clone(), Entry::default()))?;
+        Ok(interrupt.block_on(runtime, inner.lock_many(keys, since))??)
+    }
+}
