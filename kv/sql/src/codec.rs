@@ -11,6 +11,7 @@
 //! memcomparable: their bytes have the order of the values. So the rows of a table are neighbours, and a condition on
 //! the first columns of a key is a range.
 
+pub(crate) mod entry;
 pub mod key;
 pub mod range;
 pub mod row;

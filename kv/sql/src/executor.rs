@@ -9,7 +9,9 @@ mod profile;
 mod random;
 mod sorter;
 
+mod ahead;
 mod convert;
+mod covering;
 mod effects;
 mod eval;
 mod explain;
@@ -36,7 +38,7 @@ use crate::datum::{Value, Zone};
 use crate::error::{Error, Result, error};
 use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
-use crate::plan::{Expr, Plan, Slot, SortKey};
+use crate::plan::{Expr, Plan, Scan, Slot, SortKey};
 use crate::store::{Interrupt, NamedLocks, Store, Txn};
 pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
@@ -84,8 +86,10 @@ pub(crate) struct Executor<'a> {
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
-    /// The number of index lookups of each hash operator that has no table yet.
-    lookups: HashMap<*const Plan, usize>,
+    /// The cost of the index lookups of each hash operator that has no table yet.
+    lookups: HashMap<*const Plan, hash::Spent>,
+    /// The pairs that were fetched for lookups, by the address of their scan.
+    ahead: HashMap<*const Scan, ahead::Ahead>,
     /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
     sequences: HashMap<i128, random::Sequence>,
     /// The work since the interrupt was checked, in rows.
@@ -128,6 +132,7 @@ impl<'a> Executor<'a> {
             memory: Reservation::new(resources.memory_max),
             tables: HashMap::new(),
             lookups: HashMap::new(),
+            ahead: HashMap::new(),
             sequences: HashMap::new(),
             steps: 0,
             is_strict: false,

@@ -6,6 +6,7 @@
 
 mod bounds;
 mod expr;
+mod lookups;
 mod pushed;
 mod usage;
 mod write;
@@ -14,12 +15,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::Table;
+use crate::codec::entry;
 use crate::datum::Type;
 use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 
 pub(crate) use self::bounds::Bounds;
 pub(crate) use self::expr::{Expr, Field, Subquery, Test};
+pub(crate) use self::lookups::{Lookup, lookups_in};
 pub(crate) use self::pushed::{Pushed, Reduction};
 pub(crate) use ::expr::Slot;
 pub(crate) use write::{Insert, Selection, Statement, Target};
@@ -82,6 +85,8 @@ pub(crate) enum Operator {
         keys: Vec<Expr>,
         aggregates: Vec<AggregateCall>,
         kept: Vec<Slot>,
+        /// Whether the rows of a group arrive together, so that it is produced when the next one begins.
+        is_sorted: bool,
     },
     Window {
         call: Box<WindowCall>,
@@ -144,6 +149,8 @@ pub(crate) struct TableRef {
     pub(crate) first: Slot,
     /// Whether the statement locks its rows.
     pub(crate) is_locking: bool,
+    /// How often its query reads each column, for the choice of an index; `None` if it needs whole rows.
+    pub(crate) uses: Option<Arc<[usize]>>,
 }
 
 /// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
@@ -249,6 +256,18 @@ impl Scan {
     /// Returns the type of a column of its key.
     pub(crate) fn key_type(&self, at: usize) -> &Type {
         &self.source.table.columns[self.key_columns()[at]].ty
+    }
+
+    /// Whether it scans an index whose entries have the values of all wanted columns, by their positions.
+    pub(crate) fn covers(&self, is_wanted: impl Fn(usize) -> bool) -> bool {
+        let table = &self.source.table;
+        let is_in = |key: &[usize], column: usize| {
+            let mut found =
+                key.iter().take_while(|at| entry::is_delimited(&table.columns[**at].ty));
+            entry::is_readable(&table.columns[column].ty) && found.any(|at| *at == column)
+        };
+        let has = |column| is_in(self.key_columns(), column) || is_in(&table.primary_key, column);
+        self.index.is_some() && (0..table.columns.len()).all(|at| !is_wanted(at) || has(at))
     }
 
     /// Whether the bounds name whole keys, which are fetched instead of scanned.

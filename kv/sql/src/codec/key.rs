@@ -20,14 +20,14 @@ use crate::datum::json::Json;
 use crate::datum::{self, number, time};
 use crate::value::{Collation, Value};
 
-const NULL: u8 = 0;
-const BYTES: u8 = 1;
-const INT: u8 = 3;
-const LARGE_INT: u8 = 4;
-const DOUBLE: u8 = 5;
+pub(super) const NULL: u8 = 0;
+pub(super) const BYTES: u8 = 1;
+pub(super) const INT: u8 = 3;
+pub(super) const LARGE_INT: u8 = 4;
+pub(super) const DOUBLE: u8 = 5;
 const DECIMAL: u8 = 6;
 
-const SIGN_BIT: u64 = 1 << 63;
+pub(super) const SIGN_BIT: u64 = 1 << 63;
 
 /// Length of the prefix of a row's key, which the handle follows.
 pub(crate) const ROW_PREFIX_BYTES: usize = 11;

@@ -88,7 +88,9 @@ impl Executor<'_> {
                     hash.build.iter().collect(),
                 ),
             },
-            Operator::Group { keys, .. } => ("Aggregate", keys.iter().collect()),
+            Operator::Group { keys, is_sorted, .. } => {
+                (if *is_sorted { "Aggregate in order" } else { "Aggregate" }, keys.iter().collect())
+            }
             Operator::Window { call, .. } => {
                 (&format!("Window {}", call.result.name), call.partition.iter().collect())
             }
@@ -148,6 +150,7 @@ impl Executor<'_> {
             );
         }
         keys.extend(self.resources.pushes_down.then(|| pushed_line(scan)).flatten());
+        keys.extend(self.is_covered(scan)?.then(|| "index only".to_owned()));
         let title = format!(
             "{method} of {}{name}{}",
             table.name.table,
@@ -166,6 +169,7 @@ impl Executor<'_> {
 fn pushed_line(Scan { pushed, .. }: &Scan) -> Option<String> {
     let reduction = pushed.reduction.as_ref().map(|it| match it {
         Reduction::Top(_, count) => format!("top {count}"),
+        Reduction::Groups(_, folds) if folds.is_empty() => "distinct".to_owned(),
         Reduction::Groups(..) => "aggregate".to_owned(),
     });
     let parts: Vec<String> = (!pushed.conditions.is_empty())

@@ -1,4 +1,4 @@
-//! `GROUP BY` and aggregates. Groups are produced in the order of their keys.
+//! `GROUP BY` and aggregates. Groups are produced in the order of their keys, or in that of a sorted input.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,6 +86,38 @@ impl<'a> Executor<'a> {
                 return Ok(false);
             }
         }
+    }
+
+    /// The same for rows whose groups follow each other. It reads no further than the consumer needs.
+    pub(super) fn group_sorted(
+        &mut self,
+        input: &Plan,
+        keys: &[Expr],
+        calls: &[AggregateCall],
+        kept: &[Slot],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let mut open: Option<(Vec<u8>, Group, Reservation)> = None;
+        let wants_more = self.run(input, &mut |executor| {
+            let partials = executor.partials.take();
+            let key = key::transient(&executor.eval_all(keys)?);
+            if let Some((_, group, _)) = open.take_if(|it| it.0 != key) {
+                let row = executor.save(kept);
+                executor.finish_group(calls, kept, group)?;
+                if !consume(executor)? {
+                    return Ok(false);
+                }
+                executor.restore(kept, &row);
+            }
+            let (_, (_, states), memory) = open.get_or_insert_with(|| {
+                let states = calls.iter().map(|_| State::default()).collect();
+                (key, (executor.save(kept), states), executor.memory.sibling())
+            });
+            executor.add_row(calls, states, partials, memory).map(|()| true)
+        })?;
+        let Some((_, last, _)) = open else { return Ok(wants_more) };
+        self.finish_group(calls, kept, last)?;
+        consume(self)
     }
 
     /// Adds the row in the slots to a group, or else the rows for which it stands.

@@ -11,14 +11,22 @@ use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail};
-use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
+use crate::plan::{Expr, Hash, Plan, Scan, Slot, Subquery, Test, slots_of};
 use crate::syntax::ast::Comparison;
 
-/// The number of scanned rows that cost about as much as one index lookup.
+/// The number of scanned rows that cost about as much as an index lookup: by itself, and [among many](super::ahead).
 const ROWS_PER_LOOKUP: usize = 32;
+const ROWS_PER_FETCHED_LOOKUP: usize = 4;
 
-/// The number of index lookups before a hash table is first considered.
-const LOOKUPS_MIN: usize = 32;
+/// The cost of lookups, in scanned rows, at which a hash table is first considered.
+const COST_MIN: usize = 1024;
+
+/// The cost of an operator's lookups so far, and at the last attempt to build its table, in scanned rows.
+#[derive(Default)]
+pub(super) struct Spent {
+    now: usize,
+    tried: usize,
+}
 
 /// Rows by their keys. Those with a null in the key are under `None`.
 pub(super) struct HashTable {
@@ -45,7 +53,7 @@ impl<'a> Executor<'a> {
         let table = match (self.cached(input, &hash.outer), &hash.lookup) {
             (Some(table), _) => table,
             (None, None) => self.build(input, &hash.build, &hash.kept, &hash.outer, usize::MAX)?,
-            (None, Some(lookup)) => match self.build_if_cheaper(input, hash)? {
+            (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
                 None => return self.scan(lookup, consume),
             },
@@ -59,12 +67,23 @@ impl<'a> Executor<'a> {
 
     /// Tries to read a table of unknown size for the cost of the lookups so far, whenever that has doubled. So a join
     /// costs a small multiple of the better of both methods, without statistics.
-    fn build_if_cheaper(&mut self, input: &Plan, hash: &Hash) -> Result<Option<Rc<HashTable>>> {
-        let lookups = *self.lookups.entry(input).and_modify(|it| *it += 1).or_insert(1);
-        if lookups < LOOKUPS_MIN || !lookups.is_power_of_two() || self.txn()?.is_serializable() {
+    fn build_if_cheaper(
+        &mut self,
+        input: &Plan,
+        hash: &Hash,
+        lookup: &Scan,
+    ) -> Result<Option<Rc<HashTable>>> {
+        let cost = if self.has_fetched(lookup) { ROWS_PER_FETCHED_LOOKUP } else { ROWS_PER_LOOKUP };
+        let spent = self.lookups.entry(input).or_default();
+        spent.now += cost;
+        let limit = spent.now;
+        if limit < COST_MIN.max(2 * spent.tried) {
             return Ok(None);
         }
-        let limit = lookups * ROWS_PER_LOOKUP;
+        spent.tried = limit;
+        if self.txn()?.is_serializable() {
+            return Ok(None);
+        }
         match self.build(input, &hash.build, &hash.kept, &hash.outer, limit) {
             Ok(table)
                 if table.len < limit

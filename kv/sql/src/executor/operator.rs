@@ -6,7 +6,7 @@ use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::plan::{Expr, Operator, Plan, RollupKey, Slot};
+use crate::plan::{Expr, Operator, Plan, RollupKey, Slot, lookups_in};
 use crate::syntax::ast::SetOperator;
 
 impl<'a> Executor<'a> {
@@ -31,7 +31,7 @@ impl<'a> Executor<'a> {
             Plan::Scan(scan) => self.scan(scan, consume),
             Plan::Merge(scans) => self.merge(scans, consume),
             Plan::Join { left, right } => {
-                self.run(left, &mut |executor| executor.run(right, consume))
+                self.run_ahead(left, &[], &right.lookups(), &mut |it| it.run(right, consume))
             }
             Plan::Set { operator: SetOperator::Union, left, right, .. } => {
                 Ok(self.run(left, consume)? && self.run(right, consume)?)
@@ -53,19 +53,26 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         match operator {
-            Operator::Filter(conditions) => self.run(input, &mut |executor| {
-                let passes = executor
-                    .each(conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))?;
-                Ok(!passes || consume(executor)?)
-            }),
-            Operator::Project(columns) => self.run(input, &mut |executor| {
-                let values = executor.eval_all(columns.iter().map(|(_, expr)| expr))?;
-                columns
-                    .iter()
-                    .zip(values)
-                    .for_each(|((slot, _), value)| executor.slots[*slot] = value);
-                consume(executor)
-            }),
+            Operator::Filter(conditions) => {
+                let Some(at) = conditions.iter().position(|it| !lookups_in([it]).is_empty()) else {
+                    return self.filter(input, conditions, consume);
+                };
+                let (early, late) = conditions.split_at(at);
+                self.run_ahead(input, early, &lookups_in(late), &mut |executor| {
+                    Ok(!executor.passes(late)? || consume(executor)?)
+                })
+            }
+            Operator::Project(columns) => {
+                let exprs = || columns.iter().map(|(_, expr)| expr);
+                self.run_ahead(input, &[], &lookups_in(exprs()), &mut |executor| {
+                    let values = executor.eval_all(exprs())?;
+                    columns
+                        .iter()
+                        .zip(values)
+                        .for_each(|((slot, _), value)| executor.slots[*slot] = value);
+                    consume(executor)
+                })
+            }
             Operator::OrNulls(slots) => {
                 let mut is_empty = true;
                 let wants_more = self.run(input, &mut |executor| {
@@ -113,11 +120,32 @@ impl<'a> Executor<'a> {
             }
             Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),
             Operator::Hash(hash) => self.probe(input, hash, consume),
-            Operator::Group { keys, aggregates, kept } => {
+            Operator::Group { keys, aggregates, kept, is_sorted: true } => {
+                self.group_sorted(input, keys, aggregates, kept, consume)
+            }
+            Operator::Group { keys, aggregates, kept, is_sorted: false } => {
                 self.group(input, keys, aggregates, kept, consume)
             }
             Operator::Window { call, kept } => self.window(input, call, kept, consume),
         }
+    }
+
+    /// Passes on the rows of a plan that satisfy some conditions.
+    pub(super) fn filter(
+        &mut self,
+        input: &Plan,
+        conditions: &[Expr],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        if conditions.is_empty() {
+            return self.run(input, consume);
+        }
+        self.run(input, &mut |executor| Ok(!executor.passes(conditions)? || consume(executor)?))
+    }
+
+    /// Whether the row in the slots satisfies all conditions.
+    pub(super) fn passes(&mut self, conditions: &[Expr]) -> Result<bool> {
+        self.each(conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))
     }
 
     fn count_and_limit(

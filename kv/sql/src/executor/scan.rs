@@ -26,6 +26,12 @@ impl<'a> Executor<'a> {
         let (mut ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
         memory.add(ranges.len() * RANGE_BYTES)?;
         let Some((first, last)) = ranges.first().zip(ranges.last()) else { return Ok(true) };
+        if let Some(mut pairs) = self.fetched_pairs(scan, &ranges) {
+            if scan.is_reverse {
+                pairs.reverse();
+            }
+            return self.produce_all(scan, &pairs, consume);
+        }
         let mut program = None;
         if scan.takes_program() && self.resources.pushes_down && !self.txn()?.is_serializable() {
             let is_merged = self
@@ -46,9 +52,7 @@ impl<'a> Executor<'a> {
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
         program.into_iter().for_each(|it| cursor.push_down(it));
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
-            if !self.each(pairs.chunks(FETCH_ROWS), |executor, pairs| {
-                executor.produce(scan, pairs, consume)
-            })? {
+            if !self.produce_all(scan, &pairs, consume)? {
                 return Ok(false);
             }
         }
@@ -69,9 +73,12 @@ impl<'a> Executor<'a> {
 
     /// Produces the rows for whole keys of a scan.
     fn get(&mut self, scan: &Scan, keys: &[Bytes], consume: Consumer<'_, 'a>) -> Result<bool> {
-        let (txn, mut pairs) = (self.txn()?, Vec::new());
-        let values =
-            if scan.source.is_locking { txn.get_to_lock(keys)? } else { txn.get_many(keys)? };
+        let (fetched, txn, mut pairs) = (self.fetched_values(scan, keys), self.txn()?, Vec::new());
+        let values = match fetched {
+            Some(values) => values,
+            None if scan.source.is_locking => txn.get_to_lock(keys)?,
+            None => txn.get_many(keys)?,
+        };
         for (key, value) in keys.iter().cloned().zip(values) {
             // Like InnoDB, a locking statement also locks a key that is absent, or fails other conditions.
             if scan.source.is_locking && (scan.index.is_none() || value.is_none()) {
@@ -82,7 +89,18 @@ impl<'a> Executor<'a> {
         self.produce(scan, &pairs, consume)
     }
 
-    /// Produces the rows for pairs of the scanned key.
+    fn produce_all(
+        &mut self,
+        scan: &Scan,
+        pairs: &[(Bytes, Bytes)],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        self.each(pairs.chunks(FETCH_ROWS), |executor, pairs| {
+            executor.produce(scan, pairs, consume)
+        })
+    }
+
+    /// Produces the rows for a few pairs of the scanned key.
     fn produce(
         &mut self,
         scan: &Scan,
@@ -101,13 +119,22 @@ impl<'a> Executor<'a> {
                     is_read,
                 )?;
                 executor.slots[source.key_slot()] = Value::Bytes(key.clone());
-                executor.partials = partials;
+                executor.partials = partials.filter(|it| !it.is_empty());
                 consume(executor)
             });
         };
+        if self.is_covered(scan)? {
+            return self.each(pairs, |executor, (entry, handle)| {
+                executor.read_entry(scan, entry, handle)?;
+                consume(executor)
+            });
+        }
         let keys: Vec<Bytes> =
             pairs.iter().map(|(_, handle)| key::row_key(table.id, handle).into()).collect();
-        let rows = self.txn()?.get_many(&keys)?;
+        let rows = match self.fetched_values(scan, &keys) {
+            Some(rows) => rows,
+            None => self.txn()?.get_many(&keys)?,
+        };
         self.each(pairs.iter().zip(keys).zip(rows), |executor, (((entry, _), key), stored)| {
             // An entry of the snapshot is outdated if this transaction has written a newer version of its row.
             match stored.map(|it| Row::decode(table, (key, it))).transpose()? {

@@ -124,7 +124,7 @@ impl Executor<'_> {
     /// Whether a row that a cascade has changed still satisfies the condition of a statement on one table.
     fn is_selected(&mut self, rows: &Selection, source: &TableRef, row: &Row) -> Result<bool> {
         self.slots[source.columns()].clone_from_slice(&row.values);
-        self.each(&rows.conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))
+        self.passes(&rows.conditions)
     }
 
     /// Passes each selected row of some tables to `keep` once, with the position of its table, and returns what that keeps.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use expr::program::{self, Fold};
 
-use super::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey};
+use super::{AggregateCall, Expr, Field, Operator, Plan, Scan, Slot, SortKey, TableRef};
 use crate::datum::{Type, Value};
 
 /// Maximum number of rows of a top-n in the stores.
@@ -24,7 +24,7 @@ pub(crate) struct Pushed {
 #[derive(Debug)]
 pub(crate) enum Reduction {
     Top(Vec<SortKey>, usize),
-    /// The keys of groups, and each aggregate with its argument.
+    /// The keys of groups, and each aggregate with its argument. Without aggregates, it only drops repeated rows.
     Groups(Vec<Expr>, Vec<(Fold, Expr)>),
 }
 
@@ -36,19 +36,29 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
             scans.iter_mut().for_each(|it| filter(it, conditions))
         }
         (Operator::Sort { keys, limit: Some(count @ 1..=TOP_ROWS_MAX), .. }, plan) => {
-            let (input, computed) = match plan {
-                Plan::Unary(input, Operator::Project(computed)) => (&mut **input, &computed[..]),
-                plan => (plan, &[][..]),
-            };
+            let (input, computed) = below_projection(plan);
             if let Some(scan) = whole_scan(input) {
                 scan.pushed.reduction =
                     top(keys, computed).map(|keys| Reduction::Top(keys, *count));
             }
         }
+        // With a limit, the first rows may be enough.
+        (Operator::Distinct { slots, .. }, plan) => {
+            let (input, computed) = below_projection(plan);
+            if let Some(scan) = whole_scan(input).filter(|it| it.expected.is_none()) {
+                let keys = slots.iter().map(|slot| source_of(*slot, &scan.source, computed));
+                let keys = keys.collect::<Option<_>>();
+                scan.pushed.reduction = keys.map(|keys| Reduction::Groups(keys, Vec::new()));
+            }
+        }
         (Operator::Group { keys, aggregates, .. }, plan) => {
             if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable)) {
                 let folds = aggregates.iter().map(fold).collect::<Option<_>>();
-                scan.pushed.reduction = folds.map(|folds| Reduction::Groups(keys.clone(), folds));
+                scan.pushed.reduction = match folds {
+                    Some(folds) => Some(Reduction::Groups(keys.clone(), folds)),
+                    None => distinct_arguments(aggregates)
+                        .map(|it| Reduction::Groups([keys.clone(), it].concat(), Vec::new())),
+                };
             }
         }
         _ => {}
@@ -82,6 +92,36 @@ fn whole_scan(plan: &mut Plan) -> Option<&mut Scan> {
         Plan::Scan(scan) if scan.takes_program() && !scan.pushed.is_partial => Some(scan),
         _ => None,
     }
+}
+
+/// Returns the input of a plan's last operator if that computes columns, and those columns.
+fn below_projection(plan: &mut Plan) -> (&mut Plan, &[(Slot, Expr)]) {
+    match plan {
+        Plan::Unary(input, Operator::Project(computed)) => (input, computed),
+        plan => (plan, &[]),
+    }
+}
+
+/// Returns the expression over a table that fills a slot, if the stores can compute it.
+fn source_of(slot: Slot, table: &TableRef, computed: &[(Slot, Expr)]) -> Option<Expr> {
+    let column = || {
+        let ty = table.table.columns.get(slot.checked_sub(table.first)?)?.ty.clone();
+        Some(Expr::Field(Arc::new(Field { slot, ty, ..Field::default() })))
+    };
+    computed
+        .iter()
+        .find(|it| it.0 == slot)
+        .map(|it| it.1.clone())
+        .or_else(column)
+        .filter(is_pushable)
+}
+
+/// Returns the arguments of aggregates that all ignore a row which repeats them.
+fn distinct_arguments(calls: &[AggregateCall]) -> Option<Vec<Expr>> {
+    let arguments = calls.iter().flat_map(|it| &it.arguments);
+    let ignores_repeats = |it: &AggregateCall| it.is_distinct && it.order.is_empty();
+    (calls.iter().all(ignores_repeats) && arguments.clone().all(is_pushable))
+        .then(|| arguments.cloned().collect())
 }
 
 /// Returns sort keys that read the table instead of computed columns.

@@ -1,4 +1,5 @@
-//! The slots that a statement reads. The other columns of a query's tables are neither sent nor decoded.
+//! The slots that a statement reads, and the effects of its plans. The other columns of a query's tables are neither sent
+//! nor decoded.
 
 use std::collections::HashSet;
 use std::ptr;
@@ -11,12 +12,25 @@ struct Usage {
     is_read: Vec<bool>,
     /// Copies of an expression share their subqueries.
     visited: HashSet<*const Subquery>,
+    /// Whether it has met a volatile call or an operator that locks, and a scan that locks.
+    has_effects: bool,
+    has_locking_scan: bool,
+}
+
+impl Plan {
+    /// Whether nothing shows if it produces more rows than its consumer takes. The statement has this many slots.
+    pub(crate) fn may_run_ahead(&self, slots: usize) -> bool {
+        let mut usage = Usage::new(slots);
+        usage.plan(self);
+        // Without a limit, the consumer takes all rows.
+        !(usage.has_effects || usage.has_locking_scan && self.expected().is_some())
+    }
 }
 
 impl Statement {
     /// Returns for each slot whether its value matters. The rows that a write stores or deletes do not count.
     pub(crate) fn read_slots(&self, slots: usize) -> Vec<bool> {
-        let mut usage = Usage { is_read: vec![false; slots], visited: HashSet::new() };
+        let mut usage = Usage::new(slots);
         match self {
             Statement::Query(query) => usage.query(query),
             Statement::Insert(insert) => {
@@ -34,6 +48,11 @@ impl Statement {
 }
 
 impl Usage {
+    fn new(slots: usize) -> Usage {
+        let (is_read, visited) = (vec![false; slots], HashSet::new());
+        Usage { is_read, visited, has_effects: false, has_locking_scan: false }
+    }
+
     fn target(&mut self, target: &Target) {
         self.exprs(target.assignments.iter().map(|it| &it.1));
     }
@@ -78,9 +97,11 @@ impl Usage {
             Operator::Project(columns) => self.exprs(columns.iter().map(|it| &it.1)),
             Operator::OrNulls(_) | Operator::Limit { .. } | Operator::CountAndLimit { .. } => {}
             Operator::Rollup(keys) => self.exprs(keys.iter().map(|it| &it.expr)),
-            Operator::Distinct { slots, .. }
-            | Operator::Lock(slots)
-            | Operator::SkipLocked(slots) => self.slots(slots),
+            Operator::Distinct { slots, .. } => self.slots(slots),
+            Operator::Lock(slots) | Operator::SkipLocked(slots) => {
+                self.has_effects = true;
+                self.slots(slots);
+            }
             Operator::Sort { keys, .. } => self.keys(keys),
             Operator::Hash(hash) => {
                 self.exprs(hash.build.iter().chain(&hash.probe));
@@ -101,6 +122,7 @@ impl Usage {
     }
 
     fn scan(&mut self, scan: &Scan) {
+        self.has_locking_scan |= scan.source.is_locking;
         scan.bounds.iter().for_each(|it| self.bounds(it));
     }
 
@@ -119,6 +141,7 @@ impl Usage {
 
     fn exprs<'e>(&mut self, exprs: impl IntoIterator<Item = &'e Expr>) {
         for expr in exprs {
+            self.has_effects |= expr.is_volatile();
             expr.walk(&mut |part| match part {
                 Expr::Field(field) => self.is_read[field.slot] = true,
                 Expr::Subquery(subquery, _) => self.subquery(subquery),

@@ -65,11 +65,48 @@ pub(super) fn choose(
         && let Some(estimator) = Estimator::of(environment, source)
     {
         let matching = || share_of(&estimator, source, conditions);
-        let costs: Vec<f64> = all.iter().map(|(scan, _)| estimator.cost(scan, matching)).collect();
+        let cost = |scan| estimator.cost(scan, index_only(scan, conditions).is_some(), matching);
+        let costs: Vec<f64> = all.iter().map(|(scan, _)| cost(scan)).collect();
         let cheapest = (0..all.len()).min_by(|a, b| costs[*a].total_cmp(&costs[*b]));
         return all.swap_remove(cheapest.unwrap_or(0));
     }
     all.swap_remove(0)
+}
+
+/// Returns the positions of the conditions that a scan must do without in order to read only its index; `None` if it
+/// needs the rows anyway. They compare text with a constant, which its bounds do exactly.
+pub(super) fn index_only(scan: &Scan, conditions: &[&Expr]) -> Option<Vec<usize>> {
+    let mut uses = scan.source.uses.as_deref().filter(|_| scan.index.is_some())?.to_vec();
+    let mut exact = Vec::new();
+    // A lookup may give way to a hash table, which needs all conditions.
+    if scan.bounds.iter().all(Bounds::is_constant) {
+        for (column, bounds) in scan.key_columns().iter().zip(&scan.bounds) {
+            let (slot, ty) = (scan.source.first + column, &scan.source.table.columns[*column].ty);
+            let is_own = |it: &&Expr| is_text_equality(it, slot, ty);
+            if matches!(bounds, Bounds::Compare(Comparison::Eq, _))
+                && let Some(at) = conditions.iter().position(is_own)
+            {
+                uses[*column] -= 1;
+                exact.push(at);
+            }
+        }
+    }
+    scan.covers(|at| uses[at] > 0).then_some(exact)
+}
+
+/// Whether a condition is that a column equals constant text of its collation.
+fn is_text_equality(condition: &Expr, slot: Slot, ty: &Type) -> bool {
+    let Expr::Compare(Comparison::Eq, pair) = condition else { return false };
+    let is_constant = |it: &Expr| it.as_constant().is_some() || matches!(it, Expr::Parameter(..));
+    let fits = |column: &Expr, value: &Expr| {
+        column.as_slot() == Some(slot) && is_constant(value) && is_same_text(ty, &value.ty())
+    };
+    fits(&pair[0], &pair[1]) || fits(&pair[1], &pair[0])
+}
+
+/// Whether both types are text of one collation.
+pub(super) fn is_same_text(one: &Type, other: &Type) -> bool {
+    matches!((one.widened(), other), (Type::Text(_, a), Type::Text(_, b)) if a == *b)
 }
 
 /// Returns a scan for each branch of an `OR` among the conditions, if those together are better than `single`.
@@ -91,7 +128,8 @@ pub(super) fn merged(
     let is_better = match Estimator::of(environment, source).filter(|_| environment.can_reverse) {
         None => single.bounds.is_empty(),
         Some(estimator) => {
-            let cost = |scan| estimator.cost(scan, || share_of(&estimator, source, conditions));
+            let cost =
+                |scan| estimator.cost(scan, false, || share_of(&estimator, source, conditions));
             scans.iter().map(cost).sum::<f64>() < cost(single)
         }
     };
@@ -160,10 +198,19 @@ fn direction(scan: &Scan, order: &[SortKey]) -> Option<bool> {
     let (mut free, mut is_reverse) = (free.iter().filter(|it| !fixed.contains(it)), None);
     for key in order {
         let slot = key.expr.as_slot().filter(|_| key.expr.ty() != Type::Json)?;
-        if !fixed.contains(&slot)
-            && (free.next() != Some(&slot)
-                || *is_reverse.get_or_insert(key.is_descending) != key.is_descending)
-        {
+        if fixed.contains(&slot) {
+            continue;
+        }
+        let is_next = match free.next() {
+            Some(next) => {
+                *next == slot && *is_reverse.get_or_insert(key.is_descending) == key.is_descending
+            }
+            // The whole primary key decides the other columns.
+            None => {
+                !scan.source.table.primary_key.is_empty() && scan.source.columns().contains(&slot)
+            }
+        };
+        if !is_next {
             return None;
         }
     }

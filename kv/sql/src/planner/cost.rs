@@ -16,6 +16,9 @@ const PARALLEL_REQUEST: f64 = 20.0;
 pub(super) const SCANNED_ROW: f64 = 0.4;
 const FETCHED_ROW: f64 = 4.0;
 
+/// An index entry that is sent to the server.
+const SENT_ENTRY: f64 = 0.5;
+
 /// The share of rows that satisfy a condition of which nothing is known.
 pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;
 
@@ -44,7 +47,12 @@ impl<'a> Estimator<'a> {
     }
 
     /// Returns the cost of one run of a scan. `matching` gives the share of rows that satisfy all conditions.
-    pub(super) fn cost(&self, scan: &Scan, matching: impl FnOnce() -> f64) -> f64 {
+    pub(super) fn cost(
+        &self,
+        scan: &Scan,
+        is_index_only: bool,
+        matching: impl FnOnce() -> f64,
+    ) -> f64 {
         let all = self.statistics.rows.max(ROWS_MIN) as f64;
         let shares =
             scan.key_columns().iter().zip(&scan.bounds).map(|(at, bounds)| self.share(*at, bounds));
@@ -58,8 +66,19 @@ impl<'a> Estimator<'a> {
         } else {
             PARALLEL_REQUEST * (ranges - 1.0)
         };
-        let lookups = scan.index.map_or(0.0, |_| REQUEST + FETCHED_ROW * rows);
+        let lookups = match scan.index {
+            None => 0.0,
+            Some(_) if is_index_only => SENT_ENTRY * rows,
+            Some(_) => REQUEST + FETCHED_ROW * rows,
+        };
         REQUEST + ranges + SCANNED_ROW * rows + lookups
+    }
+
+    /// Returns the cost of some runs of a scan whose keys are fetched together.
+    pub(super) fn cost_of_lookups(&self, scan: &Scan, is_index_only: bool, runs: f64) -> f64 {
+        let waits = if scan.index.is_none() || is_index_only { REQUEST } else { 2.0 * REQUEST };
+        let request = if scan.is_point_get() { 0.0 } else { PARALLEL_REQUEST };
+        waits + runs * (self.cost(scan, is_index_only, || 1.0) - waits + request)
     }
 
     /// Returns the share of rows whose column at a position is within bounds.

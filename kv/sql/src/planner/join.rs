@@ -20,14 +20,32 @@ pub(super) struct Join {
 
 pub(super) enum Relation {
     Table(TableRef),
-    /// A plan that fills `slots`, and reads `outer`.
+    /// A query that fills `slots`, and reads `outer`.
     Derived {
-        plan: Plan,
+        query: Box<dyn Unplanned>,
         slots: Vec<Slot>,
         outer: Vec<Slot>,
     },
     /// The inner side of an outer join. It comes after the relations that its conditions read.
     Optional(Join),
+}
+
+/// A derived table whose access paths are yet to be chosen, so that conditions on its columns can still reach them.
+pub(super) trait Unplanned {
+    /// Takes a condition on its columns, or returns it if it must be checked on the result.
+    fn take(&mut self, condition: Expr) -> Option<Expr>;
+
+    fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan;
+}
+
+impl Unplanned for Plan {
+    fn take(&mut self, condition: Expr) -> Option<Expr> {
+        Some(condition)
+    }
+
+    fn plan(self: Box<Self>, _: &Environment<'_>) -> Plan {
+        *self
+    }
 }
 
 impl From<Relation> for Join {
@@ -61,6 +79,21 @@ impl Join {
         let relations = self.relations.iter().map(copy).collect::<Option<_>>()?;
         let is_stable = !self.conditions.iter().any(Expr::is_volatile);
         is_stable.then(|| Join { relations, conditions: self.conditions.clone() })
+    }
+
+    /// Tells its tables how often each column is read: by its own conditions, and as `read` by the rest of the query.
+    pub(super) fn count_uses(&mut self, mut read: Vec<Slot>) {
+        read.extend(self.read_slots());
+        for table in self.tables() {
+            let uses = |slot| read.iter().filter(|it| **it == slot).count();
+            table.uses = Some(table.columns().map(uses).collect());
+        }
+    }
+
+    /// Returns the slots that its conditions and its relations read.
+    fn read_slots(&self) -> Vec<Slot> {
+        let own = self.conditions.iter().flat_map(Expr::slots);
+        own.chain(self.relations.iter().flat_map(Relation::needs)).collect()
     }
 
     /// Marks its tables as read by a locking statement, and returns them.
@@ -98,8 +131,9 @@ impl Join {
             .filter(|it| it.1 == 0)
             .filter_map(|(own, _, it)| it.member(*own))
             .collect();
-        let mut cheapest =
-            order::cheapest(environment, &members, &conditions).unwrap_or_default().into_iter();
+        let mut cheapest = order::cheapest(environment, &members, &conditions, wanted)
+            .unwrap_or_default()
+            .into_iter();
         let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
         while !pending.is_empty() {
             let merit = |at: &usize| {
@@ -151,12 +185,7 @@ impl Relation {
         match self {
             Relation::Table(_) => Vec::new(),
             Relation::Derived { outer, .. } => outer.clone(),
-            Relation::Optional(join) => join
-                .conditions
-                .iter()
-                .flat_map(Expr::slots)
-                .chain(join.relations.iter().flat_map(Relation::needs))
-                .collect(),
+            Relation::Optional(join) => join.read_slots(),
         }
     }
 
@@ -204,7 +233,7 @@ impl Relation {
     fn plan(
         self,
         environment: &Environment<'_>,
-        conditions: Vec<Expr>,
+        mut conditions: Vec<Expr>,
         wanted: Wanted<'_>,
         is_repeated: bool,
     ) -> (Plan, bool) {
@@ -218,13 +247,21 @@ impl Relation {
                 let (plan, _) = join.plan(environment, Wanted::default(), true);
                 return (plan.then(Operator::OrNulls(kept)).filter(conditions), false);
             }
-            Relation::Derived { plan, outer, .. } => (plan, outer, false),
+            Relation::Derived { mut query, outer, .. } => {
+                let left = |it| if is_local(&it) { query.take(it) } else { Some(it) };
+                conditions = conditions.into_iter().filter_map(left).collect();
+                (query.plan(environment), outer, false)
+            }
             Relation::Table(table) => {
                 let usable: Vec<&Expr> = conditions.iter().collect();
                 let (scan, is_ordered) = access::choose(environment, &table, &usable, wanted);
                 if let Some(scans) = access::merged(environment, &scan, &usable) {
                     (Plan::Merge(scans), Vec::new(), false)
                 } else if scan.bounds.iter().all(Bounds::is_constant) {
+                    let exact = access::index_only(&scan, &usable).unwrap_or_default();
+                    let numbered = conditions.into_iter().enumerate();
+                    conditions =
+                        numbered.filter(|it| !exact.contains(&it.0)).map(|it| it.1).collect();
                     (Plan::Scan(scan), Vec::new(), is_ordered)
                 } else if build.is_empty() || !wanted.order.is_empty() {
                     return (Plan::Scan(scan).filter(conditions), is_ordered);

@@ -1,7 +1,7 @@
 //! The cheapest order of an inner join whose tables all have statistics.
 //!
 //! Each relation is tried as the first one, and the others follow greedily: always the one that costs least, with the
-//! rows that it adds.
+//! rows that it adds. Under a limit, a first table that has the wanted order is read only in part.
 
 use super::Environment;
 use super::access::{self, Wanted};
@@ -18,6 +18,9 @@ const RELATIONS_MAX: usize = 12;
 /// The cost of a row that reaches the server, and of one that it compares with a row of another relation.
 const RETURNED_ROW: f64 = 1.0;
 const COMPARED_ROW: f64 = 0.1;
+
+/// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.
+const UNEVENNESS: f64 = 2.0;
 
 /// The number of rows that a derived table is assumed to have.
 const DERIVED_ROWS: f64 = 100.0;
@@ -38,6 +41,7 @@ pub(super) fn cheapest(
     environment: &Environment<'_>,
     members: &[Member<'_>],
     conditions: &[(Set, Expr)],
+    wanted: Wanted<'_>,
 ) -> Option<Vec<Set>> {
     if !(2..=RELATIONS_MAX).contains(&members.len()) {
         return None;
@@ -48,9 +52,7 @@ pub(super) fn cheapest(
         return None;
     }
     let by_cost = |a: &Prefix, b: &Prefix| a.cost.total_cmp(&b.cost);
-    let complete = |first: &Member<'_>| {
-        let mut prefix =
-            Prefix { order: Vec::new(), rows: 1.0, cost: 0.0 }.then(environment, first, conditions);
+    let complete = |mut prefix: Prefix| {
         loop {
             let others = members.iter().filter(|it| !prefix.order.contains(&it.0));
             match others.map(|it| prefix.then(environment, it, conditions)).min_by(by_cost) {
@@ -59,10 +61,38 @@ pub(super) fn cheapest(
             }
         }
     };
-    members.iter().map(complete).min_by(by_cost).map(|it| it.order)
+    let beginning_with = |first: &Member<'_>| {
+        let empty = Prefix { order: Vec::new(), rows: 1.0, cost: 0.0 };
+        let start = empty.then(environment, first, conditions);
+        let (rows, whole) = (start.rows, complete(start));
+        let part = Prefix::limited(environment, first, conditions, wanted, whole.rows / rows);
+        part.map(complete).filter(|it| it.cost < whole.cost).unwrap_or(whole)
+    };
+    members.iter().map(beginning_with).min_by(by_cost).map(|it| it.order)
 }
 
 impl Prefix {
+    /// Returns the part of a first table that a limit needs, if a key gives the wanted order. Each of its rows is expected
+    /// to yield `fanout` rows of the join.
+    fn limited(
+        environment: &Environment<'_>,
+        (own, table): &Member<'_>,
+        conditions: &[(Set, Expr)],
+        wanted: Wanted<'_>,
+        fanout: f64,
+    ) -> Option<Prefix> {
+        let (limit, table) = wanted.limit.filter(|_| !wanted.order.is_empty()).zip(*table)?;
+        let local: Vec<&Expr> =
+            conditions.iter().filter(|it| it.0 == *own).map(|it| &it.1).collect();
+        let (scan, true) = access::choose(environment, table, &local, wanted) else { return None };
+        let estimator = Estimator::of(environment, table)?;
+        let (share, fanout) = (access::share_of(&estimator, table, &local), fanout / UNEVENNESS);
+        let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
+        let is_index_only = access::index_only(&scan, &local).is_some();
+        let cost = estimator.cost(&scan, is_index_only, || share * fanout) + RETURNED_ROW * rows;
+        Some(Prefix { order: vec![*own], rows, cost })
+    }
+
     fn then(
         &self,
         environment: &Environment<'_>,
@@ -82,25 +112,26 @@ impl Prefix {
         let once = |cost: f64, rows: f64| {
             cost + RETURNED_ROW * rows + COMPARED_ROW * self.rows * if has_key { 1.0 } else { rows }
         };
-        let (cost, rows_each) = match table
-            .and_then(|it| Some((it, Estimator::of(environment, it)?)))
-        {
-            None => (once(0.0, DERIVED_ROWS), if has_key { 1.0 } else { DERIVED_ROWS }),
-            Some((table, estimator)) => {
-                let rows =
-                    |conditions| estimator.rows() * access::share_of(&estimator, table, conditions);
-                let (scan, _) = access::choose(environment, table, &all, Wanted::default());
-                let cost = estimator.cost(&scan, || 1.0);
-                let cost = match scan.bounds.iter().all(Bounds::is_constant) {
-                    true => once(cost, rows(&local)),
-                    // The executor changes to a hash table once the lookups have cost as much.
-                    false if has_key => (self.rows * cost)
-                        .min(2.0 * once(SCANNED_ROW * estimator.rows(), estimator.rows())),
-                    false => self.rows * cost,
-                };
-                (cost, rows(&all))
-            }
-        };
+        let (cost, rows_each) =
+            match table.and_then(|it| Some((it, Estimator::of(environment, it)?))) {
+                None => (once(0.0, DERIVED_ROWS), if has_key { 1.0 } else { DERIVED_ROWS }),
+                Some((table, estimator)) => {
+                    let rows = |conditions| {
+                        estimator.rows() * access::share_of(&estimator, table, conditions)
+                    };
+                    let (scan, _) = access::choose(environment, table, &all, Wanted::default());
+                    let is_index_only = access::index_only(&scan, &all).is_some();
+                    let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
+                    let cost = match scan.bounds.iter().all(Bounds::is_constant) {
+                        true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
+                        // The executor changes to a hash table once the lookups have cost as much.
+                        false if has_key => lookups
+                            .min(2.0 * once(SCANNED_ROW * estimator.rows(), estimator.rows())),
+                        false => lookups,
+                    };
+                    (cost, rows(&all))
+                }
+            };
         let rows = (self.rows * rows_each).max(1.0);
         Prefix {
             order: [&self.order[..], &[*own]].concat(),

@@ -7,62 +7,40 @@ use super::collation::derived;
 use super::operand::as_text;
 use super::quotient::is_rounding;
 use super::scope::{CteEntry, Scope, renamed};
+use super::stages::{Slice, Stages};
 use super::{Planner, folding};
 use crate::datum::{Type, Value};
 use crate::error::{Error, Result, bail};
-use crate::plan::{Expr, Field, Operator, Plan, Query, Slot, SortKey, slots_of};
+use crate::plan::{Expr, Field, Operator, Plan, Query, SortKey, slots_of};
 use crate::syntax::ast::{self, Body, SetOperator};
-
-/// `OFFSET` and `LIMIT`.
-#[derive(Clone, Copy, Default)]
-pub(super) struct Slice {
-    offset: usize,
-    count: Option<usize>,
-}
-
-impl Slice {
-    /// Returns the number of rows that are needed.
-    pub(super) fn end(self) -> Option<usize> {
-        self.count.map(|count| count.saturating_add(self.offset))
-    }
-
-    /// Returns the operator that takes the slice of all rows, and counts them.
-    pub(super) fn counting(self) -> Operator {
-        Operator::CountAndLimit { offset: self.offset, count: self.count.unwrap_or(usize::MAX) }
-    }
-
-    /// Sorts rows, and takes the slice of them.
-    pub(super) fn of(self, mut plan: Plan, keys: Vec<SortKey>, kept: Vec<Slot>) -> Plan {
-        if !keys.is_empty() {
-            plan = plan.then(Operator::Sort { keys, limit: self.end(), kept });
-        }
-        match self.count {
-            Some(count) => plan.then(Operator::Limit { offset: self.offset, count }),
-            None => plan,
-        }
-    }
-}
 
 impl Planner<'_> {
     pub(crate) fn query(&mut self, query: &ast::Query) -> Result<Query> {
+        if let Some(stages) = self.stages(query)? {
+            return Ok(stages.plan(&self.environment));
+        }
         let visible = self.declare(&query.with);
         let slice = self.slice(query.limit.as_ref())?;
-        let planned = match &query.body {
-            Body::Select(select) => {
-                self.descend(|it| it.select(select, &query.order, slice, query.lock.as_ref()))?
-            }
-            _ if query.lock.is_some() => {
-                return Err(Error::unsupported(
-                    "FOR UPDATE here; put it into the parentheses of a SELECT",
-                ));
-            }
-            body => {
-                let rows = self.body(body)?;
-                self.ordered(rows, &query.order, slice)?
-            }
-        };
+        if query.lock.is_some() {
+            return Err(Error::unsupported(
+                "FOR UPDATE here; put it into the parentheses of a SELECT",
+            ));
+        }
+        let rows = self.body(&query.body)?;
+        let planned = self.ordered(rows, &query.order, slice)?;
         self.ctes.truncate(visible);
         Ok(planned)
+    }
+
+    /// Resolves a query that is one `SELECT`, and leaves its planning to the caller.
+    pub(super) fn stages(&mut self, query: &ast::Query) -> Result<Option<Stages>> {
+        let Body::Select(select) = &query.body else { return Ok(None) };
+        let visible = self.declare(&query.with);
+        let slice = self.slice(query.limit.as_ref())?;
+        let stages =
+            self.descend(|it| it.select(select, &query.order, slice, query.lock.as_ref()))?;
+        self.ctes.truncate(visible);
+        Ok(Some(stages))
     }
 
     /// Makes common table expressions visible, and returns the number of those that were before.
@@ -124,7 +102,9 @@ impl Planner<'_> {
 
     fn body(&mut self, body: &Body) -> Result<Query> {
         self.descend(|planner| match body {
-            Body::Select(select) => planner.select(select, &[], Slice::default(), None),
+            Body::Select(select) => {
+                Ok(planner.select(select, &[], Slice::default(), None)?.plan(&planner.environment))
+            }
             Body::Nested(query) => planner.query(query),
             Body::Values(rows) => {
                 let names: Vec<String> =

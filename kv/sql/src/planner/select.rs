@@ -1,35 +1,22 @@
-//! One `SELECT`. Its rows pass through these operators, as far as it has the clauses:
-//!
-//! ```text
-//!  join and filter -> group -> having -> windows -> project -> distinct -> sort -> limit -> lock
-//! ```
+//! The names and the rules of one `SELECT`. Its clauses become [`Stages`].
 
-use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::access::Wanted;
 use super::collation::strength;
 use super::destination::Destination;
 use super::grouping::Grouping;
 use super::join::Join;
-use super::operand::call;
-use super::query::{Slice, ordinal};
-use super::rollup::group_fields;
+use super::query::ordinal;
 use super::scope::{Clause, Scope};
+use super::stages::{Slice, Stages};
 use super::{Planner, folding};
 use crate::datum::Value;
 use crate::error::{Result, bail};
-use crate::function::aggregate::Aggregate;
-use crate::plan::{
-    AggregateCall, Expr, Field, Operator, Plan, Query, Slot, SortKey, WindowCall, slots_of,
-};
+use crate::plan::{Expr, Field, Slot, SortKey, WindowCall};
 use crate::syntax::ast;
 
 /// Maximum number of columns of a result.
 const COLUMNS_MAX: usize = 4096;
-
-/// Maximum number of `MIN` and `MAX` of a query that are each read from a key.
-const EXTREMES_MAX: usize = 16;
 
 /// The clauses after `WHERE`, with resolved names.
 #[derive(Default)]
@@ -82,7 +69,7 @@ impl Planner<'_> {
         order: &[ast::Order],
         slice: Slice,
         lock: Option<&ast::Lock>,
-    ) -> Result<Query> {
+    ) -> Result<Stages> {
         let destination = std::mem::take(&mut self.destination);
         let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
         let scope = Scope::after_where(fields, select);
@@ -92,104 +79,28 @@ impl Planner<'_> {
         if self.environment.mode.checks_grouping {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
         }
-        let Clauses { outputs, computed, mut group, having, mut order } = clauses;
+        let Clauses { outputs, computed, mut group, having, order } = clauses;
         // A constant key is not even evaluated.
         for key in group.iter_mut().filter(|it| folding::is_constant(it)) {
             *key = Expr::Constant(Value::Null);
         }
-        let mut kept = join.slots();
-        let mut locked = lock.map_or(Ok(Vec::new()), |it| locked_slots(&mut join, it))?;
-        let skips_locked = lock.is_some_and(|it| it.skips_locked);
-        let locking = if skips_locked { Operator::SkipLocked } else { Operator::Lock };
-        let mut plan = if is_grouped || !windows.is_empty() {
-            self.group_input(
-                join,
-                if group.is_empty() && !skips_locked { &aggregates } else { &[] },
-            )?
-        } else {
-            self.sorted_input(join, &mut order, slice)
-        };
-        // A row of the result may depend on many stored rows.
-        if lock.is_some() && (is_grouped || !windows.is_empty() || select.is_distinct) {
-            plan = plan.then(locking(std::mem::take(&mut locked)));
-        }
-        if let Some(keys) = rollup {
-            let fields = group_fields(&keys);
-            kept.extend(slots_of(&fields));
-            group = fields.into_iter().map(Expr::Field).collect();
-            plan = plan.then(Operator::Rollup(keys));
-        }
-        if is_grouped {
-            let results: Vec<Slot> = aggregates.iter().map(|it| it.result.slot).collect();
-            plan = plan.then(Operator::Group { keys: group, aggregates, kept: kept.clone() });
-            kept.extend(results);
-        }
-        plan = windowed(plan.filter(having), windows, &mut kept);
-        if !computed.is_empty() {
-            plan = plan.then(Operator::Project(computed));
-        }
-        if select.is_distinct {
-            // The order may read columns that are not shown.
-            kept.retain(|slot| order.iter().any(|it| it.expr.slots().contains(slot)));
-            kept.extend(slots_of(&outputs));
-            plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
-        }
-        let kept = [slots_of(&outputs), locked.clone()].concat();
-        let plan = match skips_locked {
-            _ if locked.is_empty() => slice.of(plan, order, kept),
-            // A row that is skipped does not count towards the limit.
-            true => slice.of(
-                Slice::default().of(plan, order, kept).then(locking(locked)),
-                Vec::new(),
-                Vec::new(),
-            ),
-            false => slice.of(plan, order, kept).then(locking(locked)),
-        };
-        Ok(Query { plan, fields: outputs })
-    }
-
-    /// Plans a join, and clears `order` if its rows are sorted already.
-    pub(super) fn sorted_input(&self, join: Join, order: &mut Vec<SortKey>, slice: Slice) -> Plan {
-        let (plan, is_ordered) =
-            join.plan(&self.environment, Wanted { order, limit: slice.end() }, false);
-        if is_ordered {
-            order.clear();
-        }
-        plan
-    }
-
-    /// Plans the input of aggregates. `MIN` and `MAX` of keys need only one row each.
-    fn group_input(&self, join: Join, aggregates: &[AggregateCall]) -> Result<Plan> {
-        let mut ends = Vec::new();
-        for call in aggregates {
-            ends.push(self.extreme_row(&join, call)?);
-        }
-        let both = |left, right| Plan::Set {
-            operator: ast::SetOperator::Union,
-            left: Box::new(left),
-            right: Box::new(right),
-            slots: Vec::new(),
-        };
-        let ends =
-            ends.into_iter().collect::<Option<Vec<_>>>().filter(|it| it.len() <= EXTREMES_MAX);
-        Ok(match ends.and_then(|it| it.into_iter().reduce(both)) {
-            Some(ends) => ends,
-            None => join.plan(&self.environment, Wanted::default(), false).0,
+        let locked = lock.map(|it| locked_slots(&mut join, it)).transpose()?;
+        Ok(Stages {
+            join,
+            is_grouped,
+            group,
+            rollup,
+            aggregates,
+            having,
+            windows,
+            computed,
+            outputs,
+            is_distinct: select.is_distinct,
+            order,
+            slice,
+            locked,
+            skips_locked: lock.is_some_and(|it| it.skips_locked),
         })
-    }
-
-    /// Plans the row that has the result of `MIN` or `MAX`, if a key leads to it.
-    fn extreme_row(&self, join: &Join, aggregate: &AggregateCall) -> Result<Option<Plan>> {
-        let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
-            (&aggregate.function, &aggregate.arguments[..], join.copy())
-        else {
-            return Ok(None);
-        };
-        join.conditions.push(call("not", vec![call("isnull", vec![column.clone()])?])?);
-        let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
-        let (plan, is_ordered) =
-            join.plan(&self.environment, Wanted { order: &order, limit: Some(1) }, false);
-        Ok(is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 })))
     }
 
     fn enter(&mut self, clause: Clause) -> &mut Scope {
@@ -311,16 +222,6 @@ impl Planner<'_> {
         }
         Ok(planned)
     }
-}
-
-/// Adds window functions to a plan, and their results to the slots that are `kept`.
-fn windowed(mut plan: Plan, windows: Vec<WindowCall>, kept: &mut Vec<Slot>) -> Plan {
-    for call in windows {
-        let result = call.result.slot;
-        plan = plan.then(Operator::Window { call: Box::new(call), kept: kept.clone() });
-        kept.push(result);
-    }
-    plan
 }
 
 fn reads(exprs: &[Expr], field: &Field) -> bool {

@@ -4,7 +4,7 @@ use std::slice;
 use std::sync::Arc;
 
 use super::comparison::compare;
-use super::join::{Join, RELATIONS_MAX, Relation};
+use super::join::{Join, RELATIONS_MAX, Relation, Unplanned};
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
@@ -15,6 +15,9 @@ use crate::syntax::ast;
 
 /// A join, and the columns that it makes visible.
 pub(super) type Rows = (Join, Vec<Arc<Field>>);
+
+/// The columns of a derived table that is not merged, and its query.
+type Opaque = (Vec<Arc<Field>>, Box<dyn Unplanned>);
 
 impl Planner<'_> {
     pub(super) fn filtered(
@@ -66,14 +69,22 @@ impl Planner<'_> {
         if let Some(at) =
             self.ctes.iter().rposition(|it| name.database.is_none() && it.cte.name == name.table)
         {
-            return self.opaque(alias, &[], |planner| planner.cte(at));
+            let entry = self.ctes[at].clone();
+            if !self.scopes.is_empty() || !matches!(entry.cte.query.body, ast::Body::Select(_)) {
+                return self.opaque(alias, &[], |planner| planner.cte(at).map(planned));
+            }
+            // It sees only the names that were visible at its definition.
+            let later = self.ctes.split_off(at);
+            let rows = self.derived(&entry.cte.query, alias, &entry.cte.columns);
+            self.ctes.extend(later);
+            return rows;
         }
         let Environment { catalog, temporary, user, database, read_ts, .. } = self.environment;
         let name = name.resolve(database)?;
         if name.database.eq_ignore_ascii_case(INFORMATION_SCHEMA)
             && let Some(query) = self.system_table(&name.table, alias)?
         {
-            return self.opaque(alias, &[], |_| Ok(query));
+            return self.opaque(alias, &[], |_| Ok(planned(query)));
         }
         user.require_on(Privilege::Select, &name)?;
         let (join, mut fields) = if let Some(view) =
@@ -100,6 +111,7 @@ impl Planner<'_> {
             alias: alias.to_owned(),
             first: self.slots,
             is_locking: false,
+            uses: None,
         };
         (self.slots, self.tables) = (source.key_slot() + 1, self.tables + 1);
         self.environment.dependencies.note_complete_since(table.complete_since());
@@ -144,7 +156,13 @@ impl Planner<'_> {
             ));
         }
         self.opaque(alias, columns, |planner| {
-            Ok(with_inlined_literals(planner.query(query)?, query))
+            let whole = match planner.stages(query)? {
+                // Whether literals are inlined depends on the plan.
+                Some(stages) if stages.has_bytes() => stages.plan(&planner.environment),
+                Some(stages) => return Ok((stages.outputs.clone(), Box::new(stages))),
+                None => planner.query(query)?,
+            };
+            Ok(planned(with_inlined_literals(whole, query)))
         })
     }
 
@@ -153,14 +171,14 @@ impl Planner<'_> {
         &mut self,
         alias: &str,
         columns: &[String],
-        plan: impl FnOnce(&mut Self) -> Result<Query>,
+        plan: impl FnOnce(&mut Self) -> Result<Opaque>,
     ) -> Result<Rows> {
         // Its random values alone do not make the subquery around it run again.
         let before = self.random_calls;
-        let (Query { plan, fields }, outer) = self.correlated(plan)?;
+        let ((fields, query), outer) = self.correlated(plan)?;
         self.random_calls = before;
         Ok((
-            Relation::Derived { plan, slots: slots_of(&fields), outer }.into(),
+            Relation::Derived { query, slots: slots_of(&fields), outer }.into(),
             renamed(&fields, alias, columns)?,
         ))
     }
@@ -216,6 +234,10 @@ impl Planner<'_> {
         }
         Ok((join, fields))
     }
+}
+
+fn planned(Query { plan, fields }: Query) -> Opaque {
+    (fields, Box::new(plan))
 }
 
 /// Marks the hexadecimal literals of a subquery that MySQL merges into the query around it: one that reads tables, and

@@ -8,6 +8,7 @@ use super::destination::Destination;
 use super::operand::{call, read};
 use super::scope::{Scope, find};
 use super::source::table_fields;
+use super::stages::sorted_input;
 use super::{Planner, upsert};
 use crate::catalog::{Check, Column, Name, Privilege, Table};
 use crate::datum::{Context, Type, Value, Zone};
@@ -83,7 +84,7 @@ impl Planner<'_> {
         let is_join = join.relations.len() > 1;
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
         let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
-        let plan = slice.of(self.sorted_input(join, &mut order, slice), order, kept);
+        let plan = slice.of(sorted_input(&self.environment, join, &mut order, slice), order, kept);
         Ok((Selection { plan, is_join, conditions }, tables, scope.fields))
     }
 

@@ -19,6 +19,7 @@ mod protocol;
 mod pushdown;
 mod schema_change;
 mod scripts;
+mod shapes;
 mod show;
 mod stored;
 

@@ -30,7 +30,7 @@ pub(crate) const COLUMNS: [(&str, &[&str], &[&str]); 7] = [
 
 pub(crate) const DEFINITION: &str =
     "id INT, i INT, u BIGINT UNSIGNED, d DECIMAL(6,2), f DOUBLE, s TEXT, b BLOB, t DATE";
-const KEYS: &str =
+pub(crate) const KEYS: &str =
     "PRIMARY KEY (id), KEY (i, s), KEY (u), KEY (d), KEY (f), KEY (s), KEY (b, i), UNIQUE (t, id)";
 
 pub(crate) fn pick(rng: &mut StdRng, lists: &[&[&'static str]]) -> &'static str {
@@ -224,7 +224,7 @@ fn explain_analyze_counts_the_rows_and_requests_of_each_operator() {
     let (_, mut session) = shop(&Stores::new(1000));
     let plan = run(
         &mut session,
-        "EXPLAIN ANALYZE SELECT id FROM orders WHERE customer = 7 AND id > 2000 LIMIT 5",
+        "EXPLAIN ANALYZE SELECT * FROM orders WHERE customer = 7 AND id > 2000 LIMIT 5",
     );
     let work = plan
         .lines()

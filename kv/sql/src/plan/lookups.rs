@@ -1,0 +1,62 @@
+//! The scans that an operator begins for each of its rows: [`Lookup`].
+
+use super::{Bounds, Expr, Operator, Plan, Scan};
+
+/// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row.
+#[derive(Clone, Copy)]
+pub(crate) struct Lookup<'p> {
+    pub(crate) scan: &'p Scan,
+    /// The input of the hash table that may take its place.
+    pub(crate) hashed: Option<&'p Plan>,
+}
+
+impl Plan {
+    /// Returns the lookups with which a run of this plan begins.
+    pub(crate) fn lookups(&self) -> Vec<Lookup<'_>> {
+        let lookup = match self {
+            Plan::Unary(input, Operator::Hash(hash)) if hash.lookup.is_some() => {
+                hash.lookup.as_deref().map(|scan| Lookup { scan, hashed: Some(input) })
+            }
+            Plan::Unary(input, _) | Plan::Join { left: input, .. } => return input.lookups(),
+            Plan::Set { left, right, .. } => return [left.lookups(), right.lookups()].concat(),
+            Plan::Scan(scan) => Some(Lookup { scan, hashed: None }),
+            _ => None,
+        };
+        lookup.filter(|it| is_lookup(&it.scan.bounds)).into_iter().collect()
+    }
+
+    /// Returns the number of rows of its first table after which the consumer probably stops.
+    pub(crate) fn expected(&self) -> Option<usize> {
+        match self {
+            Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.expected(),
+            Plan::Scan(scan) => scan.expected,
+            _ => None,
+        }
+    }
+}
+
+/// Returns the lookups of the subqueries in some expressions.
+pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<Lookup<'p>> {
+    let mut lookups = Vec::new();
+    for expr in exprs {
+        expr.walk(&mut |part| match part {
+            Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => {
+                lookups.extend(subquery.query.plan.lookups())
+            }
+            _ => {}
+        });
+    }
+    lookups
+}
+
+/// Whether bounds read a row, and can be computed from it without a query.
+fn is_lookup(bounds: &[Bounds]) -> bool {
+    let needs_query = |simple: &Bounds| {
+        let mut has_subquery = matches!(simple, Bounds::Among(_));
+        if let Bounds::Compare(_, value) = simple {
+            value.walk(&mut |part| has_subquery |= matches!(part, Expr::Subquery(..)));
+        }
+        has_subquery
+    };
+    !bounds.iter().all(Bounds::is_constant) && !bounds.iter().any(|it| it.has(&needs_query))
+}

@@ -1,0 +1,305 @@
+//! The operators of one `SELECT`: [`Stages`]. Its rows pass through these, as far as it has the clauses:
+//!
+//! ```text
+//!  join and filter -> group -> having -> windows -> project -> distinct -> sort -> limit -> lock
+//! ```
+
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use super::Environment;
+use super::access::{Wanted, is_same_text};
+use super::join::{Join, Unplanned};
+use super::operand::call;
+use super::rollup::group_fields;
+use crate::datum::{Type, Value};
+use crate::function::aggregate::Aggregate;
+use crate::plan::{
+    AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
+    slots_of,
+};
+use crate::syntax::ast::SetOperator;
+
+/// Maximum number of `MIN` and `MAX` of a query that are each read from a key.
+const EXTREMES_MAX: usize = 16;
+
+/// A `SELECT` whose names are resolved.
+pub(super) struct Stages {
+    pub(super) join: Join,
+    pub(super) is_grouped: bool,
+    pub(super) group: Vec<Expr>,
+    pub(super) rollup: Option<Vec<RollupKey>>,
+    pub(super) aggregates: Vec<AggregateCall>,
+    pub(super) having: Vec<Expr>,
+    pub(super) windows: Vec<WindowCall>,
+    pub(super) computed: Vec<(Slot, Expr)>,
+    pub(super) outputs: Vec<Arc<Field>>,
+    pub(super) is_distinct: bool,
+    pub(super) order: Vec<SortKey>,
+    pub(super) slice: Slice,
+    /// The slots of the keys of the rows that it locks; `None` if it has no locking clause.
+    pub(super) locked: Option<Vec<Slot>>,
+    pub(super) skips_locked: bool,
+}
+
+/// `OFFSET` and `LIMIT`.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Slice {
+    pub(super) offset: usize,
+    pub(super) count: Option<usize>,
+}
+
+impl Slice {
+    /// Returns the number of rows that are needed.
+    pub(super) fn end(self) -> Option<usize> {
+        self.count.map(|count| count.saturating_add(self.offset))
+    }
+
+    /// Returns the operator that takes the slice of all rows, and counts them.
+    pub(super) fn counting(self) -> Operator {
+        Operator::CountAndLimit { offset: self.offset, count: self.count.unwrap_or(usize::MAX) }
+    }
+
+    /// Sorts rows, and takes the slice of them.
+    pub(super) fn of(self, mut plan: Plan, keys: Vec<SortKey>, kept: Vec<Slot>) -> Plan {
+        if !keys.is_empty() {
+            plan = plan.then(Operator::Sort { keys, limit: self.end(), kept });
+        }
+        match self.count {
+            Some(count) => plan.then(Operator::Limit { offset: self.offset, count }),
+            None => plan,
+        }
+    }
+}
+
+impl Stages {
+    pub(super) fn plan(mut self, environment: &Environment<'_>) -> Query {
+        let mut kept = self.join.slots();
+        let (plan, is_sorted) = self.input(environment);
+        let Stages { mut group, aggregates, windows, outputs, order, slice, .. } = self;
+        let locking = if self.skips_locked { Operator::SkipLocked } else { Operator::Lock };
+        // A row of the result may depend on many stored rows.
+        let is_combined = self.is_grouped || !windows.is_empty() || self.is_distinct;
+        let (mut plan, locked) = match self.locked {
+            Some(locked) if is_combined => (plan.then(locking(locked)), Vec::new()),
+            locked => (plan, locked.unwrap_or_default()),
+        };
+        if let Some(keys) = self.rollup {
+            let fields = group_fields(&keys);
+            kept.extend(slots_of(&fields));
+            group = fields.into_iter().map(Expr::Field).collect();
+            plan = plan.then(Operator::Rollup(keys));
+        }
+        if self.is_grouped {
+            let results: Vec<Slot> = aggregates.iter().map(|it| it.result.slot).collect();
+            plan = plan.then(Operator::Group {
+                keys: group,
+                aggregates,
+                kept: kept.clone(),
+                is_sorted,
+            });
+            kept.extend(results);
+        }
+        plan = windowed(plan.filter(self.having), windows, &mut kept);
+        if !self.computed.is_empty() {
+            plan = plan.then(Operator::Project(self.computed));
+        }
+        if self.is_distinct {
+            // The order may read columns that are not shown.
+            kept.retain(|slot| order.iter().any(|it| it.expr.slots().contains(slot)));
+            kept.extend(slots_of(&outputs));
+            plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
+        }
+        let kept = [slots_of(&outputs), locked.clone()].concat();
+        let plan = match self.skips_locked {
+            _ if locked.is_empty() => slice.of(plan, order, kept),
+            // A row that is skipped does not count towards the limit.
+            true => slice.of(
+                Slice::default().of(plan, order, kept).then(locking(locked)),
+                Vec::new(),
+                Vec::new(),
+            ),
+            false => slice.of(plan, order, kept).then(locking(locked)),
+        };
+        Query { plan, fields: outputs }
+    }
+
+    /// Whether it computes a constant string of bytes.
+    pub(super) fn has_bytes(&self) -> bool {
+        self.computed.iter().any(|it| matches!(it.1, Expr::Constant(Value::Bytes(_))))
+    }
+
+    /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
+    /// arrive together.
+    fn input(&mut self, environment: &Environment<'_>) -> (Plan, bool) {
+        let mut join = std::mem::take(&mut self.join);
+        if self.locked.is_none() {
+            let outputs = slots_of(&self.outputs);
+            join.count_uses(self.exprs().flat_map(Expr::slots).chain(outputs).collect());
+        }
+        if !self.is_grouped && self.windows.is_empty() {
+            return (sorted_input(environment, join, &mut self.order, self.slice), false);
+        }
+        if let Some((order, limit)) = self.order_of_groups().zip(self.slice.end()) {
+            // A group ends when the next one begins.
+            let wanted = Wanted { order: &order, limit: Some(limit.saturating_add(1)) };
+            let (plan, is_sorted) = join.plan(environment, wanted, false);
+            if is_sorted {
+                self.order.clear();
+            }
+            return (plan, is_sorted);
+        }
+        let is_single = self.group.is_empty() && !self.skips_locked;
+        let ends = is_single.then(|| extreme_rows(environment, &join, &self.aggregates)).flatten();
+        (ends.unwrap_or_else(|| join.plan(environment, Wanted::default(), false).0), false)
+    }
+
+    /// Returns an order of the input in which the first rows make the first groups of the result.
+    fn order_of_groups(&self) -> Option<Vec<SortKey>> {
+        let is_plain = self.rollup.is_none() && self.having.is_empty() && self.windows.is_empty();
+        let slots = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
+        let is_key = |it: &SortKey| it.expr.as_slot().is_some_and(|slot| slots.contains(&slot));
+        if !is_plain || slots.is_empty() || !self.order.iter().all(is_key) {
+            return None;
+        }
+        let is_descending = self.order.last().is_some_and(|it| it.is_descending);
+        let is_sorted =
+            |key: &&Expr| self.order.iter().any(|it| it.expr.as_slot() == key.as_slot());
+        let others = self.group.iter().filter(|it| !is_sorted(it));
+        let others = others.map(|it| SortKey { expr: it.clone(), is_descending });
+        Some(self.order.iter().cloned().chain(others).collect())
+    }
+
+    /// Returns the expressions of all stages after the join.
+    fn exprs(&self) -> impl Iterator<Item = &Expr> {
+        let aggregates = self.aggregates.iter().map(|it| (&it.arguments, &it.order));
+        let calls = aggregates.chain(self.windows.iter().map(|it| (&it.arguments, &it.order)));
+        let orders = calls.clone().flat_map(|it| it.1).chain(&self.order).map(|it| &it.expr);
+        let arguments = calls.flat_map(|it| it.0);
+        let partitions = self.windows.iter().flat_map(|it| &it.partition);
+        let computed = self.computed.iter().map(|it| &it.1);
+        let own = self.group.iter().chain(&self.having).chain(computed);
+        own.chain(orders).chain(arguments).chain(partitions)
+    }
+
+    /// Whether leaving out the rows of the join that fail a condition changes no other row of the result.
+    fn commutes_with(&self, condition: &Expr) -> bool {
+        let (own, slots) = (self.join.slots(), condition.slots());
+        let are_among = |keys: &[Expr]| {
+            slots.iter().all(|slot| keys.iter().any(|it| it.as_slot() == Some(*slot)))
+        };
+        let is_combined = self.is_grouped || self.is_distinct || !self.windows.is_empty();
+        !slots.is_empty()
+            && slots.iter().all(|it| own.contains(it))
+            && (!self.is_grouped || self.rollup.is_none() && are_among(&self.group))
+            && self.windows.iter().all(|it| are_among(&it.partition))
+            && (!is_combined || treats_equal_values_alike(condition))
+    }
+}
+
+impl Unplanned for Stages {
+    fn take(&mut self, condition: Expr) -> Option<Expr> {
+        let is_volatile =
+            self.exprs().chain(&self.join.conditions).chain([&condition]).any(Expr::is_volatile);
+        if self.slice.count.is_some()
+            || self.locked.is_some()
+            || is_volatile
+            || !self.commutes_with(&condition)
+        {
+            return Some(condition);
+        }
+        self.join.conditions.push(condition);
+        None
+    }
+
+    fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
+        Stages::plan(*self, environment).plan
+    }
+}
+
+/// Whether a condition has one result for all rows of a group. Equal text may be spelled differently, which only a
+/// comparison under its own collation ignores.
+fn treats_equal_values_alike(condition: &Expr) -> bool {
+    let is_beside_its_kind = |text: &Expr, other: &Expr| {
+        text.as_slot().is_some()
+            && other.slots().is_empty()
+            && is_same_text(&text.ty(), &other.ty())
+    };
+    match condition {
+        Expr::Field(field) => !matches!(
+            field.ty.widened(),
+            Type::Text(..) | Type::Json | Type::Double | Type::Decimal(..)
+        ),
+        Expr::Subquery(..) => false,
+        Expr::Compare(_, pair)
+            if is_beside_its_kind(&pair[0], &pair[1]) || is_beside_its_kind(&pair[1], &pair[0]) =>
+        {
+            true
+        }
+        Expr::In(text, values)
+            if values.iter().all(|it| is_beside_its_kind(text, &Expr::Constant(it.clone()))) =>
+        {
+            true
+        }
+        _ => condition.children().iter().all(treats_equal_values_alike),
+    }
+}
+
+/// Plans a join, and clears `order` if its rows are sorted already.
+pub(super) fn sorted_input(
+    environment: &Environment<'_>,
+    join: Join,
+    order: &mut Vec<SortKey>,
+    slice: Slice,
+) -> Plan {
+    let (plan, is_ordered) = join.plan(environment, Wanted { order, limit: slice.end() }, false);
+    if is_ordered {
+        order.clear();
+    }
+    plan
+}
+
+/// Plans the input of aggregates that are all `MIN` and `MAX` of keys, which need only one row each.
+fn extreme_rows(
+    environment: &Environment<'_>,
+    join: &Join,
+    calls: &[AggregateCall],
+) -> Option<Plan> {
+    let both = |left, right| Plan::Set {
+        operator: SetOperator::Union,
+        left: Box::new(left),
+        right: Box::new(right),
+        slots: Vec::new(),
+    };
+    let ends = calls.iter().map(|it| extreme_row(environment, join, it));
+    let ends = (calls.len() <= EXTREMES_MAX).then(|| ends.collect::<Option<Vec<_>>>())??;
+    ends.into_iter().reduce(both)
+}
+
+/// Plans the row that has the result of `MIN` or `MAX`, if a key leads to it.
+fn extreme_row(
+    environment: &Environment<'_>,
+    join: &Join,
+    aggregate: &AggregateCall,
+) -> Option<Plan> {
+    let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
+        (&aggregate.function, &aggregate.arguments[..], join.copy())
+    else {
+        return None;
+    };
+    join.conditions.push(call("not", vec![call("isnull", vec![column.clone()]).ok()?]).ok()?);
+    let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
+    let (plan, is_ordered) =
+        join.plan(environment, Wanted { order: &order, limit: Some(1) }, false);
+    is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 }))
+}
+
+/// Adds window functions to a plan, and their results to the slots that are `kept`.
+fn windowed(mut plan: Plan, windows: Vec<WindowCall>, kept: &mut Vec<Slot>) -> Plan {
+    for call in windows {
+        let result = call.result.slot;
+        plan = plan.then(Operator::Window { call: Box::new(call), kept: kept.clone() });
+        kept.push(result);
+    }
+    plan
+}

@@ -1,0 +1,219 @@
+//! The queries that ORMs write for lists and reports: few requests, and the same results as the plain way.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+use proto::Request;
+use rand::prelude::*;
+use sql::{Options, Session};
+
+use crate::cluster::{Event, Stores, connect, execute, run};
+use crate::plans::{COLUMNS, DEFINITION, KEYS, condition, pick};
+
+/// 1,000 users with three orders each, and a session whose reads are counted.
+struct Shop {
+    session: Session,
+    stores: Arc<Stores>,
+    reads: Arc<AtomicUsize>,
+}
+
+impl Shop {
+    fn new(options: Options) -> Shop {
+        let (stores, reads) = (Stores::new(1000), Arc::new(AtomicUsize::new(0)));
+        let counter = reads.clone();
+        let mut session = connect(&stores.server(options, move |event| {
+            counter.fetch_add(matches!(event, Event::Send(Request::TxnRead(_))).into(), Relaxed);
+            true
+        }));
+        let users: Vec<_> = (1..=1000).map(|id| format!("({id}, 'u{id}', {})", id % 10)).collect();
+        let status = |id: usize| if id.is_multiple_of(20) { "new" } else { "paid" };
+        let orders: Vec<_> = (1..=3000)
+            .map(|id| format!("({id}, {}, '{}', {id})", 1 + id % 1000, status(id)))
+            .collect();
+        let script = format!(
+            "CREATE TABLE users (id INT PRIMARY KEY, name VARCHAR(9), org INT); \
+             CREATE TABLE orders (id INT PRIMARY KEY, user INT, status VARCHAR(9), total INT, KEY (user), KEY (status)); \
+             INSERT INTO users VALUES {}; INSERT INTO orders VALUES {}; ANALYZE TABLE users, orders",
+            users.join(","),
+            orders.join(",")
+        );
+        execute(&mut session, &script).unwrap();
+        Shop { session, stores, reads }
+    }
+
+    /// Returns the result of a query, its requests, and the pairs that scans have returned for it.
+    fn measure(&mut self, query: &str) -> (String, usize, usize) {
+        self.reads.store(0, Relaxed);
+        self.stores.take_scanned();
+        (run(&mut self.session, query), self.reads.load(Relaxed), self.stores.take_scanned())
+    }
+}
+
+#[test]
+fn everyday_queries_read_little_in_few_requests() {
+    let mut shop = Shop::new(Options::default());
+    for (query, expected, reads_max, pairs_max) in [
+        (
+            "SELECT SUM(org) FROM orders o JOIN users u ON u.id = user WHERE o.id <= 200",
+            "900",
+            4,
+            200,
+        ),
+        (
+            "SELECT SUM(n) FROM (SELECT (SELECT SUM(total) FROM orders WHERE user = u.id) n FROM users u LIMIT 50) d",
+            "156675",
+            4,
+            200,
+        ),
+        (
+            "SELECT COUNT(*) FROM users u WHERE id <= 200 AND NOT EXISTS (SELECT 1 FROM orders WHERE user = u.id)",
+            "0",
+            7,
+            800,
+        ),
+        (
+            "SELECT name, COUNT(o.id) FROM users u LEFT JOIN orders o ON user = u.id GROUP BY u.id ORDER BY u.id DESC LIMIT 2",
+            "u1000 | 3\nu999 | 3",
+            2,
+            12,
+        ),
+        (
+            "SELECT o.id FROM users u JOIN orders o ON user = u.id WHERE org < 5 ORDER BY o.id DESC LIMIT 2",
+            "3000\n2999",
+            2,
+            2,
+        ),
+        ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
+        ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
+        ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
+        ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
+        (
+            "SELECT t FROM (SELECT user, SUM(total) t FROM orders GROUP BY user) d WHERE user = 5",
+            "3012",
+            2,
+            3,
+        ),
+        (
+            "WITH c AS (SELECT * FROM orders WHERE total > 0) SELECT SUM(c.id) FROM users u JOIN c ON user = u.id WHERE u.id = 5",
+            "3012",
+            3,
+            3,
+        ),
+        (
+            "SELECT id FROM (SELECT *, RANK() OVER (PARTITION BY user ORDER BY id DESC) n FROM orders) d WHERE user = 5 AND n = 1",
+            "2004",
+            2,
+            3,
+        ),
+    ] {
+        let (result, reads, pairs) = shop.measure(query);
+        assert_eq!(result, expected, "{query}");
+        assert!(reads <= reads_max && pairs <= pairs_max, "{reads} reads, {pairs} pairs: {query}");
+    }
+}
+
+#[test]
+fn rows_that_are_read_ahead_and_not_needed_leave_no_trace() {
+    let mut shop = Shop::new(Options::default());
+    // The first rows of `u` find no order, so that a batch goes beyond the limit.
+    let query = |condition: &str| {
+        format!(
+            "SELECT u.id FROM users u STRAIGHT_JOIN orders o ON o.id = u.id - 2 WHERE u.id < 99 AND {condition} LIMIT 1"
+        )
+    };
+    let mut run = |text: &str| run(&mut shop.session, text);
+    assert_eq!(run(&query("9223372036854775804 + u.id > 0")), "3");
+    assert!(run(&query("9223372036854775805 + u.id > 0")).starts_with("error 1690"));
+    assert_eq!(run(&format!("{}; SELECT @@warning_count", query("u.name + 1"))), "3");
+    let limited = "SELECT d.id FROM (SELECT id FROM users FOR UPDATE SKIP LOCKED) d JOIN orders o ON o.id = d.id LIMIT 1";
+    assert_eq!(run(&format!("BEGIN; {limited}")), "1");
+    assert_eq!(shop.stores.locks(), 1);
+}
+
+#[test]
+fn lookups_that_do_not_fit_the_memory_are_made_one_by_one() {
+    let mut options = Options::default();
+    options.query_bytes_max = 4 << 20;
+    let mut shop = Shop::new(options);
+    let script = "ALTER TABLE orders ADD note TEXT; UPDATE orders SET note = REPEAT('x', 2000)";
+    execute(&mut shop.session, script).unwrap();
+    let query = "SELECT SUM(LENGTH(note)) FROM users u LEFT JOIN orders ON user = u.id";
+    assert_eq!(shop.measure(query).0, "6000000");
+}
+
+/// Returns a query on the table `$`. Where it has `#`, a limit keeps conditions out of a derived table.
+fn query(rng: &mut StdRng) -> String {
+    let (filter, direction) = (condition(rng, 1), pick(rng, &[&["ASC", "DESC"]]));
+    let [(name, stored, others), (other, ..)] = [(); 2].map(|()| *COLUMNS.choose(rng).unwrap());
+    let (exact, value) = (pick(rng, &[&["i", "u", "t", "id"]]), pick(rng, &[stored, others]));
+    let (symbol, limit) = (pick(rng, &[&["=", "=", "<", ">="]]), rng.random_range(1..9));
+    let on = format!("y.{name} = x.{}", pick(rng, &[&[name, name, other]]));
+    match rng.random_range(0..10) {
+        0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
+        1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
+        2 => {
+            format!("SELECT COUNT(*), SUM(id) FROM $ x WHERE {name} = {value} AND i = {limit} % 4")
+        }
+        3 => format!(
+            "SELECT id, (SELECT SUM(y.id) FROM $ y WHERE {on}), \
+             (SELECT y.{exact} FROM $ y WHERE {on} ORDER BY y.id {direction} LIMIT 1) FROM $ x ORDER BY id"
+        ),
+        4 => format!(
+            "SELECT id FROM $ x WHERE {filter} AND EXISTS (SELECT 1 FROM $ y WHERE {on} AND y.id > x.id) \
+             ORDER BY id {direction} LIMIT {limit}"
+        ),
+        5 => format!(
+            "SELECT x.id, y.id, z.{exact} FROM $ x LEFT JOIN $ y ON {on} LEFT JOIN $ z ON z.id = y.id + 1 \
+             WHERE {filter} ORDER BY 1 {direction}, 2 LIMIT 60"
+        ),
+        6 => format!(
+            "SELECT x.{exact}, COUNT(*), SUM(y.id), (SELECT COUNT(*) FROM $ z WHERE z.{exact} = x.{exact}) \
+             FROM $ x JOIN $ y ON {on} GROUP BY x.{exact} ORDER BY 1 {direction} LIMIT {limit}"
+        ),
+        7 => format!(
+            "SELECT SUM(n) FROM (SELECT {name}, COUNT(*) n FROM $ GROUP BY {name} #) x WHERE {name} {symbol} {value}"
+        ),
+        8 => format!(
+            "WITH x AS (SELECT *, COUNT(*) OVER (PARTITION BY {name}) n FROM $ #) \
+             SELECT id, n FROM x WHERE {filter} AND {name} {symbol} {value} ORDER BY id"
+        ),
+        _ => format!(
+            "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \
+             WHERE {filter} GROUP BY i ORDER BY i"
+        ),
+    }
+}
+
+#[test]
+fn random_queries_have_the_same_results_the_plain_way() {
+    for seed in 0..std::env::var("SQL_SEEDS").map_or(2, |it| it.parse().unwrap()) {
+        let (mut session, rng) = (Stores::new(7).connect(), &mut StdRng::seed_from_u64(seed));
+        let tables =
+            format!("CREATE TABLE plain ({DEFINITION}); CREATE TABLE keyed ({DEFINITION}, {KEYS})");
+        execute(&mut session, &tables).unwrap();
+        let mut both = |statement: &str| {
+            [("plain", "LIMIT 999", 0), ("keyed", "", 1)].map(|(table, limit, pushes)| {
+                execute(&mut session, &format!("SET tinysql_pushdown = {pushes}")).unwrap();
+                run(&mut session, &statement.replace('$', table).replace('#', limit))
+            })
+        };
+        for id in 0..45 {
+            let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
+            assert_eq!(both(&format!("INSERT INTO $ VALUES ({id}, {cells})")), ["1 affected"; 2]);
+        }
+        for round in 0..150 {
+            match round {
+                50 => drop(both("ANALYZE TABLE $")),
+                // The last ones are merged with the transaction's own writes.
+                120 => {
+                    drop(["BEGIN", "UPDATE $ SET i = 2, s = 'a' WHERE id % 5 = 0"].map(&mut both))
+                }
+                _ => {}
+            }
+            let query = query(rng);
+            let [plain, keyed] = both(&query);
+            assert!(!plain.starts_with("error"), "seed {seed}: {query}: {plain}");
+            assert_eq!(plain, keyed, "seed {seed}: {query}");
+        }
+    }
+}
