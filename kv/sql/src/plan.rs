@@ -138,6 +138,8 @@ pub(crate) struct Hash {
     pub(crate) outer: Vec<Slot>,
     /// An index lookup that is used instead, until it has cost as much as reading the input.
     pub(crate) lookup: Option<Box<Scan>>,
+    /// The expected rows of the input if it has a lookup; 0 if they are not known.
+    pub(crate) rows: usize,
 }
 
 /// A table in a statement. Its columns have consecutive slots, and the key of the row has the next one.

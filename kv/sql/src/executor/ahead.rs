@@ -180,6 +180,9 @@ impl<'a> Executor<'a> {
                 self.ahead.remove(&ptr::from_ref(lookup.scan));
                 let ranges = self.ranges_for(lookup.scan, &batch.slots, &rows);
                 let ahead = self.fetch(lookup.scan, ranges, rows.len())?;
+                if let (Some(input), Ahead::Fetched(fetched)) = (lookup.hashed, &ahead) {
+                    self.count_fetched(input, fetched.pairs.len(), fetched.values.len());
+                }
                 self.ahead.insert(lookup.scan, ahead);
             }
         }
@@ -230,6 +233,7 @@ impl<'a> Executor<'a> {
         } else {
             fetched.ranges = joined(ranges);
             let mut cursor = Cursor::over(fetched.ranges.clone(), false, None);
+            self.plain_program().into_iter().for_each(|it| cursor.push_down(it));
             while let Some(pairs) = cursor.next_page(self.txn()?)? {
                 let bytes = pairs
                     .iter()

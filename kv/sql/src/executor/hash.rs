@@ -14,9 +14,11 @@ use crate::error::{Kind, Result, bail};
 use crate::plan::{Expr, Hash, Plan, Scan, Slot, Subquery, Test, slots_of};
 use crate::syntax::ast::Comparison;
 
-/// The number of scanned rows that cost about as much as an index lookup: by itself, and [among many](super::ahead).
+/// The number of scanned rows that cost about as much as one index lookup.
 const ROWS_PER_LOOKUP: usize = 32;
-const ROWS_PER_FETCHED_LOOKUP: usize = 4;
+
+/// The same for one of many keys that are [fetched together](super::ahead).
+const ROWS_PER_KEY: usize = 3;
 
 /// The cost of lookups, in scanned rows, at which a hash table is first considered.
 const COST_MIN: usize = 1024;
@@ -65,22 +67,29 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Tries to read a table of unknown size for the cost of the lookups so far, whenever that has doubled. So a join
-    /// costs a small multiple of the better of both methods, without statistics.
+    /// Adds the pairs and the keys that were fetched for an operator to the cost of its lookups.
+    pub(super) fn count_fetched(&mut self, input: &Plan, pairs: usize, keys: usize) {
+        self.lookups.entry(input).or_default().now += pairs / 2 + ROWS_PER_KEY * keys;
+    }
+
+    /// Tries to read a table for the cost of the lookups so far, once that reaches its expected size and whenever it has
+    /// doubled. So a join costs a small multiple of the better of both methods, even without statistics.
     fn build_if_cheaper(
         &mut self,
         input: &Plan,
         hash: &Hash,
         lookup: &Scan,
     ) -> Result<Option<Rc<HashTable>>> {
-        let cost = if self.has_fetched(lookup) { ROWS_PER_FETCHED_LOOKUP } else { ROWS_PER_LOOKUP };
+        let cost = if self.has_fetched(lookup) { 1 } else { ROWS_PER_LOOKUP };
         let spent = self.lookups.entry(input).or_default();
         spent.now += cost;
-        let limit = spent.now;
-        if limit < COST_MIN.max(2 * spent.tried) {
+        let cost = spent.now;
+        if cost < COST_MIN.max(hash.rows).max(2 * spent.tried) {
             return Ok(None);
         }
-        spent.tried = limit;
+        spent.tried = cost;
+        // The table may have grown a little.
+        let limit = cost + cost / 2;
         if self.txn()?.is_serializable() {
             return Ok(None);
         }

@@ -9,12 +9,19 @@ use super::{Evaluator, Executor};
 use crate::plan::{Expr, Reduction, Scan};
 
 impl Executor<'_> {
+    /// Returns a program that passes all pairs unchanged. It makes the store take its faster way.
+    pub(super) fn plain_program(&self) -> Option<Bytes> {
+        let mut program = Program::default();
+        program.has_keys = true;
+        self.resources.pushes_down.then(|| program.encode())
+    }
+
     /// Returns the program of a scan; `None` if it is too large. If the pairs are merged with the transaction's own
     /// writes, the stores cannot tell which rows come first or belong together.
     pub(super) fn program(&mut self, scan: &Scan, is_merged: bool) -> Option<Bytes> {
         let (Scan { source, pushed, .. }, mut program) = (scan, Program::default());
-        program.has_keys = is_merged || self.reads(source.key_slot());
-        if !source.columns().all(|slot| self.reads(slot)) {
+        program.has_keys = is_merged || scan.index.is_some() || self.reads(source.key_slot());
+        if scan.index.is_none() && !source.columns().all(|slot| self.reads(slot)) {
             let read =
                 source.columns().zip(&source.table.columns).filter(|(slot, _)| self.reads(*slot));
             let mut ids: Vec<u32> = read.map(|(_, column)| column.id).collect();

@@ -33,7 +33,9 @@ impl<'a> Executor<'a> {
             return self.produce_all(scan, &pairs, consume);
         }
         let mut program = None;
-        if scan.takes_program() && self.resources.pushes_down && !self.txn()?.is_serializable() {
+        let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS) && !scan.is_point_get();
+        let takes_program = scan.takes_program() || (is_long && self.is_covered(scan)?);
+        if takes_program && self.resources.pushes_down && !self.txn()?.is_serializable() {
             let is_merged = self
                 .txn()?
                 .has_written(&KeyRange { start: first.start.clone(), end: last.end.clone() })?;
@@ -109,9 +111,8 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let (source, table) = (&scan.source, &scan.source.table);
         let Some(index) = scan.index else {
-            let is_grouped = matches!(scan.pushed.reduction, Some(Reduction::Groups(..)));
             return self.each(pairs, |executor, (key, stored)| {
-                let (first, partials) = is_grouped.then(|| decode_group(stored)).flatten().unzip();
+                let first = executor.open_group(scan, stored);
                 let is_read = |at| executor.read_slots.get(source.first + at).is_none_or(|it| *it);
                 table.decode_into(
                     first.as_ref().unwrap_or(stored),
@@ -119,13 +120,13 @@ impl<'a> Executor<'a> {
                     is_read,
                 )?;
                 executor.slots[source.key_slot()] = Value::Bytes(key.clone());
-                executor.partials = partials.filter(|it| !it.is_empty());
                 consume(executor)
             });
         };
         if self.is_covered(scan)? {
             return self.each(pairs, |executor, (entry, handle)| {
-                executor.read_entry(scan, entry, handle)?;
+                let first = executor.open_group(scan, handle);
+                executor.read_entry(scan, entry, first.as_ref().unwrap_or(handle))?;
                 consume(executor)
             });
         }
@@ -146,6 +147,14 @@ impl<'a> Executor<'a> {
                 _ => Ok(true),
             }
         })
+    }
+
+    /// Takes the partial results of a value that stands for a group, and returns its first row. `None` for a plain row.
+    fn open_group(&mut self, scan: &Scan, stored: &[u8]) -> Option<Bytes> {
+        let is_grouped = matches!(scan.pushed.reduction, Some(Reduction::Groups(..)));
+        let (first, partials) = is_grouped.then(|| decode_group(stored)).flatten().unzip();
+        self.partials = partials.filter(|it| !it.is_empty());
+        first
     }
 
     /// Returns the ranges that a scan reads, in ascending order.

@@ -51,6 +51,14 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
                 scan.pushed.reduction = keys.map(|keys| Reduction::Groups(keys, Vec::new()));
             }
         }
+        // The stores cannot read the columns of an index entry, but they can count entries.
+        (Operator::Group { keys, aggregates, .. }, Plan::Scan(scan))
+            if scan.index.is_some() && !scan.is_point_get() && keys.is_empty() =>
+        {
+            let folds = aggregates.iter().map(|it| fold(it).filter(|it| it.1.slots().is_empty()));
+            let folds = folds.collect::<Option<_>>();
+            scan.pushed.reduction = folds.map(|folds| Reduction::Groups(Vec::new(), folds));
+        }
         (Operator::Group { keys, aggregates, .. }, plan) => {
             if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable)) {
                 let folds = aggregates.iter().map(fold).collect::<Option<_>>();

@@ -73,19 +73,16 @@ pub(super) fn choose(
     all.swap_remove(0)
 }
 
-/// Returns the positions of the conditions that a scan must do without in order to read only its index; `None` if it
-/// needs the rows anyway. They compare text with a constant, which its bounds do exactly.
+/// Returns the positions of the conditions that a scan does without, since it reads only its index and its bounds
+/// enforce them exactly. `None` if it needs the rows.
 pub(super) fn index_only(scan: &Scan, conditions: &[&Expr]) -> Option<Vec<usize>> {
     let mut uses = scan.source.uses.as_deref().filter(|_| scan.index.is_some())?.to_vec();
     let mut exact = Vec::new();
     // A lookup may give way to a hash table, which needs all conditions.
     if scan.bounds.iter().all(Bounds::is_constant) {
-        for (column, bounds) in scan.key_columns().iter().zip(&scan.bounds) {
+        for column in &scan.key_columns()[..scan.bounds.len()] {
             let (slot, ty) = (scan.source.first + column, &scan.source.table.columns[*column].ty);
-            let is_own = |it: &&Expr| is_text_equality(it, slot, ty);
-            if matches!(bounds, Bounds::Compare(Comparison::Eq, _))
-                && let Some(at) = conditions.iter().position(is_own)
-            {
+            for (at, _) in conditions.iter().enumerate().filter(|it| is_exact(it.1, slot, ty)) {
                 uses[*column] -= 1;
                 exact.push(at);
             }
@@ -94,14 +91,19 @@ pub(super) fn index_only(scan: &Scan, conditions: &[&Expr]) -> Option<Vec<usize>
     scan.covers(|at| uses[at] > 0).then_some(exact)
 }
 
-/// Whether a condition is that a column equals constant text of its collation.
-fn is_text_equality(condition: &Expr, slot: Slot, ty: &Type) -> bool {
-    let Expr::Compare(Comparison::Eq, pair) = condition else { return false };
-    let is_constant = |it: &Expr| it.as_constant().is_some() || matches!(it, Expr::Parameter(..));
-    let fits = |column: &Expr, value: &Expr| {
-        column.as_slot() == Some(slot) && is_constant(value) && is_same_text(ty, &value.ty())
+/// Whether a condition compares a column with a constant of its own kind, so that its range has no other keys.
+fn is_exact(condition: &Expr, slot: Slot, ty: &Type) -> bool {
+    let Expr::Compare(comparison, pair) = condition else { return false };
+    let is_same_kind = |other: Type| match (ty.widened(), other.widened()) {
+        (Type::INT | Type::UNSIGNED, Type::INT | Type::UNSIGNED)
+        | (Type::Date | Type::DateTime(_), Type::Date | Type::DateTime(_)) => true,
+        _ => is_same_text(ty, &other),
     };
-    fits(&pair[0], &pair[1]) || fits(&pair[1], &pair[0])
+    let fits = |column: &Expr, value: &Expr| {
+        let is_constant = value.as_constant().is_some() || matches!(value, Expr::Parameter(..));
+        column.as_slot() == Some(slot) && is_constant && is_same_kind(value.ty())
+    };
+    *comparison != Comparison::Ne && (fits(&pair[0], &pair[1]) || fits(&pair[1], &pair[0]))
 }
 
 /// Whether both types are text of one collation.

@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 
 use super::Environment;
 use super::access::{self, Wanted};
+use super::cost::Estimator;
 use super::order::{self, Member, Set};
 use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
 use crate::syntax::ast::Comparison;
@@ -272,6 +273,7 @@ impl Relation {
                         kept,
                         outer: Vec::new(),
                         lookup: Some(Box::new(scan)),
+                        rows: Estimator::of(environment, &table).map_or(0, |it| it.rows() as usize),
                     };
                     return (
                         Plan::Scan(Scan::full(&table, None))
@@ -287,7 +289,7 @@ impl Relation {
         }
         let (local, others) =
             conditions.into_iter().partition(|it| is_local(it) && !it.is_volatile());
-        let hash = Hash { build, probe, kept, outer, lookup: None };
+        let hash = Hash { build, probe, kept, outer, lookup: None, rows: 0 };
         (input.filter(local).then(Operator::Hash(hash)).filter(others), is_ordered)
     }
 }

@@ -84,6 +84,8 @@ fn everyday_queries_read_little_in_few_requests() {
             2,
         ),
         ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
+        ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
+        ("SELECT COUNT(*) FROM orders WHERE user BETWEEN 11 AND 60", "150", 1, 1),
         ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
         ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
         ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
@@ -148,7 +150,7 @@ fn query(rng: &mut StdRng) -> String {
     let (exact, value) = (pick(rng, &[&["i", "u", "t", "id"]]), pick(rng, &[stored, others]));
     let (symbol, limit) = (pick(rng, &[&["=", "=", "<", ">="]]), rng.random_range(1..9));
     let on = format!("y.{name} = x.{}", pick(rng, &[&[name, name, other]]));
-    match rng.random_range(0..10) {
+    match rng.random_range(0..12) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -177,6 +179,7 @@ fn query(rng: &mut StdRng) -> String {
             "WITH x AS (SELECT *, COUNT(*) OVER (PARTITION BY {name}) n FROM $ #) \
              SELECT id, n FROM x WHERE {filter} AND {name} {symbol} {value} ORDER BY id"
         ),
+        9 | 10 => format!("SELECT COUNT(*) FROM $ x WHERE {}", condition(rng, 0)),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \
              WHERE {filter} GROUP BY i ORDER BY i"
