@@ -86,7 +86,7 @@ pub(crate) struct Executor<'a> {
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
-    /// The cost of the index lookups of each hash operator that has no table yet.
+    /// The cost of the index lookups of each hash operator and subquery that has no table yet.
     lookups: HashMap<*const Plan, hash::Spent>,
     /// The pairs that were fetched for lookups, by the address of their scan.
     ahead: HashMap<*const Scan, ahead::Ahead>,

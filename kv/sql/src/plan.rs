@@ -21,7 +21,7 @@ use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 
 pub(crate) use self::bounds::Bounds;
-pub(crate) use self::expr::{Expr, Field, Subquery, Test};
+pub(crate) use self::expr::{Estimate, Expr, Field, Probes, Subquery, Test, has_subquery};
 pub(crate) use self::lookups::{Lookup, lookups_in};
 pub(crate) use self::pushed::{Pushed, Reduction};
 pub(crate) use ::expr::Slot;
@@ -258,6 +258,11 @@ impl Scan {
     /// Returns the type of a column of its key.
     pub(crate) fn key_type(&self, at: usize) -> &Type {
         &self.source.table.columns[self.key_columns()[at]].ty
+    }
+
+    /// Whether the bounds name one whole key.
+    pub(crate) fn is_one_row(&self) -> bool {
+        self.is_point_get() && self.bounds.iter().all(|it| it.points() == Some(1))
     }
 
     /// Whether it scans an index whose entries have the values of all wanted columns, by their positions.

@@ -115,7 +115,7 @@ impl<'a> Executor<'a> {
     /// Returns the rows of a subquery, under their values if it `is_keyed`.
     fn rows_of(
         &mut self,
-        Subquery { query, test, outer, is_volatile }: &Subquery,
+        Subquery { query, test, outer, is_volatile, .. }: &Subquery,
         is_keyed: bool,
     ) -> Result<Rc<HashTable>> {
         if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
@@ -137,6 +137,9 @@ impl<'a> Executor<'a> {
         subquery @ Subquery { query, test, .. }: &Subquery,
         row: &[Expr],
     ) -> Result<Value> {
+        if let Some(value) = self.test_by_probes(subquery, row)? {
+            return Ok(value);
+        }
         let is_keyed = *test == Test::Any(Comparison::Eq)
             && row.iter().zip(&query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty));
         let table = self.rows_of(subquery, is_keyed)?;
@@ -161,6 +164,30 @@ impl<'a> Executor<'a> {
             key => connect(table.get(key).iter().chain(table.get(None)).map(holds), true),
         }
         .map(Value::from)
+    }
+
+    /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery.
+    fn test_by_probes(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Option<Value>> {
+        let (Some(probes), [Expr::Field(operand)]) = (&subquery.probes, row) else {
+            return Ok(None);
+        };
+        let plan = ptr::from_ref(&subquery.query.plan);
+        if self.tables.contains_key(&plan)
+            || probes.equal.outer != [operand.slot]
+            || self.slots[operand.slot].is_null()
+        {
+            return Ok(None);
+        }
+        let spent = self.lookups.entry(plan).or_default();
+        spent.now += ROWS_PER_LOOKUP;
+        if spent.now > ROWS_PER_LOOKUP * probes.count_max {
+            return Ok(None);
+        }
+        if self.rows_of(&probes.equal, false)?.len > 0 {
+            return Ok(Some(true.into()));
+        }
+        let nulls = probes.null.as_ref().map(|it| self.rows_of(it, false)).transpose()?;
+        Ok(Some(nulls.is_none_or(|it| it.len == 0).then_some(false).into()))
     }
 
     fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {

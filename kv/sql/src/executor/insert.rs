@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::write::{BATCH_ROWS, Changes};
 use super::{Evaluator, Executor};
 use crate::catalog::{Column, Table, floor_key};
+use crate::codec::key;
 use crate::datum::Value;
 use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
@@ -152,6 +153,9 @@ impl Executor<'_> {
             if changes.rows > before {
                 self.prefetch_claims(table, rows, None)?;
             }
+            if insert.replace || !insert.target.assignments.is_empty() {
+                self.prefetch_duplicates(table, rows)?;
+            }
             self.prefetch_parents(table, rows.iter().map(|it| (None, it)))?;
             for (row, is_generated) in rows.iter().zip(generated) {
                 changes.rows += 1;
@@ -203,6 +207,15 @@ impl Executor<'_> {
     fn prefetch_claims(&mut self, table: &Table, rows: &[Row], other: Option<Bytes>) -> Result<()> {
         let claims = rows.iter().flat_map(|it| it.claims(table, None)).map(|(key, _)| key);
         self.txn()?.prefetch(claims.chain(other).map(checked).collect::<Result<_>>()?)
+    }
+
+    /// Fetches the rows that have a unique value of a new row. Its claims are fetched already.
+    fn prefetch_duplicates(&mut self, table: &Table, rows: &[Row]) -> Result<()> {
+        let claims = rows.iter().flat_map(|it| it.claims(table, None));
+        let entries: Vec<Bytes> = claims.filter_map(|(key, index)| index.and(Some(key))).collect();
+        let (txn, row_key) = (self.txn()?, |handle: Bytes| key::row_key(table.id, &handle).into());
+        let keys = txn.get_many(&entries)?.into_iter().flatten().map(row_key).collect();
+        txn.prefetch_more(keys)
     }
 
     /// Fills in the `AUTO_INCREMENT` column of the rows that are marked in `generated`.

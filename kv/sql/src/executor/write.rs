@@ -9,7 +9,7 @@ use super::{Evaluator, Executor};
 use crate::catalog::Table;
 use crate::datum::{Context, Type, Value, truncated};
 use crate::error::{Kind, Result, bail, error};
-use crate::plan::{Expr, Selection, TableRef, Target};
+use crate::plan::{Expr, Lookup, Selection, TableRef, Target, lookups_in};
 use crate::store::rows::{Row, checked};
 
 /// The number of rows whose unique keys are fetched together.
@@ -49,7 +49,8 @@ impl Executor<'_> {
             (targets.iter().map(|it| &it.source).collect(), Changes::default());
         // An invalid value is reported after the earlier rows, whose errors come first.
         let mut invalid = None;
-        let mut found = self.find(rows, &sources, |executor, at, old, found| {
+        let lookups = lookups_in(targets.iter().flat_map(|it| &it.assignments).map(|it| &it.1));
+        let mut found = self.find(rows, &sources, &lookups, |executor, at, old, found| {
             if invalid.is_some() {
                 return Ok(());
             }
@@ -105,8 +106,8 @@ impl Executor<'_> {
     ) -> Result<Changes> {
         targets.iter().try_for_each(|it| self.will_write(&it.table, ignore))?;
         let (sources, mut changes): (Vec<_>, _) = (targets.iter().collect(), Changes::default());
-        for found in
-            self.find(rows, &sources, |_, at, row, found| found.add(Vec::new(), pack(at, [row])))?
+        for found in self
+            .find(rows, &sources, &[], |_, at, row, found| found.add(Vec::new(), pack(at, [row])))?
         {
             self.step()?;
             let (at, [row]) = unpack(found?.1);
@@ -128,10 +129,12 @@ impl Executor<'_> {
     }
 
     /// Passes each selected row of some tables to `keep` once, with the position of its table, and returns what that keeps.
+    /// It makes `lookups` for each row.
     fn find(
         &mut self,
         rows: &Selection,
         sources: &[&TableRef],
+        lookups: &[Lookup<'_>],
         mut keep: impl FnMut(&mut Self, usize, Row, &mut Sorter) -> Result<()>,
     ) -> Result<Sorted> {
         let (mut found, mut seen, mut memory) =
@@ -140,7 +143,7 @@ impl Executor<'_> {
             self.check_stored_constants(&rows.conditions)?;
             self.check_constants(&rows.conditions, false)?;
         }
-        self.for_each(&rows.plan, |executor| {
+        self.run_ahead(&rows.plan, &[], lookups, &mut |executor| {
             for (at, source) in sources.iter().enumerate() {
                 let Some(row) = executor.current(source) else { continue };
                 if rows.is_join {
@@ -151,7 +154,7 @@ impl Executor<'_> {
                 }
                 keep(executor, at, row, &mut found)?;
             }
-            Ok(())
+            Ok(true)
         })?;
         found.finish()
     }

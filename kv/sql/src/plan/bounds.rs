@@ -10,7 +10,7 @@ use crate::codec::range::{self, KeyRange};
 use crate::datum::{Type, Value};
 use crate::syntax::ast::Comparison;
 
-/// The number of rows that a subquery is assumed to have.
+/// The number of rows that a subquery is assumed to have without an estimate.
 const SUBQUERY_ROWS: usize = 16;
 
 /// A condition on one column of a key.
@@ -30,7 +30,10 @@ impl Bounds {
     pub(crate) fn points(&self) -> Option<usize> {
         match self {
             Bounds::Compare(Comparison::Eq, _) => Some(1),
-            Bounds::Among(_) => Some(SUBQUERY_ROWS),
+            // A single point would be a promise.
+            Bounds::Among(subquery) => {
+                Some(subquery.estimate.map_or(SUBQUERY_ROWS, |it| (it.rows as usize).max(2)))
+            }
             Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
             Bounds::Any(parts) => parts.iter().map(Bounds::points).sum(),
             _ => None,
@@ -44,6 +47,17 @@ impl Bounds {
 
     pub(crate) fn has_subquery(&self) -> bool {
         self.has(&|it| matches!(it, Bounds::Among(_)))
+    }
+
+    /// Returns the cost of its subqueries, as far as it is known.
+    pub(crate) fn subquery_cost(&self) -> f64 {
+        match self {
+            Bounds::Among(subquery) => subquery.estimate.map_or(0.0, |it| it.cost),
+            Bounds::All(parts) | Bounds::Any(parts) => {
+                parts.iter().map(Bounds::subquery_cost).sum()
+            }
+            _ => 0.0,
+        }
     }
 
     /// Whether one of its simple conditions passes a test.

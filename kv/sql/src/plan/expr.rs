@@ -40,6 +40,30 @@ pub(crate) struct Subquery {
     pub(crate) outer: Vec<Slot>,
     /// Whether it draws random values, so that its rows are never reused.
     pub(crate) is_volatile: bool,
+    /// `None` if it is correlated, or nothing is known.
+    pub(crate) estimate: Option<Estimate>,
+    /// Lookups that may answer `IN` for a few rows.
+    pub(crate) probes: Option<Box<Probes>>,
+    /// An outer column of `EXISTS`, which holds only if that has a value of this subquery.
+    pub(crate) keys: Option<(Slot, Arc<Subquery>)>,
+}
+
+/// The expected rows of a subquery, and the planner's cost of reading them.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Estimate {
+    pub(crate) rows: f64,
+    pub(crate) cost: f64,
+}
+
+/// Subqueries that tell whether that of `IN` has a row with the operand's value, and one with null.
+#[derive(Debug)]
+pub(crate) struct Probes {
+    /// Its one outer slot is the operand.
+    pub(crate) equal: Subquery,
+    /// `None` if the column is never null.
+    pub(crate) null: Option<Subquery>,
+    /// The number of probes that cost as much as reading all rows.
+    pub(crate) count_max: usize,
 }
 
 /// How the rows of a subquery become a value.
@@ -48,6 +72,26 @@ pub(crate) enum Test {
     Scalar,
     Exists,
     Any(Comparison),
+}
+
+impl Subquery {
+    /// Creates an uncorrelated one.
+    pub(crate) fn new(query: Query, test: Test) -> Subquery {
+        let outer = Vec::new();
+        Subquery {
+            query,
+            test,
+            outer,
+            is_volatile: false,
+            estimate: None,
+            probes: None,
+            keys: None,
+        }
+    }
+}
+
+pub(crate) fn has_subquery(expr: &Expr) -> bool {
+    matches!(expr, Expr::Subquery(..)) || expr.children().iter().any(has_subquery)
 }
 
 impl expr::Column for Field {

@@ -1,6 +1,6 @@
 //! The scans that an operator begins for each of its rows: [`Lookup`].
 
-use super::{Bounds, Expr, Operator, Plan, Scan};
+use super::{Bounds, Expr, Operator, Plan, Scan, has_subquery};
 
 /// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row.
 #[derive(Clone, Copy)]
@@ -51,12 +51,9 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
 
 /// Whether bounds read a row, and can be computed from it without a query.
 fn is_lookup(bounds: &[Bounds]) -> bool {
-    let needs_query = |simple: &Bounds| {
-        let mut has_subquery = matches!(simple, Bounds::Among(_));
-        if let Bounds::Compare(_, value) = simple {
-            value.walk(&mut |part| has_subquery |= matches!(part, Expr::Subquery(..)));
-        }
-        has_subquery
+    let needs_query = |simple: &Bounds| match simple {
+        Bounds::Compare(_, value) => has_subquery(value),
+        other => other.has_subquery(),
     };
     !bounds.iter().all(Bounds::is_constant) && !bounds.iter().any(|it| it.has(&needs_query))
 }

@@ -156,6 +156,9 @@ impl Usage {
                 Test::Exists => self.plan(&subquery.query.plan),
                 _ => self.query(&subquery.query),
             }
+            if let Some(probes) = &subquery.probes {
+                [&probes.equal].into_iter().chain(&probes.null).for_each(|it| self.subquery(it));
+            }
         }
     }
 

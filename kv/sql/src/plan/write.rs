@@ -31,8 +31,7 @@ impl Statement {
         {
             plan = input;
         }
-        matches!(plan, Plan::Scan(scan)
-            if scan.index.is_none() && scan.is_point_get() && scan.bounds.iter().all(|it| it.points() == Some(1)))
+        matches!(plan, Plan::Scan(scan) if scan.index.is_none() && scan.is_one_row())
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::Environment;
-use super::cost::{Estimator, UNKNOWN_SHARE};
+use super::cost::{Estimator, LOOKUP, RETURNED_ROW, UNKNOWN_SHARE};
 use crate::catalog::IndexState;
 use crate::datum::{Context, Type};
-use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TableRef, Test};
+use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, Subquery, TableRef, Test, has_subquery};
 use crate::syntax::ast::Comparison;
 
 /// Maximum number of ranges that lists for several columns may multiply to.
@@ -33,7 +34,7 @@ pub(super) fn choose(
 ) -> (Scan, bool) {
     let indexes = &source.table.indexes;
     let is_readable = |at: &usize| matches!(indexes[*at].state, IndexState::Public(since) if since <= environment.read_ts);
-    let candidate = |index| {
+    let candidate = |index, conditions: &[&Expr]| {
         let mut scan = bounded(Scan::full(source, index), conditions);
         let direction = direction(&scan, wanted.order)
             .filter(|is_reverse| environment.can_reverse || !is_reverse);
@@ -45,18 +46,26 @@ pub(super) fn choose(
         let points = scan.bounds.iter().filter_map(Bounds::points).count();
         // An index costs a lookup for each row, so its order alone pays only with a limit.
         (
-            scan.is_point_get() && !scan.bounds.iter().any(Bounds::has_subquery),
+            scan.is_point_get() && !reads_subquery(scan),
             points,
             scan.bounds.len(),
-            !scan.bounds.iter().any(Bounds::has_subquery),
+            !reads_subquery(scan),
             scan.expected.is_some(),
             Reverse(scan.index),
         )
     };
-    let others = (0..indexes.len()).filter(is_readable).map(|at| candidate(Some(at)));
-    let mut all: Vec<_> =
-        others.filter(|(it, _)| !it.bounds.is_empty() || it.expected.is_some()).collect();
-    all.push(candidate(None));
+    let candidates = |conditions| {
+        let others =
+            (0..indexes.len()).filter(is_readable).map(|at| candidate(Some(at), conditions));
+        let others = others.filter(|(it, _)| !it.bounds.is_empty() || it.expected.is_some());
+        others.chain([candidate(None, conditions)]).collect::<Vec<_>>()
+    };
+    let mut all = candidates(conditions);
+    let plain: Vec<&Expr>;
+    if all.iter().any(|it| reads_subquery(&it.0)) {
+        plain = conditions.iter().copied().filter(|it| !has_subquery(it)).collect();
+        all.extend(candidates(&plain));
+    }
     all.sort_by_cached_key(|it| Reverse(merit(it)));
     // A serializable transaction should read little, since all that it reads can conflict.
     if all.len() > 1
@@ -65,12 +74,31 @@ pub(super) fn choose(
         && let Some(estimator) = Estimator::of(environment, source)
     {
         let matching = || share_of(&estimator, source, conditions);
-        let cost = |scan| estimator.cost(scan, index_only(scan, conditions).is_some(), matching);
+        let subquery = all.iter().map(|it| subquery_cost(&it.0)).fold(0.0, f64::max);
+        // A scan that does not begin with the subquery leaves it to the server to test each row.
+        let testing = |scan| match reads_subquery(scan) || subquery == 0.0 {
+            true => subquery_cost(scan),
+            false => {
+                let rows = estimator.rows_read(scan, matching);
+                RETURNED_ROW * rows + subquery.min(LOOKUP * rows)
+            }
+        };
+        let cost = |scan| {
+            estimator.cost(scan, index_only(scan, conditions).is_some(), matching) + testing(scan)
+        };
         let costs: Vec<f64> = all.iter().map(|(scan, _)| cost(scan)).collect();
         let cheapest = (0..all.len()).min_by(|a, b| costs[*a].total_cmp(&costs[*b]));
         return all.swap_remove(cheapest.unwrap_or(0));
     }
     all.swap_remove(0)
+}
+
+fn reads_subquery(scan: &Scan) -> bool {
+    scan.bounds.iter().any(Bounds::has_subquery)
+}
+
+fn subquery_cost(scan: &Scan) -> f64 {
+    scan.bounds.iter().map(Bounds::subquery_cost).sum()
 }
 
 /// Returns the positions of the conditions that a scan does without, since it reads only its index and its bounds
@@ -254,11 +282,12 @@ impl KeyColumn<'_> {
             Expr::Subquery(subquery, row)
                 if subquery.test == Test::Any(Comparison::Eq)
                     && subquery.outer.is_empty()
-                    && matches!(&row[..], [operand] if is_this(operand))
-                    && self.keeps_order(&subquery.query.fields[0].ty)
-                    && !self.is_finer_than(&subquery.query.fields[0].ty) =>
+                    && matches!(&row[..], [operand] if is_this(operand)) =>
             {
-                Some(Bounds::Among(subquery.clone()))
+                self.among(subquery)
+            }
+            Expr::Subquery(subquery, _) => {
+                self.among(&subquery.keys.as_ref().filter(|it| it.0 == self.slot)?.1)
             }
             Expr::Call(function, arguments, _) => match (function.name(), &arguments[..]) {
                 ("isnull", [operand]) if is_this(operand) => Some(Bounds::Null),
@@ -276,6 +305,11 @@ impl KeyColumn<'_> {
             },
             _ => None,
         }
+    }
+
+    fn among(&self, subquery: &Arc<Subquery>) -> Option<Bounds> {
+        let ty = &subquery.query.fields[0].ty;
+        (self.keeps_order(ty) && !self.is_finer_than(ty)).then(|| Bounds::Among(subquery.clone()))
     }
 
     fn compared(&self, comparison: Comparison, value: &Expr) -> Option<Bounds> {

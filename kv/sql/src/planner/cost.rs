@@ -16,7 +16,11 @@ const PARALLEL_REQUEST: f64 = 20.0;
 pub(super) const SCANNED_ROW: f64 = 0.4;
 const FETCHED_ROW: f64 = 4.0;
 
-/// An index entry that is sent to the server.
+/// A lookup in an index that is waited for.
+pub(super) const LOOKUP: f64 = 2.0 * REQUEST;
+
+/// A row that reaches the server, and an index entry that does.
+pub(super) const RETURNED_ROW: f64 = 1.0;
 const SENT_ENTRY: f64 = 0.5;
 
 /// The share of rows that satisfy a condition of which nothing is known.
@@ -53,14 +57,7 @@ impl<'a> Estimator<'a> {
         is_index_only: bool,
         matching: impl FnOnce() -> f64,
     ) -> f64 {
-        let all = self.statistics.rows.max(ROWS_MIN) as f64;
-        let shares =
-            scan.key_columns().iter().zip(&scan.bounds).map(|(at, bounds)| self.share(*at, bounds));
-        let ranges: f64 = scan.bounds.iter().map(|it| it.points().unwrap_or(1) as f64).product();
-        let mut rows = if scan.is_point_get() { ranges } else { all * shares.product::<f64>() };
-        if let Some(limit) = scan.expected {
-            rows *= (limit as f64 / (all * matching()).max(1.0)).min(1.0);
-        }
+        let (rows, ranges) = (self.rows_read(scan, matching), range_count(scan));
         let ranges = if scan.is_point_get() {
             FETCHED_ROW * rows
         } else {
@@ -74,9 +71,21 @@ impl<'a> Estimator<'a> {
         REQUEST + ranges + SCANNED_ROW * rows + lookups
     }
 
+    /// Returns the number of rows that one run of a scan reads.
+    pub(super) fn rows_read(&self, scan: &Scan, matching: impl FnOnce() -> f64) -> f64 {
+        let all = self.statistics.rows.max(ROWS_MIN) as f64;
+        let shares =
+            scan.key_columns().iter().zip(&scan.bounds).map(|(at, bounds)| self.share(*at, bounds));
+        let rows =
+            if scan.is_point_get() { range_count(scan) } else { all * shares.product::<f64>() };
+        rows * scan
+            .expected
+            .map_or(1.0, |limit| (limit as f64 / (all * matching()).max(1.0)).min(1.0))
+    }
+
     /// Returns the cost of some runs of a scan whose keys are fetched together.
     pub(super) fn cost_of_lookups(&self, scan: &Scan, is_index_only: bool, runs: f64) -> f64 {
-        let waits = if scan.index.is_none() || is_index_only { REQUEST } else { 2.0 * REQUEST };
+        let waits = if scan.index.is_none() || is_index_only { REQUEST } else { LOOKUP };
         let request = if scan.is_point_get() { 0.0 } else { PARALLEL_REQUEST };
         waits + runs * (self.cost(scan, is_index_only, || 1.0) - waits + request)
     }
@@ -138,4 +147,8 @@ impl<'a> Estimator<'a> {
         let (table, at) = field.origin.as_ref()?;
         self.environment.statistics.get(&table.id)?.columns.get(&table.columns[*at].id)
     }
+}
+
+fn range_count(scan: &Scan) -> f64 {
+    scan.bounds.iter().map(|it| it.points().unwrap_or(1) as f64).product()
 }

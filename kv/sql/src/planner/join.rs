@@ -1,6 +1,8 @@
 //! The order of joins. Unless statistics [decide](super::order), the next table is the one that the conditions narrow most,
 //! given the tables before it. Each condition is checked as soon as its tables are there.
 
+mod outer;
+
 use std::cmp::Reverse;
 
 use super::Environment;
@@ -82,8 +84,10 @@ impl Join {
         is_stable.then(|| Join { relations, conditions: self.conditions.clone() })
     }
 
-    /// Tells its tables how often each column is read: by its own conditions, and as `read` by the rest of the query.
-    pub(super) fn count_uses(&mut self, mut read: Vec<Slot>) {
+    /// Takes note of the slots that the rest of the query reads. It drops the tables that do not matter, and tells the
+    /// others how often each column is read.
+    pub(super) fn adapt(&mut self, environment: &Environment<'_>, mut read: Vec<Slot>) {
+        self.prune(environment, &read);
         read.extend(self.read_slots());
         for table in self.tables() {
             let uses = |slot| read.iter().filter(|it| **it == slot).count();
@@ -105,11 +109,12 @@ impl Join {
 
     /// Returns the plan, and whether its rows have the wanted order.
     pub(super) fn plan(
-        self,
+        mut self,
         environment: &Environment<'_>,
         wanted: Wanted<'_>,
         is_repeated: bool,
     ) -> (Plan, bool) {
+        self.tighten();
         let slots: Vec<Vec<Slot>> = self.relations.iter().map(Relation::slots).collect();
         let owners = |read: Vec<Slot>| -> Set {
             let owners =
@@ -214,9 +219,7 @@ impl Relation {
             }
             _ => None,
         };
-        let is_one_row = scan.as_ref().is_some_and(|it| {
-            it.is_point_get() && it.bounds.iter().all(|it| it.points() == Some(1))
-        });
+        let is_one_row = scan.as_ref().is_some_and(Scan::is_one_row);
         let is_connected = sets.iter().any(|set| set & joined != 0);
         let has_equality = conditions
             .iter()

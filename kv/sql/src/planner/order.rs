@@ -5,7 +5,7 @@
 
 use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::{Estimator, SCANNED_ROW};
+use super::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
 use crate::plan::{Bounds, Expr, TableRef};
 use crate::syntax::ast::Comparison;
 
@@ -15,8 +15,7 @@ pub(super) type Set = u128;
 /// Maximum number of relations that are ordered by cost.
 const RELATIONS_MAX: usize = 12;
 
-/// The cost of a row that reaches the server, and of one that it compares with a row of another relation.
-const RETURNED_ROW: f64 = 1.0;
+/// The cost of comparing a row with one of another relation.
 const COMPARED_ROW: f64 = 0.1;
 
 /// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.

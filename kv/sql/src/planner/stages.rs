@@ -3,20 +3,23 @@
 //! ```text
 //!  join and filter -> group -> having -> windows -> project -> distinct -> sort -> limit -> lock
 //! ```
+//!
+//! Under a limit, the subqueries of the select list come last.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::Environment;
 use super::access::{Wanted, is_same_text};
-use super::join::{Join, Unplanned};
+use super::join::{Join, Relation, Unplanned};
 use super::operand::call;
 use super::rollup::group_fields;
+use super::semijoin::Selected;
 use crate::datum::{Type, Value};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{
     AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
-    slots_of,
+    has_subquery, slots_of,
 };
 use crate::syntax::ast::SetOperator;
 
@@ -76,6 +79,7 @@ impl Stages {
     pub(super) fn plan(mut self, environment: &Environment<'_>) -> Query {
         let mut kept = self.join.slots();
         let (plan, is_sorted) = self.input(environment);
+        let late = self.take_late_columns();
         let Stages { mut group, aggregates, windows, outputs, order, slice, .. } = self;
         let locking = if self.skips_locked { Operator::SkipLocked } else { Operator::Lock };
         // A row of the result may depend on many stored rows.
@@ -110,7 +114,8 @@ impl Stages {
             kept.extend(slots_of(&outputs));
             plan = plan.then(Operator::Distinct { slots: slots_of(&outputs), kept });
         }
-        let kept = [slots_of(&outputs), locked.clone()].concat();
+        let mut kept = [slots_of(&outputs), locked.clone()].concat();
+        kept.extend(late.iter().flat_map(|it| it.1.slots()));
         let plan = match self.skips_locked {
             _ if locked.is_empty() => slice.of(plan, order, kept),
             // A row that is skipped does not count towards the limit.
@@ -121,7 +126,20 @@ impl Stages {
             ),
             false => slice.of(plan, order, kept).then(locking(locked)),
         };
+        let plan = if late.is_empty() { plan } else { plan.then(Operator::Project(late)) };
         Query { plan, fields: outputs }
+    }
+
+    /// Returns its table and its conditions, if each of its rows is one of that table, and it can be planned twice.
+    pub(super) fn selected(&self) -> Option<Selected> {
+        let Join { relations, conditions } = &self.join;
+        let [Relation::Table(table)] = &relations[..] else { return None };
+        let is_whole = self.having.is_empty() && self.slice.count.is_none();
+        (!self.is_grouped && self.locked.is_none() && !self.is_volatile()).then(|| Selected {
+            table: table.clone(),
+            conditions: conditions.clone(),
+            is_whole,
+        })
     }
 
     /// Whether it computes a constant string of bytes.
@@ -135,7 +153,7 @@ impl Stages {
         let mut join = std::mem::take(&mut self.join);
         if self.locked.is_none() {
             let outputs = slots_of(&self.outputs);
-            join.count_uses(self.exprs().flat_map(Expr::slots).chain(outputs).collect());
+            join.adapt(environment, self.exprs().flat_map(Expr::slots).chain(outputs).collect());
         }
         if !self.is_grouped && self.windows.is_empty() {
             return (sorted_input(environment, join, &mut self.order, self.slice), false);
@@ -170,6 +188,20 @@ impl Stages {
         Some(self.order.iter().cloned().chain(others).collect())
     }
 
+    fn is_volatile(&self) -> bool {
+        self.exprs().chain(&self.join.conditions).any(Expr::is_volatile)
+    }
+
+    /// Takes the subqueries of the select list that only the rows within the limit need.
+    fn take_late_columns(&mut self) -> Vec<(Slot, Expr)> {
+        if self.slice.count.is_none() || self.is_distinct || self.is_volatile() {
+            return Vec::new();
+        }
+        let read: Vec<Slot> = self.exprs().flat_map(Expr::slots).collect();
+        let is_late = |(slot, expr): &mut (Slot, Expr)| has_subquery(expr) && !read.contains(slot);
+        self.computed.extract_if(.., is_late).collect()
+    }
+
     /// Returns the expressions of all stages after the join.
     fn exprs(&self) -> impl Iterator<Item = &Expr> {
         let aggregates = self.aggregates.iter().map(|it| (&it.arguments, &it.order));
@@ -199,11 +231,10 @@ impl Stages {
 
 impl Unplanned for Stages {
     fn take(&mut self, condition: Expr) -> Option<Expr> {
-        let is_volatile =
-            self.exprs().chain(&self.join.conditions).chain([&condition]).any(Expr::is_volatile);
         if self.slice.count.is_some()
             || self.locked.is_some()
-            || is_volatile
+            || self.is_volatile()
+            || condition.is_volatile()
             || !self.commutes_with(&condition)
         {
             return Some(condition);

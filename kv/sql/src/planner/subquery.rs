@@ -6,6 +6,7 @@ use super::Planner;
 use super::collation::strength;
 use super::comparison::{Rule, check_dates, comparable};
 use super::operand::operand_columns;
+use super::semijoin::Selected;
 use super::source::with_inlined_literals;
 use crate::error::Result;
 use crate::plan::{Expr, Operator, Subquery, Test};
@@ -13,7 +14,7 @@ use crate::syntax::ast::{self, Comparison};
 
 impl Planner<'_> {
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {
-        let subquery = self.subquery(query, Test::Scalar)?;
+        let (subquery, _) = self.subquery(query, Test::Scalar)?;
         if subquery.query.fields.len() != 1 {
             return Err(operand_columns(1));
         }
@@ -21,7 +22,8 @@ impl Planner<'_> {
     }
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let subquery = self.subquery(query, Test::Exists)?;
+        let (mut subquery, selected) = self.subquery(query, Test::Exists)?;
+        subquery.keys = selected.and_then(|it| it.keys(&self.environment, &subquery.outer));
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
             && !select.is_distinct
@@ -39,7 +41,7 @@ impl Planner<'_> {
         query: &ast::Query,
         is_negated: bool,
     ) -> Result<Expr> {
-        let (row, mut subquery) =
+        let (row, (mut subquery, selected)) =
             (self.rounded_row(operand)?, self.subquery(query, Test::Any(comparison))?);
         let columns = if comparison == Comparison::Eq { row.len() } else { 1 };
         if subquery.query.fields.len() != columns || row.len() > columns {
@@ -59,20 +61,32 @@ impl Planner<'_> {
             }
             converted.push(operand);
         }
+        if let Some(selected) = selected.filter(|it| it.is_whole && subquery.outer.is_empty())
+            && let (Comparison::Eq, [operand]) = (comparison, &converted[..])
+        {
+            subquery.estimate = selected.estimate(&self.environment);
+            subquery.probes = selected.probes(&self.environment, &subquery, operand).map(Box::new);
+        }
         if !computed.is_empty() {
             subquery.query.plan = subquery.query.plan.then(Operator::Project(computed));
         }
         Ok(Expr::Subquery(Arc::new(subquery), converted))
     }
 
-    fn subquery(&mut self, query: &ast::Query, test: Test) -> Result<Subquery> {
+    /// Plans a subquery, and returns the rows that it selects if it reads one table.
+    fn subquery(&mut self, query: &ast::Query, test: Test) -> Result<(Subquery, Option<Selected>)> {
         let before = self.random_calls;
-        let (query, outer) = self.correlated(|planner| planner.query(query))?;
+        let ((selected, query), outer) =
+            self.correlated(|planner| match planner.stages(query)? {
+                Some(stages) => Ok((stages.selected(), stages.plan(&planner.environment))),
+                None => Ok((None, planner.query(query)?)),
+            })?;
         // The rows for `IN` and `ANY` are computed once.
         if matches!(test, Test::Any(_)) {
             self.random_calls = before;
         }
-        Ok(Subquery { query, test, outer, is_volatile: self.random_calls > before })
+        let is_volatile = self.random_calls > before;
+        Ok((Subquery { outer, is_volatile, ..Subquery::new(query, test) }, selected))
     }
 
     /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.

@@ -86,6 +86,44 @@ fn everyday_queries_read_little_in_few_requests() {
         ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
         ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
         ("SELECT COUNT(*) FROM orders WHERE user BETWEEN 11 AND 60", "150", 1, 1),
+        (
+            "SELECT SUM(o.id) FROM orders o LEFT JOIN users u ON u.id = user WHERE u.id = 5",
+            "3012",
+            2,
+            3,
+        ),
+        ("SELECT COUNT(*) FROM orders o LEFT JOIN users u ON u.id = user", "3000", 3, 3),
+        ("SELECT id FROM users WHERE id = 5 AND id IN (SELECT user FROM orders)", "5", 2, 1),
+        (
+            "SELECT id FROM users WHERE id = 5 AND id NOT IN (SELECT user FROM orders)",
+            "(no rows)",
+            2,
+            1,
+        ),
+        (
+            "SELECT id FROM users u WHERE EXISTS (SELECT 1 FROM orders o WHERE user = u.id AND o.id = 77)",
+            "78",
+            3,
+            0,
+        ),
+        (
+            "SELECT id, (SELECT COUNT(*) FROM orders WHERE user = u.id) FROM users u ORDER BY name LIMIT 1",
+            "1 | 3",
+            2,
+            4,
+        ),
+        (
+            "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
+            "100 affected",
+            6,
+            400,
+        ),
+        (
+            "SELECT id IN (SELECT id FROM orders WHERE status = 'new') FROM users WHERE id = 20",
+            "1",
+            2,
+            0,
+        ),
         ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
         ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
         ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
@@ -143,14 +181,15 @@ fn lookups_that_do_not_fit_the_memory_are_made_one_by_one() {
     assert_eq!(shop.measure(query).0, "6000000");
 }
 
-/// Returns a query on the table `$`. Where it has `#`, a limit keeps conditions out of a derived table.
+/// Returns a query on the table `$`. On the plain way, `#` is a limit that keeps conditions out of a derived table, and
+/// `@` hides the meaning of a condition.
 fn query(rng: &mut StdRng) -> String {
     let (filter, direction) = (condition(rng, 1), pick(rng, &[&["ASC", "DESC"]]));
     let [(name, stored, others), (other, ..)] = [(); 2].map(|()| *COLUMNS.choose(rng).unwrap());
     let (exact, value) = (pick(rng, &[&["i", "u", "t", "id"]]), pick(rng, &[stored, others]));
     let (symbol, limit) = (pick(rng, &[&["=", "=", "<", ">="]]), rng.random_range(1..9));
     let on = format!("y.{name} = x.{}", pick(rng, &[&[name, name, other]]));
-    match rng.random_range(0..12) {
+    match rng.random_range(0..17) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),
         2 => {
@@ -180,6 +219,17 @@ fn query(rng: &mut StdRng) -> String {
              SELECT id, n FROM x WHERE {filter} AND {name} {symbol} {value} ORDER BY id"
         ),
         9 | 10 => format!("SELECT COUNT(*) FROM $ x WHERE {}", condition(rng, 0)),
+        11 | 12 => format!(
+            "SELECT y.id, x.id FROM $ y LEFT JOIN $ x ON {on} WHERE ({}{filter}) @ ORDER BY 1, 2",
+            pick(rng, &[&["", "", "NOT "]])
+        ),
+        13 => format!(
+            "SELECT id, {name} IN (SELECT {name} FROM $ x WHERE {filter} #) FROM $ WHERE id % 9 = {limit} ORDER BY id"
+        ),
+        14 => format!(
+            "SELECT id FROM $ y WHERE EXISTS (SELECT 1 FROM $ x WHERE {on} AND {filter} AND x.id < {limit}) @ ORDER BY id"
+        ),
+        15 => format!("SELECT COUNT(*) FROM $ x LEFT JOIN $ y ON {on} AND y.id = x.{other}"),
         _ => format!(
             "SELECT COUNT(DISTINCT {name}), SUM(DISTINCT {exact}) FROM (SELECT *, id + 1 AS n FROM $ #) x \
              WHERE {filter} GROUP BY i ORDER BY i"
@@ -195,20 +245,25 @@ fn random_queries_have_the_same_results_the_plain_way() {
             format!("CREATE TABLE plain ({DEFINITION}); CREATE TABLE keyed ({DEFINITION}, {KEYS})");
         execute(&mut session, &tables).unwrap();
         let mut both = |statement: &str| {
-            [("plain", "LIMIT 999", 0), ("keyed", "", 1)].map(|(table, limit, pushes)| {
-                execute(&mut session, &format!("SET tinysql_pushdown = {pushes}")).unwrap();
-                run(&mut session, &statement.replace('$', table).replace('#', limit))
-            })
+            [("plain", "LIMIT 999", "IS TRUE", 0), ("keyed", "", "", 1)].map(
+                |(table, limit, test, pushes)| {
+                    execute(&mut session, &format!("SET tinysql_pushdown = {pushes}")).unwrap();
+                    run(
+                        &mut session,
+                        &statement.replace('$', table).replace('#', limit).replace('@', test),
+                    )
+                },
+            )
         };
         for id in 0..45 {
             let cells = COLUMNS.map(|it| pick(rng, &[it.1, &["NULL"]])).join(", ");
             assert_eq!(both(&format!("INSERT INTO $ VALUES ({id}, {cells})")), ["1 affected"; 2]);
         }
-        for round in 0..150 {
+        for round in 0..200 {
             match round {
-                50 => drop(both("ANALYZE TABLE $")),
+                40 => drop(both("ANALYZE TABLE $")),
                 // The last ones are merged with the transaction's own writes.
-                120 => {
+                160 => {
                     drop(["BEGIN", "UPDATE $ SET i = 2, s = 'a' WHERE id % 5 = 0"].map(&mut both))
                 }
                 _ => {}
@@ -219,4 +274,27 @@ fn random_queries_have_the_same_results_the_plain_way() {
             assert_eq!(plain, keyed, "seed {seed}: {query}");
         }
     }
+}
+
+#[test]
+fn an_upsert_fetches_the_rows_of_its_duplicates_together() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "ALTER TABLE users ADD UNIQUE (name)").unwrap();
+    let rows: Vec<_> = (1..=200).map(|id| format!("({}, 'u{id}', 0)", 5000 + id)).collect();
+    let upsert =
+        format!("INSERT INTO users VALUES {} ON DUPLICATE KEY UPDATE org = -1", rows.join(","));
+    let (result, reads, _) = shop.measure(&upsert);
+    assert_eq!(result, "400 affected");
+    assert!(reads <= 4, "{reads}");
+}
+
+#[test]
+fn in_is_null_if_a_lookup_finds_only_null() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "UPDATE orders SET user = NULL WHERE user = 5").unwrap();
+    let query = "SELECT id IN (SELECT user FROM orders), id IN (SELECT user FROM orders WHERE total > 2990) \
+                 FROM users WHERE id = 5";
+    let (result, _, pairs) = shop.measure(query);
+    assert_eq!(result, "NULL | 0");
+    assert!(pairs < 10, "{pairs}");
 }
