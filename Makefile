@@ -228,7 +228,7 @@ bench-redis-programs: redis-release ## compare the rates of BullMQ, a rate limit
 
 # The SQL server.
 .PHONY: test-sql test-sql-interop test-sql-programs test-sql-differential sqllogictest faults-sql
-.PHONY: bench-sql bench-sql-cost bench-sql-index bench-sql-large
+.PHONY: bench-sql bench-sql-apps bench-sql-cost bench-sql-index bench-sql-large
 PYTHON ?= python3
 SQL_PYTHON = PYTHONPATH=kv/sql/tests/interop:kv/bench/kit $(PYTHON) -B
 
@@ -261,6 +261,9 @@ faults-sql: sql-release ## a bank and lists in SQL, while servers, stores and th
 
 bench-sql: sql-release ## compare with MariaDB and Galera under sysbench (THREADS='1 16 64' RUNS=3 TIME=10 ROWS=100000)
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/galera.py
+
+bench-sql-apps: sql-release ## queries of ORMs, and sessions on the same rows, beside one MariaDB (THREADS=16 RUNS=3 TIME=3 ROWS=50000)
+	BIN=target/release $(SQL_PYTHON) kv/sql/bench/apps.py
 
 bench-sql-cost: sql-release ## CPU per transaction and per scan beside one MariaDB (THREADS=16 RUNS=3 TIME=10 SCAN_ROWS='50000 500000')
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/cost.py

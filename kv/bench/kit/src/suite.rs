@@ -106,6 +106,11 @@ pub const ALL: &[Suite] = &[
         "CPU per SQL transaction beside MariaDB",
         &[("RUNS", "1"), ("TIME", "3"), ("ROWS", "20000"), ("SCAN_ROWS", "50000")],
     ),
+    suite(
+        "sql-apps",
+        "Queries of ORMs and hot rows beside MariaDB",
+        &[("RUNS", "1"), ("TIME", "1"), ("ROWS", "10000")],
+    ),
     suite("sql-index", "Building an index under writes", &[("ROWS", "100000")]),
     suite("sql-large", "Large transactions and cancelled statements", &[("ROWS", "100000")]),
 ];

@@ -113,13 +113,7 @@ fn everyday_queries_read_little_in_few_requests() {
             4,
         ),
         (
-            "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
-            "100 affected",
-            6,
-            400,
-        ),
-        (
-            "SELECT id IN (SELECT id FROM orders WHERE status = 'new') FROM users WHERE id = 20",
+            "SELECT id IN (SELECT id FROM orders WHERE user = 21) FROM users WHERE id = 20",
             "1",
             2,
             0,
@@ -144,6 +138,12 @@ fn everyday_queries_read_little_in_few_requests() {
             "2004",
             2,
             3,
+        ),
+        (
+            "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
+            "100 affected",
+            6,
+            400,
         ),
     ] {
         let (result, reads, pairs) = shop.measure(query);
@@ -297,4 +297,21 @@ fn in_is_null_if_a_lookup_finds_only_null() {
     let (result, _, pairs) = shop.measure(query);
     assert_eq!(result, "NULL | 0");
     assert!(pairs < 10, "{pairs}");
+}
+
+#[test]
+fn an_entry_of_the_snapshot_gives_way_to_a_newer_row_that_the_transaction_has_written() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "BEGIN").unwrap();
+    execute(&mut shop.stores.connect(), "UPDATE orders SET user = 6 WHERE id = 4").unwrap();
+    let script = "UPDATE orders SET total = 0 WHERE id = 4; SELECT id FROM orders WHERE user = 5";
+    assert_eq!(run(&mut shop.session, script), "1004\n2004");
+}
+
+#[test]
+fn a_condition_on_the_spelling_of_a_key_sees_whole_groups() {
+    let mut shop = Shop::new(Options::default());
+    let script = "UPDATE orders SET status = 'NEW' WHERE id = 40; \
+                  SELECT n FROM (SELECT status, COUNT(*) n FROM orders GROUP BY status) d WHERE ASCII(status) = 110";
+    assert_eq!(run(&mut shop.session, script), "150");
 }
