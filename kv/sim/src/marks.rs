@@ -149,6 +149,7 @@ pub const PRODUCT: &[&str] = &[
     "a removal is refused that would leave no majority",
     "a request could not be sent to the leader",
     "a request for a lock follows the holder's last step into the log",
+    "a request for held keys leaves the queue since its chunk has given up",
     "a request is executed again since a lock is gone",
     "a request is given up",
     "a request is split over regions",

@@ -126,6 +126,27 @@ fn a_store_that_is_lost_leaves_all_or_nothing() {
     assert!(done > 0 && undone > 0, "{done} done, {undone} undone");
 }
 
+/// Commands keep arriving while keys are held for a lost store, and time out. The first in the queue is always one that is
+/// about to give up.
+#[test]
+fn commands_that_have_given_up_do_not_take_the_keys_after_a_lost_store() {
+    for (after, asked) in (2..20).step_by(4).flat_map(|it| [(it, 2), (it, 3)]) {
+        let scenario = three_regions(3);
+        let mut script = Cluster::new(&scenario);
+        run(&mut script, 1, atomic(vec![put_all("old")]));
+        script.with(1, |store| store.probe(atomic(vec![put_all("new")]).into(), None));
+        script.pass(after * MILLI);
+        script.crash(1, 60 * SECOND);
+        let mut last = 0;
+        for _ in 0..150 {
+            last = script.with(asked, |store| store.probe(atomic(vec![get_all()]).into(), None));
+            script.pass(100 * MILLI);
+        }
+        let answer = script.store(asked).probed(last);
+        assert!(matches!(answer, Some(Ok(_))), "after {after} ms at store {asked}: {answer:?}");
+    }
+}
+
 /// The store is suspended at each moment in turn, until the others have ended its holds. Then it goes on.
 #[test]
 fn a_store_that_wakes_after_its_holds_have_ended_does_not_decide() {

@@ -116,6 +116,17 @@ impl<R> HoldQueue<R> {
         }
     }
 
+    /// Takes the waiting takers of the atomic chunk whose holds these commands end. It has given up, so nobody would free
+    /// the keys that they get. Behind such a hold, the oldest taker is again one that is giving up, and so on without end.
+    pub(super) fn take_given_up(&mut self, chunk: &Chunk) -> Vec<Waiter<R>> {
+        let [Command::Write(Write::Hold(step))] = &chunk.commands[..] else { return Vec::new() };
+        if !matches!(step.action, HoldAction::Settle { .. }) {
+            return Vec::new();
+        }
+        let is_own = |waiter: &mut Waiter<R>| taker(waiter.request().1) == Some(step.id);
+        self.turns.values_mut().filter_map(|turn| turn.waiter.take_if(is_own)).collect()
+    }
+
     /// Takes the requests that would miss their deadline.
     pub(super) fn expire(&mut self, now: Now) -> Vec<Waiter<R>> {
         let is_late = |waiter: &mut Waiter<R>| waiter.deadline() <= now.ticks + 1;

@@ -72,6 +72,10 @@ impl<R> Default for Writes<R> {
 impl<R> Writes<R> {
     /// Executes a write, unless it has to wait.
     pub(super) fn submit(&mut self, core: &mut Core<R>, write: Boxed<R>) {
+        for waiter in core.holds.take_given_up(&write.chunk) {
+            mark!("a request for held keys leaves the queue since its chunk has given up");
+            core.fail(waiter, RequestError::Busy("its command has given up".to_owned()));
+        }
         let Some(write) = core.holds.queue_behind_others(write) else { return };
         let Some(write) = self.locks.queue_behind_others(write, core.now) else { return };
         if let Some(refusal) = self.locks.refusal_of(&write) {
