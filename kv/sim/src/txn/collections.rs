@@ -48,6 +48,7 @@ impl CollectionsProgram {
 
     /// Reads all that is stored.
     pub(crate) async fn finish(self) {
+        self.remote.close();
         let actions = Vec::from_iter((0..LISTS.len()).map(Action::Read).chain([Action::Balances]));
         while self.transact(self.begin(), &actions, true).await != Outcome::Committed {
             self.remote.pause(THINK).await;
@@ -153,7 +154,7 @@ impl CollectionsProgram {
         }
     }
 
-    /// Runs actions in a draft; `None` if a fetch fails. An account is removed when its balance is 0.
+    /// Runs actions in a draft; `None` if a fetch fails before the client closes. An account is removed when its balance is 0.
     async fn draft(&self, actions: &[Action]) -> Option<(Draft, Vec<Response>)> {
         let (mut draft, mut responses) = (Draft::default(), Vec::new());
         for action in actions {
@@ -181,7 +182,12 @@ impl CollectionsProgram {
         loop {
             match draft.execute(&command) {
                 Ok(response) => return Some(response),
-                Err(fetch) => draft.absorb(&fetch, self.remote.execute(&fetch).await.ok()?).ok()?,
+                Err(fetch) => match self.remote.execute(&fetch).await {
+                    Ok(responses) => draft.absorb(&fetch, responses).ok()?,
+                    // The last draft has many fetches, and a minority of the stores may stay away.
+                    Err(_) if self.program.host.is_closing() => self.remote.pause(THINK).await,
+                    Err(_) => return None,
+                },
             }
         }
     }
