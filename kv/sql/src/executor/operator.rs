@@ -53,26 +53,8 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         match operator {
-            Operator::Filter(conditions) => {
-                let Some(at) = conditions.iter().position(|it| !lookups_in([it]).is_empty()) else {
-                    return self.filter(input, conditions, consume);
-                };
-                let (early, late) = conditions.split_at(at);
-                self.run_ahead(input, early, &lookups_in(late), &mut |executor| {
-                    Ok(!executor.passes(late)? || consume(executor)?)
-                })
-            }
-            Operator::Project(columns) => {
-                let exprs = || columns.iter().map(|(_, expr)| expr);
-                self.run_ahead(input, &[], &lookups_in(exprs()), &mut |executor| {
-                    let values = executor.eval_all(exprs())?;
-                    columns
-                        .iter()
-                        .zip(values)
-                        .for_each(|((slot, _), value)| executor.slots[*slot] = value);
-                    consume(executor)
-                })
-            }
+            Operator::Filter(conditions) => self.filter_with_subqueries(input, conditions, consume),
+            Operator::Project(columns) => self.project(input, columns, consume),
             Operator::OrNulls(slots) => {
                 let mut is_empty = true;
                 let wants_more = self.run(input, &mut |executor| {
@@ -128,6 +110,36 @@ impl<'a> Executor<'a> {
             }
             Operator::Window { call, kept } => self.window(input, call, kept, consume),
         }
+    }
+
+    fn project(
+        &mut self,
+        input: &Plan,
+        columns: &[(Slot, Expr)],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let exprs = || columns.iter().map(|(_, expr)| expr);
+        self.run_ahead(input, &[], &lookups_in(exprs()), &mut |executor| {
+            let values = executor.eval_all(exprs())?;
+            columns.iter().zip(values).for_each(|((slot, _), value)| executor.slots[*slot] = value);
+            consume(executor)
+        })
+    }
+
+    /// Filters rows, and fetches the lookups of subqueries for those that pass the conditions before them.
+    fn filter_with_subqueries(
+        &mut self,
+        input: &Plan,
+        conditions: &[Expr],
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let Some(at) = conditions.iter().position(|it| !lookups_in([it]).is_empty()) else {
+            return self.filter(input, conditions, consume);
+        };
+        let (early, late) = conditions.split_at(at);
+        self.run_ahead(input, early, &lookups_in(late), &mut |executor| {
+            Ok(!executor.passes(late)? || consume(executor)?)
+        })
     }
 
     /// Passes on the rows of a plan that satisfy some conditions.

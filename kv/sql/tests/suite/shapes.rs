@@ -49,103 +49,96 @@ impl Shop {
     }
 }
 
+/// Queries with their results, and the most requests and scanned pairs that they may take.
+const EVERYDAY: &[(&str, &str, usize, usize)] = &[
+    ("SELECT SUM(org) FROM orders o JOIN users u ON u.id = user WHERE o.id <= 200", "900", 4, 200),
+    (
+        "SELECT SUM(n) FROM (SELECT (SELECT SUM(total) FROM orders WHERE user = u.id) n FROM users u LIMIT 50) d",
+        "156675",
+        4,
+        200,
+    ),
+    (
+        "SELECT COUNT(*) FROM users u WHERE id <= 200 AND NOT EXISTS (SELECT 1 FROM orders WHERE user = u.id)",
+        "0",
+        7,
+        800,
+    ),
+    (
+        "SELECT name, COUNT(o.id) FROM users u LEFT JOIN orders o ON user = u.id GROUP BY u.id ORDER BY u.id DESC LIMIT 2",
+        "u1000 | 3\nu999 | 3",
+        2,
+        12,
+    ),
+    (
+        "SELECT o.id FROM users u JOIN orders o ON user = u.id WHERE org < 5 ORDER BY o.id DESC LIMIT 2",
+        "3000\n2999",
+        2,
+        2,
+    ),
+    ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
+    ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
+    ("SELECT COUNT(*) FROM orders WHERE user BETWEEN 11 AND 60", "150", 1, 1),
+    (
+        "SELECT SUM(o.id) FROM orders o LEFT JOIN users u ON u.id = user WHERE u.id = 5",
+        "3012",
+        2,
+        3,
+    ),
+    ("SELECT COUNT(*) FROM orders o LEFT JOIN users u ON u.id = user", "3000", 3, 3),
+    ("SELECT id FROM users WHERE id = 5 AND id IN (SELECT user FROM orders)", "5", 2, 1),
+    (
+        "SELECT id FROM users WHERE id = 5 AND id NOT IN (SELECT user FROM orders)",
+        "(no rows)",
+        2,
+        1,
+    ),
+    (
+        "SELECT id FROM users u WHERE EXISTS (SELECT 1 FROM orders o WHERE user = u.id AND o.id = 77)",
+        "78",
+        3,
+        0,
+    ),
+    (
+        "SELECT id, (SELECT COUNT(*) FROM orders WHERE user = u.id) FROM users u ORDER BY name LIMIT 1",
+        "1 | 3",
+        2,
+        4,
+    ),
+    ("SELECT id IN (SELECT id FROM orders WHERE user = 21) FROM users WHERE id = 20", "1", 2, 0),
+    ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
+    ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
+    ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
+    (
+        "SELECT t FROM (SELECT user, SUM(total) t FROM orders GROUP BY user) d WHERE user = 5",
+        "3012",
+        2,
+        3,
+    ),
+    (
+        "WITH c AS (SELECT * FROM orders WHERE total > 0) SELECT SUM(c.id) FROM users u JOIN c ON user = u.id WHERE u.id = 5",
+        "3012",
+        3,
+        3,
+    ),
+    (
+        "SELECT id FROM (SELECT *, RANK() OVER (PARTITION BY user ORDER BY id DESC) n FROM orders) d WHERE user = 5 AND n = 1",
+        "2004",
+        2,
+        3,
+    ),
+    (
+        "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
+        "100 affected",
+        6,
+        400,
+    ),
+];
+
 #[test]
 fn everyday_queries_read_little_in_few_requests() {
     let mut shop = Shop::new(Options::default());
-    for (query, expected, reads_max, pairs_max) in [
-        (
-            "SELECT SUM(org) FROM orders o JOIN users u ON u.id = user WHERE o.id <= 200",
-            "900",
-            4,
-            200,
-        ),
-        (
-            "SELECT SUM(n) FROM (SELECT (SELECT SUM(total) FROM orders WHERE user = u.id) n FROM users u LIMIT 50) d",
-            "156675",
-            4,
-            200,
-        ),
-        (
-            "SELECT COUNT(*) FROM users u WHERE id <= 200 AND NOT EXISTS (SELECT 1 FROM orders WHERE user = u.id)",
-            "0",
-            7,
-            800,
-        ),
-        (
-            "SELECT name, COUNT(o.id) FROM users u LEFT JOIN orders o ON user = u.id GROUP BY u.id ORDER BY u.id DESC LIMIT 2",
-            "u1000 | 3\nu999 | 3",
-            2,
-            12,
-        ),
-        (
-            "SELECT o.id FROM users u JOIN orders o ON user = u.id WHERE org < 5 ORDER BY o.id DESC LIMIT 2",
-            "3000\n2999",
-            2,
-            2,
-        ),
-        ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
-        ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
-        ("SELECT COUNT(*) FROM orders WHERE user BETWEEN 11 AND 60", "150", 1, 1),
-        (
-            "SELECT SUM(o.id) FROM orders o LEFT JOIN users u ON u.id = user WHERE u.id = 5",
-            "3012",
-            2,
-            3,
-        ),
-        ("SELECT COUNT(*) FROM orders o LEFT JOIN users u ON u.id = user", "3000", 3, 3),
-        ("SELECT id FROM users WHERE id = 5 AND id IN (SELECT user FROM orders)", "5", 2, 1),
-        (
-            "SELECT id FROM users WHERE id = 5 AND id NOT IN (SELECT user FROM orders)",
-            "(no rows)",
-            2,
-            1,
-        ),
-        (
-            "SELECT id FROM users u WHERE EXISTS (SELECT 1 FROM orders o WHERE user = u.id AND o.id = 77)",
-            "78",
-            3,
-            0,
-        ),
-        (
-            "SELECT id, (SELECT COUNT(*) FROM orders WHERE user = u.id) FROM users u ORDER BY name LIMIT 1",
-            "1 | 3",
-            2,
-            4,
-        ),
-        (
-            "SELECT id IN (SELECT id FROM orders WHERE user = 21) FROM users WHERE id = 20",
-            "1",
-            2,
-            0,
-        ),
-        ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
-        ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
-        ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
-        (
-            "SELECT t FROM (SELECT user, SUM(total) t FROM orders GROUP BY user) d WHERE user = 5",
-            "3012",
-            2,
-            3,
-        ),
-        (
-            "WITH c AS (SELECT * FROM orders WHERE total > 0) SELECT SUM(c.id) FROM users u JOIN c ON user = u.id WHERE u.id = 5",
-            "3012",
-            3,
-            3,
-        ),
-        (
-            "SELECT id FROM (SELECT *, RANK() OVER (PARTITION BY user ORDER BY id DESC) n FROM orders) d WHERE user = 5 AND n = 1",
-            "2004",
-            2,
-            3,
-        ),
-        (
-            "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
-            "100 affected",
-            6,
-            400,
-        ),
-    ] {
+    for (query, expected, reads_max, pairs_max) in EVERYDAY.iter().copied() {
         let (result, reads, pairs) = shop.measure(query);
         assert_eq!(result, expected, "{query}");
         assert!(reads <= reads_max && pairs <= pairs_max, "{reads} reads, {pairs} pairs: {query}");
@@ -172,9 +165,7 @@ fn rows_that_are_read_ahead_and_not_needed_leave_no_trace() {
 
 #[test]
 fn lookups_that_do_not_fit_the_memory_are_made_one_by_one() {
-    let mut options = Options::default();
-    options.query_bytes_max = 4 << 20;
-    let mut shop = Shop::new(options);
+    let mut shop = Shop::new(Options { query_bytes_max: 4 << 20, ..Options::default() });
     let script = "ALTER TABLE orders ADD note TEXT; UPDATE orders SET note = REPEAT('x', 2000)";
     execute(&mut shop.session, script).unwrap();
     let query = "SELECT SUM(LENGTH(note)) FROM users u LEFT JOIN orders ON user = u.id";

@@ -233,10 +233,9 @@ impl Member<'_> {
             return ran;
         };
         let outcome = self.finish(group, is_host);
-        Ran::Ended(match (result, outcome) {
-            (Err(_), Err(_)) => Err(changed()),
-            (result, outcome) => outcome.and(result),
-        })
+        // Its error may be due to a write that was never committed.
+        let is_void = result.is_err() && outcome.is_err();
+        Ran::Ended(if is_void { Err(changed()) } else { outcome.and(result) })
     }
 
     /// Returns the outcome of a group in which the statement has run.
