@@ -10,6 +10,7 @@ mod random;
 mod sorter;
 
 mod ahead;
+mod children;
 mod convert;
 mod covering;
 mod effects;
@@ -106,6 +107,8 @@ pub(crate) struct Executor<'a> {
     references: Option<&'a References>,
     /// The ids of the tables that it has reached through foreign keys.
     related: HashSet<u64>,
+    /// The children of the rows that it is deleting, as far as they were fetched together.
+    children: children::Children,
     /// Whether a foreign key has changed rows, which the statement may have found before.
     has_cascaded: bool,
     /// The argument of the last `LAST_INSERT_ID(expr)`.
@@ -141,6 +144,7 @@ impl<'a> Executor<'a> {
             carried: VecDeque::new(),
             references: None,
             related: HashSet::new(),
+            children: children::Children::new(),
             has_cascaded: false,
             insert_id: None,
             found_rows: None,

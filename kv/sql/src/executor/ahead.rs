@@ -273,7 +273,7 @@ impl<'a> Executor<'a> {
 }
 
 /// Sorts ranges, and joins neighbours so that they take one request.
-fn joined(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
+pub(super) fn joined(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
     let mut ranges = range::union(ranges);
     ranges.dedup_by(|next, last| {
         let follows = next.start == last.end;

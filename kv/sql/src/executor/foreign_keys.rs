@@ -12,8 +12,8 @@ use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Cause, Error, Result, bail, error};
-use crate::store::Cursor;
 use crate::store::rows::{Duplicate, Row, checked};
+use crate::store::{Cursor, Txn};
 
 /// InnoDB's limit of the depth of a cascade.
 const DEPTH_MAX: usize = 15;
@@ -205,11 +205,17 @@ impl<'a> Executor<'a> {
         }
         let mut cursor =
             Cursor::new(KeyRange::with_prefix(prefix.to_vec()), false, refuses.then_some(1));
-        while let Some(pairs) = cursor.next_page(self.txn()?)? {
-            let row_key = |(key, handle): (Bytes, Bytes)| {
-                index.map_or(key, |_| key::row_key(child.id, &handle).into())
-            };
-            let keys: Vec<Bytes> = pairs.into_iter().map(row_key).collect();
+        let row_key = |(key, handle): (Bytes, Bytes)| {
+            index.map_or(key, |_| key::row_key(child.id, &handle).into())
+        };
+        let mut known = self.children.get(&prefix).cloned().map(Some);
+        let mut next_keys = |txn: &mut Txn| match &mut known {
+            Some(keys) => Ok(keys.take()),
+            None => cursor
+                .next_page(txn)
+                .map(|page| page.map(|it| it.into_iter().map(row_key).collect())),
+        };
+        while let Some(keys) = next_keys(self.txn()?)? {
             self.txn()?.prefetch_more(keys.clone())?;
             for key in keys {
                 // The cascade from an earlier row may have changed it.

@@ -106,20 +106,34 @@ impl Executor<'_> {
     ) -> Result<Changes> {
         targets.iter().try_for_each(|it| self.will_write(&it.table, ignore))?;
         let (sources, mut changes): (Vec<_>, _) = (targets.iter().collect(), Changes::default());
-        for found in self
-            .find(rows, &sources, &[], |_, at, row, found| found.add(Vec::new(), pack(at, [row])))?
-        {
-            self.step()?;
-            let (at, [row]) = unpack(found?.1);
-            let table = &targets[at].table;
-            if let Some(current) = self.refreshed(table, row.clone())?
-                && (current.values == row.values
-                    || self.is_selected(rows, &targets[at], &current)?)
-            {
-                changes.affected += u64::from(self.write_row(table, Some(&current), None)?);
+        let mut found = self.find(rows, &sources, &[], |_, at, row, found| {
+            found.add(Vec::new(), pack(at, [row]))
+        })?;
+        loop {
+            let batch = found.by_ref().take(BATCH_ROWS).map(|it| Ok(unpack(it?.1)));
+            let batch: Vec<(usize, [Row; 1])> = batch.collect::<Result<_>>()?;
+            if batch.is_empty() {
+                return Ok(changes);
+            }
+            if let [target] = targets {
+                self.prefetch_children(&target.table, batch.iter().map(|(_, [row])| row))?;
+            }
+            // After a cascade, each row is read again.
+            if self.has_cascaded || self.children.values().any(|it| !it.is_empty()) {
+                self.txn()?
+                    .prefetch_more(batch.iter().map(|(_, [row])| row.key.clone()).collect())?;
+            }
+            for (at, [row]) in batch {
+                self.step()?;
+                let table = &targets[at].table;
+                if let Some(current) = self.refreshed(table, row.clone())?
+                    && (current.values == row.values
+                        || self.is_selected(rows, &targets[at], &current)?)
+                {
+                    changes.affected += u64::from(self.write_row(table, Some(&current), None)?);
+                }
             }
         }
-        Ok(changes)
     }
 
     /// Whether a row that a cascade has changed still satisfies the condition of a statement on one table.

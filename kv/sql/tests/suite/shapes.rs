@@ -306,3 +306,17 @@ fn a_condition_on_the_spelling_of_a_key_sees_whole_groups() {
                   SELECT n FROM (SELECT status, COUNT(*) n FROM orders GROUP BY status) d WHERE ASCII(status) = 110";
     assert_eq!(run(&mut shop.session, script), "150");
 }
+
+#[test]
+fn a_delete_fetches_the_descendants_of_its_rows_together() {
+    let mut shop = Shop::new(Options::default());
+    let script = "ALTER TABLE orders ADD FOREIGN KEY (user) REFERENCES users (id) ON DELETE CASCADE; \
+                  CREATE TABLE notes (id INT PRIMARY KEY, o INT, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE SET NULL); \
+                  INSERT INTO notes SELECT id, id FROM orders WHERE id <= 500";
+    execute(&mut shop.session, script).unwrap();
+    let (result, reads, _) = shop.measure("DELETE FROM users WHERE id <= 200");
+    assert_eq!(result, "200 affected");
+    assert!(reads <= 20, "{reads}");
+    let left = "SELECT (SELECT COUNT(*) FROM orders), COUNT(*), COUNT(o) FROM notes";
+    assert_eq!(shop.measure(left).0, "2400 | 500 | 301");
+}
