@@ -127,11 +127,11 @@ fn a_store_that_is_lost_leaves_all_or_nothing() {
 }
 
 /// Commands keep arriving while keys are held for a lost store, and time out. The first in the queue is always one that is
-/// about to give up.
+/// about to give up, and its store may do so before the leader, whose clock drifts.
 #[test]
 fn commands_that_have_given_up_do_not_take_the_keys_after_a_lost_store() {
-    for (after, asked) in (2..20).step_by(4).flat_map(|it| [(it, 2), (it, 3)]) {
-        let scenario = three_regions(3);
+    for (after, asked) in (2..20).step_by(2).flat_map(|it| [(it, 2), (it, 3)]) {
+        let scenario = Scenario { clocks: (0, 50_000), ..three_regions(after) };
         let mut script = Cluster::new(&scenario);
         run(&mut script, 1, atomic(vec![put_all("old")]));
         script.with(1, |store| store.probe(atomic(vec![put_all("new")]).into(), None));
