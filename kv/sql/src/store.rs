@@ -220,10 +220,8 @@ impl Store {
     ) -> Result<T> {
         let mut attempts = 0;
         loop {
-            let is_optimistic = options.is_optimistic && attempts == 0;
-            let lock_wait = if is_optimistic { Duration::ZERO } else { options.lock_wait };
-            let mut txn =
-                Txn::begin(self, TxnOptions { is_optimistic, lock_wait, ..options.clone() })?;
+            let mut txn = Txn::begin(self, options.for_attempt(attempts))?;
+            let is_optimistic = txn.options.is_optimistic;
             attempts += 1;
             match txn.write(&mut body).and_then(|value| txn.commit_statement().map(|()| value)) {
                 Err(error) if error.is_conflict() && attempts < ATTEMPTS_MAX => {}

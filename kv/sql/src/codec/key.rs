@@ -32,6 +32,9 @@ pub(super) const SIGN_BIT: u64 = 1 << 63;
 /// Length of the prefix of a row's key, which the handle follows.
 pub(crate) const ROW_PREFIX_BYTES: usize = 11;
 
+/// Length of the prefix of an index's entries, which their values follow.
+pub(crate) const INDEX_PREFIX_BYTES: usize = ROW_PREFIX_BYTES + 8;
+
 /// The least id of a temporary table. Their keys sort after all others, and never reach the cluster.
 pub(crate) const TEMPORARY_IDS: u64 = 1 << 62;
 pub(crate) const TEMPORARY_KEYS: &[u8] = b"t\xc0";

@@ -13,7 +13,7 @@ use std::ptr;
 use bytes::Bytes;
 
 use super::memory::Reservation;
-use super::{Consumer, Executor, WARNINGS_MAX};
+use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
 use crate::datum::Value;
@@ -44,7 +44,7 @@ pub(super) enum Ahead {
     Wide,
 }
 
-/// What a scan reads for the rows of the present batch, or a part of it.
+/// Holds the pairs that were fetched for one scan and the present batch. The scan asks the stores for any that are missing.
 pub(super) struct Fetched {
     /// Sorted ranges, and all their pairs.
     ranges: Vec<KeyRange>,
@@ -158,7 +158,7 @@ impl<'a> Executor<'a> {
             return wants_more;
         }
         let row = self.save(&batch.slots);
-        let is_full = batch.memory.add_row(&row).is_err() || batch.memory.is_beyond(MEMORY_SHARE);
+        let is_full = is_full(&mut batch.memory, row.iter().map(Value::memory_bytes).sum());
         batch.rows.push((row, self.warnings.split_off(batch.warnings)));
         if is_full || batch.rows.len() >= batch.rows_max {
             self.pass_on(batch, consume)
@@ -192,8 +192,7 @@ impl<'a> Executor<'a> {
             consume(executor)
         });
         if wants_more == Ok(true) {
-            self.warnings.extend(last_warnings);
-            self.warnings.truncate(WARNINGS_MAX);
+            last_warnings.into_iter().for_each(|it| self.note(it));
         }
         batch.warnings = self.warnings.len();
         wants_more
@@ -285,7 +284,7 @@ pub(super) fn joined(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
     ranges
 }
 
-/// Accounts for fetched bytes. Returns whether they are too many.
+/// Accounts for held bytes. Returns whether they are too many.
 fn is_full(memory: &mut Reservation, bytes: usize) -> bool {
     memory.add(bytes).is_err() || memory.is_beyond(MEMORY_SHARE)
 }

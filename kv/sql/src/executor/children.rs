@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::Executor;
 use super::ahead::joined;
+use super::foreign_keys::{cells, child_key, has_null};
 use crate::catalog::{Action, Link, Table};
-use crate::codec::key;
 use crate::codec::range::KeyRange;
 use crate::error::Result;
 use crate::store::Cursor;
@@ -58,8 +58,8 @@ impl Executor<'_> {
             return Ok(Vec::new());
         };
         let prefix = |row: &Row| {
-            let cells = parent.columns.iter().map(|at| &row.values[*at]);
-            (!cells.clone().any(|it| it.is_null())).then(|| child.key_prefix(index, cells))
+            let columns = &parent.columns;
+            (!has_null(row, columns)).then(|| child.key_prefix(index, cells(row, columns)))
         };
         // Rows may refer to each other in a circle.
         let prefixes = rows.iter().filter_map(prefix).filter(|it| !self.children.contains_key(it));
@@ -72,7 +72,7 @@ impl Executor<'_> {
                 return Ok(Vec::new());
             }
             for (entry, handle) in pairs {
-                let key = index.map_or(entry.clone(), |_| key::row_key(child.id, &handle).into());
+                let key = child_key(child, index, (entry.clone(), handle));
                 if let Some((_, list)) = lists.range_mut(..=entry).next_back() {
                     list.push(key.clone());
                 }

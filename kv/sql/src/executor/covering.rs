@@ -7,9 +7,6 @@ use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::Scan;
 
-/// Length of the prefix of an index's entries.
-const PREFIX_BYTES: usize = key::ROW_PREFIX_BYTES + 8;
-
 impl Executor<'_> {
     /// Whether a scan reads nothing but index entries.
     pub(super) fn is_covered(&mut self, scan: &Scan) -> Result<bool> {
@@ -25,7 +22,7 @@ impl Executor<'_> {
     /// Fills the slots of a [covered](Executor::is_covered) scan from an entry and its handle.
     pub(super) fn read_entry(&mut self, scan: &Scan, stored: &[u8], handle: &[u8]) -> Result<()> {
         let (source, table) = (&scan.source, &scan.source.table);
-        let cells = stored.get(PREFIX_BYTES..).unwrap_or_default();
+        let cells = stored.get(key::INDEX_PREFIX_BYTES..).unwrap_or_default();
         for (columns, mut cells) in [(scan.key_columns(), cells), (&table.primary_key, handle)] {
             for at in columns.iter().take_while(|at| entry::is_delimited(&table.columns[**at].ty)) {
                 let corrupt = || Error::corrupt(&format!("an index entry of '{}'", table.name));

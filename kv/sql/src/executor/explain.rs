@@ -128,7 +128,7 @@ impl Executor<'_> {
             Some(index) => (
                 format!(" by {}", index.name),
                 format!("t{}_i{}", table.id, index.id),
-                key::index_prefix(0, 0).len(),
+                key::INDEX_PREFIX_BYTES,
             ),
             None => (String::new(), format!("t{}_r", table.id), key::ROW_PREFIX_BYTES),
         };

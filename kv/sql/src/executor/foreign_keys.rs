@@ -205,9 +205,7 @@ impl<'a> Executor<'a> {
         }
         let mut cursor =
             Cursor::new(KeyRange::with_prefix(prefix.to_vec()), false, refuses.then_some(1));
-        let row_key = |(key, handle): (Bytes, Bytes)| {
-            index.map_or(key, |_| key::row_key(child.id, &handle).into())
-        };
+        let row_key = |pair| child_key(child, index, pair);
         let mut known = self.children.get(&prefix).cloned().map(Some);
         let mut next_keys = |txn: &mut Txn| match &mut known {
             Some(keys) => Ok(keys.take()),
@@ -301,11 +299,20 @@ fn referenced(link: &Link) -> Error {
     error!(RowIsReferenced, "Cannot delete or update a parent row: {}", link.violation())
 }
 
-fn cells<'a>(row: &'a Row, columns: &'a [usize]) -> impl Iterator<Item = &'a Value> {
+/// Returns the key of the row that a pair leads to: one of the child's index, or else the row itself.
+pub(super) fn child_key(
+    child: &Table,
+    index: Option<usize>,
+    (key, handle): (Bytes, Bytes),
+) -> Bytes {
+    index.map_or(key, |_| key::row_key(child.id, &handle).into())
+}
+
+pub(super) fn cells<'a>(row: &'a Row, columns: &'a [usize]) -> impl Iterator<Item = &'a Value> {
     columns.iter().map(|at| &row.values[*at])
 }
 
-fn has_null(row: &Row, columns: &[usize]) -> bool {
+pub(super) fn has_null(row: &Row, columns: &[usize]) -> bool {
     cells(row, columns).any(Value::is_null)
 }
 

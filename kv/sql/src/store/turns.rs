@@ -23,7 +23,7 @@ struct Queue<M> {
     is_stalled: bool,
 }
 
-/// What a holder knows of a waiting statement.
+/// Describes a waiting statement, so that the holder of the turn can decide whether it may join a group.
 #[derive(Clone, Copy)]
 pub(super) struct Ticket {
     /// A timestamp that was taken after the statement arrived.
@@ -135,7 +135,7 @@ impl<M> Held<M> {
         self.keys.len()
     }
 
-    /// Gives up all turns but the first `len`.
+    /// Keeps the first `len` turns, and passes each of the others to its next waiter.
     pub(super) fn truncate(&mut self, len: usize) {
         for key in self.keys.drain(len.min(self.keys.len())..) {
             while let Some(next) = self.turns.successor(&key) {

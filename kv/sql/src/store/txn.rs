@@ -76,6 +76,16 @@ pub(crate) struct TxnOptions {
     pub(crate) local: Option<Arc<LocalRows>>,
 }
 
+impl TxnOptions {
+    /// Returns the options for a statement that has failed this many times. Only its first attempt is optimistic, and that
+    /// one does not wait for locks.
+    pub(super) fn for_attempt(&self, failures: usize) -> TxnOptions {
+        let is_optimistic = self.is_optimistic && failures == 0;
+        let lock_wait = if is_optimistic { Duration::ZERO } else { self.lock_wait };
+        TxnOptions { is_optimistic, lock_wait, ..self.clone() }
+    }
+}
+
 /// A transaction. Dropping it rolls it back.
 pub(crate) struct Txn {
     pub(crate) store: Arc<Store>,

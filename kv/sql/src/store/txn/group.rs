@@ -40,7 +40,7 @@ const GROUP_BYTES: usize = 128 << 10;
 /// Maximum number of turns that a statement claims.
 const CLAIMS_MAX: usize = 8;
 
-/// Maximum number of queues in which a statement waits per attempt. Two that need the same two keys could otherwise
+/// Maximum number of queues in which a statement waits. Two that need the same two keys could otherwise
 /// keep giving way to each other.
 const WAITS_MAX: usize = 3;
 
@@ -74,7 +74,7 @@ struct Watch {
     is_late: bool,
 }
 
-/// The part of a transaction that only those of autocommit statements have.
+/// The turns and the remembered reads of a transaction that autocommit statements share.
 pub(super) struct Sharing {
     held: Turn,
     /// The number of held turns from which the running statement claims no more.
@@ -136,7 +136,7 @@ impl Store {
         };
         let mut group = member.host()?;
         loop {
-            // A zero limit was not the statement's own.
+            // Optimistic attempts and guests do not wait for locks, so their timeouts are no reason to give up.
             let is_hasty = group.txn.options.is_optimistic || !group.members.is_empty();
             group = match member.run_in(group, &mut body) {
                 Ran::Ended(Err(error))
@@ -160,10 +160,8 @@ impl Store {
 impl Member<'_> {
     /// Begins a group of its own.
     fn host(&mut self) -> Result<Box<Group>> {
-        let is_optimistic = self.attempts == 0;
-        let lock_wait = if is_optimistic { Duration::ZERO } else { self.options.lock_wait };
-        let options = TxnOptions { is_optimistic, lock_wait, ..self.options.clone() };
-        let mut txn = Txn::begin(self.store, options)?;
+        let mut txn = Txn::begin(self.store, self.options.for_attempt(self.attempts))?;
+        let lock_wait = txn.options.lock_wait;
         self.began.get_or_insert(txn.read_ts);
         txn.sharing = Some(Sharing {
             held: self.held.take().unwrap_or_else(|| Held::new(&self.store.turns)),
@@ -263,7 +261,7 @@ impl Member<'_> {
         })
     }
 
-    /// Gives a group to its next guest, or commits it for its members.
+    /// Sends the transaction to the next waiting statement. If none may join, commits it for those that have run.
     fn hand_on(&mut self, mut group: Box<Group>) {
         while let Some(guest) = group.next_guest() {
             let Err(Woken::Handed(returned)) = guest.send(Woken::Handed(group)) else { return };
