@@ -534,6 +534,21 @@ impl View for BitcaskView {
         }))
     }
 
+    fn first(
+        &self,
+        cf: Cf,
+        keys: std::ops::Range<&[u8]>,
+        direction: Direction,
+    ) -> Result<Option<(Bytes, Bytes)>> {
+        let mut cursor = self.pin.index.cursor_within(cf, self.pin.seq, keys, direction);
+        let first = cursor.next(|key, _, location| {
+            let value = self.shared.cache.get(*location);
+            let value = value.map_or_else(|| self.get(cf, key), |cached| Ok(Some(cached)))?;
+            Ok((Bytes::copy_from_slice(key), value.expect("a version that a view needs stays")))
+        });
+        first.transpose()
+    }
+
     fn sizes(&self, cf: Cf, range: Range) -> Sizes<'_> {
         let mut cursor = self.cursor(cf, range, Direction::Forward);
         Box::new(std::iter::from_fn(move || {

@@ -181,6 +181,10 @@ impl Model {
             let found: Vec<Bytes> =
                 view.keys(cf, range.clone(), direction).map(|key| key.unwrap()).collect();
             assert_eq!(found, keys, "keys of {cf} {range:?} {direction:?}");
+            if let Some(end) = &range.end {
+                let first = view.first(cf, &range.start[..]..end, direction).unwrap();
+                assert_eq!(first.as_ref(), wanted.first(), "first of {cf} {range:?} {direction:?}");
+            }
             wanted.reverse();
         }
     }

@@ -158,6 +158,21 @@ pub trait View: Debug + Send + Sync + 'static {
     /// The keys of a range without their values, in order: cheaper where values are on disk.
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_>;
 
+    /// The first pair that [`View::iter`] would return for a range, which may cost less.
+    ///
+    /// # Errors
+    /// As [`Engine::get`].
+    fn first(
+        &self,
+        cf: Cf,
+        keys: std::ops::Range<&[u8]>,
+        direction: Direction,
+    ) -> Result<Option<(Bytes, Bytes)>> {
+        self.iter(cf, Range::new(keys.start.to_vec(), keys.end.to_vec()), direction)
+            .next()
+            .transpose()
+    }
+
     /// The keys of a range with the sizes of their values in bytes, ascending.
     fn sizes(&self, cf: Cf, range: Range) -> Sizes<'_> {
         let pairs = self.iter(cf, range, Direction::Forward);

@@ -2,12 +2,13 @@
 //!
 //! ```text
 //!   root            one page per column family: low keys -> chunks
-//!     chunk         some hundred low keys -> places of leaves
-//!       leaf        up to 40 keys with their versions, in three flat arrays; never changed
+//!     chunk         up to 128 low keys -> places of leaves
+//!       leaf        up to 40 keys with their versions, in three flat arrays that never change,
+//!                   and a list of up to 8 recent changes that only grows
 //! ```
 //!
-//! Each arrow is an atomic pointer. A write copies one leaf and swaps the pointer to it; where a leaf grows too large,
-//! new places for its parts go into a copy of the chunk's page, and where a chunk does, new chunks go into a copy of
+//! Each arrow is an atomic pointer. A write appends to the list of its leaf. Once that is full, it copies the leaf with
+//! all changes sorted in, and swaps the pointer to it. Where a leaf grows too large, new places for its parts go into a copy of the chunk's page, and where a chunk does, new chunks go into a copy of
 //! the root. Readers follow the pointers and never block. One thread at a time writes, under [`Index::write`].
 //!
 //! Every version carries the sequence number of its write. `visible` is the newest one that
@@ -16,8 +17,9 @@
 //!
 //! # Why a point read is linearizable
 //!
-//! [`Index::get`] loads root, chunk, leaf, and *then* `visible`, and takes the newest version that
-//! is not above it. Say the leaf was current at the moment `t`, which lies within the read.
+//! [`Index::get`] loads root, chunk, leaf, the length of its list, and *then* `visible`, and takes the
+//! newest version that is not above it. Say the leaf was current with that list at the moment `t`,
+//! which lies within the read: nothing is appended to a leaf that has been replaced.
 //!
 //! - The leaf holds, for its keys, the newest version that was visible at `t`: versions leave a
 //!   leaf only when a later version was visible before (see below).
@@ -47,6 +49,8 @@ mod horizon;
 mod keys;
 mod leaf;
 mod purge;
+mod recent;
+mod rows;
 mod tree;
 
 use std::sync::Arc;
@@ -97,18 +101,14 @@ impl<V: Clone> Index<V> {
     /// The newest value of a key, with the sequence number of its write.
     pub(crate) fn get(&self, cf: Cf, key: &[u8]) -> Option<(u64, V)> {
         self.tree(cf).with_leaf(key, |leaf| {
-            let i = leaf.search(key).ok()?;
-            let visible = self.visible.load(Ordering::Acquire);
-            leaf.visible(i, visible).map(|(seq, value)| (seq, value.clone()))
+            let versions = leaf.history(key);
+            seen_at(versions, self.visible.load(Ordering::Acquire))
         })
     }
 
     /// The value of a key at `seq`, at which a view must be registered.
     pub(crate) fn get_at(&self, cf: Cf, key: &[u8], seq: u64) -> Option<(u64, V)> {
-        self.tree(cf).with_leaf(key, |leaf| {
-            let i = leaf.search(key).ok()?;
-            leaf.visible(i, seq).map(|(seq, value)| (seq, value.clone()))
-        })
+        self.tree(cf).with_leaf(key, |leaf| seen_at(leaf.history(key), seq))
     }
 
     /// Whether a reader at or after the horizon may see the key's version `seq`, and `is` accepts its value.
@@ -121,9 +121,8 @@ impl<V: Clone> Index<V> {
         is: impl Fn(&V) -> bool,
     ) -> bool {
         self.tree(cf).with_leaf(key, |leaf| {
-            let Ok(i) = leaf.search(key) else { return false };
             let mut needed = horizon.needed();
-            leaf.versions(i).any(|version| {
+            leaf.history(key).any(|version| {
                 needed.is_needed(version.seq)
                     && version.seq == seq
                     && version.value.as_ref().is_some_and(&is)
@@ -133,7 +132,18 @@ impl<V: Clone> Index<V> {
 
     /// Walks over a range as it was at `seq`, at which a view must be registered.
     pub(crate) fn cursor(&self, cf: Cf, seq: u64, range: Range, way: Direction) -> Cursor<V> {
-        Cursor::new(self.tree(cf), seq, range, way)
+        Cursor::new(self.tree(cf), seq, (range.start, range.end), way)
+    }
+
+    /// The same for a borrowed range.
+    pub(crate) fn cursor_within<'k>(
+        &self,
+        cf: Cf,
+        seq: u64,
+        keys: std::ops::Range<&'k [u8]>,
+        way: Direction,
+    ) -> Cursor<V, &'k [u8]> {
+        Cursor::new(self.tree(cf), seq, (keys.start, Some(keys.end)), way)
     }
 
     /// Registers a view of what is visible now.
@@ -155,6 +165,15 @@ impl<V: Clone> Index<V> {
         }
         Writer { index: self, horizon, purges }
     }
+}
+
+/// Returns the value that a reader at `seq` finds among the versions of a key, with the sequence number of its write.
+fn seen_at<'a, V: Clone + 'a>(
+    mut versions: impl Iterator<Item = &'a leaf::Version<V>>,
+    seq: u64,
+) -> Option<(u64, V)> {
+    let (seq, value) = versions.find(|version| version.seq <= seq)?.live()?;
+    Some((seq, value.clone()))
 }
 
 /// A registered view: until it is dropped, versions that it sees stay.
@@ -225,7 +244,7 @@ impl<V: Clone + PartialEq> Writer<'_, V> {
         moves: &[Move<'_, V>],
         mut moved: impl FnMut(&Move<'_, V>, bool),
     ) {
-        self.index.tree(cf).relocate(moves, &mut moved);
+        self.index.tree(cf).relocate(moves, &self.horizon, &mut moved);
     }
 }
 

@@ -22,9 +22,9 @@ const ENTRY_BYTES: u64 = 80;
 const LARGE_PART: u64 = 32;
 
 /// The part of the cache that the tail takes, and its sizes in bytes. A small cache has none: few groups would fit.
-const TAIL_PART: u64 = 32;
-const TAIL_BYTES_MIN: u64 = 16 << 10;
-const TAIL_BYTES_MAX: u64 = 2 << 20;
+const TAIL_PART: u64 = 8;
+const TAIL_BYTES_MIN: u64 = 64 << 10;
+const TAIL_BYTES_MAX: u64 = 64 << 20;
 
 /// Once the cache is full, one in this many values read from disk is admitted.
 const INSERT_EVERY: u32 = 4;

@@ -53,8 +53,8 @@ impl Tail {
         let start = if is_next { self.start.load(Ordering::Relaxed) } else { first };
         self.start.store(start.max(end - self.bytes()), Ordering::Relaxed);
         fence(Ordering::Release);
-        for (word, bytes) in self.words_from(first).zip(frames.as_chunks().0) {
-            word.store(u64::from_ne_bytes(*bytes), Ordering::Relaxed);
+        for (bytes, index) in frames.as_chunks().0.iter().zip(first as usize / WORD..) {
+            self.word(index).store(u64::from_le_bytes(*bytes), Ordering::Relaxed);
         }
         self.end.store(end, Ordering::Release);
     }
@@ -67,26 +67,33 @@ impl Tail {
         if at >= self.end.load(Ordering::Acquire) || !holds(&self.start) || len > VALUE_BYTES_MAX {
             return None;
         }
-        let record_len = Record::claimed_len(self.copy(at, RECORD_HEAD, &mut [0; 4 * WORD]));
-        let value_at = (at + record_len).saturating_sub(len as u64);
-        let mut buffer = [0; VALUE_BYTES_MAX + 2 * WORD];
-        let value = self.copy(value_at, len, &mut buffer);
+        let mut head = [0; RECORD_HEAD];
+        self.copy(at, &mut head);
+        let mut value = vec![0; len];
+        self.copy((at + Record::claimed_len(&head)).saturating_sub(len as u64), &mut value);
         fence(Ordering::Acquire);
-        holds(&self.start).then(|| Bytes::copy_from_slice(value))
+        holds(&self.start).then(|| value.into())
     }
 
-    /// Copies the words that cover `len` bytes into a buffer, and returns those bytes.
-    fn copy<'a>(&self, at: u64, len: usize, buffer: &'a mut [u8]) -> &'a [u8] {
-        let skipped = at as usize % WORD;
-        let covered = &mut buffer.as_chunks_mut().0[..(skipped + len).div_ceil(WORD)];
-        for (bytes, word) in covered.iter_mut().zip(self.words_from(at)) {
-            *bytes = word.load(Ordering::Relaxed).to_ne_bytes();
+    /// Fills a buffer with the bytes from a position on.
+    fn copy(&self, at: u64, buffer: &mut [u8]) {
+        let (whole, rest) = buffer.as_chunks_mut();
+        for (bytes, at) in whole.iter_mut().zip((at..).step_by(WORD)) {
+            *bytes = self.bytes_at(at);
         }
-        &buffer[skipped..skipped + len]
+        let last = self.bytes_at(at + (whole.len() * WORD) as u64);
+        rest.iter_mut().zip(last).for_each(|(to, byte)| *to = byte);
     }
 
-    fn words_from(&self, at: u64) -> impl Iterator<Item = &AtomicU64> {
-        (at as usize / WORD..).map(|index| &self.words[index & (self.words.len() - 1)])
+    /// Returns the bytes of a word that begins at any position.
+    fn bytes_at(&self, at: u64) -> [u8; WORD] {
+        let index = at as usize / WORD;
+        let load = |index| u128::from(self.word(index).load(Ordering::Relaxed));
+        (((load(index + 1) << 64 | load(index)) >> (at as usize % WORD * 8)) as u64).to_le_bytes()
+    }
+
+    fn word(&self, index: usize) -> &AtomicU64 {
+        &self.words[index & (self.words.len() - 1)]
     }
 }
 

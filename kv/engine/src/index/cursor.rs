@@ -2,36 +2,44 @@
 
 use std::sync::Arc;
 
-use super::leaf::Leaf;
+use bytes::Bytes;
+
+use super::rows::Rows;
 use super::tree::{Fan, Place, Root, Tree};
-use crate::{Direction, Range};
+use crate::Direction;
 
 /// Walks over the live keys of a range. It holds the pages that it walks on, which is right for
 /// as long as the view of its sequence number is registered: see the module [`index`](super).
 #[derive(Debug)]
-pub(crate) struct Cursor<V> {
+pub(crate) struct Cursor<V, K = Bytes> {
     root: Arc<Root<V>>,
     chunk: usize,
     page: Arc<Fan<Place<V>>>,
     place: usize,
-    leaf: Arc<Leaf<V>>,
+    leaf: Rows<V>,
     /// The next key of the leaf forward, or the one after the next backward.
     at: usize,
     seq: u64,
-    range: Range,
+    start: K,
+    end: Option<K>,
     direction: Direction,
     done: bool,
     /// Whether the rest of the leaf is known to be in the range, so that its keys need no comparison.
     is_inside: bool,
 }
 
-impl<V: Clone> Cursor<V> {
-    pub(super) fn new(tree: &Tree<V>, seq: u64, range: Range, direction: Direction) -> Cursor<V> {
+impl<V: Clone, K: AsRef<[u8]>> Cursor<V, K> {
+    pub(super) fn new(
+        tree: &Tree<V>,
+        seq: u64,
+        (start, end): (K, Option<K>),
+        direction: Direction,
+    ) -> Cursor<V, K> {
         let root = tree.root();
         let (chunk, page, place);
         let edge = match direction {
-            Direction::Forward => Some(&range.start[..]),
-            Direction::Backward => range.end.as_deref(),
+            Direction::Forward => Some(start.as_ref()),
+            Direction::Backward => end.as_ref().map(K::as_ref),
         };
         match edge {
             Some(key) => {
@@ -45,10 +53,22 @@ impl<V: Clone> Cursor<V> {
                 place = page.len() - 1;
             }
         }
-        let leaf = page.child(place).load_full();
-        let at = edge.map_or(leaf.len(), |key| leaf.search(key).unwrap_or_else(|i| i));
-        let done = range.end.as_ref().is_some_and(|end| *end <= range.start);
-        Cursor { root, chunk, page, place, leaf, at, seq, range, direction, done, is_inside: false }
+        let leaf = Rows::new(page.child(place).load_full(), seq);
+        let at = edge.map_or(leaf.len(), |key| leaf.count_below(key));
+        Cursor {
+            root,
+            chunk,
+            page,
+            place,
+            leaf,
+            at,
+            seq,
+            start,
+            end,
+            direction,
+            done: false,
+            is_inside: false,
+        }
     }
 
     /// Calls `read` with the next key, its sequence number and its value.
@@ -63,7 +83,7 @@ impl<V: Clone> Cursor<V> {
             if self.done {
                 break;
             }
-            if let Some((seq, value)) = self.leaf.visible(at, self.seq) {
+            if let Some((seq, value)) = self.leaf.value(at) {
                 return Some(read(key, seq, value));
             }
         }
@@ -72,8 +92,8 @@ impl<V: Clone> Cursor<V> {
 
     fn is_beyond(&self, key: &[u8]) -> bool {
         match self.direction {
-            Direction::Forward => self.range.end.as_ref().is_some_and(|end| key >= &end[..]),
-            Direction::Backward => key < &self.range.start[..],
+            Direction::Forward => self.end.as_ref().is_some_and(|end| key >= end.as_ref()),
+            Direction::Backward => key < self.start.as_ref(),
         }
     }
 
@@ -109,7 +129,7 @@ impl<V: Clone> Cursor<V> {
             }
             _ => return false,
         }
-        self.leaf = self.page.child(self.place).load_full();
+        self.leaf = Rows::new(self.page.child(self.place).load_full(), self.seq);
         let last;
         (self.at, last) = match self.direction {
             Direction::Forward => (0, self.leaf.len().saturating_sub(1)),

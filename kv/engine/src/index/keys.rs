@@ -8,7 +8,7 @@
 use std::ops::Range;
 
 /// Keys in strictly ascending order.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Keys {
     /// The keys, one after the other.
     bytes: Vec<u8>,
@@ -21,7 +21,7 @@ pub(super) struct Keys {
 }
 
 /// Number of prefix bytes stored inline.
-const BEGIN: usize = 20;
+const BEGIN: usize = 44;
 
 impl Keys {
     pub(super) fn len(&self) -> usize {
@@ -175,7 +175,7 @@ impl KeysBuilder {
     pub(super) fn finish(self) -> Keys {
         let KeysBuilder { bytes, ends, mut heads, expected } = self;
         let (Some(&first), Some(last)) = (ends.first(), ends.len().checked_sub(1)) else {
-            return Keys::default();
+            return Keys { bytes, table: heads, prefix: 0, begin: [0; BEGIN] };
         };
         let first = &bytes[..first as usize];
         let last = &bytes[start(&ends, last)..];

@@ -1,12 +1,14 @@
-//! A leaf: an immutable page of keys with their versions.
+//! A leaf: an immutable page of sorted keys with their versions, and a few changes that were appended to it.
 
+use std::cmp::Ordering::Equal;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
+use super::recent::{RECENT_MAX, Recent, Spot};
 
-/// Maximum number of keys in a leaf. A write copies one leaf, so that a larger one costs writes and memory traffic, and
+/// Maximum number of sorted keys in a leaf. Writes copy leaves, so that a larger one costs writes and memory traffic, and
 /// a smaller one costs memory for pointers. With this many keys of usual length the arrays of a leaf stay below 1 KiB,
 /// the size up to which glibc's malloc caches freed chunks.
 pub(super) const LEAF_KEYS_MAX: usize = 40;
@@ -21,6 +23,35 @@ pub(crate) struct Version<V> {
     pub(crate) seq: u64,
     /// The value; `None` if the write removed the key.
     pub(crate) value: Option<V>,
+}
+
+impl<V> Version<V> {
+    /// Returns its sequence number and its value, unless it is a removal.
+    pub(super) fn live(&self) -> Option<(u64, &V)> {
+        Some((self.seq, self.value.as_ref()?))
+    }
+}
+
+/// A version that was appended to a leaf.
+#[derive(Debug)]
+pub(super) struct Appended<V> {
+    /// Its key; empty if that is among the sorted ones.
+    pub(super) new_key: Box<[u8]>,
+    pub(super) version: Version<V>,
+}
+
+/// A version that a copy of a leaf adds to the sorted keys.
+struct Update<'a, V> {
+    spot: Spot,
+    key: &'a [u8],
+    version: Version<V>,
+}
+
+impl<V> Update<'_, V> {
+    fn compare_keys(&self, other: &Self) -> std::cmp::Ordering {
+        let between = || if self.spot.is_key() { Equal } else { self.key.cmp(other.key) };
+        self.spot.cmp(&other.spot).then_with(between)
+    }
 }
 
 /// A new version of a key.
@@ -50,7 +81,7 @@ struct Older<V> {
 }
 
 /// Keys in ascending order, each with its versions.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub(super) struct Leaf<V> {
     /// The keys; leaves that differ only in versions share them.
     keys: Arc<Keys>,
@@ -60,6 +91,8 @@ pub(super) struct Leaf<V> {
     older: Vec<Older<V>>,
     /// Number of tombstones in `newest`.
     removed: u32,
+    /// Versions that are newer than all of these, in the order of their writes.
+    recent: Recent<Appended<V>>,
 }
 
 impl<V: Clone> Leaf<V> {
@@ -67,8 +100,17 @@ impl<V: Clone> Leaf<V> {
         LeafBuilder::with_capacity(0, 0).finish()
     }
 
+    /// Returns the number of sorted keys.
     pub(super) fn len(&self) -> usize {
         self.newest.len()
+    }
+
+    pub(super) fn recent(&self) -> &Recent<Appended<V>> {
+        &self.recent
+    }
+
+    pub(super) fn recent_key(&self, number: usize, spot: Spot) -> &[u8] {
+        if spot.is_key() { self.key(spot.index()) } else { &self.recent.get(number).new_key }
     }
 
     pub(super) fn key(&self, i: usize) -> &[u8] {
@@ -88,28 +130,83 @@ impl<V: Clone> Leaf<V> {
         start..start + more
     }
 
-    /// The newest version of the key at `i`.
+    /// The newest sorted version of the key at `i`.
     pub(super) fn newest(&self, i: usize) -> &Version<V> {
         &self.newest[i]
     }
 
-    /// The versions of the key at `i`, newest first.
-    pub(super) fn versions(&self, i: usize) -> impl Iterator<Item = &Version<V>> {
-        let older = self.older[self.older_range(i)].iter().map(|older| &older.version);
-        std::iter::once(&self.newest[i]).chain(older)
+    /// The sorted versions of the key at `i`, newest first.
+    fn versions(&self, i: usize) -> impl Iterator<Item = &Version<V>> {
+        let older = std::iter::once(i).flat_map(|i| &self.older[self.older_range(i)]);
+        std::iter::once(&self.newest[i]).chain(older.map(|older| &older.version))
     }
 
-    /// The version of the key at `i` that a reader at `seq` sees, unless it is a removal.
+    /// The sorted version of the key at `i` that a reader at `seq` sees, unless it is a removal.
     pub(super) fn visible(&self, i: usize, seq: u64) -> Option<(u64, &V)> {
-        let version = match &self.newest[i] {
-            newest if newest.seq <= seq => newest,
-            _ => self.versions(i).find(|version| version.seq <= seq)?,
-        };
-        Some((version.seq, version.value.as_ref()?))
+        match &self.newest[i] {
+            newest if newest.seq <= seq => newest.live(),
+            _ => self.versions(i).find(|version| version.seq <= seq)?.live(),
+        }
     }
 
-    /// A copy of this leaf with changes, ascending by key, all of the write `seq`. Versions that are no longer visible
-    /// are dropped. Calls `effect` with each key that was changed, its newest value before, and whether it has one now.
+    /// All versions that a key has at the time of the call, newest first.
+    pub(super) fn history(&self, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
+        self.history_at(Spot::of(self.search(key)), key)
+    }
+
+    fn history_at(&self, spot: Spot, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
+        let there = self.recent.spots().rev().filter(move |(_, other)| *other == spot);
+        let recent = there.map(|(number, _)| self.recent.get(number));
+        let recent = recent.filter(move |change| spot.is_key() || *change.new_key == *key);
+        recent.map(|change| &change.version).chain(self.versions_at(spot))
+    }
+
+    fn versions_at(&self, spot: Spot) -> impl Iterator<Item = &Version<V>> {
+        spot.is_key().then_some(spot.index()).into_iter().flat_map(|i| self.versions(i))
+    }
+
+    /// Whether it can take `count` changes without a copy. They must not make it sparse, since only a copy queues a purge.
+    /// Values that own memory always get a copy, which frees the ones that they replace.
+    pub(super) fn has_room(&self, count: usize) -> bool {
+        let recent = self.recent.len() + count;
+        let is_dense = (self.removed as usize + recent) * 2 <= self.len();
+        !std::mem::needs_drop::<V>() && recent <= RECENT_MAX && is_dense
+    }
+
+    /// Adds changes for which it [has room](Leaf::has_room), with the effects of [`Leaf::rewrite`].
+    pub(super) fn append(
+        &self,
+        changes: &[Change<'_, V>],
+        seq: u64,
+        effect: &mut impl FnMut(&[u8], Option<&V>, bool),
+    ) {
+        for change in changes {
+            let Update { spot, key, version } = self.update(change, seq, effect);
+            let new_key = if spot.is_key() { Box::default() } else { key.into() };
+            self.recent.push(spot, Appended { new_key, version });
+        }
+    }
+
+    /// Finds the spot of a change, and reports its effect.
+    fn update<'a>(
+        &self,
+        Change { key, value }: &Change<'a, V>,
+        seq: u64,
+        effect: &mut impl FnMut(&[u8], Option<&V>, bool),
+    ) -> Update<'a, V> {
+        let spot = Spot::of(self.search(key));
+        let before = self.history_at(spot, key).next().and_then(|it| it.value.as_ref());
+        effect(key, before, value.is_some());
+        Update { spot, key, version: Version { seq, value: value.clone() } }
+    }
+
+    /// A copy in which all keys are sorted. Versions that are no longer visible are dropped.
+    pub(super) fn settled(&self, horizon: &Horizon) -> Leaf<V> {
+        self.rewrite(&[], 0, horizon, &mut |_, _, _| {})
+    }
+
+    /// A [settled](Leaf::settled) copy with changes, ascending by key, all of the write `seq`. Calls `effect` with each key
+    /// that was changed, its newest value before, and whether it has one now.
     pub(super) fn rewrite(
         &self,
         changes: &[Change<'_, V>],
@@ -117,73 +214,61 @@ impl<V: Clone> Leaf<V> {
         horizon: &Horizon,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) -> Leaf<V> {
-        if let Some(places) = self.places_of_overwritten(changes) {
-            return self.overwrite(&places, changes, seq, horizon, effect);
+        let mut updates = Vec::with_capacity(changes.len() + self.recent.len());
+        updates.extend(changes.iter().map(|change| self.update(change, seq, effect)));
+        updates.extend(self.recent.spots().rev().map(|(number, spot)| Update {
+            spot,
+            key: self.recent_key(number, spot),
+            version: self.recent.get(number).version.clone(),
+        }));
+        if updates.len() > changes.len() {
+            // The sort is stable, so the versions of a key stay newest first.
+            updates.sort_by(Update::compare_keys);
         }
-        let bytes = changes.iter().map(|change| change.key.len()).sum::<usize>();
-        let mut out =
-            LeafBuilder::like(self, self.len() + changes.len(), self.keys.bytes() + bytes);
+        let keeps_keys = |it: &Update<'_, V>| it.spot.is_key() && it.version.value.is_some();
+        match self.removed == 0 && updates.iter().all(keeps_keys) {
+            true => self.overwrite(&updates, horizon),
+            false => self.merge(&updates, horizon),
+        }
+    }
+
+    /// A copy with updates that are ascending by key, and newest first.
+    fn merge(&self, updates: &[Update<'_, V>], horizon: &Horizon) -> Leaf<V> {
+        let added = updates.iter().filter(|it| !it.spot.is_key());
+        let (keys, bytes) =
+            added.fold((0, 0), |(keys, bytes), it| (keys + 1, bytes + it.key.len()));
+        let mut out = LeafBuilder::like(self, self.len() + keys, self.keys.bytes() + bytes);
         let mut next = 0;
-        for change in changes {
-            let (at, found) = match self.search(change.key) {
-                Ok(i) => (i, true),
-                Err(i) => (i, false),
-            };
-            out.copy(self, next..at, horizon);
-            next = at + usize::from(found);
-            let before = if found { self.newest[at].value.as_ref() } else { None };
-            effect(change.key, before, change.value.is_some());
-            let version = Version { seq, value: change.value.clone() };
-            if found {
-                // An earlier change by the same write is never seen by anybody.
-                let older = self.versions(at).skip_while(|older| older.seq == seq);
-                out.push(change.key, Some(version), older, horizon);
-            } else {
-                out.push(change.key, Some(version), std::iter::empty(), horizon);
-            }
+        for of_key in updates.chunk_by(|a, b| a.compare_keys(b).is_eq()) {
+            let Update { spot, key, .. } = of_key[0];
+            out.copy(self, next..spot.index(), horizon);
+            next = spot.index() + usize::from(spot.is_key());
+            out.push(
+                key,
+                of_key.iter().map(|it| &it.version).chain(self.versions_at(spot)),
+                horizon,
+            );
         }
         out.copy(self, next..self.len(), horizon);
         out.finish()
     }
 
-    /// Where the changed keys are, if a copy with the changes has the same keys as this leaf.
-    fn places_of_overwritten(&self, changes: &[Change<'_, V>]) -> Option<Vec<usize>> {
-        if self.removed > 0 {
-            return None;
-        }
-        let place = |change: &Change<'_, V>| {
-            change.value.as_ref()?;
-            self.search(change.key).ok()
-        };
-        changes.iter().map(place).collect()
-    }
-
-    /// [`Leaf::rewrite`] for changes that leave the keys as they are.
-    fn overwrite(
-        &self,
-        places: &[usize],
-        changes: &[Change<'_, V>],
-        seq: u64,
-        horizon: &Horizon,
-        effect: &mut impl FnMut(&[u8], Option<&V>, bool),
-    ) -> Leaf<V> {
-        let mut newest = self.newest.clone();
-        let mut older = Vec::with_capacity(self.older.len() + changes.len());
-        let mut next = 0;
-        for (&at, change) in places.iter().zip(changes) {
+    /// [`Leaf::merge`] for updates that leave the keys as they are.
+    fn overwrite(&self, updates: &[Update<'_, V>], horizon: &Horizon) -> Leaf<V> {
+        let (mut newest, mut older, mut next) = (self.newest.clone(), Vec::new(), 0);
+        for of_key in updates.chunk_by(|a, b| a.spot == b.spot) {
+            let at = of_key[0].spot.index();
             let range = self.older_range(at);
             self.copy_older(next..range.start, horizon, &mut older);
             next = range.end;
-            effect(change.key, self.newest[at].value.as_ref(), true);
-            newest[at] = Version { seq, value: change.value.clone() };
-            // An earlier change by the same write is never seen by anybody.
-            let versions = self.versions(at).skip_while(|older| older.seq == seq);
             let mut needed = horizon.needed();
-            let versions = versions.filter(|version| needed.is_needed(version.seq));
-            push_older(&mut older, at, versions.cloned());
+            let versions = of_key.iter().map(|it| &it.version).chain(self.versions(at));
+            let mut versions = versions.filter(|version| needed.is_needed(version.seq)).cloned();
+            newest[at] = versions.next().expect("the newest version is always needed");
+            push_older(&mut older, at, versions);
         }
         self.copy_older(next..self.older.len(), horizon, &mut older);
-        Leaf { keys: Arc::clone(&self.keys), newest, older, removed: 0 }
+        Leaf { keys: Arc::clone(&self.keys), newest, older, removed: 0, recent: Recent::new() }
     }
 
     /// Appends the versions in a range of `self.older` that a reader may still see.
@@ -270,16 +355,18 @@ impl<V: Clone + PartialEq> Leaf<V> {
     pub(super) fn relocate(
         &self,
         moves: &[Move<'_, V>],
+        horizon: &Horizon,
         moved: &mut impl FnMut(&Move<'_, V>, bool),
     ) -> Leaf<V> {
-        let mut out = self.clone();
+        let mut out = self.settled(horizon);
         for step in moves {
             let mut is_newest = false;
-            if let Ok(i) = self.search(step.key) {
+            if let Ok(i) = out.search(step.key) {
                 let is = |version: &Version<V>| {
                     version.seq == step.seq && version.value.as_ref() == Some(&step.from)
                 };
-                let older = out.older[self.older_range(i)].iter_mut();
+                let older = out.older_range(i);
+                let older = out.older[older].iter_mut();
                 is_newest = is(&out.newest[i]);
                 if is_newest {
                     out.newest[i].value = Some(step.to.clone());
@@ -337,7 +424,7 @@ impl<V: Clone> LeafBuilder<V> {
 
     pub(super) fn finish(self) -> Leaf<V> {
         let LeafBuilder { keys, newest, older, removed } = self;
-        Leaf { keys: Arc::new(keys.finish()), newest, older, removed }
+        Leaf { keys: Arc::new(keys.finish()), newest, older, removed, recent: Recent::new() }
     }
 
     /// Appends a key with one version; the key must be above the last one.
@@ -350,7 +437,6 @@ impl<V: Clone> LeafBuilder<V> {
     fn push<'v>(
         &mut self,
         key: &[u8],
-        change: Option<Version<V>>,
         versions: impl Iterator<Item = &'v Version<V>>,
         horizon: &Horizon,
     ) where
@@ -360,7 +446,7 @@ impl<V: Clone> LeafBuilder<V> {
         let first_older = self.older.len();
         let mut needed = horizon.needed();
         let mut versions = versions.filter(|version| needed.is_needed(version.seq)).cloned();
-        self.newest.extend(change.or_else(|| versions.next()));
+        self.newest.extend(versions.next());
         push_older(&mut self.older, at, versions);
         let Some(newest) = self.newest.get(at) else { return };
         if newest.value.is_none() && self.older.len() == first_older {
@@ -378,7 +464,7 @@ impl<V: Clone> LeafBuilder<V> {
             let end = from.shrinkable(start..range.end);
             self.copy_newest(from, start..end);
             if end < range.end {
-                self.push(from.key(end), None, from.versions(end), horizon);
+                self.push(from.key(end), from.versions(end), horizon);
             }
             start = end + 1;
         }

@@ -90,7 +90,7 @@ fn a_hot_key_keeps_only_the_versions_that_views_need() {
     for i in 1..1000 {
         put(&index, &[key(1)], Some(i));
     }
-    let count = || index.tree(Cf::Default).with_leaf(&key(1), |leaf| leaf.versions(0).count());
+    let count = || index.tree(Cf::Default).with_leaf(&key(1), |leaf| leaf.history(&key(1)).count());
     assert_eq!(count(), 3, "one for the view, the visible one, and the one before it");
     assert_eq!(index.get_at(Cf::Default, &key(1), view.seq), Some((1, 0)));
     drop(view);
@@ -235,4 +235,84 @@ fn a_queue_leaves_no_leaves_behind() {
 
     put(&index, &keys, Some(2));
     assert_eq!(all(&index, index.visible(), Direction::Backward).len(), keys.len());
+}
+
+/// Returns the number of recent changes in the leaf of a key.
+fn recent<V: Clone>(index: &Index<V>, key: &[u8]) -> usize {
+    index.tree(Cf::Default).with_leaf(key, |leaf| leaf.recent().len())
+}
+
+#[test]
+fn a_leaf_is_copied_once_in_nine_writes() {
+    let index = Index::new();
+    put(&index, &(0..30).map(|i| key(2 * i)).collect::<Vec<_>>(), Some(0));
+    let after_write = |i| {
+        put(&index, &[key(i)], Some(i));
+        recent(&index, &key(i))
+    };
+    assert_eq!((0..11).map(after_write).collect::<Vec<_>>(), [1, 2, 3, 4, 5, 6, 7, 8, 0, 1, 2]);
+}
+
+#[test]
+fn values_that_own_memory_do_not_pile_up() {
+    let (index, value) = (Index::new(), Arc::new(()));
+    let keys: Vec<_> = (0..30).map(key).collect();
+    for (seq, count) in (1..).zip([30, 1, 1, 1, 1, 1]) {
+        let change = |key| Change { key, value: Some(Arc::clone(&value)) };
+        let changes: Vec<_> = keys[..count].iter().map(|key| change(key)).collect();
+        let mut writer = index.write();
+        writer.apply(Cf::Default, &changes, seq, |_, _, _| {});
+        writer.publish(seq);
+    }
+    assert_eq!(Arc::strong_count(&value), 1 + 30 + 1);
+}
+
+/// Changes one key or a few, in any of the ways there are. Checks the effects against the model.
+fn change_little(index: &Index<u64>, model: &mut BTreeMap<Vec<u8>, u64>, state: &mut u64) {
+    let (seq, number, mut writer) = (index.visible() + 1, random(state) % 200, index.write());
+    let (key, kind) = (key(number), random(state) % 40);
+    if kind == 0 {
+        let range = Range::new(key.clone(), self::key(number + 3));
+        writer.delete_range(Cf::Default, &range, seq, |key, before, _| {
+            assert_eq!(model.remove(key).as_ref(), before);
+        });
+        assert!(!model.keys().any(|key| range.contains(key)));
+    }
+    if let (1, Some((written, from))) = (kind, index.get(Cf::Default, &key)) {
+        let moves = [Move { key: &key, seq: written, from, to: from }];
+        writer.relocate(Cf::Default, &moves, |_, is_newest| assert!(is_newest));
+    }
+    let value = (kind < 28).then_some(seq);
+    writer.apply(Cf::Default, &[Change { key: &key, value }], seq, |key, before, _| {
+        let old = model.remove(key);
+        model.extend(value.map(|value| (key.to_vec(), value)));
+        assert_eq!(old.as_ref(), before);
+    });
+    writer.publish(seq);
+}
+
+#[test]
+fn views_of_every_age_see_recent_changes_in_their_place() {
+    let (index, mut state, mut model) = (Arc::new(Index::new()), 1, BTreeMap::new());
+    let (mut views, mut appended) = (std::collections::VecDeque::new(), 0);
+    for round in 0..5000 {
+        change_little(&index, &mut model, &mut state);
+        views.push_front((index.view(), model.clone()));
+        views.truncate(1 + round % 30);
+        let (view, model) = &views[random(&mut state) as usize % views.len()];
+        let first = random(&mut state) % 200;
+        let (start, end) = (key(first), key(first + random(&mut state) % 60));
+        appended += usize::from(recent(&index, &start) > 0);
+        let found = index.get_at(Cf::Default, &start, view.seq).map(|(_, value)| value);
+        assert_eq!(found.as_ref(), model.get(&start), "round {round}");
+        let range = model.range(start.clone()..end.clone());
+        let mut expected: Vec<_> = range.map(|(key, value)| (key.clone(), *value)).collect();
+        for way in [Direction::Forward, Direction::Backward] {
+            let mut cursor = index.cursor_within(Cf::Default, view.seq, &start[..]..&end, way);
+            let found = std::iter::from_fn(|| cursor.next(|key, _, value| (key.to_vec(), *value)));
+            assert_eq!(found.collect::<Vec<_>>(), expected, "round {round}, {way:?}");
+            expected.reverse();
+        }
+    }
+    assert!(appended > 2500, "{appended} reads began in a leaf with recent changes");
 }

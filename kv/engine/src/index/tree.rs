@@ -11,7 +11,7 @@ use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
 use super::purge::PurgeQueue;
 
 /// Maximum number of leaves in a chunk.
-const CHUNK_LEAVES_MAX: usize = 256;
+const CHUNK_LEAVES_MAX: usize = 128;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
 /// count: it also holds everything below).
@@ -35,7 +35,8 @@ impl<T> FanBuilder<T> {
 
     /// A builder for a page whose children mostly come from another.
     fn like(from: &Fan<T>, children: usize) -> FanBuilder<T> {
-        let lows = KeysBuilder::like(&from.lows, children, from.lows.bytes());
+        let bytes = from.lows.bytes().div_ceil(from.len()) * (children + 1);
+        let lows = KeysBuilder::like(&from.lows, children, bytes);
         FanBuilder { lows, children: Vec::with_capacity(children) }
     }
 
@@ -88,7 +89,7 @@ impl<T> Fan<T> {
 /// The place of a leaf. A place whose leaf was split is never written again.
 pub(super) type Place<V> = ArcSwap<Leaf<V>>;
 
-/// Some hundred leaves. A chunk that was split is never written again.
+/// About a hundred leaves. A chunk that was split is never written again.
 pub(super) struct Chunk<V> {
     pub(super) page: ArcSwap<Fan<Place<V>>>,
 }
@@ -179,16 +180,23 @@ impl<V: Clone> Tree<V> {
         mut edit: Edit<'_>,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) {
+        let mut unchanged: Option<Path<V>> = None;
         while let Some(first) = changes.first() {
-            let path = self.path(first.key);
+            let path = unchanged.take().and_then(|path| path.onward(first.key));
+            let path = path.unwrap_or_else(|| self.path(first.key));
             let count = path.count(changes, |change| change.key);
             let (now, later) = changes.split_at(count);
+            changes = later;
             let old = path.place().load();
+            if old.has_room(now.len()) {
+                old.append(now, edit.seq, effect);
+                unchanged = Some(path);
+                continue;
+            }
             let new = old.rewrite(now, edit.seq, edit.horizon, effect);
             edit.note(&path, &new);
             let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
             self.store(&path, new, ascending);
-            changes = later;
         }
     }
 
@@ -206,7 +214,10 @@ impl<V: Clone> Tree<V> {
                 break;
             }
             let path = self.path(&from);
-            let leaf = path.place().load_full();
+            let mut leaf = path.place().load_full();
+            if leaf.recent().len() > 0 {
+                leaf = Arc::new(leaf.settled(edit.horizon));
+            }
             let first = leaf.search(&from).unwrap_or_else(|i| i);
             let changes: Vec<Change<'_, V>> = (first..leaf.len())
                 .take_while(|&i| end.is_none_or(|end| leaf.key(i) < end))
@@ -227,7 +238,7 @@ impl<V: Clone> Tree<V> {
         let path = self.path(key);
         let old = path.place().load();
         if old.is_sparse() {
-            self.store(&path, old.rewrite(&[], 0, horizon, &mut |_, _, _| {}), false);
+            self.store(&path, old.settled(horizon), false);
         }
     }
 
@@ -284,13 +295,14 @@ impl<V: Clone + PartialEq> Tree<V> {
     pub(super) fn relocate(
         &self,
         mut moves: &[Move<'_, V>],
+        horizon: &Horizon,
         moved: &mut impl FnMut(&Move<'_, V>, bool),
     ) {
         while let Some(first) = moves.first() {
             let path = self.path(first.key);
             let (now, later) = moves.split_at(path.count(moves, |step| step.key));
-            let new = path.place().load().relocate(now, moved);
-            path.place().store(Arc::new(new));
+            let new = path.place().load().relocate(now, horizon, moved);
+            self.store(&path, new, false);
             moves = later;
         }
     }
@@ -320,6 +332,12 @@ struct Path<V> {
 impl<V> Path<V> {
     fn place(&self) -> &Place<V> {
         self.page.child(self.leaf)
+    }
+
+    /// Returns the path of a later key, if that is in the same chunk.
+    fn onward(self, key: &[u8]) -> Option<Path<V>> {
+        let is_inside = self.root.high(self.chunk).is_none_or(|high| key < high);
+        is_inside.then(|| Path { leaf: self.page.find(key), ..self })
     }
 
     fn high_ref(&self) -> Option<&[u8]> {
