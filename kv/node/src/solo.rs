@@ -6,6 +6,7 @@
 //! ```
 
 mod eviction;
+mod series;
 mod watching;
 
 use std::collections::VecDeque;
@@ -15,11 +16,12 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use engine::{Batch, Cf, Durability, Engine};
 use mark::mark;
-use proto::outcome::{Outcome, RequestError, Response, Time};
+use proto::outcome::{Outcome, RequestError, Time};
 use proto::peer::{RegionError, StoreId};
 use proto::{admin, backup};
 
 use self::eviction::Eviction;
+use self::series::{Group, SeriesFinder};
 use crate::clock::conversion_ms;
 use crate::memory::MemoryLimit;
 use crate::pins::Pins;
@@ -52,6 +54,7 @@ pub struct Solo<R> {
     queue: VecDeque<(Arc<Chunk>, R)>,
     /// Number of chunks at the front of `queue` that are executed one by one.
     alone: usize,
+    series: SeriesFinder,
     /// Batch in flight to the engine.
     writing: Option<Writing<R>>,
     /// Number of the last engine write.
@@ -80,8 +83,7 @@ pub(crate) struct Backups {
 #[derive(Debug)]
 struct Writing<R> {
     number: u64,
-    /// Chunks of the batch, with their replies and responses.
-    group: Vec<(Arc<Chunk>, R, Vec<Response>)>,
+    group: Group<R>,
     /// Whether a sweep left expired keys for the next one.
     has_more: bool,
 }
@@ -98,6 +100,7 @@ impl<R> Solo<R> {
             ahead_ms: 0,
             queue: VecDeque::new(),
             alone: 0,
+            series: SeriesFinder::default(),
             writing: None,
             number: 0,
             sweep_is_due: false,
@@ -198,7 +201,8 @@ impl<R> Solo<R> {
     /// response (`Error::into_response`). Stop after `GROUP_CHUNKS_MAX` chunks or when the writer
     /// `is_full`. While `self.alone` is above zero, take a single chunk and count it down.
     ///
-    /// Copy the writer's `may_expire` back. Answer nobody here.
+    /// Copy the writer's `may_expire` back. Answer nobody here. Calling `self.series.take` before each chunk
+    /// is optional: it only makes the collections of Redis faster.
     fn begin_group(&mut self) {
         // stage 1b
         let count = match self.alone {
@@ -208,10 +212,11 @@ impl<R> Solo<R> {
         self.alone = self.alone.saturating_sub(1);
         let mut writer = Writer::new(&*self.engine, self.now, self.may_expire, VALUE_BYTES_MAX);
         let mut group = Vec::with_capacity(count);
-        while group.len() < count
-            && !writer.is_full()
-            && let Some((chunk, reply)) = self.queue.pop_front()
-        {
+        while group.len() < count && !writer.is_full() {
+            if self.series.take(&mut self.queue, &mut writer, &mut group, count) {
+                continue;
+            }
+            let Some((chunk, reply)) = self.queue.pop_front() else { break };
             let run = |writer: &mut Writer<'_>, command: &Command| {
                 Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
             };
@@ -261,7 +266,7 @@ impl<R> Solo<R> {
         &mut self,
         batch: Batch,
         durability: Durability,
-        group: Vec<(Arc<Chunk>, R, Vec<Response>)>,
+        group: Group<R>,
         has_more: bool,
     ) {
         // stage 1b

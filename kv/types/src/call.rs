@@ -16,18 +16,19 @@ use crate::table::by_name;
 use crate::view::{Unavailable, View};
 use crate::words::{put_words, take_words};
 use crate::workspace::Workspace;
+use crate::zset;
 
 /// A command of the table with a valid number of words.
 #[derive(Clone, Debug)]
 pub struct Call {
-    spec: &'static Spec,
-    words: Vec<Bytes>,
+    pub(crate) spec: &'static Spec,
+    pub(crate) words: Vec<Bytes>,
     keys: Vec<Key>,
-    database: u8,
-    version: Version,
-    seed: u64,
+    pub(crate) database: u8,
+    pub(crate) version: Version,
+    pub(crate) seed: u64,
     is_resumed: bool,
-    has_events: bool,
+    pub(crate) has_events: bool,
 }
 
 /// The result of a call.
@@ -153,7 +154,8 @@ impl Call {
         space.is_resumed = self.is_resumed;
         space.noted = self.has_events.then(Vec::new);
         let (mut out, mut events) = (BytesMut::new(), Vec::new());
-        match (self.spec.run)(&mut space, &self.words) {
+        let reply = (self.spec.run)(&mut space, &self.words);
+        match reply.and_then(|reply| zset::update_ranks(&mut space).map(|()| reply)) {
             Ok(reply) => {
                 reply.write(&mut out, self.version);
                 if self.has_events {

@@ -15,6 +15,7 @@ use crate::view::{Element, Span, Stored, Unavailable, View};
 pub struct Changes {
     /// Boxed, since the first node of a map has room for eleven, and most commands change one key.
     patches: BTreeMap<Key, Box<Patch>>,
+    revision: usize,
 }
 
 /// The change of one key.
@@ -37,8 +38,14 @@ impl Changes {
         self.patches.is_empty()
     }
 
+    /// Returns a number that rises with each change.
+    pub(crate) fn revision(&self) -> usize {
+        self.revision
+    }
+
     /// Sets or removes a key.
     pub fn set(&mut self, key: Key, value: Option<Stored>) {
+        self.revision += 1;
         let patch = self.patches.entry(key).or_default();
         if value.as_ref().and_then(|it| generation(&it.data)) != Some(patch.generation) {
             patch.elements.clear();
@@ -53,7 +60,11 @@ impl Changes {
         subkey: Bytes,
         value: Option<Bytes>,
     ) {
-        let patch = self.patches.entry(key.clone()).or_default();
+        self.revision += 1;
+        let patch = match self.patches.get_mut(key) {
+            Some(patch) => patch,
+            None => self.patches.entry(key.clone()).or_default(),
+        };
         if patch.generation != generation {
             patch.generation = generation;
             patch.elements.clear();

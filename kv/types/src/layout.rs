@@ -10,7 +10,7 @@
 //! between a key and its elements, which therefore share a region. Each new collection has a new generation: the
 //! elements of an earlier one under the same name are never seen, whenever they are removed.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use engine::Cf;
 
 /// A raw key with its column family.
@@ -130,19 +130,10 @@ impl Header {
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(
-            SIGNATURE.len() + if self.kind == Kind::Stream { 65 } else { 33 },
-        );
-        out.put_slice(SIGNATURE);
-        out.put_u8(self.kind as u8);
-        for number in [self.generation, self.stamp, self.len, self.counter] {
-            out.put_u64(number);
-        }
-        if self.kind == Kind::Stream {
-            out.put_u128(self.last_id);
-            out.put_u128(self.deleted_id);
-        }
-        out.freeze()
+        let numbers = [self.generation, self.stamp, self.len, self.counter].map(u64::to_be_bytes);
+        let ids = [self.last_id, self.deleted_id].map(u128::to_be_bytes);
+        let ids = if self.kind == Kind::Stream { ids.as_flattened() } else { &[] };
+        joined([SIGNATURE, &[self.kind as u8], numbers.as_flattened(), ids])
     }
 }
 
@@ -189,7 +180,26 @@ pub fn bounds(database: u8) -> (Cf, Bytes, Option<Bytes>) {
 /// Returns the raw key of an element.
 #[must_use]
 pub fn element_key(key: &[u8], generation: u64, subkey: &[u8]) -> Bytes {
-    [key, SEPARATOR, &generation.to_be_bytes(), subkey].concat().into()
+    joined([key, &infix(generation), subkey])
+}
+
+/// Returns what stands between the key of a collection and a subkey in the raw key of an element.
+#[must_use]
+pub fn infix(generation: u64) -> [u8; SEPARATOR.len() + 8] {
+    let mut infix = [0; SEPARATOR.len() + 8];
+    infix[..SEPARATOR.len()].copy_from_slice(SEPARATOR);
+    infix[SEPARATOR.len()..].copy_from_slice(&generation.to_be_bytes());
+    infix
+}
+
+/// Concatenates the parts of a key. Unlike `concat` it is inlined, so that parts of a fixed length are copied without a call.
+#[inline(always)]
+pub(crate) fn joined<const N: usize>(parts: [&[u8]; N]) -> Bytes {
+    let mut key = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
+    for part in parts {
+        key.extend_from_slice(part);
+    }
+    key.into()
 }
 
 /// Returns the first raw key that an element of a collection can have, and one after the last.

@@ -26,6 +26,7 @@ mod list;
 mod members;
 mod reply;
 pub mod rows;
+mod series;
 mod set;
 mod sort;
 mod spec;
@@ -38,6 +39,7 @@ mod zset;
 
 pub use call::{Call, Executed, Waiting};
 pub use changes::{Changes, Layered, Patch};
+pub use series::Series;
 pub use sort::has_pattern as sort_has_pattern;
 pub use spec::{Group, Keys, Spec};
 pub use table::COMMANDS;

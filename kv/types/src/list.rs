@@ -5,7 +5,7 @@
 use bytes::Bytes;
 
 use crate::args::{self, Args, at_least, integer, part};
-use crate::layout::Kind;
+use crate::layout::{Kind, joined};
 use crate::members;
 use crate::reply::{INCOMPLETE, NO_KEY, Reply, Result, SYNTAX, refused, wrong_arity};
 use crate::view::Span;
@@ -15,7 +15,7 @@ use crate::workspace::{Collection, Workspace};
 const FIRST_PAGE: u64 = 16;
 
 fn subkey(list: &Collection, index: u64) -> Bytes {
-    [&b"l"[..], &(list.header.counter + index).to_be_bytes()].concat().into()
+    joined([b"l", &(list.header.counter + index).to_be_bytes()])
 }
 
 /// Reads `len` elements from an index on.

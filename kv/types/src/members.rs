@@ -10,7 +10,7 @@ use proto::resp::parse_integer;
 
 use crate::args::{self, Args, check_picks, is};
 use crate::glob;
-use crate::layout::Kind;
+use crate::layout::{Kind, joined};
 use crate::reply::{Reply, Result, SYNTAX, refused};
 use crate::view::{Element, Span};
 use crate::workspace::{Collection, Workspace, hash};
@@ -24,7 +24,7 @@ const WINDOW: usize = 32;
 const PREFIX_BYTES: usize = 5;
 
 pub(crate) fn subkey(member: &[u8]) -> Bytes {
-    [b"m", &hash(member).to_be_bytes()[..4], member].concat().into()
+    joined([b"m", &hash(member).to_be_bytes()[..4], member])
 }
 
 fn from(position: u32) -> Span {

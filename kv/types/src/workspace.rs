@@ -32,10 +32,15 @@ pub(crate) struct Workspace<'a> {
     pub(crate) blocks: Option<(Option<Duration>, Vec<Bytes>)>,
     /// The events that do not follow from the name of the command; `None` if nobody asks for events.
     pub(crate) noted: Option<Vec<(Bytes, Key)>>,
+    /// The members of a sorted set whose arrival or removal its ranks do not show yet.
+    pub(crate) uncounted: Option<Uncounted>,
     value_bytes_max: usize,
     random: u64,
     read_bytes: Cell<usize>,
 }
+
+/// A sorted set, with order keys that were added (1) or removed (-1).
+pub(crate) type Uncounted = (Collection, Vec<(Bytes, i64)>);
 
 /// An open collection. Its changes count once it is [saved](Workspace::save).
 #[derive(Clone, Debug)]
@@ -48,6 +53,11 @@ pub(crate) struct Collection {
 impl Collection {
     pub(crate) fn len(&self) -> u64 {
         self.header.len
+    }
+
+    /// Whether both are the same collection, perhaps at different times.
+    pub(crate) fn is(&self, other: &Collection) -> bool {
+        self.header.generation == other.header.generation && self.key == other.key
     }
 
     pub(crate) fn shrink(&mut self, count: usize) {
@@ -69,10 +79,16 @@ impl<'a> Workspace<'a> {
             is_resumed: false,
             blocks: None,
             noted: None,
+            uncounted: None,
             value_bytes_max,
             random: seed,
             read_bytes: Cell::new(0),
         }
+    }
+
+    /// Goes on with another command, which sees the changes so far.
+    pub(crate) fn begin(&mut self, database: u8, seed: u64) {
+        (self.database, self.random) = (database, seed);
     }
 
     pub(crate) fn now(&self) -> Time {
@@ -154,6 +170,7 @@ impl<'a> Workspace<'a> {
         let exists = header.len > 0 || header.kind == Kind::Stream;
         let value = exists.then(|| Stored::new(header.encode(), collection.expiry));
         self.changes.set(collection.key.clone(), value);
+        self.uncounted.take_if(|(set, _)| !exists && set.is(collection));
     }
 
     /// Saves a new collection in place of any value. An empty one only removes that value.

@@ -14,6 +14,7 @@ use crate::members;
 use crate::reply::{Reply, Result, SYNTAX, format_double, refused};
 use crate::workspace::{Collection, Workspace};
 use order::{Scored, decode_score, order_key, score_of};
+pub(crate) use ranks::update_ranks;
 
 /// The options of `ZADD`.
 #[derive(Clone, Copy, Debug, Default)]

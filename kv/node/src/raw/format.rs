@@ -6,7 +6,7 @@
 //! looking at anything else. An entry whose key has another expiry is stale (a range
 //! delete leaves some): the key's own value always decides.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use engine::{Cf, Range};
 
 use proto::outcome::Time;
@@ -59,17 +59,17 @@ pub fn encode_range(start: &[u8], end: Option<&[u8]>) -> Range {
 /// ```
 #[must_use]
 pub fn encode_value(user_value: &[u8], expiry: Option<Time>) -> Bytes {
-    // A buffer that is full is frozen without another allocation.
-    let mut value = BytesMut::with_capacity(expiry.map_or(1, |_| 9) + user_value.len());
+    // A buffer that is full becomes `Bytes` without another allocation.
+    let mut value = Vec::with_capacity(expiry.map_or(1, |_| 9) + user_value.len());
     match expiry {
-        None => value.put_u8(0),
+        None => value.push(0),
         Some(Time(ms)) => {
             value.put_u8(EXPIRES);
             value.put_u64(ms);
         }
     }
-    value.put_slice(user_value);
-    value.freeze()
+    value.extend_from_slice(user_value);
+    value.into()
 }
 
 /// A user's value with its expiry.
@@ -133,21 +133,26 @@ pub(crate) fn split_held(value: &Bytes) -> Option<(Bytes, Bytes)> {
 /// # Errors
 /// `Invalid` if it was not written by [`encode_value`].
 pub fn decode_value(value: &Bytes) -> engine::Result<Value> {
-    match value.split_first() {
-        Some((&HELD, _)) => match split_held(value) {
-            Some((_, value)) => decode_value(&value),
-            None => Err(not_raw("its hold is cut off")),
+    into_value(value.clone())
+}
+
+/// [`decode_value`] for a value that is not needed afterwards, which saves counting its references.
+pub(crate) fn into_value(mut value: Bytes) -> engine::Result<Value> {
+    let (header_bytes, expiry) = match value.split_first() {
+        Some((&HELD, _)) => match split_held(&value) {
+            Some((_, value)) => return into_value(value),
+            None => return Err(not_raw("its hold is cut off")),
         },
-        Some((0, _)) => Ok(Value { data: value.slice(1..), expiry: None }),
-        Some((&EXPIRES, rest)) => match rest.split_first_chunk() {
-            Some((ms, _)) => {
-                Ok(Value { data: value.slice(9..), expiry: Some(Time(u64::from_be_bytes(*ms))) })
-            }
-            None => Err(not_raw("its expiry is cut off")),
+        Some((0, _)) => (1, None),
+        Some((&EXPIRES, rest)) => match rest.first_chunk() {
+            Some(ms) => (9, Some(Time(u64::from_be_bytes(*ms)))),
+            None => return Err(not_raw("its expiry is cut off")),
         },
-        Some((flags, _)) => Err(not_raw(&format!("its header {flags:#04x} is not known"))),
-        None => Err(not_raw("it has no header")),
-    }
+        Some((flags, _)) => return Err(not_raw(&format!("its header {flags:#04x} is not known"))),
+        None => return Err(not_raw("it has no header")),
+    };
+    value.advance(header_bytes);
+    Ok(Value { data: value, expiry })
 }
 
 /// Returns the error for a stored value that the raw API did not write.

@@ -1,15 +1,17 @@
 //! State of the engine after the writes of a group: [`Overlay`].
 
-use std::cell::{OnceCell, RefCell};
-use std::collections::BTreeMap;
-use std::ops::Bound;
+mod order;
+
+use std::cell::{OnceCell, Ref, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, Engine, Entries, Pairs, Range, View, Write};
+use smallvec::SmallVec;
 
 use super::format::encode_range;
 use super::read::{Source, count_keys};
+use order::Order;
 
 /// Batch of a group, and reads that see its writes.
 ///
@@ -29,13 +31,13 @@ pub(crate) struct Overlay<'a> {
 struct Index {
     /// Number of writes of the batch that are indexed.
     len: usize,
-    /// By [`Cf::index`], the last write of each key, where `None` is a removal, and the number of ranges removed before it.
-    keys: [BTreeMap<Bytes, Written>; Cf::ALL.len()],
-    /// Removed ranges in order.
-    ranges: Vec<(Cf, Range)>,
+    /// By [`Cf::index`].
+    keys: [Order; Cf::ALL.len()],
+    /// Removed ranges in order, each with its position in the batch.
+    ranges: Vec<(usize, Cf, Range)>,
+    /// The writes as of the last [`Overlaid`], which cannot borrow them.
+    copies: Vec<Write>,
 }
-
-type Written = (Option<Bytes>, usize);
 
 impl<'a> Overlay<'a> {
     /// Creates an overlay without writes.
@@ -49,18 +51,46 @@ impl Source for Overlay<'_> {
         if self.batch.is_empty() {
             return self.engine.get(cf, key);
         }
-        match self.index().get(cf, key) {
+        match self.index().get(self.batch.writes(), cf, key) {
             Some(written) => Ok(written.cloned()),
             None => self.engine.get(cf, key),
         }
     }
 
-    fn with_view<T>(&self, f: impl FnOnce(&dyn View) -> T) -> engine::Result<T> {
-        let below = self.below()?;
-        if self.batch.is_empty() {
-            return Ok(f(&**below));
+    fn first(
+        &self,
+        cf: Cf,
+        keys: std::ops::Range<&[u8]>,
+        direction: Direction,
+    ) -> engine::Result<Option<(Bytes, Bytes)>> {
+        let (index, writes) = (self.index(), self.batch.writes());
+        let own = index.alive(writes, cf, (keys.start, Some(keys.end)), direction).next();
+        // Only a stored key that comes before the batch's own can be the first.
+        let mut after_own = SmallVec::<[u8; 128]>::new();
+        let nearer = match (own, direction) {
+            (None, _) => keys.clone(),
+            (Some((key, _)), Direction::Forward) => keys.start..key,
+            (Some((key, _)), Direction::Backward) => {
+                after_own.extend_from_slice(key);
+                after_own.push(0);
+                &after_own[..]..keys.end
+            }
+        };
+        match self.below()?.first(cf, nearer, direction)? {
+            None => Ok(own.map(|(key, value)| (Bytes::copy_from_slice(key), value.clone()))),
+            Some(stored) if index.get(writes, cf, &stored.0).is_none() => Ok(Some(stored)),
+            Some(_removed) => {
+                drop(index);
+                self.overlaid()?.first(cf, keys, direction)
+            }
         }
-        Ok(f(&Overlaid { below: Arc::clone(below), index: self.index() }))
+    }
+
+    fn with_view<T>(&self, f: impl FnOnce(&dyn View) -> T) -> engine::Result<T> {
+        if self.batch.is_empty() {
+            return Ok(f(&**self.below()?));
+        }
+        Ok(f(&self.overlaid()?))
     }
 
     /// Counts the keys that the batch adds and removes, instead of all keys.
@@ -69,15 +99,15 @@ impl Source for Overlay<'_> {
         if self.batch.is_empty() {
             return Ok(before);
         }
-        let view = Overlaid { below: Arc::clone(self.below()?), index: self.index() };
-        let all = encode_range(b"", None);
-        let mut ranges = view.index.ranges.iter().filter(|(at, _)| *at == cf).peekable();
+        let (view, all) = (self.overlaid()?, encode_range(b"", None));
+        let mut ranges = view.index.ranges.iter().filter(|(_, at, _)| *at == cf).peekable();
         let is_cleared = ranges.peek().is_some();
-        if ranges.any(|(_, range)| *range != all) {
-            return count_keys(&view, cf, encode_range(b"", None));
+        if ranges.any(|(.., range)| *range != all) {
+            return count_keys(&view, cf, all);
         }
         let mut count = if is_cleared { 0 } else { before };
-        for (key, value) in view.written(cf, &all) {
+        let keys = (&all.start[..], all.end.as_deref());
+        for (key, value) in view.index.written(&view.index.copies, cf, keys) {
             let one = Range { start: key.clone(), end: Some([key, &[0][..]].concat().into()) };
             let is_stored = !is_cleared
                 && view.below.keys(cf, one, Direction::Forward).next().transpose()?.is_some();
@@ -94,7 +124,7 @@ impl Source for Overlay<'_> {
 impl Overlay<'_> {
     /// Whether the batch sets or removes a key.
     pub(crate) fn is_written(&self, cf: Cf, key: &[u8]) -> bool {
-        self.index().get(cf, key).is_some()
+        self.index().get(self.batch.writes(), cf, key).is_some()
     }
 
     fn below(&self) -> engine::Result<&Arc<dyn View>> {
@@ -105,13 +135,20 @@ impl Overlay<'_> {
     }
 
     /// Returns the index of all writes of the batch.
-    fn index(&self) -> Arc<Index> {
-        let mut index = self.index.borrow_mut();
-        if index.len < self.batch.len() {
+    fn index(&self) -> Ref<'_, Arc<Index>> {
+        if self.index.borrow().len < self.batch.len() {
             // No view is left that has it, so that it is not copied.
-            Arc::make_mut(&mut index).catch_up(&self.batch);
+            Arc::make_mut(&mut self.index.borrow_mut()).catch_up(self.batch.writes());
         }
-        Arc::clone(&index)
+        self.index.borrow()
+    }
+
+    fn overlaid(&self) -> engine::Result<Overlaid> {
+        let copied = self.index().copies.len();
+        if let uncopied @ [_, ..] = &self.batch.writes()[copied..] {
+            Arc::make_mut(&mut self.index.borrow_mut()).copies.extend_from_slice(uncopied);
+        }
+        Ok(Overlaid { below: Arc::clone(self.below()?), index: Arc::clone(&self.index.borrow()) })
     }
 }
 
@@ -123,19 +160,6 @@ struct Overlaid {
 }
 
 impl Overlaid {
-    /// Returns the written keys of a range with their values; `None` if they were removed.
-    fn written<'a>(
-        &'a self,
-        cf: Cf,
-        range: &Range,
-    ) -> impl DoubleEndedIterator<Item = (&'a Bytes, Option<&'a Bytes>)> + use<'a> {
-        let (index, start) = (&*self.index, &range.start[..]);
-        let end =
-            range.end.as_deref().map_or(Bound::Unbounded, |end| Bound::Excluded(end.max(start)));
-        let written = index.keys[cf.index()].range::<[u8], _>((Bound::Included(start), end));
-        written.map(move |(key, last)| (key, index.value(cf, key, Some(last)).flatten()))
-    }
-
     /// Merges the written pairs of a range with what the view below has there.
     fn merge<'a, T: Send + 'a>(
         &'a self,
@@ -148,10 +172,8 @@ impl Overlaid {
         if index.ranges.is_empty() && index.keys[cf.index()].is_empty() {
             return below;
         }
-        let mut alive = self.written(cf, range).filter_map(|(key, value)| Some((key, value?)));
-        let mut own =
-            std::iter::from_fn(move || if is_forward { alive.next() } else { alive.next_back() })
-                .peekable();
+        let keys = (&range.start[..], range.end.as_deref());
+        let mut own = index.alive(&index.copies, cf, keys, direction).peekable();
         let mut below = below.peekable();
         Box::new(std::iter::from_fn(move || {
             loop {
@@ -165,7 +187,7 @@ impl Overlaid {
                     return own.next().map(|(key, value)| Ok(item(key, value)));
                 }
                 match below.next()? {
-                    Ok(it) if index.get(cf, key_of(&it)).is_some() => {}
+                    Ok(it) if index.get(&index.copies, cf, key_of(&it)).is_some() => {}
                     left => return Some(left),
                 }
             }
@@ -175,7 +197,7 @@ impl Overlaid {
 
 impl View for Overlaid {
     fn get(&self, cf: Cf, key: &[u8]) -> engine::Result<Option<Bytes>> {
-        match self.index.get(cf, key) {
+        match self.index.get(&self.index.copies, cf, key) {
             Some(value) => Ok(value.cloned()),
             None => self.below.get(cf, key),
         }
@@ -193,41 +215,77 @@ impl View for Overlaid {
     }
 }
 
+/// Keys from a start to before an end, if there is one.
+type Keys<'a> = (&'a [u8], Option<&'a [u8]>);
+
 impl Index {
     /// Indexes the writes added since the last call.
-    fn catch_up(&mut self, batch: &Batch) {
-        for write in &batch.writes()[self.len..] {
+    fn catch_up(&mut self, writes: &[Write]) {
+        for (position, write) in writes.iter().enumerate().skip(self.len) {
             match write {
-                Write::Put { cf, key, value } => {
-                    let entry = (Some(value.clone()), self.ranges.len());
-                    self.keys[cf.index()].insert(key.clone(), entry);
+                Write::Put { cf, .. } | Write::Delete { cf, .. } => {
+                    self.keys[cf.index()].insert(writes, position);
                 }
-                Write::Delete { cf, key } => {
-                    self.keys[cf.index()].insert(key.clone(), (None, self.ranges.len()));
+                Write::DeleteRange { cf, range } => {
+                    self.ranges.push((position, *cf, range.clone()));
                 }
-                Write::DeleteRange { cf, range } => self.ranges.push((*cf, range.clone())),
             }
         }
-        self.len = batch.len();
+        self.len = writes.len();
     }
 
     /// Returns the batch's value of a key: `None` if the batch does not write it, `Some(None)` if it
     /// removes it.
-    fn get(&self, cf: Cf, key: &[u8]) -> Option<Option<&Bytes>> {
-        self.value(cf, key, self.keys[cf.index()].get(key))
+    fn get<'a>(&self, writes: &'a [Write], cf: Cf, key: &[u8]) -> Option<Option<&'a Bytes>> {
+        match self.keys[cf.index()].get(writes, key) {
+            Some(position) => Some(self.pair(writes, position).1),
+            None => self.is_in_range_after(None, cf, key).then_some(None),
+        }
     }
 
-    /// The same, given the key's last put or removal.
-    fn value<'a>(
-        &self,
-        cf: Cf,
-        key: &[u8],
-        last: Option<&'a Written>,
-    ) -> Option<Option<&'a Bytes>> {
-        let ranges_before = last.map_or(0, |(_, ranges)| *ranges);
-        if self.ranges[ranges_before..].iter().any(|(at, range)| *at == cf && range.contains(key)) {
-            return Some(None);
+    /// Returns the key of a put or a delete, and its value unless it is removed by then or afterwards.
+    fn pair<'a>(&self, writes: &'a [Write], position: usize) -> (&'a Bytes, Option<&'a Bytes>) {
+        match &writes[position] {
+            Write::Put { cf, key, value } => {
+                (key, Some(value).filter(|_| !self.is_in_range_after(Some(position), *cf, key)))
+            }
+            Write::Delete { key, .. } => (key, None),
+            Write::DeleteRange { .. } => unreachable!("ranges are kept apart"),
         }
-        last.map(|(value, _)| value.as_ref())
+    }
+
+    /// Whether a key is in a range that is removed after a position.
+    fn is_in_range_after(&self, position: Option<usize>, cf: Cf, key: &[u8]) -> bool {
+        let mut later = self.ranges.iter().rev().take_while(|(at, ..)| Some(*at) > position);
+        later.any(|(_, at, range)| *at == cf && range.contains(key))
+    }
+
+    /// Returns the written keys of a range with their values; `None` if they were removed.
+    fn written<'a>(
+        &'a self,
+        writes: &'a [Write],
+        cf: Cf,
+        (start, end): Keys<'_>,
+    ) -> impl DoubleEndedIterator<Item = (&'a Bytes, Option<&'a Bytes>)> + use<'a> {
+        self.keys[cf.index()].range(writes, start, end).map(|position| self.pair(writes, position))
+    }
+
+    /// Returns the keys of a range that the batch leaves with a value.
+    fn alive<'a>(
+        &'a self,
+        writes: &'a [Write],
+        cf: Cf,
+        keys: Keys<'_>,
+        direction: Direction,
+    ) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> + use<'a> {
+        let mut alive =
+            self.written(writes, cf, keys).filter_map(|(key, value)| Some((key, value?)));
+        std::iter::from_fn(move || match direction {
+            Direction::Forward => alive.next(),
+            Direction::Backward => alive.next_back(),
+        })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -32,6 +32,16 @@ pub(crate) trait Source {
         Ok(Lookup::MayBlock)
     }
 
+    /// Returns the first pair of a range, as [`View::first`] does.
+    fn first(
+        &self,
+        cf: Cf,
+        keys: std::ops::Range<&[u8]>,
+        direction: Direction,
+    ) -> engine::Result<Option<(Bytes, Bytes)>> {
+        self.with_view(|view| view.first(cf, keys, direction))?
+    }
+
     /// Calls `f` with a view of all keys.
     fn with_view<T>(&self, f: impl FnOnce(&dyn View) -> T) -> engine::Result<T>;
 

@@ -6,19 +6,20 @@ use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use engine::{NoWait, Range, View};
 use proto::outcome::{Failure, Response, Time};
+use smallvec::SmallVec;
 use types::events::{self, Event};
 use types::layout::{self, ELEMENTS, Key, element_key, generation};
-use types::{Call, Changes, Element, Executed, Span, Stored, Unavailable, View as _, Waiting};
+use types::{
+    Call, Changes, Element, Executed, Series, Span, Stored, Unavailable, View as _, Waiting,
+};
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
-use super::format::{
-    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, decode_value, encode_key, encode_value,
-};
-use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
+use super::format::{KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_value, into_value};
+use super::read::{ANSWER_BYTES_MAX, Source, alive, key_of};
 use super::write::Writer;
 use step::{Typed, digest_of};
 
@@ -92,7 +93,7 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
             return Ok(Cow::Borrowed(found));
         }
         let engine_key = key_of(&key.1)?;
-        let value = self.source.get(key.0, &engine_key)?.map(|it| decode_value(&it)).transpose()?;
+        let value = self.source.get(key.0, &engine_key)?.map(into_value).transpose()?;
         let found = (key.clone(), engine_key, value);
         Ok(match self.first.get() {
             Some(_) => Cow::Owned(found),
@@ -100,12 +101,15 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
         })
     }
 
-    /// Returns the engine's key of an element.
-    fn element_key(&self, key: &Key, generation: u64, subkey: &[u8]) -> Bytes {
-        match self.first.get().filter(|it| it.0 == *key) {
-            Some((_, engine_key, _)) => element_key(engine_key, generation, subkey),
-            None => element_key(&encode_key(&key.1), generation, subkey),
-        }
+    /// Returns the engine's key of an element, for a lookup.
+    fn element_key(&self, key: &Key, generation: u64, subkey: &[u8]) -> SmallVec<[u8; 128]> {
+        let mut element = match self.first.get().filter(|it| it.0 == *key) {
+            Some((_, engine_key, _)) => SmallVec::from_slice(engine_key),
+            None => SmallVec::from_slice(&encode_key(&key.1)),
+        };
+        element.extend_from_slice(&layout::infix(generation));
+        element.extend_from_slice(subkey);
+        element
     }
 
     fn noted<T>(&self, result: Result<T>) -> std::result::Result<T, Unavailable> {
@@ -170,25 +174,37 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
         generation: u64,
         span: &Span,
     ) -> Result<Vec<Element>> {
-        let bound = |subkey| self.element_key(key, generation, subkey);
-        let range = Range { start: bound(&span.start), end: Some(bound(&span.end)) };
+        let bound = |subkey| self.element_key(key, generation, subkey).to_vec();
+        let range = Range::new(bound(&span.start), bound(&span.end));
         let prefix_bytes = range.start.len() - span.start.len();
         let (mut pairs, mut found, mut bytes) =
             (view.iter(ELEMENTS, range, span.direction), Vec::new(), 0);
         while found.len() < span.limit
             && let Some(pair) = pairs.next()
         {
-            let (key, value) = pair?;
+            let (mut key, value) = pair?;
             bytes += value.len();
             if bytes > ANSWER_BYTES_MAX {
                 return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
             }
             // An element that is held may be an absent one.
-            found.extend(
-                decode_alive(Some(value), self.now)?.map(|it| (key.slice(prefix_bytes..), it.data)),
-            );
+            key.advance(prefix_bytes);
+            found.extend(data_of(value, self.now)?.map(|data| (key, data)));
         }
         Ok(found)
+    }
+
+    /// Reads a span whose limit is 1. Returns `None` if its first key is a held element that is absent.
+    fn seek(&self, key: &Key, generation: u64, span: &Span) -> Result<Option<Vec<Element>>> {
+        let bound = |subkey| self.element_key(key, generation, subkey);
+        let (start, end) = (bound(&span.start), bound(&span.end));
+        let Some((mut key, value)) =
+            self.source.first(ELEMENTS, &start[..]..&end, span.direction)?
+        else {
+            return Ok(Some(Vec::new()));
+        };
+        key.advance(start.len() - span.start.len());
+        Ok(data_of(value, self.now)?.map(|data| vec![(key, data)]))
     }
 }
 
@@ -218,7 +234,7 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
             return Ok(None);
         }
         let stored = self.source.get(ELEMENTS, &key).map_err(Error::from);
-        Ok(self.noted(stored.and_then(|it| decode_alive(it, self.now)))?.map(|it| it.data))
+        self.noted(stored.and_then(|it| it.map_or(Ok(None), |it| data_of(it, self.now))))
     }
 
     fn elements(
@@ -230,9 +246,20 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         if span.is_empty() {
             return Ok(Vec::new());
         }
+        if span.limit == 1
+            && let Some(found) = self.noted(self.seek(key, generation, span))?
+        {
+            return Ok(found);
+        }
         let found = self.source.with_view(|view| self.scan(view, key, generation, span));
         self.noted(found.unwrap_or_else(|error| Err(error.into())))
     }
+}
+
+/// Returns the data of a stored element, unless it is absent.
+fn data_of(stored: Bytes, now: Time) -> Result<Option<Bytes>> {
+    let value = into_value(stored)?;
+    Ok(value.is_alive(now).then_some(value.data))
 }
 
 /// Executes a step that only reads.
@@ -252,8 +279,30 @@ impl Writer<'_> {
     pub(crate) fn run_typed(&mut self, typed: &Typed) -> Result<Response> {
         let collections = Collections::new(&self.overlay, self.now);
         let (response, changes) = collections.run(typed, self.value_bytes_max)?;
+        self.write_changes(changes, collections.first.into_inner()).map(|()| response)
+    }
+
+    /// Executes calls as a [`Series`], writes their changes, and returns their responses. If it returns `None`, nothing
+    /// was written, and they must be executed one by one.
+    pub(crate) fn run_series<'c>(
+        &mut self,
+        calls: impl Iterator<Item = &'c Call>,
+    ) -> Option<std::vec::IntoIter<Response>> {
+        let collections = Collections::new(&self.overlay, self.now);
+        let Series { replies, changes, .. } =
+            Series::execute(calls, &collections, self.value_bytes_max)?;
+        self.write_changes(changes, collections.first.into_inner()).ok()?;
+        self.bytes += replies.iter().map(|(reply, _)| reply.len()).sum::<usize>();
+        let respond = |(reply, is_changed): (Bytes, bool)| {
+            let changed = Bytes::from_static(if is_changed { &[1] } else { &[] });
+            Response::Values(vec![Some(reply), None, Some(changed)])
+        };
+        Some(replies.into_iter().map(respond).collect::<Vec<_>>().into_iter())
+    }
+
+    /// Adds changes to the batch, given the key that was read first.
+    fn write_changes(&mut self, changes: Changes, mut first: Option<Found>) -> Result<()> {
         // All that can fail comes before the first write.
-        let mut first = collections.first.into_inner();
         let stored = |key: &Key| match first.take_if(|it| it.0 == *key) {
             Some((_, engine_key, value)) => Ok((engine_key, value)),
             None => key_of(&key.1).and_then(|it| Ok((it.clone(), self.stored(key.0, &it)?))),
@@ -290,6 +339,6 @@ impl Writer<'_> {
                 (None, None) => {}
             }
         }
-        Ok(response)
+        Ok(())
     }
 }

@@ -20,6 +20,7 @@ mod lost_leader;
 mod machine;
 mod reports;
 mod room;
+mod series;
 mod shards;
 mod trials;
 

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use super::ranks::{self, at_level, level_span};
-use crate::layout::Kind;
+use crate::layout::{Kind, joined};
 use crate::members::subkey;
 use crate::reply::{Reply, Result};
 use crate::view::{Element, Span};
@@ -32,7 +32,7 @@ pub(super) fn decode_score(bytes: &[u8]) -> f64 {
 
 pub(super) fn order_key(score: f64, member: &[u8]) -> Bytes {
     // Both zeros are equal.
-    [&sortable(score + 0.0).to_be_bytes(), member].concat().into()
+    joined([&sortable(score + 0.0).to_be_bytes(), member])
 }
 
 pub(super) fn score_of(
@@ -68,7 +68,7 @@ pub(super) fn insert(
     space.put(set, subkey(member), key.slice(..8))?;
     space.put(set, at_level(0, &key), Bytes::new())?;
     set.header.len += 1;
-    ranks::inserted(space, set, &key)
+    ranks::inserted(space, set, key)
 }
 
 /// Removes a member that has this score.
@@ -81,7 +81,7 @@ pub(super) fn remove(
     space.delete(set, subkey(member));
     space.delete(set, at_level(0, &key));
     set.shrink(1);
-    ranks::removed(space, set, &key)
+    ranks::removed(space, set, key)
 }
 
 /// Removes members, and saves the set.

@@ -9,9 +9,13 @@
 //! Level 0 has all members. One in 64 of a level is also in the next, as the hash of its order key decides, and so is the
 //! empty key. The subkey of an entry is its level and its order key. Its value, a u64 BE, counts the members from it to
 //! before the next entry of its level. A level is added when the highest has become long.
+//!
+//! A member that is in level 0 alone only changes counts. Such changes are collected, and [`update_ranks`] writes each
+//! count once for all of them. It must be called before ranks are read, and before the changes leave the workspace.
 
 use bytes::Bytes;
 
+use crate::layout::joined;
 use crate::reply::{INCOMPLETE, Result};
 use crate::view::{Span, after};
 use crate::workspace::{Collection, Workspace, hash};
@@ -27,7 +31,7 @@ const HEIGHT_MAX: u8 = 8;
 type Entry = (Bytes, u64);
 
 pub(super) fn at_level(level: u8, key: &[u8]) -> Bytes {
-    [&[level], key].concat().into()
+    joined([&[level], key])
 }
 
 pub(super) fn level_span(level: u8, start: &[u8], end: &[u8]) -> Span {
@@ -68,8 +72,53 @@ fn from(level: u8, key: &[u8]) -> Span {
     Span::new(at_level(level, key), vec![level + 1])
 }
 
+/// Notes that a member of level 0 alone was added or removed.
+fn defer(space: &mut Workspace<'_>, set: &Collection, key: Bytes, change: i64) -> Result<()> {
+    if height(set) == 0 {
+        return Ok(());
+    }
+    if space.uncounted.as_ref().is_some_and(|(other, _)| !other.is(set)) {
+        update_ranks(space)?;
+    }
+    space.uncounted.get_or_insert_with(|| (set.clone(), Vec::new())).1.push((key, change));
+    Ok(())
+}
+
+/// Brings the counts of all levels up to date.
+pub(crate) fn update_ranks(space: &mut Workspace<'_>) -> Result<()> {
+    let Some((set, mut changes)) = space.uncounted.take() else { return Ok(()) };
+    changes.sort_unstable();
+    for level in 1..=height(&set) {
+        let mut rest = &changes[..];
+        while let Some((last, _)) = rest.last() {
+            let (entry, count) = before(space, &set, level, last)?;
+            let covered = rest.iter().rev().take_while(|(key, _)| key[..] > entry[1..]).count();
+            let (earlier, covered) = rest.split_at(rest.len() - covered);
+            let change = covered.iter().map(|(_, change)| change).sum();
+            put(space, &set, entry, count.saturating_add_signed(change))?;
+            rest = earlier;
+        }
+    }
+    Ok(())
+}
+
 /// Counts a member that was added to level 0.
-pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: &[u8]) -> Result<()> {
+pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: Bytes) -> Result<()> {
+    match reach(&key) {
+        0 => defer(space, set, key, 1)?,
+        _ => update_ranks(space).and_then(|()| link(space, set, &key))?,
+    }
+    if height(set) < HEIGHT_MAX
+        && set.len() > TOP_LEN_MAX << (FAN_OUT_BITS * u32::from(height(set)))
+    {
+        update_ranks(space)?;
+        add_level(space, set)?;
+    }
+    Ok(())
+}
+
+/// Adds a member to the levels that it reaches, and counts it in those above.
+fn link(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -> Result<()> {
     for level in 1..=height(set) {
         let (previous, count) = before(space, set, level, key)?;
         if reach(key) < level {
@@ -83,23 +132,32 @@ pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: &[u
         put(space, set, previous, kept)?;
         put(space, set, at_level(level, key), (count + 1).saturating_sub(kept))?;
     }
-    let top = height(set);
-    if top < HEIGHT_MAX && set.len() > TOP_LEN_MAX << (FAN_OUT_BITS * u32::from(top)) {
-        let mut next: Vec<Entry> = vec![(Bytes::new(), 0)];
-        for (key, count) in entries(space, set, from(top, b""))? {
-            match next.last_mut() {
-                Some(last) if key.is_empty() || reach(&key) <= top => last.1 += count,
-                _ => next.push((key, count)),
-            }
+    Ok(())
+}
+
+fn add_level(space: &mut Workspace<'_>, set: &mut Collection) -> Result<()> {
+    let (top, mut next): (u8, Vec<Entry>) = (height(set), vec![(Bytes::new(), 0)]);
+    for (key, count) in entries(space, set, from(top, b""))? {
+        match next.last_mut() {
+            Some(last) if key.is_empty() || reach(&key) <= top => last.1 += count,
+            _ => next.push((key, count)),
         }
-        next.iter().try_for_each(|(key, count)| put(space, set, at_level(top + 1, key), *count))?;
-        set.header.counter += 1;
     }
+    next.iter().try_for_each(|(key, count)| put(space, set, at_level(top + 1, key), *count))?;
+    set.header.counter += 1;
     Ok(())
 }
 
 /// Counts a member that was removed from level 0.
-pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -> Result<()> {
+pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: Bytes) -> Result<()> {
+    match reach(&key) {
+        0 => defer(space, set, key, -1),
+        _ => update_ranks(space).and_then(|()| unlink(space, set, &key)),
+    }
+}
+
+/// Undoes [`link`].
+fn unlink(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -> Result<()> {
     for level in 1..=height(set) {
         let (previous, mut count) = before(space, set, level, key)?;
         if reach(key) >= level {
@@ -113,6 +171,7 @@ pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -
 
 /// Returns the number of members before an order key, which need not exist.
 pub(super) fn rank(space: &Workspace<'_>, set: &Collection, key: &[u8]) -> Result<u64> {
+    debug_assert!(space.uncounted.is_none(), "the ranks are up to date");
     let (mut start, mut rank) = (Bytes::new(), 0);
     for level in (1..=height(set)).rev() {
         let mut passed = entries(space, set, level_span(level, &start, &after(key)))?;
@@ -124,6 +183,7 @@ pub(super) fn rank(space: &Workspace<'_>, set: &Collection, key: &[u8]) -> Resul
 
 /// Returns the order key of the member with a rank, which must exist.
 pub(super) fn select(space: &Workspace<'_>, set: &Collection, mut rank: u64) -> Result<Bytes> {
+    debug_assert!(space.uncounted.is_none(), "the ranks are up to date");
     let mut start = Bytes::new();
     for level in (0..=height(set)).rev() {
         let mut rest = from(level, &start).take(TOP_LEN_MAX as usize);

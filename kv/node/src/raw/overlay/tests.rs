@@ -1,0 +1,59 @@
+//! Reads through an overlay, against an engine that has its writes.
+
+use engine::{Durability, Memory};
+use proptest::prelude::*;
+
+use super::*;
+
+/// Keys with common prefixes of several lengths, and endings that differ in their zeros.
+fn key() -> impl Strategy<Value = Bytes> {
+    let prefix = prop_oneof![20 => Just(70), 2 => Just(30), 1 => 0..3_usize];
+    let ending = prop::collection::vec(prop::sample::select(vec![0, 1, b'p', 255]), 0..5);
+    (prefix, ending).prop_map(|(len, ending)| [vec![b'p'; len], ending].concat().into())
+}
+
+fn write() -> impl Strategy<Value = Batch> {
+    (0..100_u8, key(), key()).prop_map(|(kind, key, other)| {
+        let mut batch = Batch::new();
+        match kind {
+            0 => batch.delete_range(Cf::Default, Range::new(key, other)),
+            1..30 => batch.delete(Cf::Default, key),
+            _ => batch.put(Cf::Default, key, other),
+        };
+        batch
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+
+    #[test]
+    fn reads_see_the_batch_as_if_it_were_written(
+        stored in prop::collection::vec(write(), 0..100),
+        steps in prop::collection::vec((write(), key(), key()), 0..300),
+    ) {
+        let (below, written) = (Memory::new(), Memory::new());
+        for batch in stored {
+            below.write(batch.clone(), Durability::Never).unwrap();
+            written.write(batch, Durability::Never).unwrap();
+        }
+        let mut overlay = Overlay::new(&below);
+        for (batch, start, end) in steps {
+            overlay.batch.append(batch.clone());
+            written.write(batch, Durability::Never).unwrap();
+            let view = written.view().unwrap();
+            let found = overlay.get(Cf::Default, &start).unwrap();
+            prop_assert_eq!(found, Engine::get(&written, Cf::Default, &start).unwrap());
+            for direction in [Direction::Forward, Direction::Backward] {
+                let pairs = |view: &dyn View| {
+                    let pairs = view.iter(Cf::Default, Range::new(start.clone(), end.clone()), direction);
+                    pairs.map(Result::unwrap).collect::<Vec<_>>()
+                };
+                let (expected, keys) = (pairs(&*view), &start[..]..&end[..]);
+                let first = overlay.first(Cf::Default, keys, direction).unwrap();
+                prop_assert_eq!(first.as_ref(), expected.first());
+                prop_assert_eq!(overlay.with_view(pairs).unwrap(), expected);
+            }
+        }
+    }
+}

@@ -1,0 +1,62 @@
+//! Short writes of one key that are executed together: [`Series`].
+//!
+//! They share a workspace, so the header of their collection is read and written once, and so is each count of a sorted
+//! set. The replies and the stored data are the same as if the calls had been executed one by one.
+
+use bytes::{Bytes, BytesMut};
+
+use crate::call::Call;
+use crate::changes::Changes;
+use crate::view::View;
+use crate::workspace::Workspace;
+use crate::zset;
+
+/// Maximum size of the replies of a series in bytes.
+const REPLY_BYTES_MAX: usize = 4 << 20;
+
+/// The result of several calls.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Series {
+    /// For each call, its reply in RESP, and whether it has changed the key.
+    pub replies: Vec<(Bytes, bool)>,
+    /// What they write.
+    pub changes: Changes,
+}
+
+impl Series {
+    /// Whether a call may be in a series that begins with `first`.
+    #[must_use]
+    pub fn admits(first: &Call, call: &Call) -> bool {
+        // No fast write reads ranks, which are out of date until the series ends.
+        matches!(call.spec.flags, ["write", "fast"] | ["write", "denyoom", "fast"])
+            && !call.has_events
+            && call.keys().len() == 1
+            && call.keys() == first.keys()
+    }
+
+    /// Executes calls that it [admits](Series::admits). Returns `None` if one of them fails or the replies are large: then
+    /// execute them one by one.
+    pub fn execute<'a>(
+        calls: impl IntoIterator<Item = &'a Call>,
+        view: &dyn View,
+        value_bytes_max: usize,
+    ) -> Option<Series> {
+        let mut space = Workspace::new(view, 0, 0, value_bytes_max);
+        let (mut out, mut ends) = (BytesMut::new(), Vec::new());
+        for call in calls {
+            let revision = space.changes.revision();
+            space.begin(call.database, call.seed);
+            (call.spec.run)(&mut space, &call.words).ok()?.write(&mut out, call.version);
+            ends.push((out.len(), space.changes.revision() != revision));
+            if out.len() > REPLY_BYTES_MAX {
+                return None;
+            }
+        }
+        zset::update_ranks(&mut space).ok()?;
+        let (out, mut start) = (out.freeze(), 0);
+        let reply =
+            |(end, is_changed)| (out.slice(std::mem::replace(&mut start, end)..end), is_changed);
+        Some(Series { replies: ends.into_iter().map(reply).collect(), changes: space.changes })
+    }
+}
