@@ -67,6 +67,47 @@ fn the_oldest_transaction_is_the_next() {
     }
 }
 
+/// Commits a value under the lock of `start_ts`.
+fn commit(start_ts: u64) -> Chunk {
+    let (start_ts, op) = (Timestamp(start_ts), txn::Op::Put("value".into()));
+    let prewrite = txn::Prewrite {
+        mutations: vec![txn::Mutation { key: KEY, op, is_locked: true, assertion: None }],
+        primary: KEY,
+        start_ts,
+        ttl_ms: 1000,
+        for_update_ts: start_ts,
+        min_commit_ts: Timestamp(0),
+        mode: txn::CommitMode::TwoPhase,
+        max_commit_ts: None,
+    };
+    let commit_ts = Timestamp(start_ts.0 + 90);
+    let commit = txn::Write::Commit { keys: vec![KEY], start_ts, commit_ts };
+    Chunk::from(vec![txn::Write::from(prewrite).into(), commit.into()])
+}
+
+#[test]
+fn a_commit_wakes_one_client_of_tikv_and_a_tick_the_others() {
+    let mut cluster = led();
+    let store = cluster.leader(1);
+    let named = Some((RegionId(1), cluster.raft(store).region(RegionId(1)).unwrap().epoch));
+    cluster.ask_in(store, lock(10, 0), named);
+    let waiting = [20, 30, 40, 50].map(|it| cluster.ask_in(store, lock(it, 1000), named));
+    let conflicts = |cluster: &Cluster| {
+        waiting.map(|call| match response(cluster, call) {
+            Some(txn::Response::Failed(it)) => matches!(it[0], KeyError::WriteConflict { .. }),
+            other => other.is_some_and(|it| panic!("{it:?}")),
+        })
+    };
+    cluster.ask_in(store, commit(10), named);
+    assert_eq!(conflicts(&cluster), [true, false, false, false]);
+    let retry = cluster.ask_in(store, lock(200, 1000), named);
+    assert_eq!(response(&cluster, retry), Some(txn::Response::Done), "it passes those that pause");
+    cluster.ask_in(store, commit(200), named);
+    assert_eq!(conflicts(&cluster), [true, true, false, false]);
+    cluster.ticks(1);
+    assert_eq!(conflicts(&cluster), [true; 4]);
+}
+
 #[test]
 fn nobody_waits_longer_than_agreed() {
     let mut cluster = led();

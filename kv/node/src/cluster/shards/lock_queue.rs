@@ -8,6 +8,10 @@
 //! A waiter that takes the newest version does not wait until the holder's last step is applied. It is proposed right
 //! behind that step, so a hot key changes hands in one round of raft instead of two.
 //!
+//! For any other waiter the holder's commit is a write conflict, after which a TiKV client asks again. If all of them
+//! were told at once, each commit would cost an attempt of every client. So one is told, and the others pause until the
+//! next holder has finished, or the next tick. TiKV does the same for 20 ms.
+//!
 //! Waits are reported to the scheduler, which detects deadlocks over all regions, and again when the lock has passed to
 //! another transaction. The one that would close a cycle is refused.
 
@@ -55,6 +59,8 @@ struct Waiting<R> {
     is_first_lock: bool,
     /// Tick at which the edge was found; `None` once it is reported.
     unreported_since: Option<u64>,
+    /// Tick in which it was passed over for a TiKV client, if the lock has had no holder since.
+    paused_in: Option<u64>,
 }
 
 impl<R> Default for LockQueue<R> {
@@ -152,7 +158,15 @@ impl<R> LockQueue<R> {
         let write = Some(write);
         self.waiting.insert(
             arrival,
-            Waiting { write, until, refusal, wait, is_first_lock, unreported_since },
+            Waiting {
+                write,
+                until,
+                refusal,
+                wait,
+                is_first_lock,
+                unreported_since,
+                paused_in: None,
+            },
         );
         self.is_due = true;
     }
@@ -168,13 +182,22 @@ impl<R> LockQueue<R> {
         let mut by_age: Vec<_> =
             self.waiting.values_mut().filter(|it| it.write.is_some()).collect();
         by_age.sort_by_key(|it| it.wait.waiter);
-        let mut released = Vec::new();
-        for Waiting { write, wait, unreported_since, .. } in by_age {
+        let (mut released, mut retried) = (Vec::new(), HashSet::new());
+        for Waiting { write, wait, unreported_since, paused_in, .. } in by_age {
+            let may_retry = write.as_deref().is_some_and(retries_after_commit);
             match *holders.entry(wait.key.clone()).or_insert_with_key(|key| view.locker(key)) {
-                None if taken.insert(wait.key.clone()) => released.extend(write.take()),
+                None if *paused_in == Some(now.ticks) => {}
+                None if taken.insert(wait.key.clone()) => {
+                    retried.extend(may_retry.then(|| wait.key.clone()));
+                    released.extend(write.take());
+                }
+                None if may_retry && retried.contains(&wait.key) => {
+                    paused_in.get_or_insert(now.ticks);
+                }
                 Some(holder) if holder == wait.waiter => released.extend(write.take()),
                 Some(holder) if holder != wait.holder => {
                     (wait.holder, *unreported_since) = (holder, Some(now.ticks));
+                    *paused_in = None;
                 }
                 _ => {}
             }
@@ -205,8 +228,9 @@ impl<R> LockQueue<R> {
         Some((write, vec![Response::Txn(Box::new(refusal))]))
     }
 
-    /// Takes the requests that have waited long enough.
+    /// Ends the pauses at a tick, and takes the requests that have waited long enough.
     pub(super) fn expire(&mut self, now: Now) -> Vec<Answered<R>> {
+        self.is_due |= self.waiting.values().any(|it| it.paused_in.is_some());
         let is_over = |_: &u64, waiting: &mut Waiting<R>| {
             let deadline = waiting.write.as_ref().map(|write| write.job.deadline);
             deadline.is_some_and(|deadline| waiting.until <= now.time || deadline <= now.ticks + 1)
@@ -249,6 +273,11 @@ fn patient_request(chunk: &Chunk) -> Option<&PessimisticLock> {
         Step::PessimisticLock(request) if request.wait_ms > 0 => Some(request),
         _ => None,
     }
+}
+
+/// Whether a waiter is a TiKV client, which names the region, and will meet a write conflict if the holder commits.
+fn retries_after_commit<R>(write: &RoutedWrite<R>) -> bool {
+    write.job.named.is_some() && patient_request(&write.chunk).is_some_and(|it| !it.takes_newest)
 }
 
 /// Whether a step usually leaves its keys without a lock.
