@@ -176,6 +176,9 @@ kinds! {
     InsecureTransport = 3159 "HY000",
     OutOfMemory = 3170 "HY000",
     LockNowait = 3572 "HY000",
+    RecursiveAggregate = 3575 "HY000",
+    RecursiveJoin = 3576 "HY000",
+    RecursiveReference = 3577 "HY000",
     RecursionLimit = 3636 "HY000",
     CheckViolated = 3819 "HY000",
     ;

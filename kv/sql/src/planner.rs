@@ -27,8 +27,10 @@ mod expression;
 mod load;
 mod predicate;
 mod query;
+mod recursion;
 mod rollup;
 mod select;
+mod set_operation;
 mod source;
 mod subquery;
 mod upsert;
@@ -122,6 +124,8 @@ pub(crate) struct Planner<'a> {
     destination: Destination,
     /// The number of calls of `RAND` and the like so far, except those in rows that are computed only once.
     random_calls: usize,
+    /// The slots of the recursive tables that were named so far, within the steps that are being planned.
+    recursive_reads: Vec<Slot>,
     depth: usize,
     nodes: usize,
     queries: usize,
@@ -147,6 +151,7 @@ impl<'a> Planner<'a> {
             expansion: None,
             destination: Destination::Query,
             random_calls: 0,
+            recursive_reads: Vec::new(),
             depth: 0,
             nodes: 0,
             queries: 0,

@@ -217,11 +217,16 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let (mut rows, mut seen, mut memory) =
             (self.collect(anchor, slots)?, HashSet::new(), self.memory.sibling());
+        let lookups = step.lookups();
         for _ in 0..=self.resources.recursion_max {
             let mut round = std::mem::take(&mut rows);
             round.retain(|row| !is_distinct || seen.insert(key::of(row)));
-            let wants_more = self.each(round, |executor, row| {
-                executor.restore(slots, &row);
+            let constants = |row: Vec<Value>| row.into_iter().map(Expr::Constant).collect();
+            let round = Plan::Values {
+                rows: round.into_iter().map(constants).collect(),
+                slots: slots.to_vec(),
+            };
+            let wants_more = self.run_ahead(&round, &[], &lookups, &mut |executor| {
                 let derive = |executor: &mut Self| {
                     let row = executor.eval_all(derived)?;
                     memory.add_row(&row).map(|()| rows.push(row))

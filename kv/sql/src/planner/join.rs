@@ -4,12 +4,13 @@
 mod outer;
 
 use std::cmp::Reverse;
+use std::sync::Arc;
 
 use super::Environment;
 use super::access::{self, Wanted};
 use super::cost::Estimator;
 use super::order::{self, Member, Set};
-use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
+use crate::plan::{Bounds, Expr, Field, Hash, Operator, Plan, Query, Scan, Slot, TableRef};
 use crate::syntax::ast::Comparison;
 
 pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
@@ -48,6 +49,19 @@ impl Unplanned for Plan {
 
     fn plan(self: Box<Self>, _: &Environment<'_>) -> Plan {
         *self
+    }
+}
+
+/// The columns of a derived table that is not merged, and its query.
+pub(super) type Opaque = (Vec<Arc<Field>>, Box<dyn Unplanned>);
+
+pub(super) fn planned(Query { plan, fields }: Query) -> Opaque {
+    (fields, Box::new(plan))
+}
+
+impl Query {
+    pub(super) fn of((fields, query): Opaque, environment: &Environment<'_>) -> Query {
+        Query { plan: query.plan(environment), fields }
     }
 }
 

@@ -71,6 +71,7 @@ impl Planner<'_> {
         lock: Option<&ast::Lock>,
     ) -> Result<Stages> {
         let destination = std::mem::take(&mut self.destination);
+        let recursive_reads = self.recursive_reads.len();
         let (mut join, fields) = self.filtered(select.from.as_ref(), select.filter.as_ref())?;
         let scope = Scope::after_where(fields, select);
         let (clauses, Scope { aggregates, windows, rollup, .. }) =
@@ -85,7 +86,7 @@ impl Planner<'_> {
             *key = Expr::Constant(Value::Null);
         }
         let locked = lock.map(|it| locked_slots(&mut join, it)).transpose()?;
-        Ok(Stages {
+        let mut stages = Stages {
             join,
             is_grouped,
             group,
@@ -100,7 +101,11 @@ impl Planner<'_> {
             slice,
             locked,
             skips_locked: lock.is_some_and(|it| it.skips_locked),
-        })
+        };
+        if let row @ [_, ..] = &self.recursive_reads[recursive_reads..] {
+            super::recursion::check_block(&mut stages, row)?;
+        }
+        Ok(stages)
     }
 
     fn enter(&mut self, clause: Clause) -> &mut Scope {

@@ -4,7 +4,8 @@ use std::slice;
 use std::sync::Arc;
 
 use super::comparison::compare;
-use super::join::{Join, RELATIONS_MAX, Relation, Unplanned};
+use super::join::{Join, Opaque, RELATIONS_MAX, Relation, planned};
+use super::recursion::{add_row, misplaced_table};
 use super::scope::{Scope, find, renamed};
 use super::{Environment, Planner};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
@@ -15,9 +16,6 @@ use crate::syntax::ast;
 
 /// A join, and the columns that it makes visible.
 pub(super) type Rows = (Join, Vec<Arc<Field>>);
-
-/// The columns of a derived table that is not merged, and its query.
-type Opaque = (Vec<Arc<Field>>, Box<dyn Unplanned>);
 
 impl Planner<'_> {
     pub(super) fn filtered(
@@ -53,13 +51,22 @@ impl Planner<'_> {
             }
             ast::Source::Join { kind, left, right, condition } => {
                 planner.queries += 1;
-                let left = planner.source(left)?;
-                let right = match **right {
+                let before = planner.recursive_reads.len();
+                let mut left = planner.source(left)?;
+                let between = planner.recursive_reads.len();
+                let mut right = match **right {
                     ast::Source::Derived { is_lateral: true, .. } if *kind != ast::Join::Right => {
                         planner.within(Scope::of(left.1.clone()), |it| it.source(right))?.0
                     }
                     _ => planner.source(right)?,
                 };
+                match kind {
+                    ast::Join::Inner => {}
+                    ast::Join::Left => add_row(&mut right.0, &planner.recursive_reads[between..]),
+                    ast::Join::Right => {
+                        add_row(&mut left.0, &planner.recursive_reads[before..between])
+                    }
+                }
                 planner.join(*kind, left, right, condition)
             }
         })
@@ -70,7 +77,11 @@ impl Planner<'_> {
             self.ctes.iter().rposition(|it| name.database.is_none() && it.cte.name == name.table)
         {
             let entry = self.ctes[at].clone();
-            if !self.scopes.is_empty() || !matches!(entry.cte.query.body, ast::Body::Select(_)) {
+            if let Some(row) = &entry.current_row {
+                return self.current_row(&entry, row, alias);
+            }
+            let is_select = matches!(entry.cte.query.body, ast::Body::Select(_));
+            if !self.scopes.is_empty() || entry.cte.is_recursive && !is_select {
                 return self.opaque(alias, &[], |planner| planner.cte(at).map(planned));
             }
             // It sees only the names that were visible at its definition.
@@ -140,7 +151,8 @@ impl Planner<'_> {
             && self.scopes.is_empty()
             && items.iter().all(is_column)
         {
-            let (mut join, fields) = self.filtered(from.as_ref(), filter.as_ref())?;
+            let (mut join, fields) =
+                self.nested(|it| it.filtered(from.as_ref(), filter.as_ref()))?;
             // The columns stay as they are stored, and are converted where they are used.
             let zone = std::mem::replace(&mut self.environment.zone, Zone::UTC);
             let (items, _) = self.within(Scope::of(fields), |planner| planner.items(items))?;
@@ -160,10 +172,17 @@ impl Planner<'_> {
                 // Whether literals are inlined depends on the plan.
                 Some(stages) if stages.has_bytes() => stages.plan(&planner.environment),
                 Some(stages) => return Ok((stages.outputs.clone(), Box::new(stages))),
-                None => planner.query(query)?,
+                None => return planner.unplanned(query),
             };
             Ok(planned(with_inlined_literals(whole, query)))
         })
+    }
+
+    /// Resolves the query of a derived table, which cannot read a recursive table around it.
+    fn nested<T>(&mut self, resolve: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+        let before = self.recursive_reads.len();
+        let resolved = resolve(self)?;
+        if self.recursive_reads.len() > before { Err(misplaced_table()) } else { Ok(resolved) }
     }
 
     /// Plans a query as one relation.
@@ -175,7 +194,7 @@ impl Planner<'_> {
     ) -> Result<Rows> {
         // Its random values alone do not make the subquery around it run again.
         let before = self.random_calls;
-        let ((fields, query), outer) = self.correlated(plan)?;
+        let ((fields, query), outer) = self.nested(|it| it.correlated(plan))?;
         self.random_calls = before;
         Ok((
             Relation::Derived { query, slots: slots_of(&fields), outer }.into(),
@@ -234,10 +253,6 @@ impl Planner<'_> {
         }
         Ok((join, fields))
     }
-}
-
-fn planned(Query { plan, fields }: Query) -> Opaque {
-    (fields, Box::new(plan))
 }
 
 /// Marks the hexadecimal literals of a subquery that MySQL merges into the query around it: one that reads tables, and

@@ -250,7 +250,7 @@ impl Unplanned for Stages {
 
 /// Whether a condition has one result for all rows of a group. Equal text may be spelled differently, which only a
 /// comparison under its own collation ignores.
-fn treats_equal_values_alike(condition: &Expr) -> bool {
+pub(super) fn treats_equal_values_alike(condition: &Expr) -> bool {
     let is_beside_its_kind = |text: &Expr, other: &Expr| {
         text.as_slot().is_some()
             && other.slots().is_empty()

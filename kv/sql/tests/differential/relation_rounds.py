@@ -51,6 +51,16 @@ SHAPES = choices("""
     WITH c (p, q) AS ({rows}) SELECT c.p, e.p FROM c {join} c e ON c.q = e.q AND c.p < e.p ORDER BY 1, 2;
     WITH RECURSIVE c (id, depth) AS (SELECT x.id, 0 FROM {table} x WHERE {x_test} UNION SELECT z.id, depth + 1
         FROM c JOIN {table} z ON z.{key} = c.id WHERE depth < 3) SELECT id, depth FROM c ORDER BY 1, 2;
+    WITH RECURSIVE c (id, s, depth) AS (SELECT x.id, x.s, 0 FROM {table} x WHERE {x_test} UNION ALL
+        SELECT z.id, c.s, depth + 1 FROM c {side_join} {table} z ON z.{key} = c.id AND {z_test} WHERE depth < 2)
+        SELECT * FROM c ORDER BY 1, 2, 3;
+    WITH RECURSIVE c (id, depth) AS (SELECT x.{key}, 0 FROM {table} x UNION SELECT x.id, depth + 1 FROM {pair} JOIN c
+        ON y.{key} {compared} c.id WHERE depth < 2 AND {not}EXISTS (SELECT 1 FROM {table} z WHERE z.{key} = c.id))
+        SELECT * FROM c ORDER BY 1, 2;
+    WITH RECURSIVE c (id, depth) AS (SELECT x.id, 0 FROM {table} x WHERE {x_test} UNION SELECT z.id, depth + 1
+        FROM {table} z {join} c ON z.{key} = c.id WHERE depth < 3) SELECT id, depth FROM c ORDER BY 1, 2;
+    SELECT x.id, x.s FROM ({whole} {set} {whole}) x WHERE {x_test} ORDER BY 1, 2;
+    WITH x AS ({whole} {set} {whole} {set} {whole}) SELECT x.id, x.a FROM x WHERE {x_test} AND {x_test} ORDER BY 1, 2;
     SELECT x.id, {window+} FROM {table} x ORDER BY 1; SELECT x.id, {window} FROM {table} x WHERE {x_test} ORDER BY 1;
     SELECT x.a, SUM(SUM({x_number})) OVER (ORDER BY x.a{direction}) FROM {table} x GROUP BY x.a ORDER BY 1""")
 
@@ -78,6 +88,8 @@ WORDS = {
         z.{key} = x.{key} AND {z_test}; z.d < x.d"""),
     "having": choices("c {compared} {small}; COUNT(*) > 1; k IS {not}NULL; c IS NULL OR MIN(y.id) > 2"),
     "rows": ["SELECT x.{key}, x.s FROM {table} x", "SELECT x.{key}, x.s FROM {table} x WHERE {x_test}"],
+    "whole": choices("""SELECT id, a, b, n, s, d FROM {table}; SELECT id, a, b, n, s, d FROM {table} z WHERE {z_test};
+        SELECT id, b AS a, a AS b, n, s, d FROM {table}; SELECT id, a, b + 1 AS b, a AS n, s, d FROM {table}"""),
     "set": choices("UNION; UNION ALL; INTERSECT; INTERSECT ALL; EXCEPT; EXCEPT ALL"),
     "partition": ["", "", "PARTITION BY x.a ", "PARTITION BY x.s "],
     "rows_frame": choices("""ROWS 1 PRECEDING; ROWS BETWEEN 2 PRECEDING AND 1 PRECEDING;

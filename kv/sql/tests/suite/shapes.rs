@@ -128,6 +128,25 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         3,
     ),
     (
+        "SELECT SUM(n) FROM (SELECT id, org n FROM users UNION ALL SELECT user, total FROM orders) d WHERE id = 5",
+        "3017",
+        3,
+        3,
+    ),
+    (
+        "WITH c AS (SELECT id FROM users UNION SELECT id FROM orders EXCEPT SELECT user FROM orders) SELECT * FROM c WHERE id IN (7, 1007)",
+        "1007",
+        4,
+        3,
+    ),
+    (
+        "WITH RECURSIVE c AS (SELECT id, 0 depth FROM users WHERE id <= 10 UNION ALL \
+         SELECT o.id, depth + 1 FROM c JOIN orders o ON user = c.id WHERE depth < 3) SELECT COUNT(*) FROM c",
+        "100",
+        14,
+        200,
+    ),
+    (
         "UPDATE users u SET org = (SELECT 10 * COUNT(*) FROM orders WHERE user = u.id) WHERE id <= 100",
         "100 affected",
         6,
@@ -305,6 +324,44 @@ fn a_condition_on_the_spelling_of_a_key_sees_whole_groups() {
     let script = "UPDATE orders SET status = 'NEW' WHERE id = 40; \
                   SELECT n FROM (SELECT status, COUNT(*) n FROM orders GROUP BY status) d WHERE ASCII(status) = 110";
     assert_eq!(run(&mut shop.session, script), "150");
+}
+
+#[test]
+fn a_condition_reaches_only_the_sides_of_a_union_where_it_means_the_same() {
+    let mut shop = Shop::new(Options::default());
+    for (sides, condition, expected) in [
+        ("name n FROM users UNION SELECT UPPER(name) FROM users", "BINARY n = 'U5'", "0"),
+        ("id n FROM users UNION ALL SELECT name FROM users", "n < '2'", "112"),
+        ("id n FROM users UNION ALL (SELECT id FROM orders ORDER BY id LIMIT 5)", "n > 999", "1"),
+        ("org n FROM users UNION ALL SELECT COUNT(*) FROM users GROUP BY org", "n = 100", "10"),
+    ] {
+        let query = format!("SELECT COUNT(*) FROM (SELECT {sides}) d WHERE {condition}");
+        assert_eq!(shop.measure(&query).0, expected, "{query}");
+    }
+}
+
+/// Row by row, each of these would give another result than the standard defines.
+#[test]
+fn a_recursive_step_that_combines_its_rows_is_refused() {
+    let mut shop = Shop::new(Options::default());
+    for (step, code) in [
+        ("MAX(n) + 1 FROM c HAVING MAX(n) < 5", "3575"),
+        ("n + RANK() OVER (ORDER BY n) FROM c WHERE n < 5", "3575"),
+        ("id FROM users LEFT JOIN c ON n = id - 1 WHERE id < 5", "3576"),
+        ("id FROM c RIGHT JOIN users ON n = id - 1 WHERE id < 5", "3576"),
+        ("a.n + b.n FROM c a, c b WHERE a.n < 5", "3577"),
+        ("n + 1 FROM (SELECT n FROM c) d WHERE n < 5", "3577"),
+        ("id FROM users WHERE id < 5 AND id - 1 IN (SELECT n FROM c)", "3577"),
+        ("DISTINCT n + 1 FROM c WHERE n < 5", "1235"),
+    ] {
+        let query = format!(
+            "WITH RECURSIVE c (n) AS (VALUES ROW(1), ROW(2) UNION ALL SELECT {step}) SELECT * FROM c"
+        );
+        let result = shop.measure(&query).0;
+        assert!(result.contains(code), "{query}: {result}");
+    }
+    let inner = "WITH RECURSIVE c (n) AS (SELECT 1 UNION ALL SELECT id FROM users LEFT JOIN c ON n = id - 1 WHERE n < 3) SELECT * FROM c";
+    assert_eq!(shop.measure(inner).0, "1\n2\n3");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use crate::syntax::ast::Comparison;
 
 impl Join {
     /// Turns each outer join into an inner one if a condition drops the rows that it fills with nulls.
-    pub(super) fn tighten(&mut self) {
+    pub(in crate::planner) fn tighten(&mut self) {
         while let Some(at) = self.relations.iter().position(|it| self.needs_partner(it)) {
             let Relation::Optional(inner) = self.relations.remove(at) else { return };
             self.relations.splice(at..at, inner.relations);

@@ -1,0 +1,133 @@
+//! `UNION`, `INTERSECT` and `EXCEPT`: the types of their columns, and the conditions that reach their sides.
+
+use std::sync::Arc;
+
+use super::collation::derived;
+use super::join::{Opaque, Unplanned};
+use super::operand::as_text;
+use super::quotient::is_rounding;
+use super::stages::treats_equal_values_alike;
+use super::{Environment, Planner};
+use crate::datum::Type;
+use crate::error::{Result, bail};
+use crate::plan::{Expr, Field, Operator, Plan, Query, slots_of};
+use crate::syntax::ast::SetOperator;
+
+/// A set operation whose sides are not planned yet.
+struct SetOperation {
+    operator: SetOperator,
+    is_all: bool,
+    sides: [Opaque; 2],
+    fields: Vec<Arc<Field>>,
+}
+
+impl Planner<'_> {
+    pub(super) fn set_operation(
+        &mut self,
+        operator: SetOperator,
+        is_all: bool,
+        sides: [Opaque; 2],
+    ) -> Result<Opaque> {
+        let [(left, _), (right, _)] = &sides;
+        same_width(left.len(), right.len())?;
+        let column = |(a, b): (&Arc<Field>, &Arc<Field>)| {
+            let both = [a, b].map(|it| Expr::Field(it.clone()));
+            let ty = match (&a.ty, &b.ty) {
+                (Type::Float, blob) | (blob, Type::Float) if blob.is_blob() => blob.clone(),
+                (one, other) => one.unify(other),
+            };
+            Ok(self.field(&a.name, derived(ty, &both, true)?))
+        };
+        let fields: Vec<_> = left.iter().zip(right).map(column).collect::<Result<_>>()?;
+        Ok((fields.clone(), Box::new(SetOperation { operator, is_all, sides, fields })))
+    }
+}
+
+impl Unplanned for SetOperation {
+    fn take(&mut self, condition: Expr) -> Option<Expr> {
+        let compares_rows = !self.is_all || self.operator != SetOperator::Union;
+        if compares_rows && !treats_equal_values_alike(&condition) {
+            return Some(condition);
+        }
+        let taken = self.sides.each_mut().map(|(own, side)| {
+            translated(&condition, &self.fields, own).is_some_and(|it| side.take(it).is_none())
+        });
+        (taken != [true; 2]).then_some(condition)
+    }
+
+    fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
+        let SetOperation { operator, is_all, sides, fields } = *self;
+        let [left, right] = sides.map(|side| project(Query::of(side, environment), &fields));
+        let distinct = |plan: Plan| {
+            if is_all {
+                plan
+            } else {
+                plan.then(Operator::Distinct { slots: slots_of(&fields), kept: slots_of(&fields) })
+            }
+        };
+        let (right, slots) = (Box::new(right), slots_of(&fields));
+        let set = |left| Plan::Set { operator, left: Box::new(left), right, slots };
+        if operator == SetOperator::Union { distinct(set(left)) } else { set(distinct(left)) }
+    }
+}
+
+/// Returns a condition on the columns of a result as one on those of a side, if they hold the same values.
+fn translated(condition: &Expr, result: &[Arc<Field>], side: &[Arc<Field>]) -> Option<Expr> {
+    condition.rewrite(&mut |leaf| match leaf {
+        Expr::Field(field) => {
+            let own = &side[result.iter().position(|it| it.slot == field.slot)?];
+            let is_alike = match (&own.ty, &field.ty) {
+                (Type::Int(_), Type::Int(_)) | (Type::Unsigned(_), Type::Unsigned(_)) => true,
+                (Type::Text(_, one), Type::Text(_, other)) => one == other,
+                (one, other) => one == other,
+            };
+            is_alike.then(|| Expr::Field(own.clone()))
+        }
+        Expr::Parameter(..) => Some(leaf.clone()),
+        _ => None,
+    })
+}
+
+/// Converts a column of a query to the type that it has in a set operation. A `BIT` becomes its number there, and a
+/// `FLOAT` has the digits of a `DOUBLE`, except in a `TEXT` or `BLOB`.
+fn unified(column: Expr, ty: &Type) -> Expr {
+    match column.ty() {
+        Type::Float if ty.is_string() && !ty.is_blob() => column.cast(&Type::Double),
+        own if ty.is_string() && !matches!(own, Type::Bit(_)) => as_text(column),
+        _ => column,
+    }
+    .cast(ty)
+}
+
+pub(super) fn converted(from: &[Arc<Field>], to: &[Arc<Field>]) -> Vec<Expr> {
+    from.iter().zip(to).map(|(from, to)| unified(Expr::Field(from.clone()), &to.ty)).collect()
+}
+
+/// Returns a plan that puts the rows of a query into other fields.
+pub(super) fn project(mut query: Query, fields: &[Arc<Field>]) -> Plan {
+    // A computed decimal becomes text without being rounded or padded to its type first.
+    let slots = slots_of(&query.fields);
+    if let Plan::Unary(_, Operator::Project(computed)) = &mut query.plan {
+        for (from, to) in query.fields.iter_mut().zip(fields) {
+            if let Some((_, item)) = computed.iter_mut().find(|it| it.0 == from.slot)
+                && matches!(from.ty, Type::Decimal(..))
+                && to.ty.is_string()
+                && slots.iter().filter(|it| **it == from.slot).count() == 1
+            {
+                let exact = if is_rounding(item) { &item.children()[0] } else { &*item };
+                *item = unified(exact.clone(), &to.ty);
+                Arc::make_mut(from).ty = to.ty.clone();
+            }
+        }
+    }
+    query.plan.then(Operator::Project(
+        slots_of(fields).into_iter().zip(converted(&query.fields, fields)).collect(),
+    ))
+}
+
+pub(super) fn same_width(one: usize, other: usize) -> Result<()> {
+    if one != other {
+        bail!(ColumnCount, "The used SELECT statements have a different number of columns");
+    }
+    Ok(())
+}
