@@ -27,7 +27,7 @@ pub(crate) enum Damage {
 /// The snapshot must contain every entry that the applier was given, since an applied entry cannot be
 /// undone. So a follower keeps back what is committed from the first request on. If no snapshot arrives,
 /// such as where no store has an undamaged copy, the entries are released, and the next attempt begins
-/// after a pause.
+/// after a pause. There is no pause if the leader has sent a snapshot that was refused on arrival.
 #[derive(Debug)]
 pub(crate) struct Repair<L> {
     /// Ticks since the attempt began.
@@ -37,6 +37,8 @@ pub(crate) struct Repair<L> {
     /// Whether the applier is installing the snapshot.
     pub(crate) is_installing: bool,
     pub(crate) damage: Damage,
+    /// Whether a chunk was refused in this attempt, such as one that was corrupted on the way.
+    pub(crate) has_refused: bool,
 }
 
 /// Next step of a repair.
@@ -54,7 +56,7 @@ impl<L> Repair<L> {
     pub(crate) fn new(damage: Damage, is_repeated: bool, attempt_ticks: u32) -> Repair<L> {
         let is_repeated = is_repeated && damage != Damage::Incomplete;
         let ticks = if is_repeated { attempt_ticks.saturating_add(1) } else { 0 };
-        Repair { ticks, held: Vec::new(), is_installing: false, damage }
+        Repair { ticks, held: Vec::new(), is_installing: false, damage, has_refused: false }
     }
 
     /// Whether the applier skips the region's entries.
@@ -80,7 +82,12 @@ impl<L> Repair<L> {
             at if at < attempt_ticks && at.is_multiple_of((attempt_ticks / ASKS).max(1)) => {
                 RepairStep::Ask
             }
-            at if at == attempt_ticks => RepairStep::Release,
+            at if at == attempt_ticks => {
+                if std::mem::take(&mut self.has_refused) {
+                    self.ticks = 0;
+                }
+                RepairStep::Release
+            }
             _ => RepairStep::Wait,
         }
     }
@@ -89,4 +96,23 @@ impl<L> Repair<L> {
 /// Returns the index of the last entry of several runs.
 pub(crate) fn last_of(entries: &[Entries]) -> Option<Index> {
     entries.last()?.last().map(|entry| entry.index)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the ticks between the end of an attempt and the next request.
+    fn pause(repair: &mut Repair<()>) -> usize {
+        let mut steps = (0..10_000).map(|_| repair.tick(100));
+        assert!(steps.any(|step| step == RepairStep::Release));
+        steps.take_while(|step| *step != RepairStep::Ask).count()
+    }
+
+    #[test]
+    fn only_an_attempt_without_an_answer_is_followed_by_a_pause() {
+        let mut repair = Repair::new(Damage::Blocking, false, 100);
+        repair.has_refused = true;
+        assert_eq!([pause(&mut repair), pause(&mut repair)], [0, 899]);
+    }
 }

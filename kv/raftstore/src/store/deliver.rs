@@ -247,6 +247,7 @@ impl<M: StateMachine> Store<M> {
             ChunkVerdict::Ignore => {}
             ChunkVerdict::Refuse => {
                 mark!("a chunk is refused");
+                peer.repair.iter_mut().for_each(|repair| repair.has_refused = true);
                 peer.incoming = None;
                 self.out.tasks.push(Task::Unstage { region, snapshot });
                 self.reply(region, from, PeerBody::SnapshotRefused { snapshot });
