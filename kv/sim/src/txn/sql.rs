@@ -3,7 +3,9 @@
 //! Each client is a SQL server with one session, and now and then with a crowd of them. Statements run in [fibers](sql::Fiber), so the world's events drive
 //! the planner, the executor and the commit as a runtime would.
 
+use std::pin::pin;
 use std::sync::{Arc, LazyLock, PoisonError};
+use std::task::{Context, Waker};
 
 use client::{Cluster, Transactions};
 use futures_util::future::join_all;
@@ -94,6 +96,17 @@ impl Connection {
             assert!(explained.contains(&error.kind), "`{text}` fails: {error}");
         }
         result
+    }
+}
+
+impl Drop for Connection {
+    /// A session that ends inside a transaction waits for its rollback, and outside a fiber that would block the whole
+    /// world. So it ends in a fiber, which is dropped at its first wait.
+    fn drop(&mut self) {
+        if let Some(session) = self.0.take() {
+            let ending = pin!(in_fiber(move || drop(session)));
+            let _ = ending.poll(&mut Context::from_waker(Waker::noop()));
+        }
     }
 }
 

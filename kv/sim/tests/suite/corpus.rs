@@ -47,3 +47,11 @@ fn the_corpus_leaves_every_mark() {
     let missing: Vec<_> = WORLD.iter().chain(PRODUCT).filter(|it| !left.contains(*it)).collect();
     assert!(missing.is_empty(), "no seed leaves {missing:?}: make sim-corpus SEEDS=20000");
 }
+
+/// In the first, all snapshots for a repair are garbled. In the second, a SQL server dies with an idle transaction.
+#[test]
+fn seeds_of_rare_stalls_end() {
+    for seed in [5_900_684, 5_901_522] {
+        assert_eq!(run::<Store>(&Scenario::draw::<Store>(seed), false).failure, None, "{seed}");
+    }
+}
