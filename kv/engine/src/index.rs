@@ -8,8 +8,9 @@
 //! ```
 //!
 //! Each arrow is an atomic pointer. A write appends to the list of its leaf. Once that is full, it copies the leaf with
-//! all changes sorted in, and swaps the pointer to it. Where a leaf grows too large, new places for its parts go into a copy of the chunk's page, and where a chunk does, new chunks go into a copy of
-//! the root. Readers follow the pointers and never block. One thread at a time writes, under [`Index::write`].
+//! all changes sorted in, and swaps the pointer to it. Where a leaf grows too large, new places for its parts go into a
+//! copy of the chunk's page, and where a chunk does, new chunks go into a copy of the root. Readers follow the pointers
+//! and never block. One thread at a time writes, under [`Index::write`].
 //!
 //! Every version carries the sequence number of its write. `visible` is the newest one that
 //! readers may see. It is raised after all leaves of a write are in place: this is what makes a

@@ -183,7 +183,7 @@ pub fn element_key(key: &[u8], generation: u64, subkey: &[u8]) -> Bytes {
     joined([key, &infix(generation), subkey])
 }
 
-/// Returns what stands between the key of a collection and a subkey in the raw key of an element.
+/// Returns the separator and the generation, which stand before the subkey in the raw key of an element.
 #[must_use]
 pub fn infix(generation: u64) -> [u8; SEPARATOR.len() + 8] {
     let mut infix = [0; SEPARATOR.len() + 8];

@@ -20,7 +20,7 @@ const REPLY_BYTES_MAX: usize = 4 << 20;
 pub struct Series {
     /// For each call, its reply in RESP, and whether it has changed the key.
     pub replies: Vec<(Bytes, bool)>,
-    /// What they write.
+    /// The writes of all calls.
     pub changes: Changes,
 }
 

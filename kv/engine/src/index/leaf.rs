@@ -1,12 +1,15 @@
 //! A leaf: an immutable page of sorted keys with their versions, and a few changes that were appended to it.
 
+mod builder;
+
 use std::cmp::Ordering::Equal;
 use std::ops::Range;
 use std::sync::Arc;
 
 use super::horizon::Horizon;
-use super::keys::{Keys, KeysBuilder};
+use super::keys::Keys;
 use super::recent::{RECENT_MAX, Recent, Spot};
+pub(super) use builder::LeafBuilder;
 
 /// Maximum number of sorted keys in a leaf. Writes copy leaves, so that a larger one costs writes and memory traffic, and
 /// a smaller one costs memory for pointers. With this many keys of usual length the arrays of a leaf stay below 1 KiB,
@@ -387,96 +390,5 @@ fn push_older<V>(to: &mut Vec<Older<V>>, key: usize, versions: impl Iterator<Ite
     to.extend(versions.map(|version| Older { key: key as u32, version }));
     while to.len() > first && to.last().is_some_and(|older| older.version.value.is_none()) {
         to.pop();
-    }
-}
-
-/// Puts a [`Leaf`] together.
-#[derive(Debug)]
-pub(super) struct LeafBuilder<V> {
-    keys: KeysBuilder,
-    newest: Vec<Version<V>>,
-    older: Vec<Older<V>>,
-    removed: u32,
-}
-
-impl<V: Clone> LeafBuilder<V> {
-    pub(super) fn with_capacity(keys: usize, bytes: usize) -> LeafBuilder<V> {
-        LeafBuilder::with(KeysBuilder::with_capacity(keys, bytes), keys)
-    }
-
-    /// A builder for a leaf whose keys mostly come from another.
-    fn like(from: &Leaf<V>, keys: usize, bytes: usize) -> LeafBuilder<V> {
-        LeafBuilder::with(KeysBuilder::like(&from.keys, keys, bytes), keys)
-    }
-
-    fn with(keys: KeysBuilder, len: usize) -> LeafBuilder<V> {
-        LeafBuilder { keys, newest: Vec::with_capacity(len), older: Vec::new(), removed: 0 }
-    }
-
-    pub(super) fn len(&self) -> usize {
-        self.newest.len()
-    }
-
-    /// Whether the leaf has reached `keys` keys or exceeds the byte limit.
-    pub(super) fn is_full(&self, keys: usize) -> bool {
-        self.len() >= keys || self.keys.bytes() > LEAF_BYTES_MAX
-    }
-
-    pub(super) fn finish(self) -> Leaf<V> {
-        let LeafBuilder { keys, newest, older, removed } = self;
-        Leaf { keys: Arc::new(keys.finish()), newest, older, removed, recent: Recent::new() }
-    }
-
-    /// Appends a key with one version; the key must be above the last one.
-    pub(super) fn append(&mut self, key: &[u8], seq: u64, value: V) {
-        self.keys.push(key);
-        self.newest.push(Version { seq, value: Some(value) });
-    }
-
-    /// Appends a key with the versions that a reader may still see.
-    fn push<'v>(
-        &mut self,
-        key: &[u8],
-        versions: impl Iterator<Item = &'v Version<V>>,
-        horizon: &Horizon,
-    ) where
-        V: 'v,
-    {
-        let at = self.newest.len();
-        let first_older = self.older.len();
-        let mut needed = horizon.needed();
-        let mut versions = versions.filter(|version| needed.is_needed(version.seq)).cloned();
-        self.newest.extend(versions.next());
-        push_older(&mut self.older, at, versions);
-        let Some(newest) = self.newest.get(at) else { return };
-        if newest.value.is_none() && self.older.len() == first_older {
-            self.newest.pop();
-            return;
-        }
-        self.removed += u32::from(newest.value.is_none());
-        self.keys.push(key);
-    }
-
-    /// Appends keys of another leaf, with the versions that a reader may still see.
-    fn copy(&mut self, from: &Leaf<V>, range: Range<usize>, horizon: &Horizon) {
-        let mut start = range.start;
-        while start < range.end {
-            let end = from.shrinkable(start..range.end);
-            self.copy_newest(from, start..end);
-            if end < range.end {
-                self.push(from.key(end), from.versions(end), horizon);
-            }
-            start = end + 1;
-        }
-    }
-
-    /// Appends keys of another leaf with their newest versions.
-    fn copy_newest(&mut self, from: &Leaf<V>, range: Range<usize>) {
-        let newest = &from.newest[range.clone()];
-        if from.removed > 0 {
-            self.removed += newest.iter().filter(|v| v.value.is_none()).count() as u32;
-        }
-        self.keys.extend(&from.keys, range);
-        self.newest.extend_from_slice(newest);
     }
 }

@@ -74,7 +74,7 @@ fn a_growing_sorted_set_is_stored_as_by_single_commands() {
 #[test]
 fn collections_that_vanish_and_return_are_stored_as_by_single_commands() {
     let many = format!("zadd k{}", " ? ?".repeat(150));
-    let mut common = vec!["zrem k ?", "zadd k ? ?", "zpopmin k 120", "zpopmax k 120"].repeat(5);
+    let mut common = ["zrem k ?", "zadd k ? ?", "zpopmin k 120", "zpopmax k 120"].repeat(5);
     common.push(&many);
     agrees(&common, &["lpushx k ?"], 1000);
     agrees(&["rpush k ?", "lpop k", "rpop k 2", "lpushx k ?"], &["ltrim k 0 0", "hdel k 1"], 5);

@@ -3,6 +3,8 @@
 //! The recursive step runs for one row at a time, and reads that row as a subquery reads its outer query. That gives the
 //! right result only where MySQL allows the recursive table: once, in the `FROM` of a block that combines no rows.
 
+use std::sync::Arc;
+
 use super::Planner;
 use super::join::{Join, Opaque, Relation, planned};
 use super::scope::{CteEntry, renamed};
@@ -12,7 +14,6 @@ use crate::datum::Type;
 use crate::error::{Error, Result, bail, error};
 use crate::plan::{Field, Plan, Query, Slot, slots_of};
 use crate::syntax::ast::{Body, SetOperator};
-use std::sync::Arc;
 
 impl Planner<'_> {
     pub(super) fn recursive(
@@ -24,11 +25,9 @@ impl Planner<'_> {
     ) -> Result<Opaque> {
         let anchor = self.body(anchor)?;
         let widened = |ty: &Type| if *ty == Type::Null { Type::TEXT } else { ty.widened() };
-        let fields: Vec<_> = anchor
-            .0
-            .iter()
-            .map(|it| self.field(&it.name, (widened(&it.ty), it.strength)))
-            .collect();
+        let (columns, _) = &anchor;
+        let fields: Vec<_> =
+            columns.iter().map(|it| self.field(&it.name, (widened(&it.ty), it.strength))).collect();
         let fields = renamed(&fields, "", &entry.cte.columns)?;
         self.ctes.push(CteEntry { current_row: Some(fields.clone()), ..entry.clone() });
         let reads = self.recursive_reads.len();
@@ -73,7 +72,8 @@ pub(super) fn misplaced_table() -> Error {
     )
 }
 
-/// Makes the recursive table a relation of an outer join's inner side, so that a condition on it can make that an inner join.
+/// Adds the recursive table, if it has slots here, to the inner side of an outer join. A condition that rejects its nulls
+/// then turns that join into an inner one, which MySQL allows.
 pub(super) fn add_row(inner: &mut Join, row: &[Slot]) {
     if !row.is_empty() && !inner.slots().contains(&row[0]) {
         let (query, slots) = (Box::new(Plan::unit()), row.to_vec());

@@ -14,7 +14,7 @@ const PREFIX_BYTES_MAX: usize = 64;
 /// numbers.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Order {
-    /// What all keys begin with.
+    /// A prefix of all keys.
     prefix: Vec<u8>,
     /// Ascending; no page is empty.
     pages: Vec<Vec<Entry>>,
