@@ -54,6 +54,8 @@ pub(crate) struct GateOptions {
 pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
     let solution = Solution::read(metadata)?;
     let suites = suites(metadata, &solution, &options.package);
+    // Other trees build in the same target folder. Cargo would take their programs for those of files that are older.
+    files::write(&tree_root(metadata), &Files::new())?;
     if options.steps {
         return try_steps(metadata, &solution, &options.stages, &suites);
     }
@@ -218,7 +220,7 @@ fn build(
     suites: &[Stage],
     compile: bool,
 ) -> Result<Built> {
-    let root = metadata.target_directory.join("course");
+    let root = tree_root(metadata);
     files::write(&root, tree)?;
     let place = Place { metadata, root: &root, built: &metadata.target_directory };
     let suites: Vec<&Stage> = suites.iter().collect();
@@ -231,6 +233,10 @@ fn build(
 }
 
 /// The stage whose suite a program belongs to.
+fn tree_root(metadata: &Metadata) -> PathBuf {
+    metadata.target_directory.join("course")
+}
+
 fn stage_of(program: &Program) -> &str {
     program.name.trim_start_matches("stage_")
 }
