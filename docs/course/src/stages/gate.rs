@@ -232,11 +232,11 @@ fn build(
     Ok(built)
 }
 
-/// The stage whose suite a program belongs to.
 fn tree_root(metadata: &Metadata) -> PathBuf {
     metadata.target_directory.join("course")
 }
 
+/// The stage whose suite a program belongs to.
 fn stage_of(program: &Program) -> &str {
     program.name.trim_start_matches("stage_")
 }

@@ -9,9 +9,7 @@ use proto::txn::{KeyError, Read as TxnRead, Response as TxnResponse, Timestamp};
 
 use super::command::Read;
 use super::error::{Error, Result};
-use super::format::{
-    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, decode_value, encode_key, encode_range,
-};
+use super::format::{KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_range, into_value};
 use super::scan::Page;
 use super::walk;
 
@@ -238,12 +236,12 @@ pub(crate) fn alive<S: Source + ?Sized>(
     decode_alive(source.get(cf, &key_of(user_key)?)?, now)
 }
 
-/// Decodes a stored value with `decode_value`. Returns `None` if there is none, or if it has
+/// Decodes a stored value with `into_value`. Returns `None` if there is none, or if it has
 /// expired (`Value::is_alive`). Bytes that do not decode are an error.
 pub(crate) fn decode_alive(stored: Option<Bytes>, now: Time) -> Result<Option<Value>> {
     // stage 1b
     let Some(stored) = stored else { return Ok(None) };
-    let value = decode_value(&stored)?;
+    let value = into_value(stored)?;
     Ok(value.is_alive(now).then_some(value))
 }
 

@@ -19,7 +19,7 @@ use types::{
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
 use super::format::{KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_value, into_value};
-use super::read::{ANSWER_BYTES_MAX, Source, alive, key_of};
+use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
 use step::{Typed, digest_of};
 
@@ -65,9 +65,14 @@ pub(super) fn respond(call: &Call, executed: Executed) -> (Response, Changes) {
         [_] => Bytes::from_static(&[1]),
         keys => keys.iter().map(|key| u8::from(changes.keys().any(|it| it == key))).collect(),
     };
+    (response(reply, waiting, changed, &events), changes)
+}
+
+/// Encodes a [`Called`].
+fn response(reply: Bytes, waiting: Option<Waiting>, changed: Bytes, events: &[Event]) -> Response {
     let mut parts = vec![Some(reply), waiting.map(|it| it.encode()), Some(changed)];
-    parts.extend((!events.is_empty()).then(|| Some(events::encode(&events))));
-    (Response::Values(parts), changes)
+    parts.extend((!events.is_empty()).then(|| Some(events::encode(events))));
+    Response::Values(parts)
 }
 
 /// The collections of a source, with the error that made them unavailable.
@@ -187,9 +192,9 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
             if bytes > ANSWER_BYTES_MAX {
                 return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
             }
-            // An element that is held may be an absent one.
             key.advance(prefix_bytes);
-            found.extend(data_of(value, self.now)?.map(|data| (key, data)));
+            // An element that is held may be an absent one.
+            found.extend(decode_alive(Some(value), self.now)?.map(|it| (key, it.data)));
         }
         Ok(found)
     }
@@ -204,7 +209,7 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
             return Ok(Some(Vec::new()));
         };
         key.advance(start.len() - span.start.len());
-        Ok(data_of(value, self.now)?.map(|data| vec![(key, data)]))
+        Ok(decode_alive(Some(value), self.now)?.map(|it| vec![(key, it.data)]))
     }
 }
 
@@ -234,7 +239,7 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
             return Ok(None);
         }
         let stored = self.source.get(ELEMENTS, &key).map_err(Error::from);
-        self.noted(stored.and_then(|it| it.map_or(Ok(None), |it| data_of(it, self.now))))
+        Ok(self.noted(stored.and_then(|it| decode_alive(it, self.now)))?.map(|it| it.data))
     }
 
     fn elements(
@@ -254,12 +259,6 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         let found = self.source.with_view(|view| self.scan(view, key, generation, span));
         self.noted(found.unwrap_or_else(|error| Err(error.into())))
     }
-}
-
-/// Returns the data of a stored element, unless it is absent.
-fn data_of(stored: Bytes, now: Time) -> Result<Option<Bytes>> {
-    let value = into_value(stored)?;
-    Ok(value.is_alive(now).then_some(value.data))
 }
 
 /// Executes a step that only reads.
@@ -295,7 +294,7 @@ impl Writer<'_> {
         self.bytes += replies.iter().map(|(reply, _)| reply.len()).sum::<usize>();
         let respond = |(reply, is_changed): (Bytes, bool)| {
             let changed = Bytes::from_static(if is_changed { &[1] } else { &[] });
-            Response::Values(vec![Some(reply), None, Some(changed)])
+            response(reply, None, changed, &[])
         };
         Some(replies.into_iter().map(respond).collect::<Vec<_>>().into_iter())
     }
