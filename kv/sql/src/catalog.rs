@@ -6,7 +6,8 @@
 //!  "m_next/" counter id     -> the next value of AUTO_INCREMENT, or the next handle
 //!  "m_floor/" counter id    -> an explicit value of AUTO_INCREMENT, up to which none may be generated
 //!  "m_owner/" table id         never has a value: the server that alters the table holds its lock
-//!  "m_lock/" name              never has a value: the session that has called GET_LOCK holds its lock
+//!  "m_lock/" name           -> the lease of the session that has called GET_LOCK: its id, and two timestamps
+//!  "m_queue/" name             never has a value: the sessions that wait for that lease queue for its lock
 //!  "m_stats/" table id      -> its [`Statistics`] as MessagePack; they are ignored if they cannot be decoded
 //!  "m_stats"                -> timestamp of their last change
 //! ```
@@ -224,6 +225,11 @@ pub(crate) fn floor_key(counter: u64) -> Bytes {
 
 pub(crate) fn owner_key(table: u64) -> Bytes {
     format!("m_owner/{table}").into()
+}
+
+/// Returns the keys of a named lock: that of its lease, and that of its queue.
+pub(crate) fn named_lock_keys(name: &str) -> (Bytes, Bytes) {
+    (format!("m_lock/{name}").into(), format!("m_queue/{name}").into())
 }
 
 /// Decodes a counter, which is stored in decimal digits and is 0 if absent.

@@ -91,10 +91,17 @@ impl Session {
     ) -> public::Result<Session> {
         let process = instance.processes.add(socket, instance.options.connections_max)?;
         instance.metrics.connections.inc();
+        let (store, interrupt, own) =
+            (instance.store.clone(), process.interrupt.clone(), process.clone());
+        // In MySQL only the end of its connection takes a lock from a client, so that is what programs notice.
+        let locks = NamedLocks::new(store, interrupt, process.id, move || {
+            log::warn!("a session is closed, since a named lock of it has expired"; "id" => own.id);
+            own.kill();
+        });
         Ok(Session {
             instance: instance.clone(),
             peer: process.peer.map(|it| it.ip()),
-            locks: NamedLocks::new(instance.store.clone(), process.interrupt.clone()),
+            locks,
             process,
             has_table_locks: false,
             temporary: Tables::new(),

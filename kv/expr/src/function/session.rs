@@ -15,6 +15,7 @@ pub(super) static ALL: &[Function] = &[
     Volatile.of("release_lock", 1..=1, INT, refuse),
     Volatile.of("release_all_locks", 0..=0, INT, refuse),
     Volatile.of("is_free_lock", 1..=1, INT, refuse),
+    Volatile.of("is_used_lock", 1..=1, UNSIGNED, refuse),
 ];
 
 fn refuse(_: &[Value]) -> Result<Value> {

@@ -7,9 +7,6 @@ use super::random::Sequence;
 use crate::datum::Value;
 use crate::error::{Result, bail, error};
 
-/// The wait of `GET_LOCK` with a negative timeout, which is as long as a transaction can last.
-const LOCK_WAIT_MAX: Duration = Duration::from_hours(24);
-
 impl Executor<'_> {
     pub(super) fn call_in_session(&mut self, function: &str, arguments: &[Value]) -> Result<Value> {
         let locks = self.resources.locks;
@@ -31,12 +28,13 @@ impl Executor<'_> {
                 bail!(InvalidLockName, "Incorrect user-level lock name 'NULL'")
             }
             ("get_lock", [name, seconds]) => {
-                let wait = Duration::try_from_secs_f64(seconds.to_double().round())
-                    .unwrap_or(LOCK_WAIT_MAX);
-                locks.acquire(&name.to_text(), wait.min(LOCK_WAIT_MAX))?.into()
+                // A negative timeout has no end.
+                let wait = Duration::try_from_secs_f64(seconds.to_double().round());
+                locks.acquire(&name.to_text(), wait.unwrap_or(Duration::MAX))?.into()
             }
             ("release_lock", [name]) => locks.release(&name.to_text())?.into(),
-            ("is_free_lock", [name]) => locks.is_free(&name.to_text())?.into(),
+            ("is_free_lock", [name]) => locks.holder(&name.to_text())?.is_none().into(),
+            ("is_used_lock", [name]) => locks.holder(&name.to_text())?.map(u64::from).into(),
             ("release_all_locks", []) => locks.release_all().into(),
             _ => bail!(DoesNotExist, "FUNCTION {function} does not exist"),
         })

@@ -1,17 +1,19 @@
-//! The locks of `GET_LOCK`: [`NamedLocks`].
+//! The locks of `GET_LOCK` that a session holds: [`NamedLocks`].
 //!
-//! Each is a transaction that locks one key and writes nothing. So all servers respect it, and it expires soon after its
-//! server has died.
+//! Each is a [`lease`] in the cluster. So all servers respect it, and it expires soon after its server has died.
+
+mod lease;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use parking_lot::Mutex;
 
-use super::txn::{Isolation, Txn, TxnOptions};
 use super::{Interrupt, Store};
-use crate::error::{Kind, Result, bail};
+use crate::error::{Result, bail};
+use lease::{Held, NamedLock};
 
 /// Maximum length of a name in characters, as in MySQL.
 const NAME_CHARS_MAX: usize = 64;
@@ -23,16 +25,24 @@ const LOCKS_MAX: usize = 1024;
 pub(crate) struct NamedLocks {
     store: Arc<Store>,
     interrupt: Interrupt,
+    session: u32,
+    on_loss: Arc<dyn Fn() + Send + Sync>,
     /// Each with the number of times that it was taken, by its name in lower case.
-    held: Mutex<BTreeMap<String, (Txn, u64)>>,
+    held: Mutex<BTreeMap<String, (Held, u64)>>,
 }
 
 impl NamedLocks {
-    pub(crate) fn new(store: Arc<Store>, interrupt: Interrupt) -> NamedLocks {
-        NamedLocks { store, interrupt, held: Mutex::default() }
+    /// `on_loss` is called if a lock has expired, and another session has taken it.
+    pub(crate) fn new(
+        store: Arc<Store>,
+        interrupt: Interrupt,
+        session: u32,
+        on_loss: impl Fn() + Send + Sync + 'static,
+    ) -> NamedLocks {
+        NamedLocks { store, interrupt, session, on_loss: Arc::new(on_loss), held: Mutex::default() }
     }
 
-    /// Takes a lock. Returns `false` if another session has held it for all of `wait`.
+    /// Takes a lock. Returns `false` if other sessions have held it for all of `wait`.
     pub(crate) fn acquire(&self, name: &str, wait: Duration) -> Result<bool> {
         let name = normalize(name)?;
         if let Some((_, count)) = self.held.lock().get_mut(&name) {
@@ -42,49 +52,45 @@ impl NamedLocks {
         if self.held.lock().len() == LOCKS_MAX {
             bail!(TooComplex, "A session can hold at most {LOCKS_MAX} named locks");
         }
-        let taken = self.take(&name, wait)?;
-        Ok(taken.map(|txn| self.held.lock().insert(name, (txn, 1))).is_some())
+        let lock = NamedLock::new(&self.store, &name);
+        let Some(lease) = self.wait(lock.acquire(self.session, wait))? else { return Ok(false) };
+        let (held, renewal) = lock.hold(lease, self.on_loss.clone());
+        self.store.spawn(renewal);
+        self.held.lock().insert(name, (held, 1));
+        Ok(true)
     }
 
-    /// Releases a lock once. Returns `false` if another session holds it, and `None` if none does.
+    /// Releases a lock once. Returns `false` if another session holds it or has taken it, and `None` if none does.
     pub(crate) fn release(&self, name: &str) -> Result<Option<bool>> {
         let name = normalize(name)?;
         let own = self.held.lock().remove(&name);
-        match own {
-            None => return Ok((!self.is_free(&name)?).then_some(false)),
-            Some((txn, count @ 2..)) => drop(self.held.lock().insert(name, (txn, count - 1))),
-            // A commit bounds the records that the key collects, and a rollback does not. Either releases the lock.
-            Some((txn, _)) => drop(txn.commit()),
-        }
-        Ok(Some(true))
+        Ok(match own {
+            None => self.holder(&name)?.map(|_| false),
+            Some((held, count @ 2..)) => {
+                self.held.lock().insert(name, (held, count - 1));
+                Some(true)
+            }
+            Some((held, _)) => Some(self.store.block_on(held.release())),
+        })
     }
 
     /// Releases all locks, and returns how often they were taken.
     pub(crate) fn release_all(&self) -> u64 {
         let held = std::mem::take(&mut *self.held.lock());
-        held.values().map(|it| it.1).sum()
-    }
-
-    pub(crate) fn is_free(&self, name: &str) -> Result<bool> {
-        let name = normalize(name)?;
-        let is_own = self.held.lock().contains_key(&name);
-        Ok(!is_own && self.take(&name, Duration::ZERO)?.is_some())
-    }
-
-    fn take(&self, name: &str, lock_wait: Duration) -> Result<Option<Txn>> {
-        let options = TxnOptions {
-            isolation: Isolation::default(),
-            is_optimistic: false,
-            lock_wait,
-            bytes_max: usize::MAX,
-            interrupt: self.interrupt.clone(),
-            local: None,
-        };
-        let mut txn = Txn::begin_durably(&self.store, options)?;
-        match txn.write(|txn| txn.lock(format!("m_lock/{name}").into())) {
-            Err(error) if error.kind == Kind::LockTimeout => Ok(None),
-            result => result.map(|()| Some(txn)),
+        let count = held.values().map(|it| it.1).sum();
+        if count > 0 && !std::thread::panicking() {
+            self.store.block_on(join_all(held.into_values().map(|it| it.0.release())));
         }
+        count
+    }
+
+    /// Returns the id of the session that holds a lock, on any server.
+    pub(crate) fn holder(&self, name: &str) -> Result<Option<u32>> {
+        self.wait(NamedLock::new(&self.store, &normalize(name)?).holder())
+    }
+
+    fn wait<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        self.interrupt.block_on(&self.store.runtime, request)?
     }
 }
 

@@ -13,6 +13,7 @@ mod json_keys;
 mod large;
 mod limits;
 mod load;
+mod named_locks;
 mod plan_cache;
 mod plans;
 mod protocol;
