@@ -55,8 +55,8 @@ pub struct Session {
     /// The temporary tables, and their rows once there has been one.
     temporary: Tables,
     local_rows: Option<Arc<LocalRows>>,
-    /// Names, and marks of the open transaction.
-    savepoints: Vec<(String, usize)>,
+    /// Names, and marks of the open transaction; `None` is before its first statement.
+    savepoints: Vec<(String, Option<usize>)>,
     /// Settings of `SET TRANSACTION` for the next one.
     next_transaction: Option<Variables>,
     /// The texts of `PREPARE`, by name.

@@ -24,27 +24,35 @@ pub(super) enum Access {
 impl Session {
     pub(super) fn control(&mut self, control: &Control) -> Result<()> {
         match control {
-            Control::Begin { is_optimistic, is_read_only } => {
+            Control::Begin { is_optimistic, is_read_only, has_snapshot } => {
                 self.commit()?;
-                self.begin(*is_optimistic, *is_read_only)?;
+                let options = self.begin(*is_optimistic, *is_read_only);
+                self.txn = Some(match *has_snapshot || options.is_optimistic {
+                    true => Txn::with_snapshot(&self.instance.store, options)?,
+                    false => Txn::deferred(&self.instance.store, options),
+                });
             }
             Control::Commit | Control::Rollback if self.has_table_locks => {}
             Control::Commit => self.commit()?,
             Control::Rollback => drop(self.take_transaction()),
             Control::Savepoint(name) => {
-                self.begin_implicitly()?;
+                self.begin_implicitly();
                 self.savepoints.retain(|(other, _)| !other.eq_ignore_ascii_case(name));
                 if self.savepoints.len() == SAVEPOINTS_MAX || name.len() > 256 {
                     bail!(TransactionTooLarge, "Too many savepoints, or too long a name");
                 }
-                self.savepoints.extend(self.txn.as_ref().map(|txn| (name.clone(), txn.mark())));
+                let mark = |txn: &Txn| txn.has_started().then(|| txn.mark());
+                self.savepoints.extend(self.txn.as_ref().map(|txn| (name.clone(), mark(txn))));
             }
             Control::Release(name) => self.savepoints.truncate(self.savepoint(name)?),
             Control::RollbackTo(name) => {
                 let at = self.savepoint(name)?;
                 self.savepoints.truncate(at + 1);
-                if let Some(txn) = &mut self.txn {
-                    txn.undo_to(self.savepoints[at].1);
+                match (&mut self.txn, self.savepoints[at].1) {
+                    (Some(txn), Some(mark)) => txn.undo_to(mark),
+                    // As in InnoDB, its snapshot and its locks go too.
+                    (Some(txn), None) => *txn = Txn::deferred(&txn.store, txn.options.clone()),
+                    (None, _) => {}
                 }
             }
         }
@@ -67,7 +75,7 @@ impl Session {
         self.commit()?;
         let options =
             TxnOptions { isolation: Isolation::RepeatableRead, ..self.take_options(true) };
-        self.txn.insert(Txn::begin(&self.instance.store, options)?).is_fresh = false;
+        self.txn = Some(Txn::with_snapshot(&self.instance.store, options)?);
         (self.is_read_only, self.has_table_locks) = (true, true);
         Ok(())
     }
@@ -99,7 +107,7 @@ impl Session {
         access: Access,
         mut body: impl FnMut(&Session, &mut Txn) -> Result<T>,
     ) -> Result<T> {
-        self.begin_implicitly()?;
+        self.begin_implicitly();
         if access != Access::Read {
             self.check_writable()?;
         }
@@ -157,21 +165,19 @@ impl Session {
         result
     }
 
-    fn begin_implicitly(&mut self) -> Result<()> {
-        if self.txn.is_some() || self.variables.is_on("autocommit") {
-            Ok(())
-        } else {
-            self.begin(None, None)
+    fn begin_implicitly(&mut self) {
+        if self.txn.is_none() && !self.variables.is_on("autocommit") {
+            let options = self.begin(None, None);
+            self.txn = Some(Txn::deferred(&self.instance.store, options));
         }
     }
 
-    fn begin(&mut self, is_optimistic: Option<bool>, is_read_only: Option<bool>) -> Result<()> {
+    /// Sets the access mode of a new transaction, and returns its options.
+    fn begin(&mut self, is_optimistic: Option<bool>, is_read_only: Option<bool>) -> TxnOptions {
         self.is_read_only = is_read_only.unwrap_or_else(|| self.next_is_read_only());
-        let options = self.take_options(
+        self.take_options(
             is_optimistic.unwrap_or_else(|| self.variables.contains("tidb_txn_mode", "optimistic")),
-        );
-        self.txn.insert(Txn::begin(&self.instance.store, options)?).is_fresh = false;
-        Ok(())
+        )
     }
 
     fn next_is_read_only(&self) -> bool {

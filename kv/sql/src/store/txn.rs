@@ -1,6 +1,7 @@
 //! A transaction made of statements: [`Txn`].
 //!
-//! Plain reads see the snapshot of the transaction's start. A pessimistic write works as in TiDB:
+//! Plain reads see the snapshot of the first of them, as in InnoDB: programs lock a row as a mutex, and then read what its
+//! last holder has written. A pessimistic write works as in TiDB:
 //!
 //! ```text
 //!  take a new timestamp -> run the statement at it, into the buffer -> lock the rows that it has chosen
@@ -90,8 +91,11 @@ impl TxnOptions {
 pub(crate) struct Txn {
     pub(crate) store: Arc<Store>,
     pub(crate) options: TxnOptions,
-    /// Holds the locks, and gets the writes at the commit. `None` afterwards, and for [`Txn::latest`].
+    /// Holds the locks, and gets the writes at the commit. `None` afterwards, before the first statement of a
+    /// [deferred](Txn::deferred) transaction, and for [`Txn::latest`].
     inner: Option<client::Transaction>,
+    /// The snapshot of plain reads. A deferred transaction has none until one of them reads a table.
+    plain_ts: Option<Timestamp>,
     /// The snapshot of the running statement. While it has none, a time at which its catalog was current.
     pub(crate) read_ts: Timestamp,
     /// Whether the running statement has read nothing but rows that it has locked, and so has no snapshot.
@@ -99,7 +103,7 @@ pub(crate) struct Txn {
     /// The catalog that has to stay recent until a statement ends that began without a timestamp.
     assumed_catalog: Option<Arc<Catalog>>,
     /// Whether `read_ts` is new enough for the next statement.
-    pub(crate) is_fresh: bool,
+    is_fresh: bool,
     pub(super) buffer: Buffer,
     /// Memory of the reads that `inner` remembers, in bytes.
     recorded_bytes: usize,
@@ -132,45 +136,38 @@ pub(crate) struct Txn {
 }
 
 impl Txn {
+    /// Begins a transaction whose plain reads see the present state.
     pub(crate) fn begin(store: &Arc<Store>, options: TxnOptions) -> Result<Txn> {
-        let mut txn = Txn::begin_durably(store, options)?;
-        txn.inner.iter_mut().for_each(client::Transaction::allow_memory_locks);
+        let mut txn = Txn::deferred(store, options);
+        txn.start()?;
+        txn.plain_ts = Some(txn.read_ts);
         Ok(txn)
     }
 
-    /// Begins a transaction that cannot lose a lock when a leader fails.
-    pub(super) fn begin_durably(store: &Arc<Store>, options: TxnOptions) -> Result<Txn> {
-        let isolation = match options.isolation {
-            Isolation::Serializable => client::Isolation::Serializable,
-            _ => client::Isolation::Snapshot,
-        };
-        let begin = store
-            .txns
-            .begin_with(client::TxnOptions { isolation, ..client::TxnOptions::default() });
-        let inner = options.interrupt.block_on(&store.runtime, begin)??;
-        Ok(Txn::new(store, options, inner.start_ts(), Some(inner)))
+    /// The same for a transaction whose first statement may come much later.
+    pub(crate) fn with_snapshot(store: &Arc<Store>, options: TxnOptions) -> Result<Txn> {
+        let mut txn = Txn::begin(store, options)?;
+        txn.is_fresh = false;
+        Ok(txn)
+    }
+
+    /// Returns a transaction that begins with its first statement.
+    pub(crate) fn deferred(store: &Arc<Store>, options: TxnOptions) -> Txn {
+        Txn::new(store, options, Timestamp::default())
     }
 
     /// Returns a transaction without a timestamp, which can get a single key and nothing else.
     pub(crate) fn latest(store: &Arc<Store>, options: TxnOptions) -> Txn {
-        Txn::new(
-            store,
-            TxnOptions { isolation: Isolation::default(), ..options },
-            ReadPoint::LATEST,
-            None,
-        )
+        let options = TxnOptions { isolation: Isolation::default(), ..options };
+        Txn::new(store, options, ReadPoint::LATEST)
     }
 
-    fn new(
-        store: &Arc<Store>,
-        options: TxnOptions,
-        read_ts: Timestamp,
-        inner: Option<client::Transaction>,
-    ) -> Txn {
+    fn new(store: &Arc<Store>, options: TxnOptions, read_ts: Timestamp) -> Txn {
         let buffer = || Buffer::new(&store.temp, BUFFER_BYTES_MAX.min(options.bytes_max / 8));
         Txn {
             store: store.clone(),
-            inner,
+            inner: None,
+            plain_ts: None,
             read_ts,
             is_timeless: false,
             assumed_catalog: None,
@@ -194,19 +191,44 @@ impl Txn {
         }
     }
 
+    pub(crate) fn has_started(&self) -> bool {
+        self.inner.is_some()
+    }
+
+    /// Takes the start timestamp, unless it has one.
+    fn start(&mut self) -> Result<()> {
+        if self.has_started() {
+            return Ok(());
+        }
+        let isolation = match self.options.isolation {
+            Isolation::Serializable => client::Isolation::Serializable,
+            _ => client::Isolation::Snapshot,
+        };
+        let options = client::TxnOptions { isolation, ..client::TxnOptions::default() };
+        let mut inner = self.wait(self.store.txns.begin_with(options))?;
+        inner.allow_memory_locks();
+        (self.read_ts, self.inner) = (inner.start_ts(), Some(inner));
+        Ok(())
+    }
+
     /// Runs a statement that neither writes nor locks.
     pub(crate) fn read<T>(&mut self, body: impl FnOnce(&mut Txn) -> Result<T>) -> Result<T> {
-        self.choose_snapshot(
-            self.options.isolation == Isolation::ReadCommitted && self.follows_commits(),
-        )?;
+        self.start()?;
+        let is_repeatable = self.options.isolation != Isolation::ReadCommitted;
+        match self.plain_ts.filter(|_| is_repeatable) {
+            Some(ts) => (self.read_ts, self.is_timeless, self.is_fresh) = (ts, false, false),
+            None => self.choose_snapshot(self.follows_commits())?,
+        }
         body(self)
     }
 
     /// Runs a statement that writes or locks, as often as necessary. If it fails, it has written nothing.
     pub(crate) fn write<T>(&mut self, mut body: impl FnMut(&mut Txn) -> Result<T>) -> Result<T> {
-        let mark = self.mark();
+        let (mark, may_be_timeless) = (self.mark(), !self.has_started() || !self.is_fresh);
+        self.start()?;
         for run in 0..RUNS_MAX {
-            self.assumed_catalog = if run == 0 { self.begin_timeless()? } else { None };
+            self.assumed_catalog =
+                if run == 0 && may_be_timeless { self.begin_timeless()? } else { None };
             if self.assumed_catalog.is_none() {
                 self.choose_snapshot(self.follows_commits())?;
             }
@@ -216,7 +238,7 @@ impl Txn {
             ));
             let result = body(self);
             let (wanted, catalog) = (self.wanted.take(), self.assumed_catalog.take());
-            self.prefetched = HashMap::new();
+            (self.prefetched, self.is_fresh) = (HashMap::new(), false);
             let is_outrun = take(&mut self.is_outrun);
             let result = result.and_then(|value| {
                 let stands = !is_outrun
@@ -310,8 +332,11 @@ impl Txn {
         self.buffer.undo_to(mark);
     }
 
-    /// Fails if the transaction has written a table under another definition.
-    pub(crate) fn will_read(&self, table: &Table) -> Result<()> {
+    /// Fails if the transaction has written a table under another definition. The first plain read fixes its snapshot.
+    pub(crate) fn will_read(&mut self, table: &Table) -> Result<()> {
+        if self.wanted.is_none() {
+            self.plain_ts.get_or_insert(self.read_ts);
+        }
         let is_outdated = |it: &&Arc<Table>| {
             (it.id == table.id || it.name == table.name)
                 && it.stored != table.stored
@@ -423,10 +448,9 @@ impl Txn {
         Ok(self.read_ts)
     }
 
-    /// Begins a writing statement without a timestamp, if it would need a new one. Returns the catalog that has to stay
-    /// recent until it ends.
+    /// Begins a writing statement without a snapshot. Returns the catalog that has to stay recent until it ends.
     fn begin_timeless(&mut self) -> Result<Option<Arc<Catalog>>> {
-        if self.is_fresh || !self.follows_commits() {
+        if !self.follows_commits() {
             return Ok(None);
         }
         let Some((catalog, checked)) = self.store.recent_catalog()? else { return Ok(None) };

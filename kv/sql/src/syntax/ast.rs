@@ -332,7 +332,7 @@ pub(crate) enum Granted {
 /// A statement that begins or ends a transaction, or a part of one.
 #[derive(Debug)]
 pub(crate) enum Control {
-    Begin { is_optimistic: Option<bool>, is_read_only: Option<bool> },
+    Begin { is_optimistic: Option<bool>, is_read_only: Option<bool>, has_snapshot: bool },
     Commit,
     Rollback,
     Savepoint(String),

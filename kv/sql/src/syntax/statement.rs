@@ -243,10 +243,11 @@ impl Parser<'_> {
     fn control(&mut self) -> Result<Option<Control>> {
         Ok(Some(if self.eat_any(&["BEGIN WORK", "BEGIN", "START TRANSACTION"]) {
             let is_optimistic = self.choose([("OPTIMISTIC", true), ("PESSIMISTIC", false)]);
-            self.eat_any(&["WITH CONSISTENT SNAPSHOT ,", "WITH CONSISTENT SNAPSHOT"]);
+            let has_snapshot =
+                self.eat_any(&["WITH CONSISTENT SNAPSHOT ,", "WITH CONSISTENT SNAPSHOT"]);
             let is_read_only = self.access_mode();
-            self.eat(", WITH CONSISTENT SNAPSHOT");
-            Control::Begin { is_optimistic, is_read_only }
+            let has_snapshot = self.eat(", WITH CONSISTENT SNAPSHOT") || has_snapshot;
+            Control::Begin { is_optimistic, is_read_only, has_snapshot }
         } else if self.eat_any(&["COMMIT WORK", "COMMIT"]) {
             self.completion()?;
             Control::Commit

@@ -135,3 +135,17 @@ def connected(ports: tuple[int, int], name: str) -> Iterator[Pair]:
             if session.connection.open:
                 session.run(f"DROP DATABASE IF EXISTS {session.database}")
                 session.connection.close()
+
+
+@contextlib.contextmanager
+def joined(pair: Pair) -> Iterator[Pair]:
+    """Opens further sessions in the databases of a pair."""
+    further = Pair(Session(pair.mysql.port, pair.mysql.database), Session(pair.ours.port, pair.ours.database))
+    try:
+        for session in (further.mysql, further.ours):
+            session.require(f"USE {session.database}")
+        yield further
+    finally:
+        for session in (further.mysql, further.ours):
+            if session.connection.open:
+                session.connection.close()

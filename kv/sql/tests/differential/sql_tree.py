@@ -65,6 +65,7 @@ class Step:
     effect: Effect = Effect.NOTHING
     tables: tuple[str, ...] = ("t",)  # They are compared after a change. Each has a column `id` of distinct values.
     is_setup: bool = False  # Agreement on it does not count towards the rate.
+    session: int = 0  # Any other is a further connection, whose statements are neither undone nor recorded.
 
 
 def setting(statement: str) -> Step:

@@ -42,8 +42,13 @@ fn common_statements_take_the_short_way() {
         ),
         (
             "BEGIN; UPDATE t SET k = 0 WHERE id < 2; COMMIT",
-            "timestamp timestamp read lock lock timestamp prewrite",
+            "timestamp read lock timestamp prewrite",
         ),
+        (
+            "BEGIN; SELECT k FROM t WHERE id = 1; SELECT k FROM t WHERE id = 2",
+            "timestamp read read",
+        ),
+        ("BEGIN; SELECT 1; COMMIT", ""),
     ] {
         sent.lock().clear();
         execute(&mut session, script).unwrap();

@@ -97,6 +97,7 @@ scripts!(
     schema,
     explain,
     transactions,
+    snapshots,
     hermitage,
     users,
     locks

@@ -72,6 +72,8 @@ impl Txn {
     pub(super) fn fetch_by_locks(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
         let mut sorted = keys.to_vec();
         sorted.sort();
+        // The rows may be newer than its timestamp.
+        self.is_fresh = false;
         let inner = self.inner.as_mut().expect("the transaction has not ended");
         inner.limit_lock_wait(self.options.lock_wait);
         (self.remembered_locks, self.requests) =
