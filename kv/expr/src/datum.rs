@@ -74,6 +74,14 @@ impl Value {
             .map_or_else(|_| Value::Bytes(Bytes::copy_from_slice(bytes)), Value::from)
     }
 
+    /// Reads bytes as text of a collation. They stay bytes if they should be UTF-8, and are not.
+    pub fn decoded(bytes: &[u8], collation: Collation) -> Value {
+        match collation.charset() {
+            Charset::Latin1 => Value::Text(charset::from_latin1(bytes).into(), collation),
+            _ => Value::of_string(bytes).with_collation(collation),
+        }
+    }
+
     pub fn is_null(&self) -> bool {
         matches!(self, Value::Null)
     }
@@ -177,6 +185,19 @@ impl Value {
         }
     }
 
+    pub fn is_latin1(&self) -> bool {
+        matches!(self, Value::Text(_, collation) if collation.charset() == Charset::Latin1)
+    }
+
+    /// Returns the bytes that a statement sees: text is in its character set.
+    pub fn encoded(&self) -> Cow<'_, [u8]> {
+        match self {
+            Value::Text(text, _) if self.is_latin1() => charset::to_latin1(text).into(),
+            _ => self.to_bytes(),
+        }
+    }
+
+    /// Returns its bytes, with text in UTF-8.
     pub fn to_bytes(&self) -> Cow<'_, [u8]> {
         match self {
             Value::Text(text, _) => Cow::Borrowed(text.as_bytes()),
@@ -263,7 +284,7 @@ impl Value {
                 Json::of(self).ok()?.compare(&Json::of(other).ok()?)
             }
             (Text(a, one), Text(b, other)) => one.max(other).compare(a, b),
-            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.to_bytes().cmp(&other.to_bytes()),
+            (Text(..) | Bytes(_), Text(..) | Bytes(_)) => self.encoded().cmp(&other.encoded()),
             (Date(_) | DateTime(..) | Time(..), number)
             | (number, Date(_) | DateTime(..) | Time(..))
                 if number.is_number() =>

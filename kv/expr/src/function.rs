@@ -197,8 +197,13 @@ impl Function {
         }
         let is_bytewise = self.class == Class::Characters
             && arguments.iter().any(|it| matches!(it, Value::Bytes(_)));
-        let result =
-            if is_bytewise { self.call_bytewise(arguments) } else { (self.call)(arguments) };
+        let result = if is_bytewise {
+            self.call_bytewise(arguments)
+        } else if matches!(ty, Type::Bytes(_)) && arguments.iter().any(Value::is_latin1) {
+            (self.call)(&arguments.iter().map(text::binary_if_latin1).collect::<Vec<_>>())
+        } else {
+            (self.call)(arguments).map(|result| text::joined_as(result, ty))
+        };
         match ty.computed().convert(result?) {
             (_, Some(Kind::OutOfRange)) => {
                 bail!(Overflow, "{ty} value is out of range in '{}'", self.name())
@@ -221,7 +226,7 @@ impl Function {
     /// Calls a function of characters with one character for each byte.
     fn call_bytewise(&self, arguments: &[Value]) -> Result<Value> {
         let widen = |value: &Value| {
-            let text: String = value.to_bytes().iter().copied().map(char::from).collect();
+            let text: String = value.encoded().iter().copied().map(char::from).collect();
             Value::Text(text.into(), Collation::Binary)
         };
         Ok(match (self.call)(&arguments.iter().map(widen).collect::<Vec<_>>())? {

@@ -1,17 +1,23 @@
 //! The variable `sql_mode`, and the behaviour that it selects: [`SqlMode`].
 
+use std::ops::Range;
+
 use crate::error::{Error, Result, bail};
 
 /// Value in a new session.
 pub(crate) const DEFAULT: &str =
     "STRICT_TRANS_TABLES,NO_ZERO_IN_DATE,NO_ZERO_DATE,ERROR_FOR_DIVISION_BY_ZERO";
 
-/// The modes that can be set, in MySQL's order. Those that [`SqlMode`] does not read are always in effect, or
+/// The modes that can be set, in MySQL's order. Those that neither [`SqlMode`] nor the parser reads are always in effect, or
 /// concern only statements and values that are refused.
-const SUPPORTED: [&str; 11] = [
+const SUPPORTED: [&str; 15] = [
+    "REAL_AS_FLOAT",
+    "PIPES_AS_CONCAT",
+    "ANSI_QUOTES",
     "IGNORE_SPACE",
     "ONLY_FULL_GROUP_BY",
     "NO_DIR_IN_CREATE",
+    "ANSI",
     "NO_AUTO_VALUE_ON_ZERO",
     "STRICT_TRANS_TABLES",
     "STRICT_ALL_TABLES",
@@ -22,19 +28,15 @@ const SUPPORTED: [&str; 11] = [
     "NO_ENGINE_SUBSTITUTION",
 ];
 
-/// Position in [`SUPPORTED`] from which on `TRADITIONAL` implies all modes.
-const TRADITIONAL_START: usize = 4;
+/// The modes that imply others, with the positions of those in [`SUPPORTED`].
+const COMBINED: [(&str, Range<usize>); 2] = [("ANSI", 0..5), ("TRADITIONAL", 8..15)];
 
-const UNSUPPORTED: [&str; 10] = [
+const UNSUPPORTED: [&str; 6] = [
     "ALLOW_INVALID_DATES",
-    "ANSI",
-    "ANSI_QUOTES",
     "HIGH_NOT_PRECEDENCE",
     "NO_BACKSLASH_ESCAPES",
     "NO_UNSIGNED_SUBTRACTION",
     "PAD_CHAR_TO_FULL_LENGTH",
-    "PIPES_AS_CONCAT",
-    "REAL_AS_FLOAT",
     "TIME_TRUNCATE_FRACTIONAL",
 ];
 
@@ -81,8 +83,8 @@ pub(crate) fn normalize(modes: &str) -> Result<String> {
         }
         None => {}
     }
-    let implied =
-        if named.contains(&"TRADITIONAL") { &SUPPORTED[TRADITIONAL_START..] } else { &[] };
+    let combined = COMBINED.into_iter().filter(|it| named.contains(&it.0));
+    let implied: Vec<&str> = combined.flat_map(|it| &SUPPORTED[it.1]).copied().collect();
     let set = SUPPORTED.into_iter().filter(|it| named.contains(it) || implied.contains(it));
     Ok(set.collect::<Vec<_>>().join(","))
 }

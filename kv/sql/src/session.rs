@@ -1,7 +1,6 @@
 //! The state of one client, and the way of its statements: [`Session`].
 
 mod describe;
-mod names;
 mod plans;
 mod variables;
 
@@ -27,8 +26,8 @@ use crate::error::{Error, Result, bail, error, public};
 use crate::instance::{Instance, Process};
 use crate::result::{Done, Sink};
 use crate::store::{LocalRows, NamedLocks, Txn};
-use crate::syntax::Parsed;
 use crate::syntax::ast::{self, Data, Show, Statement};
+use crate::syntax::{Dialect, Parsed};
 use data::Request;
 use variables::Variables;
 
@@ -60,7 +59,7 @@ pub struct Session {
     /// Settings of `SET TRANSACTION` for the next one.
     next_transaction: Option<Variables>,
     /// The texts of `PREPARE`, by name.
-    named: BTreeMap<String, Vec<u8>>,
+    named: BTreeMap<String, (Vec<u8>, Dialect)>,
     plans: plans::Plans,
     templates: templates::Templates,
     last_insert_id: u64,

@@ -4,6 +4,7 @@
 //! It bounds the depth of trees, which later passes walk recursively.
 
 pub(crate) mod ast;
+mod dialect;
 mod lexer;
 mod parser;
 
@@ -21,6 +22,7 @@ mod statement;
 mod template;
 
 use crate::error::{Result, public};
+pub(crate) use dialect::Dialect;
 pub(crate) use normal::{is_enclosed, normal_form};
 use parser::Parser;
 pub(crate) use template::Template;
@@ -66,10 +68,14 @@ impl<'a> Script<'a> {
     /// # Errors
     /// A string or a comment does not end.
     pub fn new(text: &'a [u8]) -> public::Result<Script<'a>> {
-        Ok(Script(Parser::new(text)?))
+        Ok(Script::in_dialect(text, Dialect::default())?)
     }
 
-    /// Parses the next statement.
+    pub(crate) fn in_dialect(text: &'a [u8], dialect: Dialect) -> Result<Script<'a>> {
+        Ok(Script(Parser::new(text, dialect)?))
+    }
+
+    /// Parses the next statement, regardless of any `sql_mode`: see [`Session::parse_next`](crate::Session::parse_next).
     ///
     /// # Errors
     /// It is not valid, or not supported.
@@ -87,6 +93,11 @@ impl<'a> Script<'a> {
 
     pub(crate) fn next(&mut self) -> Result<Parsed> {
         self.0.parsed()
+    }
+
+    pub(crate) fn next_in(&mut self, dialect: Dialect) -> Result<Parsed> {
+        self.0.switch_to(dialect)?;
+        self.next()
     }
 
     pub(crate) fn only(self) -> Result<Parsed> {

@@ -1,4 +1,5 @@
-//! Character sets: [`Charset`]. All text is stored as UTF-8, so a character set only limits the characters.
+//! Character sets: [`Charset`]. All text is stored as UTF-8, so a character set only limits the characters, and
+//! decides the bytes that a conversion from or to a binary string sees.
 
 use std::borrow::Cow;
 
@@ -12,13 +13,15 @@ const LATIN1_SPECIALS: [char; 32] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Charset {
     Ascii,
+    Latin1,
     /// The Basic Multilingual Plane.
     Utf8mb3,
     Utf8mb4,
 }
 
 impl Charset {
-    pub const ALL: [Charset; 3] = [Charset::Ascii, Charset::Utf8mb3, Charset::Utf8mb4];
+    pub const ALL: [Charset; 4] =
+        [Charset::Ascii, Charset::Latin1, Charset::Utf8mb3, Charset::Utf8mb4];
 
     pub fn named(name: &str) -> Option<Charset> {
         let name = if name.eq_ignore_ascii_case("utf8") { "utf8mb3" } else { name };
@@ -26,17 +29,20 @@ impl Charset {
     }
 
     pub fn name(self) -> &'static str {
-        ["ascii", "utf8mb3", "utf8mb4"][self as usize]
+        ["ascii", "latin1", "utf8mb3", "utf8mb4"][self as usize]
     }
 
     /// Returns the greatest length of a character in bytes.
     pub fn width(self) -> usize {
-        [1, 3, 4][self as usize]
+        [1, 1, 3, 4][self as usize]
     }
 
     /// Replaces the characters that it lacks by question marks. The result is borrowed if there are none.
     pub fn restrict(self, text: &str) -> Cow<'_, str> {
-        let holds = |letter: char| letter.len_utf8() <= self.width();
+        let holds = |letter: char| match self {
+            Charset::Latin1 => latin1_byte(letter).is_some(),
+            _ => letter.len_utf8() <= self.width(),
+        };
         if self == Charset::Utf8mb4 || text.chars().all(holds) {
             return text.into();
         }
@@ -51,9 +57,12 @@ pub fn from_latin1(bytes: &[u8]) -> String {
 
 /// Encodes text, with a question mark for each character that `latin1` lacks.
 pub fn to_latin1(text: &str) -> Vec<u8> {
-    let byte = |letter: char| match u8::try_from(letter) {
-        Ok(byte @ (..0x80 | 0xa0..)) => byte,
-        _ => LATIN1_SPECIALS.iter().position(|it| *it == letter).map_or(b'?', |at| 0x80 + at as u8),
-    };
-    text.chars().map(byte).collect()
+    text.chars().map(|it| latin1_byte(it).unwrap_or(b'?')).collect()
+}
+
+fn latin1_byte(letter: char) -> Option<u8> {
+    match u8::try_from(letter) {
+        Ok(byte @ (..0x80 | 0xa0..)) => Some(byte),
+        _ => LATIN1_SPECIALS.iter().position(|it| *it == letter).map(|at| 0x80 + at as u8),
+    }
 }

@@ -8,8 +8,11 @@ use std::cmp::Ordering;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization;
 
-use super::Charset::{self, Ascii, Utf8mb3, Utf8mb4};
-use super::weights::{GENERAL, UCA_400, UCA_520, UCA_900, Weights};
+use super::Charset::{self, Ascii, Latin1, Utf8mb3, Utf8mb4};
+use super::weights::{
+    GENERAL, LATIN1_BIN, LATIN1_GENERAL_CI, LATIN1_GENERAL_CS, LATIN1_SWEDISH_CI, UCA_400, UCA_520,
+    UCA_900, Weights,
+};
 
 /// Rule by which text is compared. The names of the variants are stored in the catalog.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -20,6 +23,10 @@ pub enum Collation {
     Legacy,
     AsciiGeneral,
     AsciiBin,
+    Latin1Swedish,
+    Latin1General,
+    Latin1Case,
+    Latin1Bin,
     Mb3General,
     Mb3Unicode,
     Mb3Unicode520,
@@ -47,7 +54,7 @@ enum Order {
 
 impl Collation {
     /// The collations that can be named, with MySQL's ids. The first is the default.
-    pub const NAMED: [(Collation, &'static str, u16); 14] = [
+    pub const NAMED: [(Collation, &'static str, u16); 18] = [
         (Self::Uca900, "utf8mb4_0900_ai_ci", 255),
         (Self::Uca900Accents, "utf8mb4_0900_as_ci", 305),
         (Self::Uca900Case, "utf8mb4_0900_as_cs", 278),
@@ -60,6 +67,10 @@ impl Collation {
         (Self::Mb3General, "utf8mb3_general_ci", 33),
         (Self::Mb3Unicode, "utf8mb3_unicode_ci", 192),
         (Self::Mb3Unicode520, "utf8mb3_unicode_520_ci", 214),
+        (Self::Latin1Bin, "latin1_bin", 47),
+        (Self::Latin1General, "latin1_general_ci", 48),
+        (Self::Latin1Case, "latin1_general_cs", 49),
+        (Self::Latin1Swedish, "latin1_swedish_ci", 8),
         (Self::AsciiBin, "ascii_bin", 65),
         (Self::AsciiGeneral, "ascii_general_ci", 11),
     ];
@@ -70,11 +81,11 @@ impl Collation {
     }
 
     pub fn default_of(charset: Charset) -> Collation {
-        [Self::AsciiGeneral, Self::Mb3General, Self::Uca900][charset as usize]
+        [Self::AsciiGeneral, Self::Latin1Swedish, Self::Mb3General, Self::Uca900][charset as usize]
     }
 
     pub fn bin_of(charset: Charset) -> Collation {
-        [Self::AsciiBin, Self::Mb3Bin, Self::Bin][charset as usize]
+        [Self::AsciiBin, Self::Latin1Bin, Self::Mb3Bin, Self::Bin][charset as usize]
     }
 
     /// Returns its name. `Legacy` goes by that of its successor, so that a dump restores it as that one.
@@ -94,17 +105,20 @@ impl Collation {
     pub fn charset(self) -> Charset {
         match self {
             Self::AsciiGeneral | Self::AsciiBin => Ascii,
+            Self::Latin1Swedish | Self::Latin1General | Self::Latin1Case | Self::Latin1Bin => {
+                Latin1
+            }
             Self::Mb3General | Self::Mb3Unicode | Self::Mb3Unicode520 | Self::Mb3Bin => Utf8mb3,
             _ => Utf8mb4,
         }
     }
 
     pub fn is_binary(self) -> bool {
-        matches!(self, Self::AsciiBin | Self::Mb3Bin | Self::Binary | Self::Bin)
+        matches!(self, Self::AsciiBin | Self::Latin1Bin | Self::Mb3Bin | Self::Binary | Self::Bin)
     }
 
     pub fn ignores_case(self) -> bool {
-        !self.is_binary() && self != Self::Uca900Case
+        !self.is_binary() && !matches!(self, Self::Uca900Case | Self::Latin1Case)
     }
 
     /// Whether text is compared as if endless spaces followed it.
@@ -118,7 +132,7 @@ impl Collation {
     /// Returns bytes that compare as `text` does.
     ///
     /// ```text
-    ///  weights   two bytes each, big-endian; or UTF-8, in a binary collation
+    ///  weights   two bytes each, big-endian; or UTF-8, in a binary collation other than that of latin1
     ///  levels    the weights of base letters [ 0000  of accents [ 0000  of case ] ]
     ///  padded    without trailing spaces, and then a space and 01. Each other space is followed by 00 if the next
     ///            character that is no space is less than one, and otherwise by 02
@@ -213,6 +227,10 @@ impl Collation {
             Self::Legacy => Order::Folded,
             Self::AsciiBin | Self::Mb3Bin | Self::Binary | Self::Bin => Order::Bytes,
             Self::AsciiGeneral | Self::Mb3General | Self::General => Order::Table(&GENERAL, 1),
+            Self::Latin1Swedish => Order::Table(&LATIN1_SWEDISH_CI, 1),
+            Self::Latin1General => Order::Table(&LATIN1_GENERAL_CI, 1),
+            Self::Latin1Case => Order::Table(&LATIN1_GENERAL_CS, 1),
+            Self::Latin1Bin => Order::Table(&LATIN1_BIN, 1),
             Self::Mb3Unicode | Self::Unicode => Order::Table(&UCA_400, 1),
             Self::Mb3Unicode520 | Self::Unicode520 => Order::Table(&UCA_520, 1),
             Self::Uca900 => Order::Table(&UCA_900, 1),

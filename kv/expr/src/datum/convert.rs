@@ -7,7 +7,7 @@ use bigdecimal::{BigDecimal, RoundingMode, Signed};
 use chrono::Datelike;
 
 use super::json::Json;
-use super::{Collation, Length, Type, Value, Words, notation, number, time};
+use super::{Charset, Collation, Length, Type, Value, Words, notation, number, time};
 use crate::error::Kind;
 
 /// The nearest value of a type, and the error that storing it causes in strict mode.
@@ -99,7 +99,7 @@ impl Type {
         let is_string = value.is_string();
         if is_string && matches!(self, Type::Bit(_)) {
             let int = value
-                .to_bytes()
+                .encoded()
                 .iter()
                 .fold(0_i128, |int, byte| int.saturating_mul(256) | i128::from(*byte));
             return self.to_number(&Value::Int(int));
@@ -170,6 +170,11 @@ fn to_decimal(value: &Value, precision: u8, scale: u8) -> (Value, bool) {
 }
 
 fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
+    let is_latin1 = collation.charset() == Charset::Latin1;
+    let value = match value {
+        Value::Bytes(bytes) if is_latin1 => Value::decoded(&bytes, collation),
+        other => other,
+    };
     let mut is_invalid = matches!(&value, Value::Bytes(bytes) if str::from_utf8(bytes).is_err());
     let mut text = match value {
         Value::Text(text, _) => text,
@@ -181,7 +186,7 @@ fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
     let limit = length.limit() as usize;
     let end = match length {
         _ if text.len() <= limit => text.len(),
-        Length::Large(_) => text.floor_char_boundary(limit),
+        Length::Large(_) if !is_latin1 => text.floor_char_boundary(limit),
         _ => text.char_indices().nth(limit).map_or(text.len(), |(at, _)| at),
     };
     let (kept, cut) = text.split_at(end);
@@ -193,7 +198,7 @@ fn to_text(value: Value, length: Length, collation: Collation) -> Converted {
 }
 
 fn to_bytes(value: &Value, length: Length) -> Converted {
-    let (mut bytes, limit) = (value.to_bytes().into_owned(), length.limit() as usize);
+    let (mut bytes, limit) = (value.encoded().into_owned(), length.limit() as usize);
     let loss = (bytes.len() > limit).then_some(Kind::TooLong);
     if loss.is_some() || matches!(length, Length::Fixed(_)) {
         bytes.resize(limit, 0);

@@ -23,6 +23,14 @@ pub(super) static UCA_400: LazyLock<Weights> =
     LazyLock::new(|| Weights::parse(include_str!("weights/unicode_ci.txt")));
 pub(super) static GENERAL: LazyLock<Weights> =
     LazyLock::new(|| Weights::parse(include_str!("weights/general_ci.txt")));
+pub(super) static LATIN1_SWEDISH_CI: LazyLock<Weights> =
+    LazyLock::new(|| Weights::parse(include_str!("weights/latin1_swedish_ci.txt")));
+pub(super) static LATIN1_GENERAL_CI: LazyLock<Weights> =
+    LazyLock::new(|| Weights::parse(include_str!("weights/latin1_general_ci.txt")));
+pub(super) static LATIN1_GENERAL_CS: LazyLock<Weights> =
+    LazyLock::new(|| Weights::parse(include_str!("weights/latin1_general_cs.txt")));
+pub(super) static LATIN1_BIN: LazyLock<Weights> =
+    LazyLock::new(|| Weights::parse(include_str!("weights/latin1_bin.txt")));
 
 /// The characters below this one are found without a search: Latin, Greek and Cyrillic.
 const DIRECT_END: u32 = 0x530;

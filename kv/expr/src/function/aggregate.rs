@@ -191,7 +191,7 @@ impl Accumulator {
                 let variance = self.moments.1 / (self.count - u64::from(*is_sample)) as f64;
                 if *is_root { variance.sqrt() } else { variance }.into()
             }
-            Aggregate::Concat(separator) => self.join(separator)?,
+            Aggregate::Concat(separator) => text::joined_as(self.join(separator)?, ty),
             Aggregate::JsonArray | Aggregate::JsonObject => {
                 json::merge(self.parts.iter().map(|it| &it.1))?
             }

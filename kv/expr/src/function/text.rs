@@ -13,6 +13,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 use super::Class::{Characters, Strict, Total, Volatile};
 use super::bitwise::bits;
 use super::{BYTES, Function, INT, IS_NULL, MANY, STRING, TEXT, UNSIGNED, ok};
+use crate::datum::charset::from_latin1;
 use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Type, Value};
 use crate::error::{Result, bail};
 
@@ -26,7 +27,7 @@ pub(super) static ALL: &[Function] = &[
     Total.of("concat_ws", 2..=MANY, STRING, |a| {
         if a[0].is_null() { ok(Value::Null) } else { join(&a[0].to_bytes(), &a[1..]) }
     }),
-    Strict.of("length octet_length", 1..=1, INT, |a| ok(a[0].to_bytes().len())),
+    Strict.of("length octet_length", 1..=1, INT, |a| ok(a[0].encoded().len())),
     Characters.of("char_length character_length", 1..=1, INT, |a| ok(length(&a[0]))),
     Strict.of("upper ucase", 1..=1, STRING, |a| map_text(&a[0], char::to_uppercase)),
     Strict.of("lower lcase", 1..=1, STRING, |a| map_text(&a[0], char::to_lowercase)),
@@ -63,7 +64,7 @@ pub(super) static ALL: &[Function] = &[
         ok(set
             .split(',')
             .position(is_word)
-            .filter(|_| set.len() >= word.len().max(1))
+            .filter(|_| a[1].encoded().len() >= a[0].encoded().len().max(1))
             .map_or(0, |at| at + 1))
     }),
     // The number of a SET value, given all members of its type.
@@ -75,6 +76,7 @@ pub(super) static ALL: &[Function] = &[
     }),
     // Passes text on if it fits a character set.
     Strict.of("within_charset", 2..=2, TEXT, |a| match Charset::named(&a[1].to_text()) {
+        Some(Charset::Latin1) if let Value::Bytes(bytes) = &a[0] => ok(from_latin1(bytes)),
         Some(charset) if charset.restrict(&a[0].to_text()).as_bytes() != &*a[0].to_bytes() => {
             bail!(
                 CannotConvert,
@@ -126,16 +128,19 @@ pub(super) static ALL: &[Function] = &[
         ok(codes.flat_map(bytes).collect::<Vec<u8>>())
     }),
     Strict.of("ord", 1..=1, INT, |a| {
-        let bytes = a[0].to_bytes();
-        let width = if let Value::Text(text, _) = &a[0] { text.ceil_char_boundary(1) } else { 1 };
+        let bytes = a[0].encoded();
+        let width = match &a[0] {
+            Value::Text(text, _) if !a[0].is_latin1() => text.ceil_char_boundary(1),
+            _ => 1,
+        };
         ok(bytes.iter().take(width).fold(0, |code, byte| code << 8 | u32::from(*byte)))
     }),
-    Strict.of("bit_length", 1..=1, INT, |a| ok(8 * a[0].to_bytes().len())),
+    Strict.of("bit_length", 1..=1, INT, |a| ok(8 * a[0].encoded().len())),
     Strict.of("oct", 1..=1, TEXT, |a| ok(format!("{:o}", whole_bits(&a[0])))),
-    Strict.of("crc32", 1..=1, UNSIGNED, |a| ok(CRC32.checksum(&a[0].to_bytes()))),
+    Strict.of("crc32", 1..=1, UNSIGNED, |a| ok(CRC32.checksum(&a[0].encoded()))),
     Strict.of("to_base64", 1..=1, TEXT, |a| {
         check_size(a[0].to_bytes().len() / 2 * 3)?;
-        let bytes = a[0].to_bytes();
+        let bytes = a[0].encoded();
         ok(bytes
             .chunks(BASE64_LINE_BYTES)
             .map(|it| BASE64_STANDARD.encode(it))
@@ -153,14 +158,14 @@ pub(super) static ALL: &[Function] = &[
             ok(u32::try_from(a[0].to_int()).ok().map(|it| Ipv4Addr::from(it).to_string()))
         })
         .warning_if(IS_NULL),
-    Strict.of("ascii", 1..=1, INT, |a| ok(a[0].to_bytes().first().copied().unwrap_or(0))),
+    Strict.of("ascii", 1..=1, INT, |a| ok(a[0].encoded().first().copied().unwrap_or(0))),
     Strict.of("bin", 1..=1, TEXT, |a| ok(format!("{:b}", whole_bits(&a[0])))),
     Strict.of("hex", 1..=1, TEXT, |a| {
         if Type::of(&a[0]).is_number() {
             return ok(format!("{:X}", bits(&a[0])));
         }
         check_size(2 * a[0].to_bytes().len())?;
-        ok(hex::encode_upper(a[0].to_bytes()))
+        ok(hex::encode_upper(a[0].encoded()))
     }),
     Strict
         .of("unhex", 1..=1, BYTES, |a| {
@@ -224,7 +229,7 @@ fn length(value: &Value) -> usize {
 fn byte_length(value: &Value) -> usize {
     match value {
         Value::Text(_, Collation::Binary) => length(value),
-        _ => value.to_bytes().len(),
+        _ => value.encoded().len(),
     }
 }
 
@@ -246,7 +251,9 @@ fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I
         if letter == 'İ' && map('I').eq(['i']) {
             return 'i';
         }
-        Some(map(letter)).filter(|it| it.len() == 1).and_then(|mut it| it.next()).unwrap_or(letter)
+        let single = Some(map(letter)).filter(|it| it.len() == 1).and_then(|mut it| it.next());
+        // In latin1, MySQL knows only the pairs of ISO 8859-1.
+        single.filter(|it| !value.is_latin1() || letter.max(*it) <= 'ÿ').unwrap_or(letter)
     };
     match value {
         Value::Bytes(_) => ok(value.clone()),
@@ -255,7 +262,7 @@ fn map_text<I: ExactSizeIterator<Item = char>>(value: &Value, map: fn(char) -> I
 }
 
 fn hash<D: Digest>(arguments: &[Value]) -> Result<Value> {
-    ok(hex::encode(D::digest(arguments[0].to_bytes())))
+    ok(hex::encode(D::digest(arguments[0].encoded())))
 }
 
 /// Joins the values that are not null.
@@ -263,6 +270,21 @@ pub(super) fn join(separator: &[u8], values: &[Value]) -> Result<Value> {
     let parts: Vec<_> = values.iter().filter(|it| !it.is_null()).map(Value::to_bytes).collect();
     check_size(parts.iter().map(|it| it.len() + separator.len()).sum())?;
     ok(parts.join(separator))
+}
+
+/// Prepares an argument of a function whose result is a binary string.
+pub(super) fn binary_if_latin1(value: &Value) -> Value {
+    if value.is_latin1() { value.encoded().into_owned().into() } else { value.clone() }
+}
+
+/// Marks [joined](join) bytes as UTF-8, where their conversion to `ty` would read them otherwise.
+pub(super) fn joined_as(value: Value, ty: &Type) -> Value {
+    match value {
+        Value::Bytes(bytes) if ty.is_text() && ty.collation().charset() == Charset::Latin1 => {
+            Value::of_string(&bytes)
+        }
+        other => other,
+    }
 }
 
 fn repeat(bytes: &[u8], times: usize) -> Result<Value> {
@@ -332,8 +354,15 @@ fn locate(needle: &Value, haystack: &Value, start: usize) -> Option<usize> {
     }
     // Trailing spaces count here in every collation.
     let spaces = |text: &str| text.len() - text.trim_end_matches(' ').len();
+    let letters = needle.chars().count();
     let is_match = |at: usize| {
-        haystack.get(at..at + needle.len()).is_some_and(|it| {
+        let end = match collation.charset() {
+            Charset::Latin1 => {
+                at + haystack[at..].chars().take(letters).map(char::len_utf8).sum::<usize>()
+            }
+            _ => at + needle.len(),
+        };
+        haystack.get(at..end).is_some_and(|it| {
             collation.compare(it, &needle).is_eq() && spaces(it) == spaces(&needle)
         })
     };

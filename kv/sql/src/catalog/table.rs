@@ -329,6 +329,9 @@ impl Column {
         match Value::from(self.initial.clone()) {
             text if self.ty.is_moment() && text.means_zero_date() => self.ty.zero(),
             text if self.ty == Type::Float => self.ty.cast(text),
+            Value::Bytes(utf8) if self.ty.is_text() => {
+                self.ty.widened().cast(Value::of_string(&utf8))
+            }
             text => self.ty.widened().cast(text),
         }
     }

@@ -167,12 +167,13 @@ impl Connection<'_> {
         if self.respond(response::text_row, false, by_template)? {
             return Ok(());
         }
-        let mut script = Script::new(text)?;
+        let mut script = Script::in_dialect(text, self.session.variables.dialect())?;
         if self.capabilities & capability::MULTI_STATEMENTS == 0 {
             return self.execute_text(&script.only()?, false);
         }
         loop {
-            self.execute_text(&script.next()?, !script.is_finished())?;
+            let parsed = script.next_in(self.session.variables.dialect())?;
+            self.execute_text(&parsed, !script.is_finished())?;
             if script.is_finished() {
                 return Ok(());
             }
@@ -260,7 +261,7 @@ impl Connection<'_> {
         if self.statements.len() == STATEMENTS_MAX || bytes > STATEMENT_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let parsed = Rc::new(Script::new(text)?.only()?);
+        let parsed = Rc::new(Script::in_dialect(text, self.session.variables.dialect())?.only()?);
         let columns = self.session.describe(&parsed)?;
         let count = |count: usize| {
             u16::try_from(count).map_err(|_| error!(TooComplex, "Too many placeholders or columns"))

@@ -193,7 +193,7 @@ pub(super) fn align(operands: &mut [Expr]) -> Result<()> {
             && strongest > strength(operand)
             && let Some(Value::Bytes(bytes)) = &folding::value(operand)
         {
-            *operand = Expr::Constant(Value::of_string(bytes).with_collation(collation));
+            *operand = Expr::Constant(Value::decoded(bytes, collation));
         } else if (operand.ty().is_text() && operand.ty().collation() != collation)
             || (is_binary(operand) && strongest == Strength::Explicit)
             || (strongest > strength(operand) && is_made_of_literals(operand))
@@ -310,9 +310,15 @@ fn align_bytes<'a>(
 
 /// Makes text of the binary literals among some operands, if they meet a column of text.
 pub(super) fn adopt_literals(operands: Vec<Expr>) -> Vec<Expr> {
-    let has_column =
-        operands.iter().any(|it| it.ty().is_text() && strength(it) >= Strength::Column);
+    let columns =
+        operands.iter().filter(|it| it.ty().is_text() && strength(it) >= Strength::Column);
+    let widest = columns.map(|it| it.ty().collation()).max_by_key(|it| it.charset());
+    let (has_column, latin1) =
+        (widest.is_some(), widest.filter(|it| it.charset() == Charset::Latin1));
     let adopt = |it: Expr| match it.as_constant() {
+        Some(Value::Bytes(bytes)) if let Some(collation) = latin1 => {
+            Expr::Constant(Value::decoded(bytes, collation))
+        }
         Some(Value::Bytes(bytes)) if has_column && str::from_utf8(bytes).is_ok() => {
             Expr::Constant(Value::of_string(bytes))
         }

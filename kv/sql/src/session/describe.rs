@@ -20,7 +20,7 @@ pub(super) fn create_database(name: &str, collation: Collation, is_optional: boo
 
 /// Whether MySQL shows only the character set of a database or a table with this collation.
 fn is_implied(collation: Collation) -> bool {
-    [Collation::AsciiGeneral, Collation::Mb3General].contains(&collation)
+    [Collation::AsciiGeneral, Collation::Latin1Swedish, Collation::Mb3General].contains(&collation)
 }
 
 pub(super) fn create_table(table: &Table, zone: Zone) -> String {

@@ -5,7 +5,6 @@
 use std::borrow::Cow;
 
 use super::Session;
-use super::names::{LATIN1, LATIN1_COLLATIONS, charset_of};
 use crate::datum::charset::to_latin1;
 use crate::datum::{Charset, Collation};
 use crate::error::{Error, Result, public};
@@ -16,8 +15,7 @@ use crate::value::Value;
 /// Converts the text of rows to `character_set_results`.
 pub(super) struct Encoder<'a> {
     sink: &'a mut dyn Sink,
-    /// `None` means `latin1`.
-    charset: Option<Charset>,
+    charset: Charset,
 }
 
 impl Session {
@@ -29,13 +27,13 @@ impl Session {
     pub fn set_client_collation(&mut self, id: u16) -> public::Result<()> {
         // Some clients send no choice at all.
         let id = if id == 0 { Collation::NAMED[0].2 } else { id };
-        let found = Collation::NAMED.iter().chain(&LATIN1_COLLATIONS).find(|it| it.2 == id);
-        let (_, name, _) = found.ok_or_else(|| {
+        let found = Collation::NAMED.iter().find(|it| it.2 == id);
+        let (collation, name, _) = found.ok_or_else(|| {
             Error::unsupported(&format!("the collation with id {id}; connect with utf8mb4"))
         })?;
         self.variables.set("collation_connection", Some((*name).into()))?;
-        self.variables.set("character_set_client", Some(charset_of(name).into()))?;
-        Ok(self.variables.set("character_set_results", Some(charset_of(name).into()))?)
+        self.variables.set("character_set_client", Some(collation.charset().name().into()))?;
+        Ok(self.variables.set("character_set_results", Some(collation.charset().name().into()))?)
     }
 
     /// Fails if a statement would mean something else in the character set of the client.
@@ -45,7 +43,7 @@ impl Session {
             Value::Bytes(bytes) => bytes.is_ascii(),
             _ => true,
         };
-        if self.variables.contains("character_set_client", LATIN1)
+        if self.variables.contains("character_set_client", Charset::Latin1.name())
             && !(parsed.is_ascii && parameters.iter().all(is_ascii))
         {
             return Err(Error::unsupported(
@@ -57,11 +55,8 @@ impl Session {
 
     pub(super) fn encoder<'a>(&self, sink: &'a mut dyn Sink) -> Encoder<'a> {
         let name = self.variables.text("character_set_results");
-        // With `binary` or null, text is sent as it is stored.
-        Encoder {
-            sink,
-            charset: (name != LATIN1).then(|| Charset::named(&name).unwrap_or(Charset::Utf8mb4)),
-        }
+        // With `binary` or null, text is sent as it is stored, in UTF-8.
+        Encoder { sink, charset: Charset::named(&name).unwrap_or(Charset::Utf8mb4) }
     }
 }
 
@@ -72,12 +67,12 @@ impl Sink for Encoder<'_> {
 
     fn row(&mut self, row: &[Value]) -> public::Result<()> {
         let is_ascii = |value: &Value| !matches!(value, Value::Text(text, _) if !text.is_ascii());
-        if self.charset == Some(Charset::Utf8mb4) || row.iter().all(is_ascii) {
+        if self.charset == Charset::Utf8mb4 || row.iter().all(is_ascii) {
             return self.sink.row(row);
         }
         let encode = |value: &Value| match (value, self.charset) {
-            (Value::Text(text, _), None) if !text.is_ascii() => to_latin1(text).into(),
-            (Value::Text(text, collation), Some(charset))
+            (Value::Text(text, _), Charset::Latin1) if !text.is_ascii() => to_latin1(text).into(),
+            (Value::Text(text, collation), charset)
                 if let Cow::Owned(text) = charset.restrict(text) =>
             {
                 Value::Text(text.into(), *collation)

@@ -210,7 +210,11 @@ const TABLES: &[(&str, &str, Source)] = &[
         "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION MAXLEN",
         Source::Server(|_| {
             let describe = |it: Charset| {
-                let description = if it == Charset::Ascii { "US ASCII" } else { "UTF-8 Unicode" };
+                let description = match it {
+                    Charset::Ascii => "US ASCII",
+                    Charset::Latin1 => "cp1252 West European",
+                    Charset::Utf8mb3 | Charset::Utf8mb4 => "UTF-8 Unicode",
+                };
                 row![it.name(), Collation::default_of(it).name(), description, it.width()]
             };
             Charset::ALL.map(describe).into()

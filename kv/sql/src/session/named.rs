@@ -22,16 +22,17 @@ impl Session {
         let old = self.named.remove(name);
         let Some(text) = text else { return old.map(drop).ok_or_else(|| unknown(name)) };
         let text = self.evaluate(text, request)?.to_bytes().to_vec();
-        let kept: usize = self.named.iter().map(|(name, text)| name.len() + text.len()).sum();
+        let kept: usize = self.named.iter().map(|(name, (text, _))| name.len() + text.len()).sum();
         if self.named.len() == NAMED_MAX || kept + name.len() + text.len() > PACKET_BYTES_MAX {
             bail!(TooManyStatements, "Too many prepared statements, or too large ones; close some");
         }
-        let parsed = Script::new(&text)?.only()?;
+        let dialect = self.variables.dialect();
+        let parsed = Script::in_dialect(&text, dialect)?.only()?;
         if matches!(parsed.statement, Statement::Prepare(..) | Statement::Execute(..)) {
             return Err(Error::unsupported("PREPARE or EXECUTE in a prepared statement"));
         }
         self.describe(&parsed)?;
-        self.named.insert(name.to_owned(), text);
+        self.named.insert(name.to_owned(), (text, dialect));
         Ok(())
     }
 
@@ -42,8 +43,8 @@ impl Session {
         request: Request<'_>,
         sink: &mut dyn Sink,
     ) -> Result<Done> {
-        let text = self.named.get(name).ok_or_else(|| unknown(name))?;
-        let parsed = Script::new(text)?.only()?;
+        let (text, dialect) = self.named.get(name).ok_or_else(|| unknown(name))?;
+        let parsed = Script::in_dialect(text, *dialect)?.only()?;
         let values =
             values.iter().map(|value| self.evaluate(value, request).map(|it| it.to_public()));
         let values = values.collect::<Result<Vec<_>>>()?;

@@ -4,11 +4,11 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::names::{charset_of, connection_collation, default_collation};
-use crate::datum::{Collation, PACKET_BYTES_MAX, Value, Zone};
+use crate::datum::{Charset, Collation, PACKET_BYTES_MAX, Value, Zone};
 use crate::error::{Result, bail, error};
 use crate::mode::{self, SqlMode};
 use crate::store::Isolation;
+use crate::syntax::Dialect;
 
 /// The version that clients are told. They choose their dialect by its first part.
 pub(crate) const VERSION: &str = concat!("8.4.0-tinysql-", env!("CARGO_PKG_VERSION"));
@@ -192,12 +192,10 @@ impl Variables {
         }
         // Each of these two follows the other.
         let linked = match name {
-            "character_set_connection" => {
-                Some(("collation_connection", default_collation(&value.to_text()).into()))
-            }
-            "collation_connection" => {
-                Some(("character_set_connection", charset_of(&value.to_text()).into()))
-            }
+            "character_set_connection" => Charset::named(&value.to_text())
+                .map(|it| ("collation_connection", Collation::default_of(it).name().into())),
+            "collation_connection" => Collation::named(&value.to_text())
+                .map(|it| ("character_set_connection", it.charset().name().into())),
             _ => None,
         };
         self.0.extend(
@@ -235,13 +233,16 @@ impl Variables {
 
     /// Returns the collation of literals.
     pub(super) fn collation(&self) -> Collation {
-        let set =
-            self.0.get("collation_connection").and_then(|it| connection_collation(&it.to_text()));
-        set.unwrap_or_default().0
+        let set = self.0.get("collation_connection").and_then(|it| Collation::named(&it.to_text()));
+        set.unwrap_or_default()
     }
 
     pub(super) fn zone(&self) -> Zone {
         self.0.get("time_zone").and_then(|it| Zone::named(&it.to_text())).unwrap_or(Zone::UTC)
+    }
+
+    pub(crate) fn dialect(&self) -> Dialect {
+        Dialect::new(&self.text("sql_mode"))
     }
 
     pub(super) fn mode(&self) -> SqlMode {
@@ -314,8 +315,8 @@ impl Domain {
                 .find(|it| it.eq_ignore_ascii_case(if text == "UTF8" { "utf8mb3" } else { &text }))
                 .map(|it| (*it).into())
                 .ok_or_else(|| invalid(&words.join(", "))),
-            Text(_) if name == "collation_connection" => connection_collation(&text)
-                .map(|it| it.1.into())
+            Text(_) if name == "collation_connection" => Collation::named(&text)
+                .map(|it| it.name().into())
                 .ok_or_else(|| invalid("a name from SHOW COLLATION")),
             Text(_) if name == "time_zone" => match Zone::named(&text) {
                 Some(_) if ["UTC", "SYSTEM"].contains(&&*text) => Ok(text.into()),

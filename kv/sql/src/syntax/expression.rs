@@ -3,14 +3,14 @@
 use super::ast::{Arithmetic, Comparison, Expr};
 use super::lexer::Token;
 use super::parser::Parser;
-use crate::datum::charset::from_latin1;
 use crate::datum::{Charset, Collation, Length, Type, Value};
 use crate::error::{Result, error};
 
 /// Precedence of the operators that bind more tightly than comparisons, from the loosest.
 const BITWISE_OR: u8 = 1;
 const ADDITIVE: u8 = 4;
-const UNARY: u8 = 7;
+const CONCATENATION: u8 = 7;
+const UNARY: u8 = 8;
 
 enum Infix {
     Arithmetic(Arithmetic),
@@ -23,7 +23,8 @@ impl Parser<'_> {
         if let (Token::Literal(_), Token::Symbol("," | ")")) = (self.peek(0), self.peek(1)) {
             return self.literal().map(Expr::Literal);
         }
-        self.nested(|parser| parser.connected(&["OR", "||"], Expr::Or, Self::exclusive_or))
+        let or: &[&str] = if self.dialect.pipes_concatenate { &["OR"] } else { &["OR", "||"] };
+        self.nested(|parser| parser.connected(or, Expr::Or, Self::exclusive_or))
     }
 
     fn connected(
@@ -127,8 +128,9 @@ impl Parser<'_> {
     }
 
     fn binary(&mut self, precedence_min: u8) -> Result<Expr> {
-        let mut left = self.unary()?;
+        let (start, mut left) = (self.at, self.unary()?);
         while let Some((precedence, infix)) = self.infix().filter(|it| it.0 >= precedence_min) {
+            let operator = self.at;
             self.at += 1;
             self.deepen()?;
             left = match infix {
@@ -143,6 +145,9 @@ impl Parser<'_> {
                 }
                 Infix::Function(name) => Expr::call(name, [left, self.binary(precedence + 1)?]),
             };
+            if precedence == CONCATENATION {
+                self.concatenations.insert(operator, start..self.at);
+            }
         }
         Ok(left)
     }
@@ -157,6 +162,9 @@ impl Parser<'_> {
             Token::Symbol("*") => (5, Infix::Arithmetic(Arithmetic::Multiply)),
             Token::Symbol("/") => (5, Infix::Arithmetic(Arithmetic::Divide)),
             Token::Symbol("^") => (6, Infix::Function("^")),
+            Token::Symbol("||") if self.dialect.pipes_concatenate => {
+                (CONCATENATION, Infix::Function("concat"))
+            }
             _ if self.is_at("DIV") => (5, Infix::Arithmetic(Arithmetic::IntegerDivide)),
             _ if self.is_at("%") || self.is_at("MOD") => {
                 (5, Infix::Arithmetic(Arithmetic::Remainder))
@@ -240,8 +248,10 @@ impl Parser<'_> {
                 Expr::Literal(temporal_literal(word, &self.literal()?)?)
             }
             "_binary" if is_at_literal => Expr::Introduced(Type::BYTES.cast(self.literal()?)),
+            // It names the encoding of the bytes that follow.
             "_latin1" if is_at_literal => {
-                Expr::Introduced(from_latin1(&self.literal()?.to_bytes()).into())
+                let collation = Collation::default_of(Charset::Latin1);
+                Expr::Introduced(Value::decoded(&self.literal()?.to_bytes(), collation))
             }
             _ if is_at_literal
                 && let Some(charset) = word.strip_prefix('_').and_then(Charset::named) =>

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::Dialect;
 use crate::datum::{Value, number};
 use crate::error::{Error, Result, bail, error};
 
@@ -21,7 +22,7 @@ const SYMBOLS: [&str; 33] = [
 pub(super) enum Token<'a> {
     /// A keyword or a name.
     Word(&'a str),
-    /// A name in backticks.
+    /// A name in backticks, or in double quotes under `ANSI_QUOTES`.
     Quoted(String),
     Literal(Value),
     Symbol(&'static str),
@@ -29,8 +30,17 @@ pub(super) enum Token<'a> {
 }
 
 /// Returns the tokens with their positions. The last one is [`Token::End`].
-pub(super) fn tokenize(text: &[u8]) -> Result<Vec<(Token<'_>, Range<usize>)>> {
-    let (mut tokens, mut at, mut is_in_comment) = (Vec::new(), 0, false);
+pub(super) fn tokenize(text: &[u8], dialect: Dialect) -> Result<Vec<(Token<'_>, Range<usize>)>> {
+    tokenize_from(text, 0, dialect)
+}
+
+/// The same from a position on, which is not within a comment.
+pub(super) fn tokenize_from(
+    text: &[u8],
+    mut at: usize,
+    dialect: Dialect,
+) -> Result<Vec<(Token<'_>, Range<usize>)>> {
+    let (mut tokens, mut is_in_comment) = (Vec::new(), false);
     while at < text.len() {
         let rest = &text[at..];
         at += match rest {
@@ -58,8 +68,12 @@ pub(super) fn tokenize(text: &[u8]) -> Result<Vec<(Token<'_>, Range<usize>)>> {
                 bail!(TooComplex, "The statement has more than {TOKENS_MAX} tokens; split it")
             }
             _ => {
-                let (token, len) = token(rest).ok_or_else(|| syntax_error(text, at))?;
-                tokens.push((token, at..at + len));
+                let (token, len) = token(rest, dialect).ok_or_else(|| syntax_error(text, at))?;
+                // The word is reserved, so it is a name only after one of these.
+                let is_float = dialect.real_is_float
+                    && matches!(token, Token::Word(word) if word.eq_ignore_ascii_case("real"))
+                    && !matches!(tokens.last(), Some((Token::Symbol("." | "@"), _)));
+                tokens.push((if is_float { Token::Word("FLOAT") } else { token }, at..at + len));
                 len
             }
         };
@@ -86,17 +100,19 @@ fn executable_prefix(body: &[u8]) -> Option<usize> {
 }
 
 /// Returns the first token and its length.
-fn token(rest: &[u8]) -> Option<(Token<'_>, usize)> {
+fn token(rest: &[u8], dialect: Dialect) -> Option<(Token<'_>, usize)> {
     let word =
         run(rest, |byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'$' | 0x80..));
     let (value, len) = match rest {
-        [b'`', ..] => {
-            let (name, len) = quoted(rest)?;
+        [quote @ (b'`' | b'"'), ..] if *quote == b'`' || dialect.has_ansi_quotes => {
+            let (name, len) = quoted(rest, false)?;
             return Some((Token::Quoted(String::from_utf8(name).ok()?), len));
         }
-        [b'\'' | b'"', ..] => quoted(rest).map(|(bytes, len)| (Value::of_string(&bytes), len))?,
+        [b'\'' | b'"', ..] => {
+            quoted(rest, true).map(|(bytes, len)| (Value::of_string(&bytes), len))?
+        }
         [kind @ (b'x' | b'X' | b'b' | b'B' | b'n' | b'N'), b'\'', ..] => {
-            let (digits, len) = quoted(&rest[1..])?;
+            let (digits, len) = quoted(&rest[1..], true)?;
             (prefixed(*kind, &digits)?, 1 + len)
         }
         [b'0', kind @ (b'x' | b'b'), ..] => (prefixed(*kind, &rest[2..word])?, word),
@@ -136,7 +152,7 @@ fn prefixed(kind: u8, digits: &[u8]) -> Option<Value> {
 }
 
 /// Returns what stands between the quote with which `text` begins and its partner, and the length with both.
-fn quoted(text: &[u8]) -> Option<(Vec<u8>, usize)> {
+fn quoted(text: &[u8], has_escapes: bool) -> Option<(Vec<u8>, usize)> {
     let (quote, mut rest) = text.split_first()?;
     let mut content = Vec::new();
     loop {
@@ -145,7 +161,7 @@ fn quoted(text: &[u8]) -> Option<(Vec<u8>, usize)> {
                 return Some((content, text.len() - rest.len()));
             }
             byte if byte == quote => content.push(*rest.split_off_first()?),
-            b'\\' if *quote != b'`' => match *rest.split_off_first()? {
+            b'\\' if has_escapes => match *rest.split_off_first()? {
                 b'0' => content.push(0),
                 b'b' => content.push(8),
                 b'n' => content.push(b'\n'),

@@ -2,6 +2,7 @@
 
 use super::ast::{FileFormat, Load};
 use super::parser::Parser;
+use crate::datum::Charset;
 use crate::error::{Error, Result};
 
 impl Parser<'_> {
@@ -15,8 +16,11 @@ impl Parser<'_> {
         // A client cannot be stopped halfway, so without REPLACE duplicates are always ignored.
         let replace = !self.eat("IGNORE") && self.eat("REPLACE");
         let table = self.after("INTO TABLE", Self::table_name)?;
-        if self.eat_any(&["CHARACTER SET", "CHARSET"]) && !self.eat_binary() {
-            self.charset()?;
+        if self.eat_any(&["CHARACTER SET", "CHARSET"])
+            && !self.eat_binary()
+            && self.charset()? == Charset::Latin1
+        {
+            return Err(Error::unsupported("LOAD DATA from a file in latin1; convert it to UTF-8"));
         }
         let format = self.file_format()?;
         let fields =

@@ -1,11 +1,12 @@
 //! Expressions of the catalog in the style in which MySQL shows them, which tools parse.
 
+use super::Dialect;
 use super::lexer::{Token, tokenize};
 use crate::catalog::quote_name;
 
 /// Returns an expression with its columns in backticks, and its other words in lower case.
 pub(crate) fn normal_form(text: &str, is_column: impl Fn(&str) -> bool) -> String {
-    let Ok(tokens) = tokenize(text.as_bytes()) else { return text.to_owned() };
+    let Ok(tokens) = tokenize(text.as_bytes(), Dialect::default()) else { return text.to_owned() };
     let (mut normal, mut end) = (String::new(), usize::MAX);
     for [(token, span), (next, _)] in tokens.array_windows() {
         normal.extend((span.start > end).then_some(' '));
@@ -25,7 +26,7 @@ pub(crate) fn normal_form(text: &str, is_column: impl Fn(&str) -> bool) -> Strin
 
 /// Whether all of an expression is within one pair of parentheses.
 pub(crate) fn is_enclosed(text: &str) -> bool {
-    let tokens = tokenize(text.as_bytes()).unwrap_or_default();
+    let tokens = tokenize(text.as_bytes(), Dialect::default()).unwrap_or_default();
     let mut depth = 0;
     let closed = tokens.iter().position(|(token, _)| {
         depth += i32::from(*token == Token::Symbol("(")) - i32::from(*token == Token::Symbol(")"));

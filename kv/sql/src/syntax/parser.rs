@@ -1,9 +1,13 @@
 //! A cursor over tokens: [`Parser`]. The files beside this one add the grammar.
 
+use std::collections::BTreeMap;
+use std::iter::repeat_n;
 use std::ops::Range;
 
+use super::Dialect;
 use super::ast::{Locking, TableName};
-use super::lexer::{Token, syntax_error, tokenize};
+use super::lexer::{Token, syntax_error, tokenize, tokenize_from};
+use crate::catalog::quote_name;
 use crate::datum::Value;
 use crate::error::{Error, Result, bail};
 
@@ -27,6 +31,9 @@ const RESERVED: &[&str] = &[
 pub(super) struct Parser<'a> {
     text: &'a [u8],
     tokens: Vec<(Token<'a>, Range<usize>)>,
+    pub(super) dialect: Dialect,
+    /// The tokens of each concatenation by `||`, by the index of that operator.
+    pub(super) concatenations: BTreeMap<usize, Range<usize>>,
     /// Index of the next token.
     pub(super) at: usize,
     /// Depth of the current rule, and of the deepest node that it has built. A link pushes all of them down.
@@ -45,14 +52,16 @@ pub(super) struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    pub(super) fn new(text: &'a [u8]) -> Result<Parser<'a>> {
+    pub(super) fn new(text: &'a [u8], dialect: Dialect) -> Result<Parser<'a>> {
         if text.trim_ascii().is_empty() {
             bail!(EmptyQuery, "Query was empty");
         }
-        let tokens = tokenize(text)?;
+        let tokens = tokenize(text, dialect)?;
         Ok(Parser {
             text,
             tokens,
+            dialect,
+            concatenations: BTreeMap::new(),
             at: 0,
             depth: 0,
             deepest: 0,
@@ -66,7 +75,17 @@ impl<'a> Parser<'a> {
     }
 
     pub(super) fn of_stored(text: &'a str) -> Result<Parser<'a>> {
-        Ok(Parser { is_stored: true, ..Parser::new(text.as_bytes())? })
+        Ok(Parser { is_stored: true, ..Parser::new(text.as_bytes(), Dialect::default())? })
+    }
+
+    /// Reads the rest of the text in a dialect. Call it between two statements.
+    pub(super) fn switch_to(&mut self, dialect: Dialect) -> Result<()> {
+        if dialect != self.dialect {
+            let start = self.tokens[..self.at].last().map_or(0, |(_, span)| span.end);
+            self.tokens.splice(self.at.., tokenize_from(self.text, start, dialect)?);
+            self.dialect = dialect;
+        }
+        Ok(())
     }
 
     /// Applies a rule that must consume all tokens.
@@ -122,7 +141,7 @@ impl<'a> Parser<'a> {
         tokens.first().zip(tokens.last()).map_or(0..0, |(first, last)| first.1.start..last.1.end)
     }
 
-    /// Applies a rule, and returns the text that it has consumed, to be parsed again later.
+    /// Applies a rule, and returns the text that it has consumed, to be parsed again later in the default dialect.
     pub(super) fn text_of<T>(
         &mut self,
         rule: impl FnOnce(&mut Self) -> Result<T>,
@@ -132,7 +151,28 @@ impl<'a> Parser<'a> {
         if self.parameters > parameters {
             return Err(Error::unsupported("parameters in this statement"));
         }
-        Ok(self.text_since(start).into_owned())
+        let (mut opened, mut closed) = (vec![0; self.at - start], vec![0; self.at - start]);
+        for tokens in self.concatenations.range(start..self.at).map(|it| it.1) {
+            opened[tokens.start - start] += 1;
+            closed[tokens.end - 1 - start] += 1;
+        }
+        let (mut text, mut copied) = (String::new(), self.span_since(start).start);
+        for (at, (token, span)) in self.tokens[start..self.at].iter().enumerate() {
+            text += &String::from_utf8_lossy(&self.text[copied..span.start]);
+            let needs_space = opened[at] > 0 && text.ends_with(char::is_alphanumeric);
+            text.extend(
+                needs_space.then_some(" ").into_iter().chain(repeat_n("CONCAT(", opened[at])),
+            );
+            text += &match token {
+                Token::Symbol("||") if self.dialect.pipes_concatenate => ",".into(),
+                Token::Quoted(name) => quote_name(name).into(),
+                Token::Word(word) => (*word).into(),
+                _ => String::from_utf8_lossy(&self.text[span.clone()]),
+            };
+            text.extend(repeat_n(")", closed[at]));
+            copied = span.end;
+        }
+        Ok(text)
     }
 
     /// Returns the number of keywords and symbols of a phrase, if the next tokens are these.

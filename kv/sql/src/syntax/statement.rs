@@ -15,6 +15,14 @@ use crate::error::{Error, Result};
 /// Maximum length of [`Parsed::summary`] in bytes.
 const SUMMARY_BYTES_MAX: usize = 1024;
 
+/// Dumps and migrations begin with these, and no stored program can exist.
+const DROPS_OF_PROGRAMS: [&str; 4] = [
+    "DROP PROCEDURE IF EXISTS",
+    "DROP FUNCTION IF EXISTS",
+    "DROP TRIGGER IF EXISTS",
+    "DROP EVENT IF EXISTS",
+];
+
 /// The number of statements that this process has parsed.
 static PARSED: AtomicU64 = AtomicU64::new(0);
 
@@ -88,6 +96,8 @@ impl Parser<'_> {
             || self.eat_any(&["FLUSH PRIVILEGES", "FLUSH TABLES", "FLUSH LOCAL TABLES"])
         {
             Statement::Nothing
+        } else if self.eat_any(&DROPS_OF_PROGRAMS) {
+            self.path().map(|_| Statement::Nothing)?
         } else {
             self.refuse(&["CALL", "XA", "CHECKSUM", "REPAIR", "FLUSH", "HANDLER", "TABLE"])?;
             Statement::Define(Box::new(self.definition()?))

@@ -4,6 +4,7 @@
 //! only where a parameter means the same: as an operand of a comparison or a sum after `WHERE` or `SET`, and as a whole
 //! value in the rows of `INSERT`. Elsewhere it may name a column of the result, a position, or a part of a type.
 
+use super::Dialect;
 use super::lexer::{Token, tokenize};
 use crate::datum::Value;
 use crate::value;
@@ -28,8 +29,8 @@ enum Clause {
 impl Template {
     /// Returns `None` unless the text is one short statement without parameters or subqueries that reads or writes rows,
     /// or that begins or ends a transaction.
-    pub(crate) fn of(text: &[u8]) -> Option<Template> {
-        let tokens = tokenize(Some(text).filter(|it| it.len() <= TEXT_BYTES_MAX)?).ok()?;
+    pub(crate) fn of(text: &[u8], dialect: Dialect) -> Option<Template> {
+        let tokens = tokenize(Some(text).filter(|it| it.len() <= TEXT_BYTES_MAX)?, dialect).ok()?;
         let kinds = [
             "SELECT", "UPDATE", "DELETE", "INSERT", "REPLACE", "BEGIN", "START", "COMMIT",
             "ROLLBACK",

@@ -26,7 +26,8 @@ def answer(cursor: pymysql.cursors.Cursor, statement: str) -> list[str]:
 
 for path in sys.argv[2:]:
     cursor = pymysql.connect(host="127.0.0.1", port=int(sys.argv[1]), user="root", autocommit=True, conv={},
-                             use_unicode=False, collation="utf8mb4_0900_ai_ci").cursor()
+                             use_unicode=False, collation="utf8mb4_0900_ai_ci",
+                             client_flag=pymysql.constants.CLIENT.MULTI_STATEMENTS).cursor()
     for statement in ("DROP DATABASE IF EXISTS test", "CREATE DATABASE test COLLATE utf8mb4_0900_ai_ci", "USE test"):
         cursor.execute(statement)
     lines = []

@@ -13,20 +13,27 @@ TABLES = {
     "unicode_520_ci": UCA.format("5.2.0"),
     "unicode_ci": UCA.format("4.0.0"),
     "general_ci": "one for each character of the Basic Multilingual Plane",
+    **{f"latin1_{it}": "one for each character" for it in ("swedish_ci", "general_ci", "general_cs", "bin")},
 }
 QUERY = """WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 255)
-    SELECT code, HEX(WEIGHT_STRING(CONVERT(CHAR(code USING utf32) USING utf8mb4) COLLATE utf8mb4_{}))
+    SELECT code, HEX(WEIGHT_STRING(CONVERT(CHAR(code USING utf32) USING {}) COLLATE {}))
     FROM (SELECT %s * 65536 + a.i * 256 + b.i AS code FROM n a, n b) codes
     WHERE code NOT BETWEEN 0xd800 + 0 AND 0xdfff + 0 ORDER BY code"""
 
 
+def collation(name: str) -> str:
+    return name if name.startswith("latin1") else f"utf8mb4_{name}"
+
+
 def characters(name: str) -> Iterator[tuple[int, Levels]]:
     """Yields each code point with its weights: a list for each level."""
-    for plane in range(17):
-        cursor.execute(QUERY.format(name), (plane,))
+    charset = collation(name).split("_")[0]
+    planes, width = (1, 2) if charset == "latin1" else (17, 4)
+    for plane in range(planes):
+        cursor.execute(QUERY.format(charset, collation(name)), (plane,))
         for code, digits in cursor.fetchall():
             levels: Levels = [[]]
-            for weight in (int(digits[at : at + 4], 16) for at in range(0, len(digits), 4)):
+            for weight in (int(digits[at : at + width], 16) for at in range(0, len(digits), width)):
                 if weight == 0 and name == "0900_as_cs":
                     levels.append([])
                 else:
@@ -50,7 +57,7 @@ for name, origin in TABLES.items():
         runs.append((code, [0, 1], levels))
     with open(f"{sys.argv[2]}/{name}.txt", "w") as file:
         file.write(f"# @{'generated'} by testdata/mysql/weights.py. Stored keys contain these weights: never change them.\n")
-        file.write(f"# The weights of utf8mb4_{name}: {origin}.\n")
+        file.write(f"# The weights of {collation(name)}: {origin}.\n")
         for first, steps, levels in runs:
             weights = "/".join(",".join(f"{it:x}" for it in level) for level in levels)
             file.write(f"{first:x}{'=+'[steps[0]]}{weights}\n")

@@ -84,14 +84,17 @@ def dates(rng: random.Random, _: Describe) -> Iterator[Step]:
 
 UTF8MB4 = [f"utf8mb4_{it}" for it in choices("""0900_ai_ci; 0900_as_ci; 0900_as_cs; 0900_bin; bin; general_ci;
     unicode_ci; unicode_520_ci""")]
-COLLATIONS = UTF8MB4 + choices("utf8mb3_general_ci; utf8mb3_unicode_ci; utf8mb3_bin; ascii_general_ci; ascii_bin")
+COLLATIONS = UTF8MB4 + choices("""utf8mb3_general_ci; utf8mb3_unicode_ci; utf8mb3_bin; ascii_general_ci; ascii_bin;
+    latin1_swedish_ci; latin1_general_ci; latin1_general_cs; latin1_bin""")
 ASCII = strings("| |a|A|a |ab|Ab|a b|a-b|a_b|b|B|e|E|i|I|ss|SS|ae|z|Z|10|9|resume|strasse")
 LETTERS = strings("á|Ä|ä|å|æ|é|É|e\u0301|ß|Straße|résumé|ı|İ|ñ|ø|œ|мой|мои|МОЙ|ё|е|σ|ς|Σ|あ|ア|日本|ａ|ﬁ")
+LATIN1 = strings("á|Ä|ä|å|æ|é|É|ß|Straße|résumé|ñ|ø|œ|ü|y|ÿ|€|š|Š")
 EMOJI = strings("😀|😁|a😀")
 
 
 def collated(collation: str) -> Type:
-    repertoire = {"ascii": ASCII, "utf8mb3": ASCII + LETTERS, "utf8mb4": ASCII + LETTERS + EMOJI}
+    repertoire = {"ascii": ASCII, "latin1": ASCII + LATIN1, "utf8mb3": ASCII + LETTERS,
+                  "utf8mb4": ASCII + LETTERS + EMOJI}
     return Type(f"VARCHAR(20) COLLATE {collation}", "text", repertoire[collation.split("_")[0]])
 
 

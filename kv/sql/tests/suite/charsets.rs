@@ -33,7 +33,9 @@ fn results_are_converted_and_statements_are_never_misread() {
 fn other_character_sets_and_collations_are_refused() {
     let mut session = Stores::new(4).connect();
     for (statement, number) in [
-        ("CREATE TABLE t (s TEXT) CHARSET latin1", 1235),
+        ("CREATE TABLE t (s TEXT) CHARSET latin2", 1235),
+        ("CREATE TABLE t (s TEXT COLLATE latin1_german2_ci)", 1235),
+        ("LOAD DATA LOCAL INFILE 'f' INTO TABLE t CHARACTER SET latin1", 1235),
         ("CREATE TABLE t (s TEXT CHARACTER SET gbk)", 1235),
         ("CREATE TABLE t (s TEXT COLLATE utf8mb4_turkish_ci)", 1235),
         ("CREATE DATABASE d COLLATE utf8mb4_sv_0900_ai_ci", 1235),

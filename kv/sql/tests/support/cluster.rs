@@ -280,7 +280,8 @@ pub fn execute(session: &mut Session, text: &str) -> sql::Result<(Rows, sql::Don
     let mut script = Script::new(text.as_bytes())?;
     loop {
         let mut rows = Rows::default();
-        let done = session.execute(&script.next_statement()?, &[], &mut rows)?;
+        let parsed = session.parse_next(&mut script)?;
+        let done = session.execute(&parsed, &[], &mut rows)?;
         if script.is_finished() {
             return Ok((rows, done));
         }
