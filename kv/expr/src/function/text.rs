@@ -151,7 +151,9 @@ pub(super) static ALL: &[Function] = &[
         ok(BASE64_STANDARD.decode(a[0].to_text().split_ascii_whitespace().collect::<String>()).ok())
     }),
     Strict
-        .of("inet_aton", 1..=1, INT, |a| ok(a[0].to_text().parse::<Ipv4Addr>().ok().map(u32::from)))
+        .of("inet_aton", 1..=1, UNSIGNED, |a| {
+            ok(a[0].to_text().parse::<Ipv4Addr>().ok().map(u32::from))
+        })
         .warning_if(IS_NULL),
     Strict
         .of("inet_ntoa", 1..=1, TEXT, |a| {

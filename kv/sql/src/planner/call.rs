@@ -56,7 +56,13 @@ impl Planner<'_> {
         let mut arguments = self.arguments(call)?;
         if let Some(value) = self.session_function(name, &arguments) {
             self.environment.dependencies.note_transient();
-            return Ok(constant(value, Strength::System));
+            let value = constant(value, Strength::System);
+            let is_unsigned = matches!(name, "last_insert_id" | "connection_id");
+            return Ok(if is_unsigned {
+                Expr::Cast(Box::new(value), Type::UNSIGNED)
+            } else {
+                value
+            });
         }
         if let Some(function) = Function::named(name) {
             self.random_calls += usize::from(function.is_volatile() && !function.needs_session());

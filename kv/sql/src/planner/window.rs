@@ -37,12 +37,12 @@ impl Planner<'_> {
             (_, 1, Some(function)) if function != Aggregate::JsonObject => {
                 (function.result_type(&argument(0)), WindowFunction::Aggregate(function))
             }
-            ("row_number", 0, _) => (Type::INT, WindowFunction::RowNumber),
-            ("rank", 0, _) => (Type::INT, WindowFunction::Rank),
-            ("dense_rank", 0, _) => (Type::INT, WindowFunction::DenseRank),
+            ("row_number", 0, _) => (Type::UNSIGNED, WindowFunction::RowNumber),
+            ("rank", 0, _) => (Type::UNSIGNED, WindowFunction::Rank),
+            ("dense_rank", 0, _) => (Type::UNSIGNED, WindowFunction::DenseRank),
             ("percent_rank", 0, _) => (Type::Double, WindowFunction::PercentRank),
             ("cume_dist", 0, _) => (Type::Double, WindowFunction::CumeDist),
-            ("ntile", 1, _) => (Type::INT, WindowFunction::Ntile),
+            ("ntile", 1, _) => (Type::UNSIGNED, WindowFunction::Ntile),
             ("lag", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(-1)),
             ("lead", 1..=3, _) => (argument(0).unify(&argument(2)), WindowFunction::Shift(1)),
             ("first_value", 1, _) | ("nth_value", 2, _) => (argument(0), WindowFunction::NthValue),

@@ -1,4 +1,4 @@
-//! Results of `SHOW` that the scripts cannot hold: names of columns, and figures of the server.
+//! Results that the scripts cannot hold: names and types of columns, and figures of the server.
 
 use crate::cluster::{Stores, execute, on_thread, run};
 
@@ -24,5 +24,22 @@ fn the_status_has_the_figures_that_clients_expect() {
             run(&mut session, "SHOW GLOBAL STATUS LIKE 'Opened_tables'"),
             "Opened_tables | 0"
         );
+    });
+}
+
+/// Drivers such as sqlx refuse to read a signed column into an unsigned variable.
+#[test]
+fn ids_and_ranks_are_unsigned() {
+    on_thread(|| {
+        let mut session = Stores::new(1).connect();
+        let query = "SELECT LAST_INSERT_ID(), CONNECTION_ID(), ROW_NUMBER() OVER (), RANK() OVER (), \
+                     DENSE_RANK() OVER (), NTILE(2) OVER (), INET_ATON('1.2.3.4')";
+        for column in execute(&mut session, query).unwrap().0.columns {
+            assert_eq!(column.ty, sql::Type::Unsigned(64), "{}", column.name);
+        }
+        execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY)").unwrap();
+        let mut explain =
+            |id| run(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE id = {id}"));
+        assert_eq!(explain("LAST_INSERT_ID()").lines().last(), explain("0").lines().last());
     });
 }
