@@ -252,8 +252,8 @@ impl SqlProgram {
             self.connection.query(&update).await?;
             self.hold_locks().await;
         }
-        // Under locks, the changed rows are newer than the snapshot of the others.
-        let steps = if locks { Vec::new() } else { vec![self.balances(self.any_total()).await?] };
+        // Under locks, this read takes the snapshot. An earlier one would miss transfers that the changed rows include.
+        let steps = vec![self.balances(self.any_total()).await?];
         self.commit("COMMIT", steps, locks).await
     }
 
