@@ -22,6 +22,7 @@ mod statement;
 mod template;
 
 use crate::error::{Result, public};
+pub(crate) use charset::old_collation;
 pub(crate) use dialect::Dialect;
 pub(crate) use normal::{is_enclosed, normal_form};
 use parser::Parser;

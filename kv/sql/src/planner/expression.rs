@@ -8,11 +8,12 @@ use super::operand::{
 use super::quotient::{is_rounding, unrounded};
 use super::scope::Scope;
 use super::{Planner, folding};
-use crate::datum::{Collation, Context, Type, Value};
+use crate::datum::{Charset, Collation, Context, Type, Value};
 use crate::error::{Result, bail};
 use crate::function::arithmetic;
 use crate::plan::Expr;
 use crate::syntax::ast::{self, Arithmetic, Comparison, Strength};
+use crate::syntax::old_collation;
 
 impl Planner<'_> {
     /// Plans an expression whose values are exactly of its type.
@@ -140,9 +141,11 @@ impl Planner<'_> {
     fn collated(&mut self, operand: &ast::Expr, collation: Collation) -> Result<Expr> {
         let operand = self.expr(operand)?;
         // Stored views and checks were accepted by the rules of their time.
-        if self.view.is_none() && !self.is_in_catalog {
-            collation::check_charset(&operand, collation)?;
-        }
+        let collation = match collation::check_charset(&operand, collation) {
+            Err(error) if self.view.is_none() && !self.is_in_catalog => return Err(error),
+            Err(_) if collation.charset() == Charset::Latin1 => old_collation(collation.name()),
+            _ => collation,
+        };
         Ok(collate(operand, collation, Strength::Explicit))
     }
 

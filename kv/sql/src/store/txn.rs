@@ -264,6 +264,7 @@ impl Txn {
         if self.assumed_catalog.take_if(is_outdated).is_none() {
             return Ok(false);
         }
+        self.is_fresh = false;
         self.choose_snapshot(true).map(|()| true)
     }
 

@@ -16,8 +16,7 @@ impl Parser<'_> {
     /// Parses the name of a collation.
     pub(super) fn collation(&mut self) -> Result<Collation> {
         let name = self.word()?.to_ascii_lowercase();
-        let substitute = if name.ends_with("_ci") { Collation::Legacy } else { Collation::Binary };
-        let collation = Collation::named(&name).or(self.is_stored.then_some(substitute));
+        let collation = Collation::named(&name).or(self.is_stored.then(|| old_collation(&name)));
         collation.ok_or_else(|| {
             Error::unsupported(&format!("the collation '{name}'; see SHOW COLLATION"))
         })
@@ -32,6 +31,11 @@ impl Parser<'_> {
         }
         is_binary
     }
+}
+
+/// Returns the collation that version 0.1.0 used for any name in lower case.
+pub(crate) fn old_collation(name: &str) -> Collation {
+    if name.ends_with("_ci") { Collation::Legacy } else { Collation::Binary }
 }
 
 /// Returns the collation that a `CHARACTER SET` and a `COLLATE` clause choose together.

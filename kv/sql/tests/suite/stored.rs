@@ -171,7 +171,8 @@ fn keys_keep_the_old_order_of_text_until_the_table_is_converted() {
             "Straße\nмои\nмой",
         ),
         ("CHECK TABLE words", "test.words | check | status | OK"),
-        // Its check names a collation that is refused now.
+        // Its check names a collation of latin1, which meant no character set then.
+        ("BEGIN; INSERT INTO users (id, mail) VALUES (9, 'я'); ROLLBACK", ""),
         (
             "INSERT INTO users (mail) VALUES ('x')",
             "error 3819: Check constraint 'users_chk_1' is violated.",
