@@ -24,7 +24,7 @@ mod template;
 use crate::error::{Result, public};
 pub(crate) use charset::old_collation;
 pub(crate) use dialect::Dialect;
-pub(crate) use normal::{is_enclosed, normal_form};
+pub(crate) use normal::{is_enclosed, normal_form, requoted};
 use parser::Parser;
 pub(crate) use template::Template;
 

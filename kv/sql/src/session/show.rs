@@ -49,14 +49,15 @@ impl Session {
                 self.query(syntax::query(&query)?, Request::default())?
             }
             Show::CreateTable(name) => {
-                let (catalog, dialect) = (catalog()?, self.variables.dialect());
+                let catalog = catalog()?;
+                let shown = |text| syntax::requoted(text, self.variables.dialect());
                 let name = self.visible(&catalog, name)?;
                 match catalog.views.get(&name).filter(|_| !self.temporary.contains_key(&name)) {
                     Some(view) => one_row(
                         &["View", "Create View", "character_set_client", "collation_connection"],
                         &[
                             &name.table,
-                            &dialect.requote(describe::create_view(view, &catalog)),
+                            &shown(describe::create_view(view, &catalog)),
                             view.collation.charset().name(),
                             view.collation.name(),
                         ],
@@ -65,7 +66,7 @@ impl Session {
                         &["Table", "Create Table"],
                         &[
                             &name.table,
-                            &dialect.requote(describe::create_table(
+                            &shown(describe::create_table(
                                 self.temporary
                                     .get(&name)
                                     .map_or_else(|| catalog.table(&name), Ok)?,
@@ -79,7 +80,7 @@ impl Session {
                 self.check_database(name)?;
                 let collation = catalog()?.database(name).unwrap_or_default();
                 let text = describe::create_database(name, collation, *is_optional);
-                let text = self.variables.dialect().requote(text);
+                let text = syntax::requoted(text, self.variables.dialect());
                 one_row(&["Database", "Create Database"], &[name, &text])
             }
             Show::Grants(name) => {

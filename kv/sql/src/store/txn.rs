@@ -335,8 +335,8 @@ impl Txn {
 
     /// Fails if the transaction has written a table under another definition. The first plain read fixes its snapshot.
     pub(crate) fn will_read(&mut self, table: &Table) -> Result<()> {
-        if self.wanted.is_none() {
-            self.plain_ts.get_or_insert(self.read_ts);
+        if self.wanted.is_none() && self.plain_ts.is_none() {
+            self.plain_ts = Some(self.read_ts);
         }
         let is_outdated = |it: &&Arc<Table>| {
             (it.id == table.id || it.name == table.name)

@@ -1,8 +1,9 @@
-//! Expressions of the catalog in the style in which MySQL shows them, which tools parse.
+//! Expressions and definitions of the catalog in the style in which MySQL shows them, which tools parse.
 
 use super::Dialect;
 use super::lexer::{Token, tokenize};
 use crate::catalog::quote_name;
+use crate::datum::Value;
 
 /// Returns an expression with its columns in backticks, and its other words in lower case.
 pub(crate) fn normal_form(text: &str, is_column: impl Fn(&str) -> bool) -> String {
@@ -33,4 +34,23 @@ pub(crate) fn is_enclosed(text: &str) -> bool {
         depth == 0
     });
     closed.is_some_and(|at| at > 0 && at + 2 == tokens.len())
+}
+
+/// Returns a definition that is in the default dialect with the quotes of another.
+pub(crate) fn requoted(text: String, dialect: Dialect) -> String {
+    let tokens = dialect.has_ansi_quotes.then(|| tokenize(text.as_bytes(), Dialect::default()));
+    let Some(Ok(tokens)) = tokens else { return text };
+    let (mut shown, mut copied) = (String::new(), 0);
+    for (token, span) in tokens {
+        let replacement = match token {
+            Token::Quoted(name) => format!("\"{}\"", name.replace('"', "\"\"")),
+            Token::Literal(Value::Text(string, _)) if text[span.clone()].starts_with('"') => {
+                format!("'{}'", string.replace('\\', "\\\\").replace('\'', "''"))
+            }
+            _ => continue,
+        };
+        shown.extend([&text[copied..span.start], &replacement]);
+        copied = span.end;
+    }
+    shown + &text[copied..]
 }
