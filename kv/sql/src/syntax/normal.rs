@@ -3,7 +3,7 @@
 use super::Dialect;
 use super::lexer::{Token, tokenize};
 use crate::catalog::quote_name;
-use crate::datum::Value;
+use crate::datum::{Value, quote};
 
 /// Returns an expression with its columns in backticks, and its other words in lower case.
 pub(crate) fn normal_form(text: &str, is_column: impl Fn(&str) -> bool) -> String {
@@ -45,7 +45,7 @@ pub(crate) fn requoted(text: String, dialect: Dialect) -> String {
         let replacement = match token {
             Token::Quoted(name) => format!("\"{}\"", name.replace('"', "\"\"")),
             Token::Literal(Value::Text(string, _)) if text[span.clone()].starts_with('"') => {
-                format!("'{}'", string.replace('\\', "\\\\").replace('\'', "''"))
+                quote(&string)
             }
             _ => continue,
         };

@@ -15,7 +15,7 @@ use proto::txn::ReadPoint;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 use crate::catalog;
-use crate::error::{Error, Kind, Result, error};
+use crate::error::{Error, Kind, Result};
 use crate::store::Store;
 
 /// Duration of a lease in milliseconds.
@@ -209,7 +209,7 @@ impl Lease {
             let mut timestamp = || words.next()?.parse().ok().map(Timestamp);
             Some(Lease { session, since: timestamp()?, until: timestamp()? })
         };
-        let damaged = || error!(Internal, "The stored lease of a named lock is damaged");
+        let damaged = || Error::corrupt("the lease of a named lock");
         stored.map(|it| parse(it).ok_or_else(damaged)).transpose()
     }
 }
