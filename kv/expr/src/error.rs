@@ -197,6 +197,7 @@ kinds! {
     UnknownTimeZone = 1298 "HY000" is InvalidSetting,
     NoData = 1329 "02000" is SubqueryRows,
     InvalidView = 1356 "HY000" is UnknownColumn,
+    EmptyKeyPart = 1391 "HY000" is WrongArguments,
     RowIsReferenced = 1451 "23000" is CheckViolated,
     NoReferencedRow = 1452 "23000" is CheckViolated,
     IndexNeeded = 1553 "HY000" is CannotDrop,

@@ -126,7 +126,7 @@ impl Parent {
         let index = table
             .indexes
             .iter()
-            .position(|it| it.is_unique && it.is_public() && it.columns == columns);
+            .position(|it| it.is_unique && it.is_searchable() && it.columns == columns);
         if index.is_none() && table.primary_key != columns {
             bail!(
                 NoParentKey,

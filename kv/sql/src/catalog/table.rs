@@ -104,10 +104,15 @@ pub(crate) struct Index {
     pub(crate) styles: Vec<PartStyle>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) comment: String,
+    /// Whether it holds only the declared prefixes of values. Such an index enforces a unique or primary key on prefixes,
+    /// and has the name of that key. Queries read the key itself.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cut: bool,
 }
 
-/// How a column of an index was declared. That is only shown: keys hold whole values, and are read in either direction.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+/// How a column of an index was declared. Keys are read in either direction, and hold whole values unless they are
+/// [cut](Index::is_cut).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct PartStyle {
     /// The id of the column.
     pub(crate) column: u32,
@@ -162,13 +167,21 @@ impl Table {
     pub(crate) fn keys(&self) -> impl Iterator<Item = (&str, &[usize], bool)> {
         let primary =
             (!self.primary_key.is_empty()).then_some(("PRIMARY", &self.primary_key[..], true));
-        let mut indexes: Vec<&Index> = self.indexes.iter().filter(|it| it.is_public()).collect();
+        let mut indexes: Vec<&Index> =
+            self.indexes.iter().filter(|it| it.is_searchable()).collect();
         let has_nulls =
             |index: &Index| index.columns.iter().any(|at| !self.columns[*at].is_not_null);
-        indexes.sort_by_key(|it| (!it.is_unique, it.is_unique && has_nulls(it)));
+        indexes.sort_by_key(|it| {
+            (!it.is_unique, it.is_unique.then(|| (has_nulls(it), it.has_prefix())))
+        });
         primary
             .into_iter()
             .chain(indexes.into_iter().map(|it| (it.name.as_str(), &it.columns[..], it.is_unique)))
+    }
+
+    /// Returns the index that tells how a key was declared. The primary key has one only if it is on prefixes.
+    pub(crate) fn declaration(&self, key: &str) -> Option<&Index> {
+        self.indexes.iter().find(|it| it.name == key && it.is_public())
     }
 
     /// Returns the place of an index, or of the primary key, in the order in which a write passes the keys.
@@ -182,7 +195,7 @@ impl Table {
             .indexes
             .iter()
             .enumerate()
-            .filter(|(_, it)| it.is_public() && it.columns.starts_with(columns));
+            .filter(|(_, it)| it.is_searchable() && it.columns.starts_with(columns));
         let index = || fitting.min_by_key(|(_, it)| !it.is_unique).map(|it| it.0);
         if self.primary_key.starts_with(columns) { Some(None) } else { index().map(Some) }
     }
@@ -228,7 +241,10 @@ impl Table {
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
-        index.columns.iter().for_each(|at| self.append_cell(&mut entry, *at, &row[*at]));
+        for at in index.columns.iter().copied() {
+            let cut = index.is_cut.then(|| index.style(&self.columns[at]).cut(&row[at]));
+            self.append_cell(&mut entry, at, cut.as_ref().unwrap_or(&row[at]));
+        }
         if !index.constrains(row) {
             entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
         }
@@ -337,9 +353,33 @@ impl Column {
     }
 }
 
+impl PartStyle {
+    /// Returns the declared prefix of a value: characters of text, or bytes.
+    pub(crate) fn cut(self, value: &Value) -> Value {
+        match (value, self.prefix.map(|it| it as usize)) {
+            (Value::Text(text, collation), Some(len))
+                if let Some((end, _)) = text.char_indices().nth(len) =>
+            {
+                Value::Text(text[..end].into(), *collation)
+            }
+            (Value::Bytes(bytes), Some(len)) => Value::Bytes(bytes.slice(..len.min(bytes.len()))),
+            _ => value.clone(),
+        }
+    }
+}
+
 impl Index {
     pub(crate) fn is_public(&self) -> bool {
         matches!(self.state, IndexState::Public(_))
+    }
+
+    /// Whether rows can be found through it.
+    pub(crate) fn is_searchable(&self) -> bool {
+        self.is_public() && !self.is_cut
+    }
+
+    pub(crate) fn has_prefix(&self) -> bool {
+        self.styles.iter().any(|it| it.prefix.is_some())
     }
 
     /// Returns how a column of it was declared.

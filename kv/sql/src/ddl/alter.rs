@@ -59,7 +59,11 @@ impl Ddl<'_> {
         transition.follow(&*self.editor.store.current_catalog()?, &mut draft.table.clone())?;
         let altered = match changes {
             [] => return Ok(()),
-            _ if is_online && draft.table.columns == old.columns => {
+            // `DROP INDEX` can name the primary key, too.
+            _ if is_online
+                && draft.table.columns == old.columns
+                && draft.table.primary_key == old.primary_key =>
+            {
                 self.change_indexes(&old, &draft.table)
             }
             _ => self.change_frozen(&old, &draft, transition),

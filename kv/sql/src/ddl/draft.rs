@@ -4,10 +4,11 @@
 //! each old column or key can be named once. Positions, new keys and new checks name the new columns.
 
 mod keys;
+mod prefixes;
 
 use std::collections::{BTreeMap, HashSet};
 
-use crate::catalog::{Check, Column, Table};
+use crate::catalog::{Check, Column, PartStyle, Table};
 use crate::datum::{Collation, Length, Type};
 use crate::error::{Error, Kind, Result, bail, error};
 use crate::syntax::ast::{Change, ColumnCollation, Position};
@@ -26,6 +27,8 @@ pub(super) struct Draft {
     pub(super) needs_rebuild: bool,
     /// The names of the foreign keys that it adds.
     pub(super) added_keys: Vec<String>,
+    /// How the columns of the primary key were declared.
+    primary_styles: Vec<PartStyle>,
 }
 
 impl Draft {
@@ -36,7 +39,12 @@ impl Draft {
             next_id: None,
             needs_rebuild: false,
             added_keys: Vec::new(),
+            primary_styles: old
+                .declaration("PRIMARY")
+                .map(|it| it.styles.clone())
+                .unwrap_or_default(),
         };
+        draft.table.indexes.retain(|it| !it.is_cut);
         for change in changes {
             match change {
                 Change::AutoIncrement(next) => {
@@ -67,7 +75,9 @@ impl Draft {
         }
         changes.iter().try_for_each(|it| draft.add_constraint(it))?;
         draft.drop_implicit_indexes();
-        draft.validate().map(|()| draft)
+        draft.validate()?;
+        draft.add_cut_indexes(old);
+        Ok(draft)
     }
 
     /// Builds the new list of columns. The keys still have positions in the old one.
@@ -264,7 +274,9 @@ impl Draft {
             Change::PrimaryKey(_) if !table.primary_key.is_empty() => {
                 bail!(MultiplePrimaryKeys, "Multiple primary key defined")
             }
-            Change::PrimaryKey(names) => table.primary_key = key_columns(table, names)?,
+            Change::PrimaryKey(clause) => {
+                (table.primary_key, self.primary_styles) = keys::parts_of(table, clause)?
+            }
             Change::Index(clause) => keys::add_index(table, clause, false)?,
             Change::ForeignKey(clause) => return self.add_foreign_key(clause),
             Change::Check(check) => add_check(table, check),

@@ -33,7 +33,10 @@ pub(super) fn choose(
     wanted: Wanted<'_>,
 ) -> (Scan, bool) {
     let indexes = &source.table.indexes;
-    let is_readable = |at: &usize| matches!(indexes[*at].state, IndexState::Public(since) if since <= environment.read_ts);
+    let is_readable = |at: &usize| {
+        !indexes[*at].is_cut
+            && matches!(indexes[*at].state, IndexState::Public(since) if since <= environment.read_ts)
+    };
     let candidate = |index, conditions: &[&Expr]| {
         let mut scan = bounded(Scan::full(source, index), conditions);
         let direction = direction(&scan, wanted.order)

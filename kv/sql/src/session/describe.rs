@@ -225,7 +225,7 @@ fn column(table: &Table, column: &Column, zone: Zone) -> String {
 }
 
 fn key(table: &Table, name: &str, columns: &[usize]) -> String {
-    let index = table.indexes.iter().find(|it| it.name == name && it.is_public());
+    let index = table.declaration(name);
     let part = |column: &Column| {
         let style = index.map(|it| it.style(column)).unwrap_or_default();
         let text = match column.generated.as_ref().filter(|it| it.is_hidden) {
@@ -236,7 +236,9 @@ fn key(table: &Table, name: &str, columns: &[usize]) -> String {
         format!("{text}{prefix}{}", if style.is_descending { " DESC" } else { "" })
     };
     let parts = columns.iter().map(|at| part(&table.columns[*at])).collect::<Vec<_>>().join(",");
-    let Some(index) = index else { return format!("PRIMARY KEY ({parts})") };
+    let Some(index) = index.filter(|it| !it.is_cut) else {
+        return format!("PRIMARY KEY ({parts})");
+    };
     let comment = if index.comment.is_empty() {
         String::new()
     } else {

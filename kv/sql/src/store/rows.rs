@@ -65,7 +65,12 @@ impl Row {
     pub(crate) fn duplicate_error(&self, table: &Table, index: Option<&Index>) -> Error {
         let (name, columns) =
             index.map_or(("PRIMARY", &table.primary_key), |it| (&it.name, &it.columns));
-        let values: Vec<_> = columns.iter().map(|at| self.values[*at].to_text()).collect();
+        let declared = index.or_else(|| table.declaration(name));
+        let shown = |at: &usize| {
+            let style = declared.map(|it| it.style(&table.columns[*at])).unwrap_or_default();
+            style.cut(&self.values[*at]).to_text().into_owned()
+        };
+        let values: Vec<_> = columns.iter().map(shown).collect();
         error!(
             DuplicateEntry,
             "Duplicate entry '{:.192}' for key '{}.{name}'",

@@ -262,7 +262,7 @@ pub(crate) enum Change {
     DropColumn(String),
     RenameColumn(String, String),
     Default(String, Option<String>),
-    PrimaryKey(Vec<String>),
+    PrimaryKey(IndexClause),
     DropPrimaryKey,
     Index(IndexClause),
     ForeignKey(ForeignKeyClause),

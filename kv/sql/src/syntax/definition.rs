@@ -274,7 +274,8 @@ impl Parser<'_> {
     }
 
     fn column(&mut self, replaces: Option<String>, name: String) -> Result<Vec<Change>> {
-        let unique = || Change::Index(IndexClause::of(None, std::slice::from_ref(&name), true));
+        let whole = || IndexClause::of(None, std::slice::from_ref(&name), true);
+        let unique = || Change::Index(whole());
         let is_auto_increment = self.is_at("SERIAL");
         let (ty, limits) = self.data_type()?;
         let mut column =
@@ -293,7 +294,7 @@ impl Parser<'_> {
             } else if self.eat("COMMENT") {
                 column.comment = self.string()?;
             } else if self.eat_any(&["PRIMARY KEY", "KEY"]) {
-                changes.push(Change::PrimaryKey(vec![name.clone()]));
+                changes.push(Change::PrimaryKey(whole()));
             } else if self.eat_any(&["UNIQUE KEY", "UNIQUE"]) {
                 changes.push(unique());
             } else if self.eat("CONSTRAINT") || self.is_at("CHECK") {

@@ -18,14 +18,12 @@ impl Parser<'_> {
     }
 
     /// Parses the columns of a primary key.
-    pub(super) fn primary_key(&mut self) -> Result<Vec<String>> {
-        let parts = self.index(None, true)?.parts;
-        if parts.iter().any(|it| it.is_expression || it.prefix.is_some()) {
-            return Err(Error::unsupported(
-                "primary keys on an expression or on the prefix of a column",
-            ));
+    pub(super) fn primary_key(&mut self) -> Result<IndexClause> {
+        let clause = self.index(None, true)?;
+        if clause.parts.iter().any(|it| it.is_expression) {
+            return Err(Error::unsupported("primary keys on an expression"));
         }
-        Ok(parts.into_iter().map(|it| it.text).collect())
+        Ok(clause)
     }
 
     fn key_part(&mut self) -> Result<KeyPart> {

@@ -2,7 +2,7 @@
 
 use client::Timestamp;
 
-use super::{Draft, check_counts, check_name, index, key_columns};
+use super::{Draft, check_counts, check_name, index, key_columns, prefixes};
 use crate::catalog::{Action, Column, ForeignKey, Generated, Index, IndexState, PartStyle, Table};
 use crate::datum::Type;
 use crate::error::{Error, Result, bail};
@@ -109,24 +109,9 @@ impl Draft {
 }
 
 pub(super) fn add_index(table: &mut Table, clause: &IndexClause, is_implicit: bool) -> Result<()> {
-    let names: Vec<String> = clause.parts.iter().map(|part| column_for(table, part)).collect();
-    let (columns, mut styles) = (key_columns(table, &names)?, Vec::new());
-    for (column, part) in columns.iter().map(|at| &table.columns[*at]).zip(&clause.parts) {
-        let is_shorter = |prefix: &u32| match column.ty {
-            Type::Text(length, _) | Type::Bytes(length) => *prefix < length.limit(),
-            _ => column.ty == Type::Json,
-        };
-        let style = PartStyle {
-            column: column.id,
-            prefix: part.prefix.filter(is_shorter),
-            is_descending: part.is_descending,
-        };
-        if style.prefix.is_some() && clause.is_unique {
-            return Err(Error::unsupported("unique keys on the prefix of a column"));
-        }
-        styles.extend((style.prefix.is_some() || style.is_descending).then_some(style));
-    }
-    let stem = if clause.parts[0].is_expression { "functional_index" } else { &names[0] };
+    let (columns, styles) = parts_of(table, clause)?;
+    let stem =
+        if clause.parts[0].is_expression { "functional_index" } else { &clause.parts[0].text };
     let mut free =
         [stem.to_owned()].into_iter().chain((2..).map(|number| format!("{stem}_{number}")));
     // An index for a foreign key gives way to a later one on its columns.
@@ -146,8 +131,33 @@ pub(super) fn add_index(table: &mut Table, clause: &IndexClause, is_implicit: bo
         is_implicit,
         styles,
         comment: clause.comment.clone(),
+        is_cut: false,
     });
     Ok(())
+}
+
+/// Returns the positions of the columns of a key, and the styles of those that have one.
+pub(super) fn parts_of(
+    table: &mut Table,
+    clause: &IndexClause,
+) -> Result<(Vec<usize>, Vec<PartStyle>)> {
+    let names: Vec<String> = clause.parts.iter().map(|part| column_for(table, part)).collect();
+    let (columns, mut styles) = (key_columns(table, &names)?, Vec::new());
+    for (column, part) in columns.iter().map(|at| &table.columns[*at]).zip(&clause.parts) {
+        if clause.is_unique && part.prefix == Some(0) {
+            bail!(EmptyKeyPart, "Key part '{}' length cannot be 0", column.name);
+        }
+        if clause.is_unique && part.prefix.is_some() && column.ty == Type::Json {
+            return Err(Error::unsupported("unique keys on the prefix of a JSON column"));
+        }
+        let style = PartStyle {
+            column: column.id,
+            prefix: part.prefix.filter(|it| prefixes::is_shorter(*it, column)),
+            is_descending: part.is_descending,
+        };
+        styles.extend((style.prefix.is_some() || style.is_descending).then_some(style));
+    }
+    Ok((columns, styles))
 }
 
 /// Returns the name of the column of a key's part. An expression gets a hidden one, whose type is derived later.

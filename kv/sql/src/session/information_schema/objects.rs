@@ -188,7 +188,7 @@ pub(super) fn statistics(visible: &Visible<'_>) -> Rows {
     let mut rows = Vec::new();
     for table in &visible.tables {
         for (name, columns, is_unique) in table.keys() {
-            let index = table.indexes.iter().find(|it| it.name == name && it.is_public());
+            let index = table.declaration(name);
             for (column, number) in columns.iter().map(|at| &table.columns[*at]).zip(1..) {
                 let style = index.map(|it| it.style(column)).unwrap_or_default();
                 let source = column
