@@ -6,6 +6,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::resp::{Version, Writer};
 
 use crate::changes::Changes;
+use crate::dump;
 use crate::events::{self, Event};
 use crate::keys::{SWAP, other_database};
 use crate::layout::{self, DATABASES, Key};
@@ -92,6 +93,13 @@ impl Call {
     #[must_use]
     pub fn with_events(&self) -> Call {
         Call { has_events: true, ..self.clone() }
+    }
+
+    /// Returns the call for a clock that is ahead of the wall clock by `ms`; `None` unless it names a time of day.
+    #[must_use]
+    pub fn later(&self, ms: i64) -> Option<Call> {
+        let words = (self.spec.name == "restore").then(|| dump::later(&self.words, ms))??;
+        Some(Call { words, ..self.clone() })
     }
 
     /// Whether it cannot be sent to a region, as when it reads keys that it does not name.

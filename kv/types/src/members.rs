@@ -27,7 +27,7 @@ pub(crate) fn subkey(member: &[u8]) -> Bytes {
     joined([b"m", &hash(member).to_be_bytes()[..4], member])
 }
 
-fn from(position: u32) -> Span {
+pub(crate) fn from(position: u32) -> Span {
     Span::new([&b"m"[..], &position.to_be_bytes()].concat(), "n")
 }
 

@@ -109,7 +109,12 @@ pub fn assemble(
     patch.ok_or_else(|| format!("a {} cannot be empty", kind.name()))
 }
 
-fn write(space: &mut Workspace<'_>, name: &Bytes, kind: Kind, rows: &[Row]) -> Result<()> {
+pub(crate) fn write(
+    space: &mut Workspace<'_>,
+    name: &Bytes,
+    kind: Kind,
+    rows: &[Row],
+) -> Result<()> {
     let (len, add): (usize, Run) = match kind {
         Kind::Hash => (2, hash::hset),
         Kind::Set => (1, set::sadd),

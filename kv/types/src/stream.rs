@@ -39,7 +39,7 @@ fn shown(id: Id, fields: Option<Bytes>) -> Reply {
     Reply::Array(vec![id.into(), fields.map_or(Reply::NullArray, Reply::array)])
 }
 
-fn all_entries() -> Span {
+pub(crate) fn all_entries() -> Span {
     Id::span(ENTRIES, Id::MIN, Id::MAX)
 }
 

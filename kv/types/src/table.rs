@@ -7,7 +7,7 @@ use crate::stream::{claim, groups, info, pending, read};
 use crate::zset::algebra::{self, Output};
 use crate::zset::geo::{self, search, search::Form};
 use crate::zset::range::{self, By, Query};
-use crate::{bits, hash, hyperloglog, keys, list, set, sort, stream, zset};
+use crate::{bits, dump, hash, hyperloglog, keys, lcs, list, memory, set, sort, stream, zset};
 
 const R: &[&str] = &["readonly"];
 const RF: &[&str] = &["readonly", "fast"];
@@ -51,6 +51,7 @@ commands! {
     "bzpopmax", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, true), "Pops the highest member, and waits for one.";
     "bzpopmin", -3, WFBN, Fixed(1, -2, 1), SortedSet, "5.0.0", |s, w| zset::bzpop(s, w, false), "Pops the lowest member, and waits for one.";
     "copy", -3, WM, TWO, Generic, "6.2.0", keys::copy, "Copies a key.";
+    "dump", 2, R, ONE, Generic, "2.6.0", dump::dump, "Returns a value in the format of RESTORE.";
     "geoadd", -5, WM, ONE, Geo, "3.2.0", geo::geoadd, "Adds members with their longitudes and latitudes.";
     "geodist", -4, R, ONE, Geo, "3.2.0", geo::geodist, "Returns the distance between two members.";
     "geohash", -2, R, ONE, Geo, "3.2.0", geo::geohash, "Returns the geohashes of members.";
@@ -77,6 +78,7 @@ commands! {
     "hsetnx", 4, WMF, ONE, Hash, "2.0.0", hash::hsetnx, "Sets a field if it does not exist.";
     "hstrlen", 3, RF, ONE, Hash, "3.2.0", hash::hstrlen, "Returns the length of a field's value.";
     "hvals", 2, R, ONE, Hash, "2.0.0", hash::hvals, "Lists the values.";
+    "lcs", -3, R, TWO, String, "7.0.0", lcs::lcs, "Finds the longest common subsequence of two strings.";
     "lindex", 3, R, ONE, List, "1.0.0", list::lindex, "Reads the element at an index.";
     "linsert", 5, WM, ONE, List, "2.2.0", list::linsert, "Inserts an element beside another.";
     "llen", 2, RF, ONE, List, "1.0.0", list::llen, "Counts the elements.";
@@ -90,12 +92,14 @@ commands! {
     "lrem", 4, W, ONE, List, "1.0.0", list::lrem, "Removes the elements with a value.";
     "lset", 4, WM, ONE, List, "1.0.0", list::lset, "Sets the element at an index.";
     "ltrim", 4, W, ONE, List, "1.0.0", list::ltrim, "Keeps only a range of elements.";
+    "memory", -2, R, Fixed(2, 2, 1), Server, "4.0.0", memory::usage, "Estimates the bytes in which a key is stored.";
     "move", 3, WF, ONE, Generic, "1.0.0", keys::move_key, "Moves a key to another database.";
     "pfadd", -2, WMF, ONE, HyperLogLog, "2.8.9", hyperloglog::pfadd, "Adds elements to a HyperLogLog.";
     "pfcount", -2, R, ALL, HyperLogLog, "2.8.9", hyperloglog::pfcount, "Estimates the number of different elements.";
     "pfmerge", -2, WM, ALL, HyperLogLog, "2.8.9", hyperloglog::pfmerge, "Stores the union of HyperLogLogs.";
     "rename", 3, W, TWO, Generic, "1.0.0", |s, w| keys::rename(s, w, true), "Renames a key.";
     "renamenx", 3, WF, TWO, Generic, "1.0.0", |s, w| keys::rename(s, w, false), "Renames a key if the new name is free.";
+    "restore", -4, WM, ONE, Generic, "2.6.0", dump::restore, "Creates a key from the result of DUMP.";
     "rpop", -2, WF, ONE, List, "1.0.0", |s, w| list::pop_some(s, w, true), "Pops the last elements.";
     "rpoplpush", 3, WM, TWO, List, "1.2.0", list::rpoplpush, "Moves the last element of a list to the beginning of another.";
     "rpush", -3, WMF, ONE, List, "1.0.0", |s, w| list::push_all(s, w, true), "Adds elements at the end.";

@@ -16,7 +16,7 @@ use crate::view::{Element, Span, Stored, View};
 const PAGE_ELEMENTS: usize = 4096;
 
 /// Maximum bytes that a command reads and repeats.
-const READ_BYTES_MAX: usize = 512 << 20;
+pub(crate) const READ_BYTES_MAX: usize = 512 << 20;
 
 /// Bytes that an element counts beside its own.
 const ELEMENT_BYTES: usize = 64;

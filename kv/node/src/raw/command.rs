@@ -349,6 +349,9 @@ impl Chunk {
         let mut later = (ms != 0).then(|| self.clone())?;
         let mut is_changed = false;
         for command in &mut later.commands {
+            if let Some(call) = command.call().and_then(|it| it.later(ms)) {
+                (*command, is_changed) = (call.into(), true);
+            }
             let Command::Write(write) = command else { continue };
             if let Some(Expiry::At(time)) = write.expiry_mut() {
                 *time = Time(time.0.saturating_add_signed(ms));

@@ -30,7 +30,7 @@ impl EventClasses {
             b"new" => 'n',
             b"expired" => 'x',
             b"evicted" => 'e',
-            b"del" | b"expire" | b"persist" | b"copy_to" => 'g',
+            b"del" | b"expire" | b"persist" | b"copy_to" | b"restore" => 'g',
             b"move_from" | b"move_to" | b"rename_from" | b"rename_to" => 'g',
             b"append" | b"incrby" | b"incrbyfloat" | b"pfadd" | b"set" | b"setbit"
             | b"setrange" => '$',

@@ -4,6 +4,7 @@
 //! the node alone. The hub tells clients when to try.
 
 mod channels;
+mod monitors;
 mod notifier;
 mod relay;
 mod reservations;
@@ -23,6 +24,7 @@ use proto::doors::{Counts, DoorMessage, Question};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 pub(crate) use channels::{Channels, Publication, Subscriber};
+pub(crate) use monitors::{Monitor, Monitors};
 pub(crate) use notifier::Notifier;
 pub(crate) use relay::Relay;
 pub(crate) use reservations::{Reservation, Reservations};
@@ -46,6 +48,7 @@ const UNANSWERED_BYTES_MAX: usize = 64 << 10;
 pub(crate) struct Hub {
     pub(crate) relay: Arc<Relay>,
     pub(crate) channels: Arc<Channels>,
+    pub(crate) monitors: Arc<Monitors>,
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) reservations: Reservations,
     pub(crate) scripts: Scripts,
@@ -74,6 +77,7 @@ impl Hub {
             notifier: Notifier::new(Arc::clone(&relay), Arc::clone(&channels), classes),
             removals: Mutex::new(Some(removals)),
             channels,
+            monitors: Arc::default(),
             waiters: Arc::new(Waiters::new(Arc::clone(&relay))),
             reservations: Reservations::new(Arc::clone(&relay)),
             scripts: Scripts::default(),

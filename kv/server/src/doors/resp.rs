@@ -33,6 +33,7 @@ mod info;
 mod integers;
 mod keyless;
 mod keys;
+mod monitor;
 mod object_render;
 mod objects;
 mod permissions;
@@ -133,6 +134,7 @@ pub(crate) async fn serve(
         dispatch::complete(&mut session, &mut pipeline, &mut output).await;
         slowlog::lap(&mut session);
         subscribe::deliver(&mut session, &mut output);
+        monitor::deliver(&mut session, &mut output);
         if session.is_over {
             return connected(&mut session.stream).finish(&mut output).await;
         }

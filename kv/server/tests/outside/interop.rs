@@ -5,6 +5,7 @@ mod browser;
 mod commands;
 mod connection;
 mod differential;
+mod dump;
 mod programs;
 mod prometheus;
 mod redis;

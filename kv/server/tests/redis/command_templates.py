@@ -17,6 +17,7 @@ STRING = lines("""
     INCRBY string integer
     GETRANGE string index index
     MGET {key}
+    LCS string string [LEN|IDX [MINMATCHLEN count] [WITHMATCHLEN]]
     SETBIT string offset (0|1)
     GETBIT string offset
     BITCOUNT string [index index [BYTE|BIT]]

@@ -22,6 +22,7 @@ mod leaderless;
 mod limits;
 mod lsm;
 mod maxmemory;
+mod monitor;
 mod native;
 mod notifications;
 mod peers;

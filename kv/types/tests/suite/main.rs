@@ -2,6 +2,8 @@
 
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod dump;
+
 use std::cell::Cell;
 use std::collections::BTreeSet;
 

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc, Digest};
 use rdb::{Filter, RdbDecoder, RdbValue, Type};
 use types::layout::Kind;
+use types::rdb::STREAM_ENCODINGS;
 
 use super::record::{Expiry, Record};
 use streams::Tape;
@@ -185,7 +186,7 @@ impl Filter for Types {
 
     fn matches_type(&self, encoding: u8) -> bool {
         if let Some(tape) =
-            self.1.tape.borrow_mut().as_mut().filter(|_| streams::ENCODINGS.contains(&encoding))
+            self.1.tape.borrow_mut().as_mut().filter(|_| STREAM_ENCODINGS.contains(&encoding))
         {
             tape.streams.push((self.1.encoding_at.get(), tape.bytes.len()));
             return false;

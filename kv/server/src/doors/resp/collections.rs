@@ -16,7 +16,7 @@ pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Write
     let call = Call::new(session.database, session.version, rand::random(), rest(command, 0));
     let call = call.ok_or_else(|| unknown(command))?;
     let spec = call.spec();
-    if matches!(spec.name, "xgroup" | "xinfo") && is(command, 1, "help") {
+    if matches!(spec.name, "memory" | "xgroup" | "xinfo") && is(command, 1, "help") {
         help(spec.name, out);
         return Ok(Step::Replied);
     }

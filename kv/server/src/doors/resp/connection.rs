@@ -54,7 +54,7 @@ pub(super) fn quit(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>)
 pub(super) fn reset(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> Answer {
     session.set_version(Version::V2);
     session.transaction = None;
-    session.subscriber = None;
+    (session.subscriber, session.monitor) = (None, None);
     session.select(0);
     session.watched.clear();
     session.connection.names.lock().name.clear();

@@ -14,8 +14,8 @@ use super::session::{Replies, Session};
 use super::spec::{Group, Spec, Step};
 use super::transaction::run_watch;
 use super::{
-    acl, blocking, database, keyless, keys, objects, permissions, random_key, scan, slowlog,
-    subscribe, table,
+    acl, blocking, database, keyless, keys, monitor, objects, permissions, random_key, scan,
+    slowlog, subscribe, table,
 };
 
 /// Executes the pending commands of the pipeline or of the chunk, and adds the answers. At most one of them has commands.
@@ -102,6 +102,7 @@ async fn run_one(
         problem.write(&mut Writer::new(output, session.version));
         return session.count_rejected(spec.index, output);
     }
+    monitor::show(session, &session.connection.peer, spec, &command);
     let classes = session.context.hub.notifier.classes();
     match kind {
         Some(Kind::Scripts) => {
@@ -133,6 +134,7 @@ async fn run_one(
 /// Checks that a command may run, or be queued, now.
 fn admit(session: &mut Session<'_>, spec: &Spec, command: &Command) -> Result<(), Problem> {
     permissions::admit(session, spec, command)?;
+    monitor::admit(session, spec)?;
     if session.transaction.is_some() && spec.flags.contains(&"no_multi") {
         return Err(Problem::Text("ERR Command not allowed inside a transaction"));
     }

@@ -28,12 +28,13 @@ pub(crate) static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
 /// Describes a command or one of its subcommands.
 pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operation {
     let is_admin = match (spec.name, subcommand) {
-        ("shutdown", _) | ("cluster", Some("reset")) => true,
+        ("monitor" | "role" | "shutdown", _) | ("cluster", Some("reset")) => true,
         (_, None | Some("help")) | ("acl", Some("cat" | "genpass" | "whoami")) => false,
         ("client", Some(name)) => matches!(name, "kill" | "list" | "no-evict" | "unblock"),
         (name, _) => matches!(name, "acl" | "config" | "slowlog"),
     };
-    let is_container = matches!(spec.name, "function" | "pubsub" | "script" | "xgroup" | "xinfo");
+    let is_container =
+        matches!(spec.name, "function" | "memory" | "pubsub" | "script" | "xgroup" | "xinfo");
     let is_sort = matches!(spec.name, "sort" | "sort_ro");
     let belongs_to = |category: &&str| match *category {
         _ if is_container && subcommand.is_none() => *category == "slow",
@@ -41,7 +42,7 @@ pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operat
         "write" if spec.name == "function" => {
             matches!(subcommand, Some("delete" | "flush" | "load" | "restore"))
         }
-        "keyspace" if is_sort => false,
+        "keyspace" if is_sort || spec.name == "memory" => false,
         "set" | "sortedset" | "list" | "dangerous" if is_sort => true,
         "keyspace" => spec.touches_keys() && matches!(spec.group, Group::Generic | Group::Server),
         "sortedset" => spec.group == Group::SortedSet,
@@ -50,10 +51,14 @@ pub(super) fn operation(spec: &Spec, subcommand: Option<&'static str>) -> Operat
         "slow" => !spec.flags.contains(&"fast"),
         "admin" => is_admin,
         "dangerous" => {
-            is_admin || matches!(spec.name, "flushall" | "flushdb" | "info" | "keys" | "swapdb")
+            is_admin
+                || matches!(
+                    spec.name,
+                    "flushall" | "flushdb" | "info" | "keys" | "restore" | "swapdb"
+                )
         }
         "connection" if spec.name == "client" => subcommand.is_some(),
-        "connection" if spec.name == "command" => true,
+        "connection" if matches!(spec.name, "command" | "wait") => true,
         "transaction" => spec.group == Group::Transactions,
         category => category == spec.group.name(),
     };
@@ -168,8 +173,8 @@ fn key_access(spec: &Spec, words: &[&[u8]], position: usize) -> KeyAccess {
     let is_first = spec.keys.positions(words).next() == Some(position);
     match spec.name {
         "bitfield" if only_gets(&words[2..]) => KeyAccess::READ,
-        "exists" | "hexists" | "hlen" | "hstrlen" | "llen" | "scard" | "sismember" | "strlen"
-        | "touch" | "type" | "watch" | "xlen" | "zcard" => KeyAccess::METADATA,
+        "exists" | "hexists" | "hlen" | "hstrlen" | "llen" | "memory" | "scard" | "sismember"
+        | "strlen" | "touch" | "type" | "watch" | "xlen" | "zcard" => KeyAccess::METADATA,
         "decr" | "decrby" | "eval" | "evalsha" | "fcall" | "getdel" | "getex" | "getset"
         | "hincrby" | "hincrbyfloat" | "incr" | "incrby" | "incrbyfloat" | "move" | "setbit"
         | "bitfield" | "xautoclaim" | "xclaim" | "xreadgroup" | "zincrby" => KeyAccess::BOTH,

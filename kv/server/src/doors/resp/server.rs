@@ -1,8 +1,8 @@
-//! `SHUTDOWN` and `CLUSTER`.
+//! `SHUTDOWN`, and the commands that ask about the clusters and replicas of Redis.
 
 use proto::resp::{Command, Writer};
 
-use super::args::{SYNTAX, is};
+use super::args::{SYNTAX, integer, is};
 use super::problem::Problem;
 use super::session::Session;
 use super::spec::{Answer, Step};
@@ -28,4 +28,29 @@ pub(super) fn shutdown(session: &mut Session<'_>, command: &Command, _: &mut Wri
 /// `CLUSTER ...`: clients recognise a server without slots by this error.
 pub(super) fn cluster(_: &mut Session<'_>, _: &Command, _: &mut Writer<'_>) -> Answer {
     Err(Problem::Text("ERR This instance has cluster support disabled"))
+}
+
+/// `ROLE`: a master without replicas, as `INFO` says.
+pub(super) fn role(_: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> Answer {
+    out.array(3);
+    out.bulk(b"master");
+    out.integer(0);
+    out.array(0);
+    Ok(Step::Replied)
+}
+
+/// `WAIT replicas timeout`: the replicas of regions are not counted, so only none can be waited for.
+pub(super) fn wait(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
+    let replicas = integer(command, 1)?;
+    match integer(command, 2) {
+        Err(_) => Err(Problem::Text("ERR timeout is not an integer or out of range")),
+        Ok(..0) => Err(Problem::Text("ERR timeout is negative")),
+        Ok(_) if replicas > 0 => Err(Problem::Text(
+            "ERR WAIT counts no replicas here: a cluster replicates each write before it answers",
+        )),
+        Ok(_) => {
+            out.integer(0);
+            Ok(Step::Replied)
+        }
+    }
 }

@@ -16,7 +16,7 @@ use super::wakes::Wakes;
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::doors::gate::Gate;
-use crate::doors::hub::Subscriber;
+use crate::doors::hub::{Monitor, Subscriber};
 use crate::doors::statistics::last_error_code;
 use crate::doors::stream::Stream;
 use crate::service::Mailbox;
@@ -43,6 +43,8 @@ pub(crate) struct Session<'a> {
     pub(super) database: u8,
     /// Its subscriptions, if it has any.
     pub(super) subscriber: Option<Subscriber>,
+    /// Present after `MONITOR`. A monitor has no subscriptions.
+    pub(super) monitor: Option<Monitor>,
     /// The blocked clients that its writes have woken.
     pub(super) wakes: Wakes,
     /// Input that arrived while a command was blocked.
@@ -133,6 +135,7 @@ impl<'a> Session<'a> {
             is_over: false,
             database,
             subscriber: None,
+            monitor: None,
             wakes: Wakes::default(),
             early: BytesMut::new(),
             chunk: Vec::new(),
@@ -377,7 +380,7 @@ impl<'a> Session<'a> {
     pub(super) async fn read(&mut self, input: &mut BytesMut) -> std::io::Result<bool> {
         let stream = connected(&mut self.stream);
         stream.kept_bytes = self.transaction.as_ref().map_or(0, Transaction::bytes);
-        match &self.subscriber {
+        match self.subscriber.as_ref().or(self.monitor.as_ref().map(|it| &it.subscriber)) {
             _ if !self.early.is_empty() => input.unsplit(std::mem::take(&mut self.early)),
             None => return stream.read(input).await,
             Some(subscriber) => tokio::select! {

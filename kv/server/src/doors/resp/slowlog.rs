@@ -72,7 +72,7 @@ pub(super) fn lap(session: &mut Session<'_>) {
 }
 
 /// Returns the words of a command, without those that may be passwords.
-fn redact(command: &Command) -> Vec<&[u8]> {
+pub(super) fn redact(command: &Command) -> Vec<&[u8]> {
     let is_secret = |index: usize| {
         if is(command, 0, "auth") {
             index >= 1

@@ -76,6 +76,7 @@ pub(super) fn subcommands(name: &str) -> Subcommands {
         }
         "config" => &[("get", -3), ("help", 2), ("resetstat", 2), ("rewrite", 2), ("set", -4)],
         "function" => FUNCTION,
+        "memory" => &[("help", 2), ("usage", -3)],
         "pubsub" => &[
             ("channels", -2),
             ("help", 2),

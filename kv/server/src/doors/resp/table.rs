@@ -10,7 +10,7 @@ use super::subcommands::{check, takes};
 use super::transaction;
 use super::{
     acl, bits, client, collections, connection, database, expiry, function, info, integers, keys,
-    random_key, scan, server, set, settings, slowlog, strings, subscribe, swap,
+    monitor, random_key, scan, server, set, settings, slowlog, strings, subscribe, swap,
 };
 
 const R: &[&str] = &["readonly"];
@@ -122,6 +122,7 @@ commands! {
     "info", -1, L, NONE, Server, "1.0.0", info::info, "Returns information about the server.";
     "keys", 2, R, NONE, Generic, "1.0.0", scan::keys, "Lists the keys that match a pattern.";
     "mget", -2, RF, Fixed(1, -1, 1), String, "1.0.0", strings::mget, "Reads many values from one view.";
+    "monitor", 1, &["admin", "noscript", "loading", "stale", "no_multi"], NONE, Server, "1.0.0", monitor::monitor, "Shows the commands that this store receives.";
     "mset", -3, WM, Fixed(1, -1, 2), String, "1.0.1", strings::mset, "Sets many values atomically.";
     "msetnx", -3, WM, Fixed(1, -1, 2), String, "1.0.1", strings::msetnx, "Sets many values if none of the keys exists.";
     "multi", 1, C, NONE, Transactions, "1.2.0", transaction::multi, "Queues the following commands until EXEC.";
@@ -139,6 +140,7 @@ commands! {
     "quit", -1, C, NONE, Connection, "1.0.0", connection::quit, "Ends the connection.";
     "randomkey", 1, R, NONE, Generic, "1.0.0", random_key::randomkey, "Returns a random key.";
     "reset", 1, C, NONE, Connection, "6.2.0", connection::reset, "Resets the connection to its initial state.";
+    "role", 1, C, NONE, Server, "2.8.12", server::role, "Tells that this store takes writes, as every store does.";
     "scan", -2, R, NONE, Generic, "2.8.0", scan::scan, "Lists the keys page by page.";
     "script", -2, S, NONE, Scripting, "2.6.0", ask, "Manages the loaded scripts.";
     "select", 2, LF, NONE, Connection, "1.0.0", database::select, "Selects the database.";
@@ -163,6 +165,7 @@ commands! {
     "unlink", -2, WF, Fixed(1, -1, 1), Generic, "4.0.0", keys::del, "Removes keys.";
     "unsubscribe", -1, P, NONE, PubSub, "2.0.0", subscribe::unsubscribe, "Stops listening to channels.";
     "unwatch", 1, C, NONE, Transactions, "2.2.0", transaction::unwatch, "Forgets the watched keys.";
+    "wait", 3, &["noscript"], NONE, Generic, "3.0.0", server::wait, "Answers at once, since writes are replicated before they are answered.";
     "watch", -2, C, Fixed(1, -1, 1), Transactions, "2.2.0", transaction::watch, "Has EXEC do nothing if a key has changed.";
 }
 

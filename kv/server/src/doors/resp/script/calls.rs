@@ -15,7 +15,7 @@ use crate::doors::resp::problem::{OUT_OF_MEMORY, Problem};
 use crate::doors::resp::render::Render;
 use crate::doors::resp::session::Session;
 use crate::doors::resp::spec::{CF, Spec, Step};
-use crate::doors::resp::{database, permissions, publish, random_key, swap, table};
+use crate::doors::resp::{database, monitor, permissions, publish, random_key, swap, table};
 use crate::doors::statistics::last_error_code;
 
 const FORBIDDEN: &str = "ERR This Redis command is not allowed from script";
@@ -98,7 +98,10 @@ pub(super) async fn call(
         }
         Ok((spec, command)) => {
             match admit(session, spec, &command, rights) {
-                Ok(()) => execute(session, attempt, spec, &command, &mut output).await?,
+                Ok(()) => {
+                    monitor::show(session, &"lua", spec, &command);
+                    execute(session, attempt, spec, &command, &mut output).await?;
+                }
                 Err(problem) => {
                     problem.write(&mut Writer::new(&mut output, session.version));
                     *context.statistics.lock().rejected.entry(spec.index).or_default() += 1;

@@ -1,0 +1,51 @@
+//! The clients of a store that have sent `MONITOR`: [`Monitors`], [`Monitor`].
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use bytes::Bytes;
+use proto::doors::Topic;
+
+use super::channels::{Channels, Subscriber};
+use crate::doors::connection::Connection;
+
+/// The subscribers of one channel that no client can name, so they have the same limits as others.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors {
+    channels: Arc<Channels>,
+    /// Their number, which every command reads without a lock.
+    count: AtomicUsize,
+}
+
+/// The subscription of one connection. It ends when it is dropped.
+#[derive(Debug)]
+pub(crate) struct Monitor {
+    pub(crate) subscriber: Subscriber,
+    monitors: Arc<Monitors>,
+}
+
+impl Monitors {
+    /// Queues a line for all monitors, if there are any.
+    pub(crate) fn tell(&self, line: impl FnOnce() -> Option<String>) {
+        if self.count.load(Ordering::Relaxed) > 0
+            && let Some(line) = line()
+        {
+            self.channels.publish(Topic::Channel, &Bytes::new(), Some(&line.into()));
+        }
+    }
+}
+
+impl Monitor {
+    pub(crate) fn new(monitors: &Arc<Monitors>, connection: &Arc<Connection>) -> Monitor {
+        let mut subscriber = Subscriber::new(&monitors.channels, connection);
+        subscriber.subscribe(Topic::Channel, b"");
+        monitors.count.fetch_add(1, Ordering::Relaxed);
+        Monitor { subscriber, monitors: Arc::clone(monitors) }
+    }
+}
+
+impl Drop for Monitor {
+    fn drop(&mut self) {
+        self.monitors.count.fetch_sub(1, Ordering::Relaxed);
+    }
+}
