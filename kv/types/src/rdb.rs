@@ -24,9 +24,12 @@ pub use stream::ENCODINGS as STREAM_ENCODINGS;
 
 static CRC: Crc<u64> = Crc::<u64>::new(&CRC_64_REDIS);
 
-/// The version that Redis 7.0 writes, and the newest whose encodings are known.
+/// The version that Redis 7.0 writes.
 const VERSION: u16 = 10;
-const VERSION_MAX: u16 = 12;
+
+/// The newest versions of Redis and of Valkey in which the encodings below are known to mean the same.
+const VERSION_MAX: u16 = 14;
+const VALKEY_VERSION: u16 = 80;
 
 const STRING: u8 = 0;
 const LIST: u8 = 1;
@@ -64,8 +67,9 @@ pub fn sealed(mut body: Vec<u8>) -> Vec<u8> {
 #[must_use]
 pub fn body(payload: &[u8]) -> Option<&[u8]> {
     let (body, end) = payload.split_last_chunk::<10>()?;
+    let is_known = matches!((&end[..]).get_u16_le(), 0..=VERSION_MAX | VALKEY_VERSION);
     // The sum over bytes that end with their own is zero.
-    ((&end[..]).get_u16_le() <= VERSION_MAX && CRC.checksum(payload) == 0).then_some(body)
+    (is_known && CRC.checksum(payload) == 0).then_some(body)
 }
 
 fn put_length(out: &mut Vec<u8>, length: u64) {

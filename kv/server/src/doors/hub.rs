@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use proto::doors::{Counts, DoorMessage, Question};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-pub(crate) use channels::{Channels, Publication, Subscriber};
+pub(crate) use channels::{Channels, Publication, QUEUED_BYTES_MAX, Subscriber};
 pub(crate) use monitors::{Monitor, Monitors};
 pub(crate) use notifier::Notifier;
 pub(crate) use relay::Relay;

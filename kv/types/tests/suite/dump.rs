@@ -145,6 +145,16 @@ fn forged_payloads_are_refused_at_once() {
 }
 
 #[test]
+fn only_known_versions_are_read() {
+    let is_read = |version: u16| {
+        let payload = [&b"\0\x01a"[..], &version.to_le_bytes()].concat();
+        let sum = crc::Crc::<u64>::new(&crc::CRC_64_REDIS).checksum(&payload);
+        rdb::body(&[&payload[..], &sum.to_le_bytes()].concat()).is_some()
+    };
+    assert_eq!([9, 14, 15, 80, 81].map(is_read), [true, true, false, true, false]);
+}
+
+#[test]
 fn the_size_of_a_large_collection_is_estimated_from_few_elements() {
     for add in ["hset k f# value", "sadd k m#", "rpush k v#", "zadd k # m#", "xadd k # f v"] {
         let mut keys = Keys::default();

@@ -12,7 +12,7 @@ use types::glob;
 use crate::doors::connection::Connection;
 
 /// Bytes of publications that may wait for one subscriber. Its connection is closed beyond that.
-const QUEUED_BYTES_MAX: usize = 32 << 20;
+pub(crate) const QUEUED_BYTES_MAX: usize = 32 << 20;
 
 /// Bytes that a publication takes in a queue beside its own.
 const PUBLICATION_BYTES: usize = 128;

@@ -11,7 +11,7 @@ use super::session::Session;
 use super::slowlog::redact;
 use super::spec::{Answer, Group, Spec, Step};
 use crate::acl::Demand;
-use crate::doors::hub::Monitor;
+use crate::doors::hub::{Monitor, QUEUED_BYTES_MAX};
 
 /// `MONITOR`
 pub(super) fn monitor(session: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> Answer {
@@ -57,7 +57,8 @@ pub(super) fn show(session: &Session<'_>, source: &dyn Display, spec: &Spec, com
 /// Appends a space and a word, in the notation of `redis-cli`.
 fn push_quoted(line: &mut String, word: &[u8]) {
     line.push_str(" \"");
-    for byte in word {
+    // A line of that length closes the monitors, so its rest would never be read.
+    for byte in word.iter().take(QUEUED_BYTES_MAX.saturating_sub(line.len())) {
         match byte {
             b'\'' => line.push('\''),
             7 => line.push_str("\\a"),
