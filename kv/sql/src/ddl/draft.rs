@@ -69,6 +69,7 @@ impl Draft {
         draft.rename_indexes(changes)?;
         draft.drop_hidden_columns(old);
         draft.carry_keys(old);
+        draft.carry_styles(old);
         draft.carry_checks(old, checked)?;
         if let Some(name) = repeated(draft.table.columns.iter().map(|it| it.name.as_str()))? {
             bail!(DuplicateColumn, "Duplicate column name '{name}'");

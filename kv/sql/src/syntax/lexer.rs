@@ -12,10 +12,10 @@ const VERSION: u32 = 80400;
 /// Maximum number of tokens of a text. It bounds the memory of its trees.
 const TOKENS_MAX: usize = 2 << 20;
 
-/// Longer ones come first.
-const SYMBOLS: [&str; 33] = [
+/// Longer ones come first. `:` ends a label, so that a stored program is refused as such.
+const SYMBOLS: [&str; 34] = [
     ",", "(", ")", "<=>", "->>", "<=", ">=", "<>", "!=", "<<", ">>", "&&", "||", ":=", "->", "@@",
-    ";", ".", "+", "-", "*", "/", "%", "=", "<", ">", "!", "~", "^", "&", "|", "?", "@",
+    ";", ".", "+", "-", "*", "/", "%", "=", "<", ">", "!", "~", "^", "&", "|", "?", "@", ":",
 ];
 
 #[derive(Clone, Debug, PartialEq)]

@@ -15,6 +15,11 @@ use crate::error::{Error, Result, bail};
 const DEPTH_MAX: usize = 1000;
 const NESTING: usize = 5;
 
+/// Each change of the dialect splits the rest of a text into tokens again. That may add up to this many times the text,
+/// or for a short one to this many bytes.
+const REREADS_MAX: usize = 8;
+const REREAD_BYTES_MAX: usize = 16 << 20;
+
 /// Words that are names only in backticks or after a dot; sorted.
 #[rustfmt::skip]
 const RESERVED: &[&str] = &[
@@ -32,6 +37,7 @@ pub(super) struct Parser<'a> {
     text: &'a [u8],
     tokens: Vec<(Token<'a>, Range<usize>)>,
     pub(super) dialect: Dialect,
+    reread_bytes: usize,
     /// The tokens of each concatenation by `||`, by the index of that operator.
     pub(super) concatenations: BTreeMap<usize, Range<usize>>,
     /// Index of the next token.
@@ -61,6 +67,7 @@ impl<'a> Parser<'a> {
             text,
             tokens,
             dialect,
+            reread_bytes: 0,
             concatenations: BTreeMap::new(),
             at: 0,
             depth: 0,
@@ -82,6 +89,10 @@ impl<'a> Parser<'a> {
     pub(super) fn switch_to(&mut self, dialect: Dialect) -> Result<()> {
         if dialect != self.dialect {
             let start = self.tokens[..self.at].last().map_or(0, |(_, span)| span.end);
+            if self.reread_bytes > REREAD_BYTES_MAX.max(REREADS_MAX * self.text.len()) {
+                bail!(TooComplex, "The statements of one text change sql_mode too often; split it");
+            }
+            self.reread_bytes += self.text.len() - start;
             self.tokens.splice(self.at.., tokenize_from(self.text, start, dialect)?);
             self.dialect = dialect;
         }

@@ -100,6 +100,7 @@ impl Parser<'_> {
             self.path().map(|_| Statement::Nothing)?
         } else {
             self.refuse(&["CALL", "XA", "CHECKSUM", "REPAIR", "FLUSH", "HANDLER", "TABLE"])?;
+            self.refuse(&["DROP PROCEDURE", "DROP FUNCTION", "DROP TRIGGER", "DROP EVENT"])?;
             Statement::Define(Box::new(self.definition()?))
         })
     }

@@ -12,6 +12,32 @@ fn failure(session: &mut Session, text: &str) -> Option<Kind> {
 }
 
 #[test]
+fn a_long_text_may_change_the_dialect_only_so_often() {
+    on_thread(|| {
+        let mut session = Stores::new(3).connect();
+        let text = |pairs| {
+            format!(
+                "{}DO 1 -- {}",
+                "SET sql_mode = 'ANSI'; SET sql_mode = ''; ".repeat(pairs),
+                "x".repeat(1 << 20)
+            )
+        };
+        assert_eq!(failure(&mut session, &text(4)), None);
+        assert_eq!(failure(&mut session, &text(1000)), Some(Kind::TooComplex));
+    });
+}
+
+#[test]
+fn stored_programs_are_refused_as_such() {
+    on_thread(|| {
+        let mut session = Stores::new(3).connect();
+        for text in ["CREATE PROCEDURE p() again: LOOP LEAVE again; END LOOP", "DROP TRIGGER t"] {
+            assert_eq!(failure(&mut session, text), Some(Kind::Unsupported), "{text}");
+        }
+    });
+}
+
+#[test]
 fn deep_statements_run_or_are_refused() {
     let shapes = [
         ("(", ")"),
