@@ -75,8 +75,10 @@ pub fn body(payload: &[u8]) -> Option<&[u8]> {
 fn put_length(out: &mut Vec<u8>, length: u64) {
     match length {
         ..0x40 => out.put_u8(length as u8),
-        ..0x4000 => out.put_u16(0x4000 | length as u16),
-        ..0x1_0000_0000 => out.extend([0x80].into_iter().chain((length as u32).to_be_bytes())),
+        0x40..0x4000 => out.put_u16(0x4000 | length as u16),
+        0x4000..0x1_0000_0000 => {
+            out.extend([0x80].into_iter().chain((length as u32).to_be_bytes()))
+        }
         _ => out.extend([0x81].into_iter().chain(length.to_be_bytes())),
     }
 }
