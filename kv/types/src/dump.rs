@@ -22,21 +22,20 @@ struct Options {
 
 impl Options {
     fn parse(words: &[Bytes]) -> Result<Options> {
-        let (mut args, mut options, mut usage) = (Args(&words[4..]), Options::default(), None);
+        let (mut args, mut options) = (Args(&words[4..]), Options::default());
+        let (mut has_idle_time, mut has_frequency) = (false, false);
         while !args.is_empty() {
             if args.eat("replace") {
                 options.replaces = true;
             } else if args.eat("absttl") {
                 options.is_absolute = true;
-            } else if let Some(seconds) =
-                args.option("idletime").filter(|_| usage.replace(true) != Some(false))
-            {
+            } else if !has_frequency && let Some(seconds) = args.option("idletime") {
+                has_idle_time = true;
                 if integer(seconds)? < 0 {
                     return Err(refused("ERR Invalid IDLETIME value, must be >= 0"));
                 }
-            } else if let Some(count) =
-                args.option("freq").filter(|_| usage.replace(false) != Some(true))
-            {
+            } else if !has_idle_time && let Some(count) = args.option("freq") {
+                has_frequency = true;
                 if u8::try_from(integer(count)?).is_err() {
                     return Err(refused("ERR Invalid FREQ value, must be >= 0 and <= 255"));
                 }

@@ -31,7 +31,7 @@ pub(crate) fn of(
         if name.ends_with("_to") {
             events.insert(0, ("new".into(), key.clone()));
         }
-        let replaces = name.ends_with("store") || matches!(name, "set" | "restore");
+        let replaces = name.ends_with("store") || name == "set";
         let names = [
             (exists && !existed && !name.ends_with("_to")).then_some("new"),
             (exists || !replaces).then_some(name).filter(|it| !it.is_empty()),

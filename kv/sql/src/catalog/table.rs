@@ -112,7 +112,7 @@ pub(crate) struct Index {
 
 /// How a column of an index was declared. Keys are read in either direction, and hold whole values unless they are
 /// [cut](Index::is_cut).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PartStyle {
     /// The id of the column.
     pub(crate) column: u32,

@@ -238,13 +238,10 @@ impl Draft {
         let Table { columns, primary_key, indexes, .. } = &mut self.table;
         for key in indexes.iter_mut().map(|it| &mut it.columns).chain([primary_key]) {
             let successors = key.iter().filter_map(|at| {
-                let Column { id, name, .. } = &old.columns[*at];
-                columns.iter().position(|it| it.id == *id).or_else(|| {
-                    self.needs_rebuild = true;
-                    columns
-                        .iter()
-                        .position(|it| it.id > old.last_id && it.name.eq_ignore_ascii_case(name))
-                })
+                let found = successor(columns, old, &old.columns[*at]);
+                self.needs_rebuild |=
+                    found.is_none_or(|new| columns[new].id != old.columns[*at].id);
+                found
             });
             *key = successors.collect();
         }
@@ -324,6 +321,12 @@ impl Draft {
             self.validate_foreign_keys()
         }
     }
+}
+
+/// Finds a column of the old table among the new columns, or else a column that was added under its name.
+fn successor(columns: &[Column], old: &Table, column: &Column) -> Option<usize> {
+    let is_added = |it: &Column| it.id > old.last_id && it.name.eq_ignore_ascii_case(&column.name);
+    columns.iter().position(|it| it.id == column.id).or_else(|| columns.iter().position(is_added))
 }
 
 pub(super) fn check_name(name: &str) -> Result<()> {

@@ -15,8 +15,8 @@ use crate::error::{Error, Result, bail};
 const DEPTH_MAX: usize = 1000;
 const NESTING: usize = 5;
 
-/// Each change of the dialect splits the rest of a text into tokens again. That may add up to this many times the text,
-/// or for a short one to this many bytes.
+/// Limits on tokenizing a text again after changes of the dialect: a multiple of its length, and a number of bytes. The
+/// greater one applies.
 const REREADS_MAX: usize = 8;
 const REREAD_BYTES_MAX: usize = 16 << 20;
 

@@ -9,7 +9,7 @@ use proto::doors::Topic;
 use super::channels::{Channels, Subscriber};
 use crate::doors::connection::Connection;
 
-/// The subscribers of one channel that no client can name, so they have the same limits as others.
+/// The monitors of a store. They subscribe to a private channel, so the queue limit of subscribers applies to them.
 #[derive(Debug, Default)]
 pub(crate) struct Monitors {
     channels: Arc<Channels>,

@@ -25,7 +25,7 @@ pub(super) fn monitor(session: &mut Session<'_>, _: &Command, out: &mut Writer<'
     Ok(Step::Replied)
 }
 
-/// Fails if the connection is a monitor, and a command is not for one.
+/// Refuses commands on keys, channels and scripts if the connection is a monitor.
 pub(super) fn admit(session: &Session<'_>, spec: &Spec) -> Result<(), Problem> {
     if session.monitor.is_some()
         && (spec.touches_keys() || matches!(spec.group, Group::PubSub | Group::Scripting))

@@ -39,7 +39,7 @@ pub(super) fn role(_: &mut Session<'_>, _: &Command, out: &mut Writer<'_>) -> An
     Ok(Step::Replied)
 }
 
-/// `WAIT replicas timeout`: the replicas of regions are not counted, so only none can be waited for.
+/// `WAIT replicas timeout`: answers 0 for zero replicas, and refuses a greater number.
 pub(super) fn wait(_: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
     let replicas = integer(command, 1)?;
     match integer(command, 2) {

@@ -6,28 +6,26 @@
 
 use client::Timestamp;
 
-use super::Draft;
+use super::{Draft, successor};
 use crate::catalog::{Column, Index, IndexState, PartStyle, Table};
 use crate::datum::Type;
 
 impl Draft {
-    /// Lets a column that is dropped and added again keep its prefixes, as it keeps its keys.
+    /// Transfers the prefix lengths of a dropped column to a new column of the same name.
     pub(super) fn carry_styles(&mut self, old: &Table) {
         let Table { columns, indexes, .. } = &mut self.table;
         for style in
             indexes.iter_mut().flat_map(|it| &mut it.styles).chain(&mut self.primary_styles)
         {
-            let is_gone = columns.iter().all(|it| it.id != style.column);
-            let gone = old.columns.iter().find(|it| is_gone && it.id == style.column);
-            let added = columns.iter().find(|it| {
-                it.id > old.last_id
-                    && gone.is_some_and(|gone| it.name.eq_ignore_ascii_case(&gone.name))
-            });
-            style.column = added.map_or(style.column, |it| it.id);
+            let column = old.columns.iter().find(|it| it.id == style.column);
+            if let Some(at) = column.and_then(|it| successor(columns, old, it)) {
+                style.column = columns[at].id;
+            }
         }
     }
 
-    /// Gives each unique key on prefixes its cut index: one of the old table, if that has the same entries.
+    /// Adds a prefix-only index for each unique or primary key that has a column prefix. An index of the old table is
+    /// reused if its columns and prefix lengths match, which avoids a rebuild.
     pub(super) fn add_cut_indexes(&mut self, old: &Table) {
         let table = &mut self.table;
         let primary = Index {
