@@ -205,7 +205,7 @@ test-full-disk: ## fill disks, alone and in a cluster, and make room again (moun
 	$(call TEST_OUTSIDE,DISK_MIB="$(DISK_MIB)" unshare --map-root-user --mount) full_disk_mounted:: $(ARGS)
 
 # The Redis protocol. ARGS chooses the server: --stores 5, --sync always, --port 6380 or --redis.
-.PHONY: test-redis-suite test-redis-differential test-redis-pipelines test-redis-programs bench-redis-programs redis-release
+.PHONY: test-redis-suite test-redis-differential test-redis-pipelines test-redis-scripts test-redis-programs bench-redis-programs redis-release
 REDIS_PYTHON = BIN=target/release $(PYTHON) -B
 
 redis-release:
@@ -219,6 +219,9 @@ test-redis-differential: redis-release ## compare random commands with redis-ser
 
 test-redis-pipelines: redis-release ## the same for random pipelines of commands, transactions and scripts
 	$(REDIS_PYTHON) $(REDIS_TESTS)/pipelines.py $(ARGS)
+
+test-redis-scripts: redis-release ## the same for random programs in Lua (ARGS='--seed 1 --programs 2000')
+	$(REDIS_PYTHON) $(REDIS_TESTS)/scripts.py $(ARGS)
 
 test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other programs of Redis on it (ARGS='--stores 5 celery')
 	$(REDIS_PYTHON) $(REDIS_TESTS)/programs.py $(ARGS)

@@ -3,8 +3,8 @@
 //! An [`Interpreter`] runs a [`Script`], or a function of a [`Library`], against a [`Host`], which
 //! executes its commands and decides when it must stop. The crate has no clock and does no IO.
 //!
-//! The compiler, the virtual machine and the collector come from `rilua`, which trusts its scripts.
-//! This crate adds the libraries of Redis and the following bounds:
+//! The parser, the virtual machine and the collector come from `rilua`, which trusts its scripts.
+//! This crate adds the code generator, the libraries of Redis and the following bounds:
 //!
 //! | resource | bound | file |
 //! |---|---|---|

@@ -1,7 +1,10 @@
-//! Checks in front of the two instructions that can multiply a script's memory.
+//! A native function that runs in front of the instructions which the virtual machine cannot be left alone with.
 //!
-//! `s .. s .. s` is one instruction with up to 200 operands, and `...` copies any number of values.
-//! The virtual machine allocates for both without asking, so each gets a call inserted before it:
+//! | instruction | reason |
+//! |---|---|
+//! | `CONCAT` | `s .. s .. s` has up to 200 operands, and allocates without asking |
+//! | `VARARG` | `...` copies any number of values, likewise |
+//! | `MOD` | `rilua` fuses its multiplication and subtraction, which rounds differently from Redis on x86-64 |
 //!
 //! ```text
 //!  LOADK   r  guard      r is the first free register
@@ -9,9 +12,7 @@
 //!  CONCAT  a  b c
 //! ```
 
-use rilua::error::chunkid;
-use rilua::vm::instructions::{Instruction, MAXARG_BX, OpCode};
-use rilua::vm::proto::Proto;
+use rilua::vm::instructions::{Instruction, OpCode, index_k, is_k};
 use rilua::vm::state::LuaState;
 use rilua::{LuaResult, Val, runtime_error};
 
@@ -24,77 +25,13 @@ const NUMBER_BYTES: usize = 24;
 /// Maximum number of values in `...`: the results of a native function, and some fixed arguments.
 const VARARGS_MAX: usize = 2 * native::RESULTS_MAX;
 
-/// The function that the inserted calls invoke.
-pub(super) struct Guards {
-    function: Val,
+pub(super) fn create(state: &mut LuaState) -> Val {
+    native::bare(state, guard, Vec::new())
 }
 
-impl Guards {
-    pub(super) fn new(state: &mut LuaState) -> Guards {
-        Guards { function: native::bare(state, guard, Vec::new()) }
-    }
-
-    /// Inserts the calls, and relocates jumps, line numbers and the ranges of local variables.
-    pub(super) fn insert(&self, proto: &mut Proto) -> LuaResult<()> {
-        let constant = proto.constants.len() as u32;
-        let (mut code, mut lines, mut jumps) = (Vec::new(), Vec::new(), Vec::new());
-        // The new position of each instruction, or of its guard.
-        let mut moved = Vec::with_capacity(proto.code.len() + 1);
-        let mut is_operand = false;
-        for (position, (&word, &line)) in proto.code.iter().zip(&proto.line_info).enumerate() {
-            moved.push(code.len());
-            if !std::mem::take(&mut is_operand) {
-                let instruction = Instruction::from_raw(word);
-                match instruction.opcode() {
-                    OpCode::Jmp | OpCode::ForLoop | OpCode::ForPrep => {
-                        jumps.push((position, instruction))
-                    }
-                    OpCode::SetList => is_operand = instruction.c() == 0,
-                    _ => {}
-                }
-                if let Some(register) = guard_register(instruction) {
-                    code.push(
-                        Instruction::a_bx(OpCode::LoadK, register, constant & MAXARG_BX).raw(),
-                    );
-                    code.push(Instruction::abc(OpCode::Call, register, 1, 1).raw());
-                    lines.extend([line, line]);
-                    proto.max_stack_size = proto.max_stack_size.max(register as u8 + 1);
-                }
-            }
-            code.push(word);
-            lines.push(line);
-        }
-        moved.push(code.len());
-        if constant > MAXARG_BX || (!jumps.is_empty() && code.len() > MAXARG_BX as usize / 2) {
-            let source = chunkid(&proto.source);
-            return Err(runtime_error(format!(
-                "{source}:{}: control structure too long",
-                proto.line_defined
-            )));
-        }
-        for (position, mut jump) in jumps {
-            let target = moved[(position + 1).wrapping_add_signed(jump.sbx() as isize)];
-            jump.set_sbx(target as i32 - moved[position] as i32 - 1);
-            code[moved[position]] = jump.raw();
-        }
-        let relocate =
-            |position: u32| moved.get(position as usize).map_or(position, |&new| new as u32);
-        for local in &mut proto.local_vars {
-            (local.start_pc, local.end_pc) = (relocate(local.start_pc), relocate(local.end_pc));
-        }
-        proto.constants.push(self.function);
-        (proto.code, proto.line_info) = (code, lines);
-        Ok(())
-    }
-}
-
-/// Returns the first free register before an instruction that needs a guard.
-fn guard_register(instruction: Instruction) -> Option<u32> {
-    match instruction.opcode() {
-        OpCode::Concat => Some(instruction.c() + 1),
-        OpCode::VarArg if instruction.b() == 0 => Some(instruction.a()),
-        _ => None,
-    }
+/// Whether `%` needs no guard with this divisor: a product with a power of two is not rounded.
+pub(super) fn is_exact_divisor(divisor: f64) -> bool {
+    divisor >= 1.0 && divisor.to_bits().trailing_zeros() >= f64::MANTISSA_DIGITS - 1
 }
 
 fn guard(state: &mut LuaState) -> LuaResult<u32> {
@@ -105,17 +42,35 @@ fn guard(state: &mut LuaState) -> LuaResult<u32> {
         return Ok(0);
     };
     let instruction = Instruction::from_raw(function.proto.code[caller.saved_pc]);
-    let bytes = if instruction.opcode() == OpCode::Concat {
-        let operands = (instruction.b()..=instruction.c())
-            .map(|register| state.stack[caller.base + register as usize]);
-        operands
-            .map(|operand| values::bytes(state, operand).map_or(NUMBER_BYTES, <[u8]>::len))
-            .sum()
-    } else if caller.base - caller.func > VARARGS_MAX {
-        return Err(runtime_error("stack overflow"));
-    } else {
-        (caller.base - caller.func) * size_of::<Val>()
+    let operand = |field: u32| match is_k(field) {
+        true => function.proto.constants[index_k(field) as usize],
+        false => state.stack[caller.base + field as usize],
+    };
+    let bytes = match instruction.opcode() {
+        OpCode::Mod => {
+            let result = caller.base + instruction.a() as usize;
+            return modulo(state, [instruction.b(), instruction.c()].map(operand), result);
+        }
+        OpCode::Concat => (instruction.b()..=instruction.c())
+            .map(|it| values::bytes(state, operand(it)).map_or(NUMBER_BYTES, <[u8]>::len))
+            .sum(),
+        _ if caller.base - caller.func > VARARGS_MAX => {
+            return Err(runtime_error("stack overflow"));
+        }
+        _ => (caller.base - caller.func) * size_of::<Val>(),
     };
     memory::reserve(state, &Run::of(state), bytes)?;
+    Ok(0)
+}
+
+/// Computes `%` of numbers into a slot of the stack, and skips the instruction. Other operands are left to the
+/// instruction, for its metamethod or its error.
+fn modulo(state: &mut LuaState, operands: [Val; 2], result: usize) -> LuaResult<u32> {
+    // As arguments, strings are converted.
+    native::results(state, &operands)?;
+    if let (Ok(left), Ok(right)) = (state.check_number(1), state.check_number(2)) {
+        state.stack[result] = Val::Num(left - (left / right).floor() * right);
+        state.call_stack[state.ci - 1].saved_pc += 1;
+    }
     Ok(0)
 }

@@ -15,9 +15,6 @@ const HEIGHT_MAX: usize = 5000;
 /// Compilation cannot be interrupted, so this bounds its time.
 const TOKENS_MAX: usize = 500_000;
 
-/// The `break` statements of a loop take quadratic time to compile.
-const BREAKS_MAX: usize = 10_000;
-
 /// An open bracket or block.
 #[derive(Default)]
 struct Group {
@@ -27,18 +24,15 @@ struct Group {
     child_height: usize,
     /// Height of the tallest finished expression.
     finished_height: usize,
-    /// Number of `elseif` branches, which take quadratic time to compile.
-    branches: usize,
 }
 
 impl Group {
     fn height(&self) -> usize {
-        self.finished_height.max(self.tokens + self.child_height).max(self.branches)
+        self.finished_height.max(self.tokens + self.child_height)
     }
 
     fn finish_expression(&mut self) {
-        *self =
-            Group { finished_height: self.height(), branches: self.branches, ..Group::default() };
+        *self = Group { finished_height: self.height(), ..Group::default() };
     }
 }
 
@@ -46,7 +40,7 @@ impl Group {
 pub(super) fn check(source: &[u8], name: &str) -> LuaResult<usize> {
     let mut lexer = Lexer::new(source, name);
     let (mut group, mut outer) = (Group::default(), Vec::new());
-    let (mut tokens, mut breaks, mut follows_operand) = (0, 0, false);
+    let (mut tokens, mut follows_operand) = (0, false);
     // The parser stops at the same lexical error, and reports it.
     while let Ok((token, span)) = lexer.next() {
         tokens += 1;
@@ -65,8 +59,6 @@ pub(super) fn check(source: &[u8], name: &str) -> LuaResult<usize> {
                 group = outer.pop().unwrap_or_default();
                 group.child_height = group.child_height.max(height);
             }
-            Token::Break => breaks += 1,
-            Token::ElseIf => group.branches += 1,
             Token::Char(b',' | b';' | b'=')
             | Token::Then
             | Token::Else
@@ -88,7 +80,7 @@ pub(super) fn check(source: &[u8], name: &str) -> LuaResult<usize> {
             () if group.height().max(outer.len()) > HEIGHT_MAX => {
                 "chunk has too many syntax levels"
             }
-            () if tokens > TOKENS_MAX || breaks > BREAKS_MAX => "chunk has too many tokens",
+            () if tokens > TOKENS_MAX => "chunk has too many tokens",
             () => continue,
         };
         return Err(runtime_error(format!("{}:{}: {problem}", chunkid(name), span.line)));
