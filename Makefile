@@ -220,7 +220,7 @@ test-redis-differential: redis-release ## compare random commands with redis-ser
 test-redis-pipelines: redis-release ## the same for random pipelines of commands, transactions and scripts
 	$(REDIS_PYTHON) $(REDIS_TESTS)/pipelines.py $(ARGS)
 
-test-redis-scripts: redis-release ## the same for random programs in Lua (ARGS='--seed 1 --programs 2000')
+test-redis-scripts: redis-release ## the same for random programs in Lua (ARGS='--seed 1 --programs 1000')
 	$(REDIS_PYTHON) $(REDIS_TESTS)/scripts.py $(ARGS)
 
 test-redis-programs: redis-release ## run Celery, Sidekiq, BullMQ and other programs of Redis on it (ARGS='--stores 5 celery')

@@ -16,9 +16,9 @@ pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
     let globals = native::library(
         state,
         &[
-            ("assert", base::lua_assert),
+            ("assert", assert),
             ("collectgarbage", collect_garbage),
-            ("error", base::lua_error),
+            ("error", error),
             ("gcinfo", |state| results(state, &[Val::Num((memory::used(state) / 1024) as f64)])),
             ("getmetatable", base::lua_getmetatable),
             ("ipairs", base::lua_ipairs),
@@ -29,7 +29,7 @@ pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
             ("rawequal", base::lua_rawequal),
             ("rawget", raw_get),
             ("rawset", raw_set),
-            ("select", base::lua_select),
+            ("select", select),
             ("setmetatable", |state| {
                 read_only::writable(state).and_then(|_| base::lua_setmetatable(state))
             }),
@@ -69,18 +69,54 @@ fn xpcall(state: &mut LuaState) -> LuaResult<u32> {
     Ok(count)
 }
 
+/// Raises its first argument. A text gets the position of the function at the level of the second.
+pub(super) fn error(state: &mut LuaState) -> LuaResult<u32> {
+    let (level, value) = (state.opt_integer(2, 1)?, argument(state, 1));
+    match values::text(state, value).filter(|_| level > 0) {
+        Some(text) => raise_at(state, &text.into_owned(), level),
+        None => Err(native::raise(state, value)),
+    }
+}
+
+fn assert(state: &mut LuaState) -> LuaResult<u32> {
+    if native::count(state) == 0 || argument(state, 1).is_truthy() {
+        return base::lua_assert(state);
+    }
+    let text = state.opt_string(2)?;
+    raise_at(state, text.as_deref().unwrap_or(b"assertion failed!"), 1)
+}
+
+/// Raises a text after a position. Only the position comes from `rilua`, which would replace bytes that are not UTF-8.
+fn raise_at(state: &mut LuaState, text: &[u8], level: i64) -> LuaResult<u32> {
+    let arguments = [values::string(state, ""), Val::Num(level as f64)];
+    state.top = state.base;
+    results(state, &arguments)?;
+    let position = base::lua_error(state).err().map(|it| it.to_string()).unwrap_or_default();
+    let message = values::string(state, [position.as_bytes(), text].concat());
+    Err(native::raise(state, message))
+}
+
+fn select(state: &mut LuaState) -> LuaResult<u32> {
+    if values::bytes(state, argument(state, 1)).is_some_and(|it| it.starts_with(b"#")) {
+        return results(state, &[Val::Num((native::count(state) - 1) as f64)]);
+    }
+    let index = state.check_number(1)?;
+    state.stack_set(state.base, Val::Num(index));
+    base::lua_select(state)
+}
+
 fn to_number(state: &mut LuaState) -> LuaResult<u32> {
     let radix = state.opt_integer(2, 10)?;
-    if native::count(state) >= 2 {
-        state.stack_set(state.base + 1, Val::Num(radix as f64));
+    if radix == 10 {
+        state.top = state.top.min(state.base + 1);
+        return base::lua_tonumber(state);
     }
-    // In another radix, a number counts as its digits.
-    if radix != 10 {
-        let digits = state.check_string(1)?;
-        let digits = values::string(state, digits);
-        state.stack_set(state.base, digits);
+    let digits = native::text_argument(state, 1)?;
+    if !(2..=36).contains(&radix) {
+        return Err(state.arg_error(2, "base out of range"));
     }
-    base::lua_tonumber(state)
+    let number = number::parse_unsigned(&digits, radix as u32);
+    results(state, &[number.map_or(Val::Nil, |it| Val::Num(it as f64))])
 }
 
 fn to_string(state: &mut LuaState) -> LuaResult<u32> {

@@ -3,13 +3,14 @@
 //! Resuming is implemented here because a coroutine must inherit the hook and the native call depth
 //! of its resumer. Otherwise it could run forever, or overflow the native stack by nesting.
 
-use rilua::stdlib::{base, coroutine};
+use rilua::stdlib::coroutine;
 use rilua::vm::callinfo::LUA_MULTRET;
 use rilua::vm::execute::execute;
 use rilua::vm::gc::arena::GcRef;
 use rilua::vm::state::{LuaState, LuaThread};
 use rilua::{LuaError, LuaResult, ThreadStatus, Val};
 
+use super::base;
 use crate::memory;
 use crate::native::{self, results};
 use crate::run::Run;
@@ -62,7 +63,7 @@ fn resume_wrapped(state: &mut LuaState) -> LuaResult<u32> {
     // Like `error`, this puts the position of the caller before a text.
     state.top = state.base;
     state.push(error);
-    base::lua_error(state)
+    base::error(state)
 }
 
 /// Runs a coroutine until it yields, returns or fails. Its arguments start at the slot `first`.

@@ -35,7 +35,7 @@ pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
             ("max", math::math_max),
             ("min", math::math_min),
             ("mod", math::math_fmod),
-            ("modf", math::math_modf),
+            ("modf", integer_and_fraction),
             ("pow", math::math_pow),
             ("rad", math::math_rad),
             ("random", random),
@@ -71,4 +71,10 @@ fn random(state: &mut LuaState) -> LuaResult<u32> {
 fn random_seed(state: &mut LuaState) -> LuaResult<u32> {
     state.rng_state = u64::from(state.check_integer(1)? as u32) << 16 | 0x330E;
     Ok(0)
+}
+
+fn integer_and_fraction(state: &mut LuaState) -> LuaResult<u32> {
+    let number = state.check_number(1)?;
+    let fraction = if number.is_infinite() { 0.0 } else { number.fract() };
+    native::results(state, &[number.trunc(), fraction.copysign(number)].map(Val::Num))
 }

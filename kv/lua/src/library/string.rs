@@ -20,7 +20,7 @@ pub(super) fn open(state: &mut LuaState) -> LuaResult<TableRef> {
         state,
         &[
             ("byte", byte),
-            ("char", string::str_char),
+            ("char", from_bytes),
             ("dump", string::str_dump),
             ("find", search::find),
             ("format", format::format),
@@ -55,6 +55,15 @@ fn byte(state: &mut LuaState) -> LuaResult<u32> {
     }
     let codes: Vec<Val> = slice.iter().map(|&byte| Val::Num(byte.into())).collect();
     results(state, &codes)
+}
+
+fn from_bytes(state: &mut LuaState) -> LuaResult<u32> {
+    let byte = |position| {
+        u8::try_from(state.check_integer(position)?)
+            .map_err(|_| state.arg_error(position, "invalid value"))
+    };
+    let bytes: Vec<u8> = (1..=native::count(state)).map(byte).collect::<LuaResult<_>>()?;
+    native::string_result(state, bytes)
 }
 
 fn substring(state: &mut LuaState) -> LuaResult<u32> {

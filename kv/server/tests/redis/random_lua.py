@@ -31,6 +31,12 @@ getmetatable(spy).__newindex = function(_, key, value)
   if key == nil or key ~= key then error('table index is ' .. (key and 'NaN' or 'nil')) end
   show('newindex', key, value)
 end
+local collections = 3
+local function pause(...)
+  if coroutine.running() then return coroutine.yield(...) end
+  if collections > 0 then collections = collections - 1 collectgarbage() end
+  return ...
+end
 local kept = {}
 """
 # Closures that outlive their block are called twice at the end.
@@ -127,7 +133,7 @@ class Program:
     def _call(self, depth: int) -> str:
         name = self._name()
         # The last one changes a variable while its expression is evaluated.
-        callees = ["show", "show", "spy", "spy:m", f"show(function(...) {name} = 9 return ... end)"]
+        callees = ["show", "show", "spy", "spy:m", "pause", f"show(function(...) {name} = 9 return ... end)"]
         return f"{self._rng.choice(callees)}({self._list(depth, 0)})"
 
     def _block(self, depth: int) -> str:
@@ -151,7 +157,7 @@ class Program:
 
     def _statement(self, depth: int) -> str:
         rng, deeper = self._rng, depth - 1
-        match rng.randrange(12 if depth > 0 else 6):
+        match rng.randrange(13 if depth > 0 else 6):
             case 0:
                 return f"local {self._names()}" + (f" = {self._list(3)}" if rng.random() < 0.7 else "")
             case 1:
@@ -173,5 +179,8 @@ class Program:
             case 10:
                 head = rng.choice([f"local function {self._name()}", "function spy.x.y", "function spy:m"])
                 return head + self._function(deeper)
+            case 11:
+                start = f"local co = coroutine.wrap(function{self._function(deeper)})"
+                return f"do {start} kept[#kept + 1] = more() and co or nil show(pcall(co, 1)) show(pcall(co, 2, 3)) end"
             case _:
                 return self._protected(deeper)

@@ -83,7 +83,12 @@ impl<'a> Directive<'a> {
 
     fn integer(&self, number: f64, output: &mut Vec<u8>) {
         let signed = number::truncate(number);
-        let unsigned = if number < 0.0 { signed as u64 } else { number as u64 };
+        // As on x86-64, a number beyond the range becomes zero.
+        let unsigned = match number {
+            ..0.0 => signed as u64,
+            _ if number < u64::MAX as f64 => number as u64,
+            _ => 0,
+        };
         let (radix_prefix, digits) = match self.conversion {
             b'o' => ("0", format!("{unsigned:o}")),
             b'x' => ("0x", format!("{unsigned:x}")),
@@ -93,23 +98,32 @@ impl<'a> Directive<'a> {
         };
         let prefix = match self.conversion {
             b'd' | b'i' => self.sign(signed < 0),
-            _ if self.flags.contains(&b'#') && unsigned != 0 => radix_prefix,
+            _ if self.flags.contains(&b'#') && (unsigned != 0 || radix_prefix == "0") => {
+                radix_prefix
+            }
             _ => "",
         };
-        let digits = format!("{digits:0>0$}", self.precision.unwrap_or(0));
+        // The precision is the least number of digits, so zero may have none. The prefix of octal is one of them.
+        let least = self.precision.unwrap_or(1).saturating_sub(usize::from(prefix == "0"));
+        let digits = format!("{:0>least$}", digits.trim_start_matches('0'));
         self.pad(output, prefix, digits.as_bytes(), self.precision.is_none());
     }
 
     fn float(&self, number: f64, output: &mut Vec<u8>) {
         let (magnitude, precision) = (number.abs(), self.precision.unwrap_or(6));
+        let is_alternate = self.flags.contains(&b'#') && number.is_finite();
         let mut digits = match self.conversion {
             b'f' if number.is_finite() => format!("{magnitude:.precision$}"),
             b'e' | b'E' if number.is_finite() => {
                 let (mantissa, exponent) = number::scientific(magnitude, precision);
                 format!("{mantissa}e{exponent:+03}")
             }
+            _ if is_alternate => number::format_with_zeros(magnitude, precision.max(1)),
             _ => number::format(magnitude, precision.max(1)),
         };
+        if is_alternate && !digits.contains('.') {
+            digits.insert(digits.find('e').unwrap_or(digits.len()), '.');
+        }
         if self.conversion.is_ascii_uppercase() {
             digits.make_ascii_uppercase();
         }

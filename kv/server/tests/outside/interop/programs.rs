@@ -131,6 +131,16 @@ fn redis_py_runs() {
     assert!(said.contains("checks passed"), "{said}");
 }
 
+#[test]
+fn random_lua_programs_behave_as_on_redis() {
+    let server = Ours::start();
+    let (_, port) = server.resp_addr().rsplit_once(':').unwrap();
+    let mut python = Command::new("python3");
+    python.arg("-B").arg(script("../../redis/scripts.py"));
+    let said = run(python.args(["--port", port, "--programs", "40"]), b"");
+    assert!(said.contains("no difference"), "{said}");
+}
+
 /// Returns the RESP addresses of the leader and of a follower.
 fn leader_and_follower(cluster: &Cluster) -> [SocketAddr; 2] {
     (1..=3).for_each(|id| cluster.wait_ready(id));
