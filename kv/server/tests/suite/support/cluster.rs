@@ -177,7 +177,11 @@ impl Cluster {
         if let Some(clock) = self.clocks.get(&id) {
             clock.give_to(&mut command);
         }
-        let program = Program::spawn(&mut command);
+        // A store waits for its scheduler for as long as it takes.
+        let program = Program::spawn_while(&mut command, || {
+            let mut schedulers = self.schedulers.iter().flat_map(|it| it.stores.values());
+            assert!(!schedulers.any(|it| it.process.has_complained()), "a scheduler failed");
+        });
         if let Some([native, resp]) = self.doors.get(&id) {
             native.set_target(program.field("native").parse().unwrap());
             if !self.is_of_schedulers {

@@ -2,9 +2,10 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{self, TryRecvError};
 use std::thread;
 
-use testkit::wait_until;
+use testkit::{Wait, wait_until};
 
 /// A running program. It is killed when it is dropped.
 pub(crate) struct Process {
@@ -17,21 +18,49 @@ impl Process {
         command: &mut Command,
         look: impl Fn(&str) -> Option<T>,
     ) -> (Process, T) {
+        Process::start_while(command, look, || {})
+    }
+
+    /// The same for a program that depends on others. `check` is called while it starts, and panics if they have failed.
+    pub(crate) fn start_while<T>(
+        command: &mut Command,
+        look: impl Fn(&str) -> Option<T>,
+        check: impl Fn(),
+    ) -> (Process, T) {
         let name = command.get_program().to_string_lossy().into_owned();
         let mut child = command
             .stdout(Stdio::piped())
             .spawn()
             .unwrap_or_else(|error| panic!("{name} is installed and starts: {error}"));
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let found = lines.by_ref().map_while(Result::ok).find_map(|line| look(&line));
-        let Some(found) = found else {
-            let mut error = String::new();
-            let stderr = child.stderr.take().map(|mut it| it.read_to_string(&mut error));
-            panic!("{name} ended instead of being ready ({stderr:?}): {error}");
-        };
-        // Drain later output, so that the pipe does not fill up.
-        thread::spawn(move || lines.for_each(drop));
-        (Process { child }, found)
+        let output = BufReader::new(child.stdout.take().unwrap());
+        let (mut process, (sender, lines)) = (Process { child }, mpsc::channel());
+        // It also drains later output, so that the pipe does not fill up.
+        let starter = thread::current();
+        thread::spawn(move || {
+            for line in output.lines().map_while(Result::ok) {
+                if sender.send(line).is_ok() {
+                    starter.unpark();
+                }
+            }
+        });
+        let what = format!("{name} is ready");
+        let mut wait = Wait::new(&what);
+        loop {
+            match lines.try_recv().map(|line| look(&line)) {
+                Ok(Some(found)) => return (process, found),
+                Ok(None) => {}
+                Err(TryRecvError::Empty) => {
+                    check();
+                    wait.pause();
+                }
+                Err(TryRecvError::Disconnected) => {
+                    let mut error = String::new();
+                    let stderr =
+                        process.child.stderr.take().map(|mut it| it.read_to_string(&mut error));
+                    panic!("{name} ended instead of being ready ({stderr:?}): {error}");
+                }
+            }
+        }
     }
 
     /// The process id.

@@ -73,8 +73,13 @@ impl Program {
 
     /// The same with a command line of [`command`].
     pub(crate) fn spawn(command: &mut Command) -> Program {
-        let (process, ready) =
-            Process::start(command, |line| line.starts_with("ready").then(|| line.to_owned()));
+        Program::spawn_while(command, || {})
+    }
+
+    /// The same for a server that depends on others; see [`Process::start_while`].
+    pub(crate) fn spawn_while(command: &mut Command, check: impl Fn()) -> Program {
+        let look = |line: &str| line.starts_with("ready").then(|| line.to_owned());
+        let (process, ready) = Process::start_while(command, look, check);
         Program { process, ready }
     }
 
