@@ -83,6 +83,7 @@ pub(crate) struct Names {
     /// Numbers of its channels, patterns and shard channels.
     pub(crate) subscriptions: [usize; 3],
     pub(crate) is_blocked: bool,
+    pub(crate) is_monitor: bool,
 }
 
 impl Connection {
@@ -110,6 +111,11 @@ impl Connection {
     /// Whether it waits for publications.
     pub(crate) fn is_subscribed(&self) -> bool {
         self.names.lock().subscriptions != [0; 3]
+    }
+
+    /// Whether it waits for publications or monitors commands, so that its silence is not idleness.
+    pub(crate) fn is_listening(&self) -> bool {
+        self.is_subscribed() || self.names.lock().is_monitor
     }
 
     /// Returns the milliseconds since its last answer; 0 while a request is in flight.
@@ -143,14 +149,14 @@ impl Connection {
             database,
             subscriptions,
             is_blocked,
+            is_monitor,
         } = &*self.names.lock();
         let [channels, patterns, shards] = subscriptions;
-        let flags = if *is_blocked {
-            'b'
-        } else if is_subscribed {
-            'P'
-        } else {
-            'N'
+        let flags = match () {
+            () if *is_monitor => 'O',
+            () if *is_blocked => 'b',
+            () if is_subscribed => 'P',
+            () => 'N',
         };
         let (age, idle) = (now.since_ms(self.since) / 1000, self.idle_ms(now) / 1000);
         let (command, input_bytes) = running.unwrap_or_else(|| ((*command).to_owned(), 0));

@@ -159,9 +159,7 @@ impl Shared {
             let now = self.context.now();
             for connection in self.connections() {
                 let rejected = &self.context.metrics.rejected;
-                if idle_max > 0
-                    && connection.idle_ms(now) >= idle_max
-                    && !connection.is_subscribed()
+                if idle_max > 0 && connection.idle_ms(now) >= idle_max && !connection.is_listening()
                 {
                     rejected.idle.inc();
                 } else if connection.stalled_ms(now) >= stalled_max.max(1) {

@@ -46,6 +46,17 @@ fn a_monitor_sees_commands_as_text_and_no_passwords() {
 }
 
 #[test]
+fn a_monitor_is_not_listed_as_a_subscriber() {
+    let running = start::start_memory(&[]);
+    let [mut client, mut monitor] = [(); 2].map(|()| Resp::connect(start::resp(&running)));
+    check(&mut monitor, &[("MONITOR", "OK")]);
+    client.expect("CLIENT LIST", "flags=O db=0 sub=0");
+    check(&mut client, &[("CLIENT KILL TYPE pubsub", "0")]);
+    check(&mut monitor, &[("RESET", "RESET")]);
+    monitor.expect("CLIENT INFO", "flags=N");
+}
+
+#[test]
 fn a_monitor_needs_its_permission_for_as_long_as_it_listens() {
     let running = start::start_memory(&[]);
     let [mut admin, mut monitor] = [(); 2].map(|()| Resp::connect(start::resp(&running)));

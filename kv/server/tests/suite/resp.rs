@@ -367,6 +367,8 @@ fn counters_say_what_was_found_and_can_be_set_back() {
     );
     let stats = client.run("INFO commandstats");
     assert!(stats.contains("failed_calls=1") && !stats.contains("cmdstat_mget"), "{stats}");
+    client.expect("CONFIG SET slowlog-max-len 1 SLOWLOG-MAX-LEN 2", "duplicate parameter");
+    client.expect("CONFIG GET slowlog-max-len", "128");
 }
 
 /// The whole error arrives, though the client is still sending when it is written.

@@ -22,6 +22,7 @@ pub(crate) struct Monitors {
 pub(crate) struct Monitor {
     pub(crate) subscriber: Subscriber,
     monitors: Arc<Monitors>,
+    connection: Arc<Connection>,
 }
 
 impl Monitors {
@@ -40,12 +41,15 @@ impl Monitor {
         let mut subscriber = Subscriber::new(&monitors.channels, connection);
         subscriber.subscribe(Topic::Channel, b"");
         monitors.count.fetch_add(1, Ordering::Relaxed);
-        Monitor { subscriber, monitors: Arc::clone(monitors) }
+        let mut names = connection.names.lock();
+        (names.subscriptions, names.is_monitor) = ([0; 3], true);
+        Monitor { subscriber, monitors: Arc::clone(monitors), connection: Arc::clone(connection) }
     }
 }
 
 impl Drop for Monitor {
     fn drop(&mut self) {
         self.monitors.count.fetch_sub(1, Ordering::Relaxed);
+        self.connection.names.lock().is_monitor = false;
     }
 }

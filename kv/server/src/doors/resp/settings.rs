@@ -1,5 +1,6 @@
 //! `CONFIG`: the configuration under the names of Redis. A few settings can be changed until the next start.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 use proto::resp::{Command, Writer, parse_integer};
@@ -72,9 +73,14 @@ pub(super) fn config(session: &mut Session<'_>, command: &Command, out: &mut Wri
 /// `CONFIG SET name value ...`: changes all settings, or none.
 fn set(context: &Context, command: &Command) -> Result<(), Problem> {
     let settings = pairs(command, 2).ok_or_else(|| wrong_arity("config|set"))?;
+    let mut seen = BTreeSet::new();
     let changes = settings.iter().map(|(name, value)| {
         let name = name.escape_ascii().to_string();
-        match change(context, &name.to_ascii_lowercase(), value) {
+        let change = match seen.insert(name.to_ascii_lowercase()) {
+            true => change(context, &name.to_ascii_lowercase(), value),
+            false => Err("duplicate parameter".to_owned()),
+        };
+        match change {
             Ok(Some(change)) => Ok(change),
             Ok(None) => {
                 Err(format!("Unknown option or number of arguments for CONFIG SET - '{name}'"))
