@@ -502,6 +502,8 @@ fn commands_are_described() {
             .starts_with("[[\"get\", 2, [readonly, fast], 1, 1, 1")
     );
     assert!(client.run("COMMAND INFO get nothing").ends_with(", (nil)]"));
+    client.expect("COMMAND INFO xread", "movablekeys");
+    assert_eq!(client.run("COMMAND GETKEYS eval script 0"), "[]");
     assert!(client.run("COMMAND DOCS get").starts_with("[\"get\", [\"summary\""));
     client.run("HELLO 3");
     assert!(client.run("COMMAND DOCS get").starts_with("{\"get\": {\"summary\""));

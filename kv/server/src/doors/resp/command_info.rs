@@ -8,7 +8,7 @@ use super::problem::Problem;
 use super::spec::Spec;
 use super::subcommands::{help, subcommands, takes};
 use super::table::{COMMANDS, by_name};
-use types::glob;
+use types::{Keys, glob};
 
 /// `COMMAND [COUNT | LIST | INFO [name ...] | DOCS [name ...] | GETKEYS command]`, whose subcommand and
 /// number of arguments the table has checked.
@@ -83,7 +83,7 @@ fn keys(command: &Command, out: &mut Writer<'_>) -> Result<(), Problem> {
     }
     let places: Vec<usize> =
         spec.keys.positions(&command.iter().skip(2).collect::<Vec<_>>()).collect();
-    if places.is_empty() {
+    if places.is_empty() && !spec.is_script() {
         return Err(Problem::Text("ERR The command has no key arguments"));
     }
     out.array(places.len());
@@ -108,8 +108,10 @@ fn write_entry(spec: &Spec, subcommand: Option<&'static str>, arity: i64, out: &
     out.array(10);
     out.bulk(operation.to_string().as_bytes());
     out.integer(arity);
-    out.set(spec.flags.len());
-    spec.flags.iter().for_each(|flag| out.simple(flag));
+    // It tells a client that the positions below are not all, and that `GETKEYS` finds the others.
+    let movable = (!matches!(spec.keys, Keys::Fixed(..))).then_some(&"movablekeys");
+    out.set(spec.flags.len() + movable.iter().len());
+    spec.flags.iter().chain(movable).for_each(|flag| out.simple(flag));
     let (first, last, step) = spec.keys.fixed();
     [first, last, step].into_iter().for_each(|number| out.integer(number));
     out.set(operation.categories.len());
