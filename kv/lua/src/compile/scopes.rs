@@ -105,6 +105,10 @@ fn resolve(frames: &mut [Frame], name: &str) -> Option<Variable> {
     if let Some(index) = frame.upvalues.iter().position(|it| it.0 == name) {
         return Some(Variable::Upvalue(index as u32));
     }
+    // The function is going to be refused, and a longer list would make each search slower.
+    if frame.upvalues.len() > LUAI_MAXUPVALUES as usize {
+        return None;
+    }
     let captured = resolve(outer, name)?;
     if let Variable::Local(register) = captured {
         outer.last_mut()?.locals[register as usize].is_captured = true;

@@ -72,8 +72,8 @@ fn xpcall(state: &mut LuaState) -> LuaResult<u32> {
 /// Raises its first argument. A text gets the position of the function at the level of the second.
 pub(super) fn error(state: &mut LuaState) -> LuaResult<u32> {
     let (level, value) = (state.opt_integer(2, 1)?, argument(state, 1));
-    match values::text(state, value).filter(|_| level > 0) {
-        Some(text) => raise_at(state, &text.into_owned(), level),
+    match values::text(state, value).filter(|_| level > 0).map(Vec::from) {
+        Some(text) => raise_at(state, &text, level),
         None => Err(native::raise(state, value)),
     }
 }

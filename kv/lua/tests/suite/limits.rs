@@ -1,6 +1,6 @@
 //! Scripts that try to exhaust time, memory or the native stack.
 
-use lua::Stop;
+use lua::{Interpreter, Stop};
 use proto::resp::Version::V2;
 
 use crate::harness::{Recorder, eval, run, with_interpreter};
@@ -146,5 +146,40 @@ fn deep_sources_do_not_compile() {
             ),
             "1"
         );
+    });
+}
+
+#[test]
+fn large_sources_compile_up_to_the_limits_of_the_bytecode() {
+    with_interpreter(|lua| {
+        *lua = Interpreter::new(256 << 20);
+        let names: Vec<String> = (0..61).map(|it| format!("v{it}")).collect();
+        let names = names.join(",");
+        for (source, expected) in [
+            (format!("local a = 1 return a{}", " + a".repeat(2000)), "2001"),
+            (format!("local a return a{} or 7", " or a".repeat(2000)), "7"),
+            (format!("local t = {{{} 9}} return t[#t] + #t", "1,".repeat(30_000)), "30010"),
+            (
+                format!(
+                    "if KEYS[1] then {} else return 3 end",
+                    "elseif KEYS[1] then ".repeat(6000)
+                ),
+                "3",
+            ),
+            (format!("local a while a do {} end", "a = 1 ".repeat(140_000)), "structure too long"),
+            (format!("return {}1", "1,".repeat(300)), "too complex"),
+            (
+                format!("local {names} return function() local {names} = {names} end"),
+                "too many upvalues",
+            ),
+            ("local a; a, (a) = 1".to_owned(), "syntax error"),
+        ] {
+            let reply = eval(lua, &source);
+            let is_refusal = reply.starts_with("-ERR") && reply.contains(expected);
+            assert!(
+                reply == expected || (is_refusal && expected.contains(' ')),
+                "{source:.60}: {reply}"
+            );
+        }
     });
 }
