@@ -77,6 +77,7 @@ pub(crate) fn start(metadata: &Metadata, options: &StartOptions) -> Result<()> {
 
 /// Makes the tree with which the course begins.
 pub(crate) fn starter(metadata: &Metadata, out: &Path) -> Result<()> {
+    gate::remove_tree(metadata)?;
     learner::start(&Solution::read(metadata)?, None, out, true)
 }
 

@@ -54,8 +54,7 @@ pub(crate) struct GateOptions {
 pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
     let solution = Solution::read(metadata)?;
     let suites = suites(metadata, &solution, &options.package);
-    // Other trees build in the same target folder. Cargo would take their programs for those of files that are older.
-    files::write(&tree_root(metadata), &Files::new())?;
+    remove_tree(metadata)?;
     if options.steps {
         return try_steps(metadata, &solution, &options.stages, &suites);
     }
@@ -77,6 +76,12 @@ pub(crate) fn run(metadata: &Metadata, options: &GateOptions) -> Result<bool> {
         is_good &= try_steps(metadata, &solution, &[], &suites)?;
     }
     Ok(is_good)
+}
+
+/// Empties the gate's tree. Other trees build in the same target folder, and while its files exist, cargo takes the programs
+/// of one tree for those of another.
+pub(super) fn remove_tree(metadata: &Metadata) -> Result<()> {
+    files::write(&tree_root(metadata), &Files::new())
 }
 
 /// Tries the steps of the stages that begin with one of `prefixes`, or of those in `steps.toml` if there are none.
