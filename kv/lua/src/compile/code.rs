@@ -59,7 +59,7 @@ impl Code {
         self.line
     }
 
-    /// Advances to a source line, unless it is behind.
+    /// Advances the current source line; it never moves backwards.
     pub(super) fn reach_line(&mut self, line: u32) {
         self.line = self.line.max(line);
     }

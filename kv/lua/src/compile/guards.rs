@@ -1,4 +1,4 @@
-//! A native function that runs in front of the instructions which the virtual machine cannot be left alone with.
+//! Native checks that run before three instructions of the virtual machine.
 //!
 //! | instruction | reason |
 //! |---|---|

@@ -54,7 +54,7 @@ impl Scopes {
         self.frame().locals.len() as Register
     }
 
-    /// Gives a name to the first register after the active locals.
+    /// Declares a local variable in the first register after the active locals.
     pub(super) fn declare(&mut self, code: &mut Code, name: &str) {
         let (entry, start_pc) = (code.proto.local_vars.len(), code.here() as u32);
         code.proto.local_vars.push(LocalVar { name: name.to_owned(), start_pc, end_pc: start_pc });
@@ -67,7 +67,7 @@ impl Scopes {
         self.frame().locals[level as usize..].iter().any(|it| it.is_captured)
     }
 
-    /// Emits what a path needs that leaves the locals from a level on: closures keep their own copies of them.
+    /// Emits `CLOSE` if a closure has captured a local at or above `level`, so that the upvalue outlives its register.
     pub(super) fn close(&self, code: &mut Code, level: Register) {
         if self.is_captured(level) {
             code.emit(OpCode::Close, level, 0, 0);

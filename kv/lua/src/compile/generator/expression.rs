@@ -65,7 +65,7 @@ impl Generator<'_> {
     pub(super) fn register(&mut self, expression: &Expr) -> Register {
         self.code.reach_line(expression.span().line);
         match expression {
-            Expr::Paren(inner, _) if !is_multiple(inner) => self.register(inner),
+            Expr::Paren(inner, _) => self.register(inner),
             Expr::Name(name, _) if let Some(Variable::Local(it)) = self.scopes.resolve(name) => it,
             _ => self.push(expression),
         }
@@ -80,11 +80,13 @@ impl Generator<'_> {
         }
     }
 
-    /// Pushes a list with all values of its last expression. Returns their number; `None` if only the run can tell.
+    /// Pushes a list with all values of its last expression. Returns their number; `None` if it is known only at run time.
     pub(super) fn push_all(&mut self, list: &[Expr]) -> Option<u32> {
         let (single, multiple) = split_multiple(list);
         single.iter().for_each(|it| _ = self.push(it));
-        multiple.inspect(|it| self.push_results(it, None)).is_none().then_some(list.len() as u32)
+        let Some(last) = multiple else { return Some(list.len() as u32) };
+        self.push_results(last, None);
+        None
     }
 
     /// Pushes a list, cut or filled with nil to `count` values.
@@ -183,7 +185,7 @@ impl Generator<'_> {
             Expr::Paren(inner, _) => self.branch(inner, truth, jumps),
             Expr::UnOp { op: UnOp::Not, operand, .. } => self.branch(operand, !truth, jumps),
             Expr::BinOp { op: op @ (BinOp::And | BinOp::Or), left, right, .. } => {
-                // The truth of the left side that makes the right one needless.
+                // `decisive` is the truth value of the left operand that short-circuits the operator.
                 let (decisive, mut skips) = (*op == BinOp::Or, Vec::new());
                 self.branch(left, decisive, if decisive == truth { jumps } else { &mut skips });
                 self.branch(right, truth, jumps);

@@ -88,7 +88,8 @@ impl Generator<'_> {
         }
     }
 
-    /// Copies each local that is a table or a key in one place, and is assigned in a later one, which is stored first.
+    /// Copies locals that the statement both assigns and indexes with, as in `t[i], i = ...`. Places are stored from right
+    /// to left, so the index would otherwise see the new value.
     fn detach(&mut self, places: &mut [Place]) {
         let mut is_assigned = vec![false; self.scopes.level() as usize];
         for place in places.iter_mut().rev() {
@@ -108,7 +109,7 @@ impl Generator<'_> {
         }
     }
 
-    /// Assigns a register, or to a field also a constant.
+    /// Stores a register in a place. For a field, `value` may also be a constant operand.
     fn store(&mut self, place: Place, value: u32) {
         match place {
             Place::Variable(Variable::Local(local)) => self.code.copy(local, value),

@@ -108,7 +108,7 @@ fn write_entry(spec: &Spec, subcommand: Option<&'static str>, arity: i64, out: &
     out.array(10);
     out.bulk(operation.to_string().as_bytes());
     out.integer(arity);
-    // It tells a client that the positions below are not all, and that `GETKEYS` finds the others.
+    // This flag tells clients to use `COMMAND GETKEYS`, since the positions below do not cover all keys.
     let movable = (!matches!(spec.keys, Keys::Fixed(..))).then_some(&"movablekeys");
     out.set(spec.flags.len() + movable.iter().len());
     spec.flags.iter().chain(movable).for_each(|flag| out.simple(flag));

@@ -34,8 +34,8 @@ impl Process {
             .unwrap_or_else(|error| panic!("{name} is installed and starts: {error}"));
         let output = BufReader::new(child.stdout.take().unwrap());
         let (mut process, (sender, lines)) = (Process { child }, mpsc::channel());
-        // It also drains later output, so that the pipe does not fill up.
         let starter = thread::current();
+        // The thread also drains later output, so that the pipe does not fill up.
         thread::spawn(move || {
             for line in output.lines().map_while(Result::ok) {
                 if sender.send(line).is_ok() {
