@@ -277,6 +277,7 @@ impl<R> Raft<R> {
     }
 
     pub(crate) fn announced(&mut self, store: StoreId, has_links: bool) {
+        self.router.announced(store, has_links);
         self.shards.regions_mut().open_links(self.life);
         self.shards.regions_mut().connected(store, has_links);
     }

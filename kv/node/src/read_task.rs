@@ -14,14 +14,17 @@ use bytes::Bytes;
 use engine::{Cf, Engine, Range, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::store::response_bytes;
+use proto::txn::Target;
 
 use crate::cluster::trial::{TrialTask, Tried};
 use crate::pins::BackupTask;
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::draft::RegionView;
 use crate::raw::error::{Error, engine_failure};
+use crate::raw::hold::look::LookTask;
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
 use crate::raw::scan::{Scan, scan};
+use crate::raw::span::names_all_keys;
 use crate::raw::typed;
 use crate::raw::write::GROUP_BYTES;
 
@@ -56,6 +59,8 @@ pub(crate) enum ReadOp {
     Backup(BackupTask),
     /// A step of a transaction, executed without being applied.
     Trial(TrialTask),
+    /// The keys of an atomic chunk in one region.
+    Look(LookTask),
 }
 
 /// Read-only commands and their source.
@@ -195,6 +200,20 @@ impl<R> ReadTask<R> {
         }
     }
 
+    /// Whether it reads only keys that it names, and no range or whole collection.
+    pub fn is_short(&self) -> bool {
+        let is_short = |command: &Command| match command.txn_read() {
+            Some(read) => matches!(read.target(), Target::Keys(_)),
+            None => {
+                names_all_keys(command) || command.typed().is_some() && typed::is_short(command)
+            }
+        };
+        match &self.op {
+            ReadOp::Commands(task) => task.chunk.commands.iter().all(is_short),
+            op => matches!(op, ReadOp::Look(_)),
+        }
+    }
+
     /// Returns its view, if it is the fetch of a [`Draft`](crate::Draft).
     pub fn region_view(&self) -> Option<RegionView> {
         let ReadOp::Commands(CommandsTask { source: Source::View(timed), range, .. }) = &self.op
@@ -214,7 +233,11 @@ impl<R> ReadTask<R> {
         let outcome = match &self.op {
             ReadOp::Commands(task) => commands_nowait(&task.chunk, &task.source, now),
             ReadOp::Count(..) | ReadOp::Backup(BackupTask::Answer(_)) => return Ok(self.run(now)),
-            ReadOp::Scan(_) | ReadOp::RaftLog(_) | ReadOp::Backup(_) | ReadOp::Trial(_) => None,
+            ReadOp::Scan(_)
+            | ReadOp::RaftLog(_)
+            | ReadOp::Backup(_)
+            | ReadOp::Trial(_)
+            | ReadOp::Look(_) => None,
         };
         match outcome {
             Some(responses) => Ok(self.to.done(Ok(responses))),
@@ -234,6 +257,7 @@ impl<R> ReadTask<R> {
             ReadOp::Scan(task) => task.run(self.to),
             ReadOp::RaftLog(task) => self.to.done(task.run()),
             ReadOp::Backup(task) => self.to.done(task.run()),
+            ReadOp::Look(task) => self.to.done(Ok(vec![task.run()])),
             ReadOp::Trial(task) => {
                 ReadDone::Report(ReadResult(Reported::Tried(task.tag(), task.run())))
             }

@@ -268,8 +268,8 @@ impl<M: StateMachine> Applier<M> {
         // The region was removed meanwhile, and its entries with it.
         let Some(mut loaded) = self.regions.get(&region).cloned() else { return Ok(None) };
         let (outcomes, changes, written) = (Vec::new(), Vec::new(), Written::default());
-        let last = loaded.applied.id;
-        let mut done = Applied { region, last, time: 0, outcomes, changes, written };
+        let (last, key_hashes) = (loaded.applied.id, Vec::new());
+        let mut done = Applied { region, last, time: 0, outcomes, changes, written, key_hashes };
         let is_cut = self.apply_commands(&mut entered, &mut loaded, &mut done)?;
         let after = |index| entered.entries.iter().flatten().find(move |entry| entry.index > index);
         let goes_on = after(loaded.applied.id.index).is_some_and(|entry| {

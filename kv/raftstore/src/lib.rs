@@ -97,4 +97,4 @@ pub use snapshot::{ChunkRead, ChunkTask};
 pub use split::{NewRegion, Split};
 pub use status::{Metrics, RegionStatus};
 pub use store::{KeySpan, Proposal, Store};
-pub use task::{Applied, Done, Task, Written};
+pub use task::{Applied, Done, Task, Written, key_hash};

@@ -119,6 +119,13 @@ pub struct Applied<R> {
     /// Entries that change the region, with their results.
     pub(crate) changes: Vec<Changed>,
     pub(crate) written: Written,
+    pub(crate) key_hashes: Vec<u32>,
+}
+
+/// Hashes a key of the engine, as [`Applied::key_hashes`] does.
+#[must_use]
+pub fn key_hash(key: &[u8]) -> u32 {
+    crc32c::crc32c(key)
 }
 
 /// The writes of executed commands to the column families of their region's data.
@@ -137,7 +144,7 @@ pub struct Written {
 
 impl Written {
     /// Counts the writes of a batch to some column families.
-    pub(crate) fn of(batch: &Batch, families: &[Cf]) -> Written {
+    fn of(batch: &Batch, families: &[Cf]) -> Written {
         let mut written = Written::default();
         for write in batch.writes() {
             match write {
@@ -170,6 +177,23 @@ impl<R> Applied<R> {
     #[must_use]
     pub fn written(&self) -> Written {
         self.written
+    }
+
+    /// Returns the [`key_hash`] of each key that the entries have set or removed, other than by a range.
+    #[must_use]
+    pub fn key_hashes(&self) -> &[u32] {
+        &self.key_hashes
+    }
+
+    /// Takes note of the writes of a batch to some column families.
+    pub(crate) fn add_writes(&mut self, batch: &Batch, families: &[Cf]) {
+        self.written += Written::of(batch, families);
+        self.key_hashes.extend(batch.writes().iter().filter_map(|write| match write {
+            Write::Put { cf, key, .. } | Write::Delete { cf, key } if families.contains(cf) => {
+                Some(key_hash(key))
+            }
+            _ => None,
+        }));
     }
 
     /// Whether an entry changed the members or the range of the region, or tried to. Other peers may be waiting for

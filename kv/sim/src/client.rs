@@ -267,7 +267,11 @@ impl Client {
             true => Op::GetMany { keys: keys().to_vec() },
             false => {
                 let value = self.value();
-                Op::PutMany { pairs: keys().map(|key| (key, value.clone())).to_vec() }
+                // A write of one key takes no hold, so only the order of real time keeps a reader from tearing.
+                match TOGETHER.get(self.values as usize % 4) {
+                    Some(key) => Op::Put { key: (*key).to_owned(), value },
+                    None => Op::PutMany { pairs: keys().map(|key| (key, value.clone())).to_vec() },
+                }
             }
         }
     }

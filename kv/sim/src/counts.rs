@@ -46,6 +46,10 @@ pub enum Operation {
     Mset,
     /// Reads a key, and writes it and one in the other half, with the client library's defaults.
     Transaction,
+    /// Reads ten keys atomically, one in each tenth of the key space.
+    MgetTen,
+    /// Sets them atomically.
+    MsetTen,
 }
 
 /// The cost of one operation.
@@ -161,6 +165,8 @@ impl Bench {
         let (one, other) = (key(first), key(first + KEYS / 2));
         let any = if self.begun.is_multiple_of(2) { one.clone() } else { other.clone() };
         let (cf, value) = (Cf::Default, Bytes::from_static(VALUE));
+        let ten = (0..10).map(|tenth| key(first % (KEYS / 10) + tenth * KEYS / 10));
+        let ten: Vec<Bytes> = ten.collect();
         let (routed_by, command) = match self.operation {
             Operation::Set => {
                 (any.clone(), Write::Put { cf, key: any, value, expiry: Expiry::Never }.into())
@@ -169,6 +175,11 @@ impl Bench {
             Operation::Mset => {
                 let pairs = vec![(one.clone(), value.clone()), (other, value)];
                 (one, Write::PutMany { cf, pairs, expiry: Expiry::Never }.into())
+            }
+            Operation::MgetTen => (ten[0].clone(), Read::GetMany { cf, keys: ten }.into()),
+            Operation::MsetTen => {
+                let pairs = ten.iter().map(|key| (key.clone(), value.clone())).collect();
+                (ten[0].clone(), Write::PutMany { cf, pairs, expiry: Expiry::Never }.into())
             }
             Operation::Transaction => return Client::Transaction(transaction(one, other, value)),
         };

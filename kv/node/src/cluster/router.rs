@@ -12,7 +12,7 @@
 //! | a timestamp that shows that its own were issued | [`timestamps`] |
 //! | a leader, or the region of a key | [`parking`] |
 //! | the answer of another store | [`questions`] |
-//! | its parts | [`wholes`], [`atomic`], [`tracked`] |
+//! | its parts | [`wholes`], [`atomic`], [`pages`], [`tracked`] |
 //! | an earlier atomic chunk with one of its keys | [`groups`] |
 //! | the views of several regions | [`gathers`] |
 //!
@@ -21,6 +21,7 @@
 mod atomic;
 mod gathers;
 mod groups;
+mod pages;
 mod parking;
 mod places;
 mod questions;
@@ -59,7 +60,7 @@ use super::shards::{Event, Regions};
 use super::stores::Stores;
 use super::{Asks, ClusterOptions, Counts};
 use crate::raw::span::span_of;
-use crate::read_task::ReadTask;
+use crate::read_task::{ReadOp, ReadTask};
 use crate::ready::Ready;
 
 pub(super) use self::route::Admission;
@@ -154,6 +155,7 @@ impl<R> Router<R> {
             Event::Permitted(reader, view, index, range) => {
                 self.permitted(reader, view, index, range)
             }
+            Event::Look(job, task) => self.hand_out(job, ReadOp::Look(task)),
             Event::Unconfirmed(region, reader) => {
                 self.readers.entry(region).or_default().push(reader)
             }
@@ -396,10 +398,14 @@ impl<R> Router<R> {
                 Some(Joined::Forwarded { store, id, outcomes }) => {
                     self.answer_store(store, id, outcomes)
                 }
-                Some(Joined::Step(caller, mut chunk, outcome)) => {
-                    let next = chunk.step_done(outcome, &mut self.topology, self.now);
+                Some(Joined::Steps(caller, mut chunk, outcomes)) => {
+                    let next = chunk.steps_done(outcomes, &mut self.topology, self.now);
                     self.continue_atomic(whole, caller, (chunk, next));
                 }
+                Some(Joined::Page(caller, mut page, outcomes)) => match page.absorb(outcomes) {
+                    Some(outcome) => self.finish(caller.origin, outcome),
+                    None => self.read_page(whole, caller, page),
+                },
                 Some(Joined::Tracked(caller, write, outcome)) => {
                     self.continue_tracked(whole, caller, write, outcome);
                 }

@@ -24,6 +24,7 @@ mod lock_queue;
 mod pending_holds;
 mod pending_steps;
 mod reads;
+mod recent_writes;
 mod trials;
 mod view;
 mod watching;
@@ -42,12 +43,14 @@ use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 use self::commit_ts::CommitTimestamps;
 use self::hold_queue::{HoldQueue, Waiter};
 use self::reads::{Reads, listed_keys};
+use self::recent_writes::RecentWrites;
 use self::view::RoundView;
 use self::writes::Writes;
 use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
 use super::trial::{TrialTask, Tried};
 use crate::clock::conversion_ms;
 use crate::raw::command::Chunk;
+use crate::raw::hold::look::LookTask;
 use crate::raw::machine::RawMachine;
 use crate::read_task::TimedView;
 use crate::removals::Listener;
@@ -69,6 +72,8 @@ pub(super) enum Event<R> {
     /// The reader may read this view. Its index is applied in the view, and serves other stores as the read index.
     /// A draft's fetch also gets the range of the region.
     Permitted(Reader<R>, TimedView, ReadIndex, Option<Box<engine::Range>>),
+    /// The job is a look, and this task reads its keys.
+    Look(Job<R>, LookTask),
     /// The reader needs a new read index.
     Unconfirmed(RegionId, Reader<R>),
     /// The region does not confirm the reader.
@@ -99,6 +104,7 @@ struct Core<R> {
     view: RoundView,
     commit_ts: CommitTimestamps,
     holds: HoldQueue<R>,
+    recent: RecentWrites,
     events: Vec<Event<R>>,
     removals: Listener,
 }
@@ -106,6 +112,7 @@ struct Core<R> {
 impl<R> Shards<R> {
     pub(super) fn new(regions: Regions, engine: Arc<dyn Engine>, life: u32) -> Shards<R> {
         let core = Core {
+            recent: RecentWrites::new(regions.id(), life),
             regions,
             now: Now::default(),
             tags: Numbers::new(life),
@@ -183,7 +190,7 @@ impl<R> Shards<R> {
         self.reads.await_index(&mut self.core, region, index, readers);
     }
 
-    /// Permits a reader whose timestamp has had a read index already; returns any other.
+    /// Permits a reader that needs no read index; returns any other.
     pub(super) fn read_if_confirmed(
         &mut self,
         region: RegionId,
@@ -225,6 +232,7 @@ impl<R> Shards<R> {
     pub(super) fn applied(&mut self, done: Vec<Done<Vec<proto::outcome::Response>>>) {
         if !done.is_empty() {
             self.core.view.release();
+            self.core.recent.record(&done);
             self.core.holds.applied();
             self.writes.applied();
         }
@@ -353,7 +361,10 @@ impl<R> Core<R> {
     /// Hands a job back, and ends its turn in the queue of held keys.
     fn emit(&mut self, event: Event<R>) {
         match &event {
-            Event::Done(job, _) | Event::Refused(job, _) | Event::Reroute(job) => {
+            Event::Done(job, _)
+            | Event::Refused(job, _)
+            | Event::Reroute(job)
+            | Event::Look(job, _) => {
                 self.holds.leave(job.arrival);
             }
             Event::Permitted(reader, ..)

@@ -18,6 +18,8 @@ struct Known {
     /// The `HOST:PORT` where clients reach it.
     native: Option<String>,
     is_connected: bool,
+    /// Whether it has announced the messages that release d10279d lacks.
+    has_announced: bool,
     /// The tick at which it was heard last.
     heard: u64,
 }
@@ -38,6 +40,15 @@ impl Stores {
         if !peer.is_empty() {
             known.peer = Some(peer);
         }
+    }
+
+    pub(super) fn announced(&mut self, store: StoreId, has_announced: bool) {
+        self.known.entry(store).or_default().has_announced = has_announced;
+    }
+
+    /// Whether all connected stores have announced the messages that release d10279d lacks.
+    pub(super) fn have_announced(&self) -> bool {
+        self.known.values().all(|known| known.has_announced || !known.is_connected)
     }
 
     pub(super) fn disconnected_from(&mut self, store: StoreId) {

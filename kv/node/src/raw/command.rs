@@ -320,7 +320,7 @@ impl Chunk {
     /// Whether all of its commands are reads.
     #[must_use]
     pub fn is_read(&self) -> bool {
-        self.commands.iter().all(Command::is_read)
+        self.commands.iter().all(Command::is_read) || self.look().is_some()
     }
 
     /// Bytes of keys and values in it.

@@ -12,10 +12,9 @@ mod fetched;
 mod region_view;
 
 use std::collections::BTreeSet;
-use std::sync::LazyLock;
 
 use bytes::Bytes;
-use engine::{Cf, Memory};
+use engine::Cf;
 use proto::outcome::{Failure, Response, Time};
 use types::layout::{ELEMENTS, Key, element_key};
 use types::{Changes, Patch, Span, Stored, View};
@@ -209,9 +208,7 @@ impl Draft {
 
 /// Executes a command of the raw API in a batch that begins with the values of its keys.
 fn execute_raw(view: &dyn View, command: &Command, keys: &[Key]) -> Result<(Response, Changes)> {
-    static EMPTY: LazyLock<Memory> = LazyLock::new(Memory::new);
-    let mut writer =
-        Writer::new(&*EMPTY, view.now(), [true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
+    let mut writer = Writer::in_memory(view.now());
     for key in keys {
         if let Ok(Some(Stored { data, expiry, .. })) = view.value(key) {
             writer.overlay.batch.put(key.0, encode_key(&key.1), encode_value(&data, expiry));
@@ -219,16 +216,9 @@ fn execute_raw(view: &dyn View, command: &Command, keys: &[Key]) -> Result<(Resp
     }
     let given = writer.overlay.batch.len();
     let (response, mut changes) = (writer.execute(command)?, Changes::default());
-    let written: BTreeSet<Key> = writer.overlay.batch.writes()[given..]
-        .iter()
-        .filter_map(|write| match write {
-            engine::Write::Put { cf, key, .. } | engine::Write::Delete { cf, key } => {
-                Some((*cf, key.clone()))
-            }
-            engine::Write::DeleteRange { .. } => None,
-        })
-        .collect();
-    for (cf, key) in keys.iter().filter(|(cf, key)| written.contains(&(*cf, encode_key(key)))) {
+    let is_written =
+        |(cf, key): &&Key| writer.overlay.is_written_since(given, *cf, &encode_key(key));
+    for (cf, key) in keys.iter().filter(is_written) {
         let value = alive(&writer.overlay, *cf, key, view.now())?;
         changes.set((*cf, key.clone()), value.map(|it| Stored::new(it.data, it.expiry)));
     }

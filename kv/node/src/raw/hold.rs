@@ -3,7 +3,7 @@
 //! A two-phase commit, in which each step is an entry of a region's log:
 //!
 //! ```text
-//!   Take     each region in turn    its keys are held: their values are returned, and nobody else changes them
+//!   Take     each region            its keys are held: their values are returned, and nobody else changes them
 //!   Decide   region of the first    all changes are written to the hold of the first key: they are decided
 //!   Settle   each region            held keys take their new values, and are free again; the first key last
 //! ```
@@ -12,7 +12,10 @@
 //! key wait, and so do reads, so that none sees a partial update; scans and counts do not. If the store that
 //! executes a chunk is lost, its holds are abandoned after a while. Then [`HoldAction::Resolve`] asks the first key:
 //! either the chunk is decided, and its changes are settled, or it never will be.
+//!
+//! A chunk that only reads first tries to do without holds: see [`look`].
 
+pub(crate) mod look;
 pub(crate) mod steps;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -20,6 +23,7 @@ use engine::Cf;
 use proto::outcome::Time;
 use proto::peer::StoreId;
 
+use super::command::{Chunk, Command, Write};
 use super::fields::{put_bytes, put_count, put_key, take_bytes, take_key};
 use super::format::{absent_value, decode_key, encode_key, split_held};
 use super::typed::step::Typed;
@@ -67,8 +71,14 @@ pub struct HoldStep {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HoldAction {
     /// Holds keys. Answered by `Held`, or by `Changed(false)` if one of the `watched` ones was written. It is not
-    /// executed while another chunk holds one of them.
-    Take { first: Key, keys: Vec<Key>, watched: Vec<(Key, Stamp)> },
+    /// executed while another chunk holds one of them: it `waits`, or fails with `Conflict`.
+    Take { first: Key, keys: Vec<Key>, watched: Vec<(Key, Stamp)>, waits: bool },
+    /// Ends the holds of keys that the chunk will take again. Answered by `Done`. Unlike `Settle` it is never repeated,
+    /// since a late copy would end the new holds.
+    Yield { keys: Vec<Key> },
+    /// Reads keys, unless they are unwritten since a stamp. Answered by a [`look::Seen`]. Without a stamp the values may
+    /// be stale. It is alone in its chunk, and enters no log.
+    Look { keys: Vec<Key>, since: Option<Stamp> },
     /// Decides the chunk, if its first key is still held for it. Answered by `Changed`.
     Decide { first: Key, changes: Vec<Change> },
     /// Ends the holds of keys that are still held for the chunk. Answered by `Done`.
@@ -84,14 +94,16 @@ pub(crate) enum HoldAction {
     Typed(Typed),
 }
 
-/// Proof that a key is being watched: the store that watches it, and a number that this store uses once.
+/// A moment from which a store notices the writes of keys: the store, and a number of its own.
 pub(crate) type Stamp = HoldId;
 
 impl HoldStep {
     /// Returns the keys that it names.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
         let (keys, changes, first) = match &self.action {
-            HoldAction::Take { keys, .. } => (&keys[..], &[][..], None),
+            HoldAction::Take { keys, .. }
+            | HoldAction::Yield { keys }
+            | HoldAction::Look { keys, .. } => (&keys[..], &[][..], None),
             HoldAction::Settle { changes } => (&[][..], &changes[..], None),
             HoldAction::Typed(typed) => (typed.keys(), &[][..], None),
             HoldAction::Decide { first: key, .. }
@@ -135,6 +147,47 @@ impl HoldStep {
             _ => 0,
         };
         self.keys().map(|(_, key)| key.len()).sum::<usize>() + changes
+    }
+}
+
+impl Chunk {
+    /// Returns its step, if it is a single one.
+    pub(crate) fn step(&self) -> Option<&HoldStep> {
+        match &self.commands[..] {
+            [Command::Write(Write::Hold(step))] => Some(step),
+            _ => None,
+        }
+    }
+
+    /// Returns its keys and its stamp, if it is a [`HoldAction::Look`].
+    pub(crate) fn look(&self) -> Option<(&[Key], Option<Stamp>)> {
+        match &self.step()?.action {
+            HoldAction::Look { keys, since } => Some((keys, *since)),
+            _ => None,
+        }
+    }
+
+    /// Whether it takes keys, and fails instead of waiting for them.
+    pub(crate) fn is_impatient(&self) -> bool {
+        self.step().is_some_and(|it| matches!(it.action, HoldAction::Take { waits: false, .. }))
+    }
+
+    /// Returns it as it is replicated, if it is a step of which only the leader needs to know more. So a log has the form
+    /// that every release knows.
+    pub(crate) fn replicated(&self) -> Option<Chunk> {
+        let HoldStep { id, action } = self.step()?;
+        let action = match action {
+            HoldAction::Take { first, keys, waits: false, .. } => {
+                let (first, keys) = (first.clone(), keys.clone());
+                HoldAction::Take { first, keys, watched: Vec::new(), waits: true }
+            }
+            HoldAction::Yield { keys } => {
+                let unchanged = |key: &Key| Change { key: key.clone(), value: None };
+                HoldAction::Settle { changes: keys.iter().map(unchanged).collect() }
+            }
+            _ => return None,
+        };
+        Some(Chunk::from(vec![HoldStep { id: *id, action }.into()]))
     }
 }
 
@@ -205,13 +258,17 @@ impl Hold {
 pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
     put_id(out, step.id);
     match &step.action {
-        HoldAction::Take { first, keys, watched } => {
-            // With watched keys it is only forwarded, so a log has the form that every release knows.
-            out.put_u8(if watched.is_empty() { 0 } else { 6 });
+        HoldAction::Take { first, keys, watched, waits } => {
+            // Only kind 0 enters a log; the others are forwarded.
+            let kind = match waits {
+                true if watched.is_empty() => 0,
+                true => 6,
+                false => 8,
+            };
+            out.put_u8(kind);
             put_key(out, first);
-            put_count(out, keys.len());
-            keys.iter().for_each(|key| put_key(out, key));
-            if !watched.is_empty() {
+            put_keys(out, keys);
+            if kind != 0 {
                 put_count(out, watched.len());
             }
             for (key, stamp) in watched {
@@ -245,18 +302,31 @@ pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
             out.put_u8(7);
             typed.encode(out);
         }
+        HoldAction::Yield { keys } => {
+            out.put_u8(9);
+            put_keys(out, keys);
+        }
+        HoldAction::Look { keys, since } => {
+            out.put_u8(10 + u8::from(since.is_some()));
+            put_keys(out, keys);
+            since.iter().for_each(|stamp| put_id(out, *stamp));
+        }
     }
 }
 
 pub(super) fn take_step(rest: &mut Bytes) -> Option<HoldStep> {
     let id = take_id(rest)?;
     let action = match rest.try_get_u8().ok()? {
-        kind @ (0 | 6) => {
-            let (first, count) = (take_key(rest)?, rest.try_get_u32().ok()?);
-            let keys = (0..count).map(|_| take_key(rest)).collect::<Option<_>>()?;
+        kind @ (0 | 6 | 8) => {
+            let (first, keys) = (take_key(rest)?, take_keys(rest)?);
             let count = if kind == 0 { 0 } else { rest.try_get_u32().ok()? };
             let watched = (0..count).map(|_| Some((take_key(rest)?, take_id(rest)?)));
-            HoldAction::Take { first, keys, watched: watched.collect::<Option<_>>()? }
+            HoldAction::Take {
+                first,
+                keys,
+                watched: watched.collect::<Option<_>>()?,
+                waits: kind != 8,
+            }
         }
         1 => HoldAction::Decide { first: take_key(rest)?, changes: take_changes(rest)? },
         2 => HoldAction::Settle { changes: take_changes(rest)? },
@@ -264,6 +334,9 @@ pub(super) fn take_step(rest: &mut Bytes) -> Option<HoldStep> {
         4 => HoldAction::Watch { key: take_key(rest)? },
         5 => HoldAction::Unwritten { key: take_key(rest)?, stamp: take_id(rest)? },
         7 => HoldAction::Typed(Typed::decode(rest)?),
+        9 => HoldAction::Yield { keys: take_keys(rest)? },
+        10 => HoldAction::Look { keys: take_keys(rest)?, since: None },
+        11 => HoldAction::Look { keys: take_keys(rest)?, since: Some(take_id(rest)?) },
         _ => return None,
     };
     Some(HoldStep { id, action })
@@ -288,6 +361,15 @@ pub(super) fn put_id(out: &mut BytesMut, id: HoldId) {
 pub(super) fn take_id(rest: &mut Bytes) -> Option<HoldId> {
     let store = StoreId(rest.try_get_u64().ok()?);
     Some(HoldId { store, job: rest.try_get_u64().ok()? })
+}
+
+fn put_keys(out: &mut BytesMut, keys: &[Key]) {
+    put_count(out, keys.len());
+    keys.iter().for_each(|key| put_key(out, key));
+}
+
+fn take_keys(rest: &mut Bytes) -> Option<Vec<Key>> {
+    (0..rest.try_get_u32().ok()?).map(|_| take_key(rest)).collect()
 }
 
 fn put_changes(out: &mut BytesMut, changes: &[Change]) {

@@ -122,9 +122,11 @@ impl Source for Overlay<'_> {
 }
 
 impl Overlay<'_> {
-    /// Whether the batch sets or removes a key.
-    pub(crate) fn is_written(&self, cf: Cf, key: &[u8]) -> bool {
-        self.index().get(self.batch.writes(), cf, key).is_some()
+    /// Whether the batch sets or removes a key after its first `len` writes.
+    pub(crate) fn is_written_since(&self, len: usize, cf: Cf, key: &[u8]) -> bool {
+        let index = self.index();
+        index.keys[cf.index()].get(self.batch.writes(), key).is_some_and(|last| last >= len)
+            || index.is_in_range_after(len.checked_sub(1), cf, key)
     }
 
     fn below(&self) -> engine::Result<&Arc<dyn View>> {

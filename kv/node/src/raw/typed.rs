@@ -269,8 +269,12 @@ pub(crate) fn read(view: &(dyn View + 'static), command: &Command, now: Time) ->
 
 /// Executes a short step that only reads, without disk access. Returns `None` if it may be long, need the disk, or fails.
 pub(crate) fn read_nowait(view: &Arc<dyn View>, command: &Command, now: Time) -> Option<Response> {
-    let is_short = command.call().is_none_or(|call| call.spec().flags.contains(&"fast"));
-    is_short.then(|| NoWait::run(view, |view| read(view, command, now)))??.ok()
+    is_short(command).then(|| NoWait::run(view, |view| read(view, command, now)))??.ok()
+}
+
+/// Whether a step takes about the same time whatever the size of its collections.
+pub(crate) fn is_short(command: &Command) -> bool {
+    command.call().is_none_or(|call| call.spec().flags.contains(&"fast"))
 }
 
 impl Writer<'_> {

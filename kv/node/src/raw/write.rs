@@ -4,9 +4,10 @@
 //! fails changes nothing.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use bytes::{Bytes, BytesMut};
-use engine::{Cf, Engine};
+use engine::{Cf, Engine, Memory};
 use mark::mark;
 use proto::outcome::{Failure, Response, Time};
 use proto::store::response_bytes;
@@ -14,7 +15,7 @@ use proto::txn::{Timestamp, Write as Step};
 
 use super::command::{Chunk, Command, Condition, Expiry, When, Write};
 use super::error::{Error, Result};
-use super::format::{RAW_CFS, decode_value, expiry_range_all};
+use super::format::{CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_value, expiry_range_all};
 use super::format::{Value, encode_expiry, encode_range, encode_value};
 use super::integer;
 use super::overlay::Overlay;
@@ -72,6 +73,12 @@ impl<'a> Writer<'a> {
             safe_point,
             end: Bytes::new(),
         }
+    }
+
+    /// Creates a writer for commands of a cluster that run on copies of their keys. Put those into its batch.
+    pub(crate) fn in_memory(now: Time) -> Writer<'static> {
+        static EMPTY: LazyLock<Memory> = LazyLock::new(Memory::new);
+        Writer::new(&*EMPTY, now, [true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX)
     }
 }
 

@@ -18,6 +18,8 @@ mod links;
 mod lock_queue;
 mod lost_leader;
 mod machine;
+mod many_regions;
+mod pages;
 mod reports;
 mod room;
 mod series;

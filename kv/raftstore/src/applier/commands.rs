@@ -11,7 +11,7 @@ use crate::envelope::Envelope;
 use crate::error::Result;
 use crate::format::AppliedState;
 use crate::machine::{StateMachine, Timed};
-use crate::task::{Applied, CommandResult, Written};
+use crate::task::{Applied, CommandResult};
 
 /// Local parts of commands, by entry.
 pub(super) type Locals<L> = Vec<(EntryId, Vec<Option<L>>)>;
@@ -79,7 +79,7 @@ impl<L> CommandRun<L> {
 impl<M: StateMachine> Applier<M> {
     /// Appends the writes of commands to the group's batch, and counts them.
     fn add_batch(&mut self, batch: engine::Batch, done: &mut Applied<M::Response>) {
-        done.written += Written::of(&batch, M::FAMILIES);
+        done.add_writes(&batch, M::FAMILIES);
         self.group.bytes += batch.bytes();
         self.group.batch.append(batch);
     }

@@ -23,6 +23,7 @@ fn three_regions(seed: u64) -> Scenario {
     let mut scenario = Scenario::calm(seed, 3);
     scenario.features.insert("regions".to_owned(), 3);
     scenario.features.insert("deadline_ticks".to_owned(), 100);
+    scenario.features.insert("links".to_owned(), u64::MAX);
     scenario
 }
 
@@ -171,6 +172,29 @@ fn a_store_that_wakes_after_its_holds_have_ended_does_not_decide() {
         }
     }
     assert!(too_late > 0);
+}
+
+/// The reader is suspended at each moment in turn, for longer than a hold lasts. Without links it holds its keys.
+#[test]
+fn a_reader_that_is_suspended_sees_no_half_of_a_write() {
+    for (after, links) in (0..12).flat_map(|after| [(after, 0), (after, u64::MAX)]) {
+        let mut scenario = three_regions(3);
+        scenario.features.insert("links".to_owned(), links);
+        scenario.features.insert("deadline_ticks".to_owned(), 600);
+        let mut script = Cluster::new(&scenario);
+        run(&mut script, 1, atomic(vec![put_all("old")]));
+        script.pass(SECOND);
+        let call = script.with(1, |store| store.probe(atomic(vec![get_all()]).into(), None));
+        script.pass(after * MILLI);
+        script.suspend(1, 16 * SECOND);
+        script.pass(13 * SECOND);
+        run(&mut script, 2, atomic(vec![put_all("new")]));
+        script.until("it is answered", |script| script.store(1).probed(call).is_some());
+        if let Some(Ok(responses)) = script.store(1).probed(call) {
+            let is_whole = ["old", "new"].map(values).contains(&responses[0]);
+            assert!(is_whole, "after {after} ms, links {links}: {responses:?}");
+        }
+    }
 }
 
 /// Two stores change the same keys at the same time, in any order. Nobody sees a part of either.

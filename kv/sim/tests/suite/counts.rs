@@ -22,6 +22,15 @@ fn one_round_confirms_the_reads_of_all_regions() {
 }
 
 #[test]
+fn commands_on_keys_of_ten_regions_wait_as_long_as_those_on_fewer() {
+    let mget = Bench::new(Operation::MgetTen, 100, true).cost(OPERATIONS / 10);
+    assert_eq!((mget.totals.entries, mget.sequential_syncs), (0, 0), "{mget:?}");
+    assert!(mget.round_trips <= 3.0, "{mget:?}");
+    let mset = Bench::new(Operation::MsetTen, 100, true).cost(OPERATIONS / 10);
+    assert_eq!(mset.sequential_syncs, 4, "{mset:?}");
+}
+
+#[test]
 fn heartbeats_are_by_pair_of_stores() {
     let idle =
         |regions, has_links| Bench::new(Operation::Set, regions, has_links).idle_second(OPERATIONS);

@@ -4,19 +4,23 @@
 //! commands themselves are executed here, on the values of the held keys:
 //!
 //! ```text
-//!   Take, region by region ──> execute ──> Decide ──> Settle, all other keys ──> answer ──> Settle, the first key
+//!   Take, in all regions ────> execute ──> Decide ──> Settle, all other keys ──> answer ──> Settle, the first key
 //!        │                        │           └── no: another store took the chunk for abandoned
 //!        └── no                   └── nothing changes: Decide only confirms that the holds still stand
 //!            └────────────────────────┴──> the keys are free again, and the client is answered
 //! ```
 //!
-//! Keys are held in their order, so that chunks do not wait for each other in a circle. What the steps do in the
+//! [`takes`] has the order in which keys are held. A chunk that only reads tries [`looks`] first. What the steps do in the
 //! regions, and what happens if this store is lost: see [`crate::raw::hold`].
 
 mod chunk;
+mod looks;
+mod takes;
+
+use std::ops::Range;
 
 use mark::mark;
-use proto::outcome::{Effect, Failure, Outcome, RequestError, Response};
+use proto::outcome::{Effect, Outcome, RequestError, Response};
 use proto::peer::RegionId;
 
 use super::topology::Topology;
@@ -26,15 +30,14 @@ use crate::raw::command::Chunk;
 use crate::raw::format::encode_key;
 use crate::raw::hold::{Change, HoldAction, HoldId, Key, decode_changes};
 use crate::raw::span::for_keys;
-use crate::raw::watch::guards;
-use chunk::{Phase, rank};
+use chunk::Phase;
 
 pub(super) use chunk::AtomicChunk;
 
 /// The continuation of an atomic chunk.
 #[derive(Debug)]
 pub(super) enum Next {
-    /// These steps begin, and it waits for the outcome of a step.
+    /// These steps begin, and it waits for their outcomes.
     Steps(Vec<HoldAction>),
     /// It is answered, and these steps end its remaining holds.
     End { outcome: Outcome, release: Vec<HoldAction> },
@@ -50,15 +53,18 @@ impl AtomicChunk {
     pub(super) fn begin(
         id: HoldId,
         chunk: Chunk,
-        directory: &Directory,
+        topology: &Topology,
         now: Now,
     ) -> (Box<AtomicChunk>, Next) {
         let mut keys = Vec::new();
         for command in &chunk.commands {
             for_keys(command, &mut |cf, key| keys.push((cf, key.clone())));
         }
-        let mut atomic = AtomicChunk::new(id, chunk, keys, Phase::Taking(0));
-        let next = atomic.take_next(directory, now);
+        let mut atomic = AtomicChunk::new(id, chunk, keys, Phase::Taking(Vec::new()));
+        let next = match atomic.chunk.is_read() && topology.stores().have_announced() {
+            true => atomic.begin_looks(0, topology, now),
+            false => atomic.take_next(topology, now),
+        };
         (atomic, next)
     }
 
@@ -73,49 +79,33 @@ impl AtomicChunk {
         self.id
     }
 
-    /// Handles the outcome of a step. Each way that the chunk can take from here ends with an answer.
-    pub(super) fn step_done(
+    /// Handles the outcomes of its steps. Each way that the chunk can take from here ends with an answer.
+    pub(super) fn steps_done(
         &mut self,
-        outcome: Outcome,
+        mut outcomes: Vec<Outcome>,
         topology: &mut Topology,
         now: Now,
     ) -> Next {
-        // The region of the keys was divided meanwhile, and has done nothing.
-        if let Phase::Taking(_) = self.phase
-            && outcome == Ok(vec![Response::Failed(Failure::SeveralRegions)])
-        {
-            topology.forget_if_remote(&encode_key(&self.keys[self.values.len()].1));
-            return self.take_next(topology.directory(), now);
-        }
-        let directory = topology.directory();
-        if let Some(next) = self.decision_in_doubt(&outcome) {
+        if let Some(next) = self.decision_in_doubt(&outcomes[0]) {
             return next;
         }
-        let phase = std::mem::replace(&mut self.phase, Phase::Taking(0));
+        match std::mem::replace(&mut self.phase, Phase::Taking(Vec::new())) {
+            Phase::Looking(looks) => self.looked(looks, outcomes, topology, now),
+            Phase::Taking(parts) => self.taken(&parts, outcomes, topology, now),
+            Phase::Settling { first, responses } => settled(&outcomes, first, responses),
+            phase => self.first_answered(phase, outcomes.remove(0), topology.directory()),
+        }
+    }
+
+    /// Handles the outcome of a step in the region of the first key.
+    fn first_answered(&mut self, phase: Phase, outcome: Outcome, directory: &Directory) -> Next {
         match (phase, outcome.map(|mut responses| responses.pop())) {
-            // A watched key was written.
-            (Phase::Taking(_), Ok(Some(aborted @ Response::Changed(false)))) => {
-                self.give_up(Ok(vec![aborted]), directory)
-            }
             (Phase::Confirming(responses), Ok(Some(Response::Changed(true)))) => {
                 self.give_up(Ok(responses), directory)
-            }
-            (Phase::Taking(count), Ok(Some(Response::Held { time, values })))
-                if values.len() == count =>
-            {
-                if self.has_conflict(time, &values) {
-                    return self.give_up(Ok(vec![Response::Failed(Failure::Conflict)]), directory);
-                }
-                self.values.extend(values.into_iter().map(|value| (time, value)));
-                self.take_next(directory, now)
             }
             (Phase::Deciding { changes, responses, .. }, Ok(Some(Response::Changed(true)))) => {
                 mark!("an atomic chunk over several regions is decided");
                 self.settle(changes, responses, directory)
-            }
-            (Phase::Settling { left, is_settled, first, responses }, response) => {
-                let is_settled = is_settled && matches!(response, Ok(Some(Response::Done)));
-                self.await_settled(left - 1, is_settled, (first, responses), Vec::new())
             }
             (Phase::Resolving { first }, Ok(Some(Response::Value(decided)))) => {
                 match decided.and_then(decode_changes) {
@@ -133,22 +123,35 @@ impl AtomicChunk {
             (Phase::Resolving { .. }, Err(error)) => {
                 Next::End { outcome: Err(error), release: Vec::new() }
             }
-            (_, Ok(Some(response @ Response::Failed(_)))) => {
-                self.give_up(Ok(vec![response; self.chunk.commands.len()]), directory)
+            (_, other) => self.fail(other, directory),
+        }
+    }
+
+    /// Handles a step that has failed while nothing is decided.
+    fn fail(
+        &mut self,
+        result: Result<Option<Response>, RequestError>,
+        directory: &Directory,
+    ) -> Next {
+        let outcome = match result {
+            Ok(Some(response @ Response::Failed(_))) => {
+                Ok(vec![response; self.chunk.commands.len()])
             }
             // Nothing is changed yet, whatever became of the step.
-            (_, Err(error)) if error.effect() == Effect::Unknown => {
-                mark!("an atomic chunk loses a step, and begins again");
-                Next::Restart {
-                    release: self.release(directory),
-                    commands: std::mem::take(&mut self.chunk),
-                }
+            Err(error) if error.effect() == Effect::Unknown => return self.restart(directory),
+            Err(error) => Err(error),
+            Ok(_) => {
+                Err(RequestError::Busy("the keys could not be changed together in time".to_owned()))
             }
-            (_, Err(error)) => self.give_up(Err(error), directory),
-            (_, Ok(_)) => {
-                let text = "the keys could not be changed together in time".to_owned();
-                self.give_up(Err(RequestError::Busy(text)), directory)
-            }
+        };
+        self.give_up(outcome, directory)
+    }
+
+    fn restart(&mut self, directory: &Directory) -> Next {
+        mark!("an atomic chunk loses a step, and begins again");
+        Next::Restart {
+            release: self.release(directory),
+            commands: std::mem::take(&mut self.chunk),
         }
     }
 
@@ -170,30 +173,12 @@ impl AtomicChunk {
         }
     }
 
-    /// Holds the next keys that are in one region.
-    fn take_next(&mut self, directory: &Directory, now: Now) -> Next {
-        let left = &self.keys[self.values.len()..];
-        let Some((next, others)) = left.split_first() else { return self.decide(directory, now) };
-        let region = region_of(next, directory);
-        let is_there = |key: &&Key| region.is_some() && region_of(key, directory) == region;
-        let keys = left[..=others.iter().take_while(is_there).count()].to_vec();
-        (self.phase, self.asked) = (Phase::Taking(keys.len()), self.values.len() + keys.len());
-        let first = self.keys[0].clone();
-        let watched = guards(&self.chunk)
-            .filter(|(key, _)| keys.binary_search_by_key(&rank(key), rank).is_ok());
-        let watched = watched.map(|(key, stamp)| (key.clone(), stamp)).collect();
-        Next::Steps(vec![HoldAction::Take { first, keys, watched }])
-    }
-
     /// Executes the commands on the values of the held keys, and has the region of the first key decide on the
     /// changes.
     fn decide(&mut self, directory: &Directory, now: Now) -> Next {
         let (responses, mut changes) = match self.execute(now.time, now.ahead_ms) {
             Ok(executed) => executed,
-            Err(error) => {
-                return self
-                    .give_up(Err(RequestError::Engine(crate::engine_failure(&error))), directory);
-            }
+            Err(error) => return self.give_up(Err(error), directory),
         };
         let Some(first) = changes.first().map(|change| change.key.clone()) else {
             return self.give_up(Ok(responses), directory);
@@ -217,30 +202,11 @@ impl AtomicChunk {
     ) -> Next {
         let first = changes.remove(0);
         let steps = settling(changes, directory);
-        self.await_settled(steps.len(), true, (first, responses), steps)
-    }
-
-    /// Waits for the `left` regions that settle, and then answers the chunk and settles its first key.
-    fn await_settled(
-        &mut self,
-        left: usize,
-        is_settled: bool,
-        (first, responses): (Change, Vec<Response>),
-        steps: Vec<HoldAction>,
-    ) -> Next {
-        if left > 0 {
-            self.phase = Phase::Settling { left, is_settled, first, responses };
-            return Next::Steps(steps);
+        if steps.is_empty() {
+            return settled(&[], first, responses);
         }
-        if !is_settled {
-            mark!("a decided chunk is left to be settled later");
-            let text = "it is decided, and not visible everywhere yet".to_owned();
-            return Next::Leave { first: first.key, error: RequestError::Undetermined(text) };
-        }
-        Next::End {
-            outcome: Ok(responses),
-            release: vec![HoldAction::Settle { changes: vec![first] }],
-        }
+        self.phase = Phase::Settling { first, responses };
+        Next::Steps(steps)
     }
 
     /// Ends an undecided chunk: its keys are free again, with their values.
@@ -255,6 +221,16 @@ impl AtomicChunk {
     }
 }
 
+/// Answers a decided chunk and settles its first key, given the outcomes of settling the others.
+fn settled(outcomes: &[Outcome], first: Change, responses: Vec<Response>) -> Next {
+    if !outcomes.iter().all(|it| matches!(it.as_deref(), Ok([Response::Done]))) {
+        mark!("a decided chunk is left to be settled later");
+        let text = "it is decided, and not visible everywhere yet".to_owned();
+        return Next::Leave { first: first.key, error: RequestError::Undetermined(text) };
+    }
+    Next::End { outcome: Ok(responses), release: vec![HoldAction::Settle { changes: vec![first] }] }
+}
+
 /// Returns the steps that settle changes, one for each region. Keys whose regions are unknown share a step, which is
 /// divided once they are known: a collection must become free together with its elements.
 fn settling(changes: impl IntoIterator<Item = Change>, directory: &Directory) -> Vec<HoldAction> {
@@ -263,6 +239,22 @@ fn settling(changes: impl IntoIterator<Item = Change>, directory: &Directory) ->
     let region = |change: &Change| region_of(&change.key, directory);
     let parts = changes.chunk_by(|one, next| region(one) == region(next));
     parts.map(|changes| HoldAction::Settle { changes: changes.to_vec() }).collect()
+}
+
+/// Divides sorted keys, from a position on, by their regions. A key whose region is unknown stands alone.
+fn by_region<'a>(
+    keys: &'a [Key],
+    mut from: usize,
+    directory: &'a Directory,
+) -> impl Iterator<Item = Range<usize>> + 'a {
+    std::iter::from_fn(move || {
+        let (next, others) = keys[from..].split_first()?;
+        let region = directory.region_of(&encode_key(&next.1));
+        let is_there = |(_, key): &&Key| region.is_some_and(|it| it.contains(&encode_key(key)));
+        let part = from..from + 1 + others.iter().take_while(is_there).count();
+        from = part.end;
+        Some(part)
+    })
 }
 
 fn region_of((_, key): &Key, directory: &Directory) -> Option<RegionId> {

@@ -28,7 +28,7 @@ const BYTES_MAX: usize = 1 << 20;
 /// Bytes of responses that a group aims at, going by the group before it.
 const RESPONSE_BYTES: usize = 8 << 20;
 
-/// Regions that a group may have beyond those of a chunk that joins it. They are held in turn, so each adds latency.
+/// Regions that a group may have beyond those of a chunk that joins it. It waits for each of them.
 const EXTRA_REGIONS_MAX: usize = 4;
 
 /// Ticks after which chunks no longer wait for the group before them, which may be stuck in a region that they don't need.

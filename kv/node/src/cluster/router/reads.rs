@@ -227,7 +227,7 @@ impl<R> Router<R> {
     }
 
     /// Hands out a read. The result comes back here unless it is for a client of this store.
-    fn hand_out(&mut self, job: Job<R>, op: ReadOp) {
+    pub(super) fn hand_out(&mut self, job: Job<R>, op: ReadOp) {
         let to = match job.origin {
             Origin::Client(reply) => ReadTo::Client(reply),
             _ => {

@@ -86,6 +86,11 @@ impl<R> Router<R> {
         self.topology.stores_mut().connected_to(store, peer, native);
     }
 
+    /// Records whether a store has announced the messages that release d10279d lacks.
+    pub(in crate::cluster) fn announced(&mut self, store: StoreId, has_announced: bool) {
+        self.topology.stores_mut().announced(store, has_announced);
+    }
+
     /// Handles the loss of a connection, with the messages in flight.
     pub(in crate::cluster) fn disconnected(&mut self, store: StoreId) {
         self.topology.stores_mut().disconnected_from(store);

@@ -16,10 +16,10 @@ use raftstore::KeySpan;
 
 use super::Router;
 use super::gathers::{Gather, Gathered};
-use super::places::Places;
+use super::pages::{PageRead, page_of};
 use super::topology::Topology;
-use super::wholes::Whole;
-use crate::cluster::job::{Job, Origin, RoutedWrite, Via, Work};
+use super::wholes::{Caller, Whole};
+use crate::cluster::job::{Job, RoutedWrite, Via, Work};
 use crate::cluster::room::{Room, WriteDecision};
 use crate::cluster::shards::{Regions, Shards};
 use crate::cluster::split::{Place, Split, Target, Unplaced, place};
@@ -104,7 +104,7 @@ impl<R> Router<R> {
             Ok(_) if job.tracking.is_on() => {
                 self.finish(job.origin, Ok(NoReceipt::Divided.encode()))
             }
-            Ok(Place::Several(split)) => self.split(job, split),
+            Ok(Place::Several(split)) => self.split(job, &chunk, split),
             Ok(Place::Atomic(atomic)) => self.begin_atomic(job, atomic, &chunk),
             Err(Unplaced(key)) => self.parking.park_unlocated(key, job),
         }
@@ -213,6 +213,7 @@ impl<R> Router<R> {
     fn split(
         &mut self,
         Job { origin, via, deadline, arrival: whole, .. }: Job<R>,
+        chunk: &Chunk,
         mut split: Split,
     ) {
         mark!("a request is split over regions");
@@ -220,16 +221,15 @@ impl<R> Router<R> {
         if chunks.is_empty() {
             return self.finish(origin, split.outcome(Vec::new()));
         }
-        let parts = Places::new(chunks.len());
-        self.wholes.add(whole, Whole::Split { origin, split: Box::new(split), parts });
-        for (place, (_, chunk)) in chunks.into_iter().enumerate() {
-            self.enqueue(
-                Work::from(chunk),
-                Origin::Part { whole, place },
-                via.of_parts(),
-                deadline,
-            );
+        let caller = Caller { origin, via: via.of_parts(), deadline };
+        if let Some(walk) = page_of(chunk) {
+            let parts = chunks.iter().filter_map(|(_, part)| page_of(part)).cloned().collect();
+            return self.read_page(whole, caller, Box::new(PageRead::new(walk, parts)));
         }
+        let parts =
+            self.enqueue_parts(whole, &caller, chunks.into_iter().map(|(_, it)| Work::from(it)));
+        self.wholes
+            .add(whole, Whole::Split { origin: caller.origin, split: Box::new(split), parts });
     }
 
     /// Executes a scan of a client that names the region, which must contain the whole range.

@@ -1,5 +1,5 @@
-//! The jobs of requests that take one step after another: [atomic chunks](super::atomic), their [groups](super::groups), and
-//! [tracked writes](super::tracked).
+//! The jobs of requests that take one step after another: [atomic chunks](super::atomic), their [groups](super::groups),
+//! [pages](super::pages), and [tracked writes](super::tracked).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,6 +11,8 @@ use proto::peer::RegionId;
 use super::Router;
 use super::atomic::{AtomicChunk, Next};
 use super::groups::{Member, first_of, regions_of};
+use super::pages::PageRead;
+use super::places::Places;
 use super::tracked::{Sequel, TrackedWrite};
 use super::wholes::{Caller, Whole};
 use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
@@ -40,7 +42,7 @@ impl<R> Router<R> {
             }
             origin => {
                 let id = HoldId { store: self.topology.own(), job: arrival };
-                let begun = AtomicChunk::begin(id, chunk, directory, self.now);
+                let begun = AtomicChunk::begin(id, chunk, &self.topology, self.now);
                 self.continue_atomic(
                     arrival,
                     Caller { origin, via: via.of_parts(), deadline },
@@ -67,11 +69,9 @@ impl<R> Router<R> {
         let id = chunk.id();
         match next {
             Next::Steps(actions) => {
-                for action in actions {
-                    let origin = Origin::Part { whole, place: 0 };
-                    self.enqueue(step(id, action), origin, caller.via, caller.deadline);
-                }
-                self.wholes.add(whole, Whole::Atomic(caller, chunk));
+                let parts =
+                    self.enqueue_parts(whole, &caller, actions.into_iter().map(|it| step(id, it)));
+                self.wholes.add(whole, Whole::Atomic { caller, chunk, parts });
             }
             Next::End { outcome, release } => {
                 self.finish(caller.origin, outcome);
@@ -86,6 +86,26 @@ impl<R> Router<R> {
                 self.resolve(id, first, Vec::new());
             }
         }
+    }
+
+    /// Makes a job of each part of a request. Returns the places for their outcomes.
+    pub(super) fn enqueue_parts(
+        &mut self,
+        whole: u64,
+        caller: &Caller<R>,
+        parts: impl ExactSizeIterator<Item = Work>,
+    ) -> Places<Outcome> {
+        let places = Places::new(parts.len());
+        for (place, work) in parts.enumerate() {
+            self.enqueue(work, Origin::Part { whole, place }, caller.via, caller.deadline);
+        }
+        places
+    }
+
+    /// Begins the next round of a page's reads.
+    pub(super) fn read_page(&mut self, whole: u64, caller: Caller<R>, page: Box<PageRead>) {
+        let parts = self.enqueue_parts(whole, &caller, page.reads().into_iter().map(Work::from));
+        self.wholes.add(whole, Whole::Page { caller, page, parts });
     }
 
     fn release(&mut self, id: HoldId, steps: Vec<HoldAction>) {

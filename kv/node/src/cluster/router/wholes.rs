@@ -1,11 +1,13 @@
 //! Requests that wait for the outcomes of their parts: [`Wholes`]. Each part is a job, and ends by its deadline.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use proto::outcome::Outcome;
 use proto::peer::StoreId;
 
 use super::atomic::AtomicChunk;
+use super::pages::PageRead;
 use super::places::Places;
 use super::tracked::TrackedWrite;
 use crate::cluster::job::{Origin, Via};
@@ -22,8 +24,10 @@ pub(super) enum Whole<R> {
     Split { origin: Origin<R>, split: Box<Split>, parts: Places<Outcome> },
     /// Operations that another store has forwarded in one message.
     Forwarded { store: StoreId, id: u64, parts: Places<Outcome> },
-    /// An atomic chunk, whose parts are its steps.
-    Atomic(Caller<R>, Box<AtomicChunk>),
+    /// An atomic chunk, whose parts are the steps that it takes at once.
+    Atomic { caller: Caller<R>, chunk: Box<AtomicChunk>, parts: Places<Outcome> },
+    /// A page of a walk, whose parts are the reads of a round.
+    Page { caller: Caller<R>, page: Box<PageRead>, parts: Places<Outcome> },
     /// A forwarded write, whose parts are itself and the inquiries about it.
     Tracked(Caller<R>, TrackedWrite),
 }
@@ -45,8 +49,9 @@ pub(super) enum Joined<R> {
         id: u64,
         outcomes: Vec<Outcome>,
     },
-    /// An atomic chunk, with the outcome of a step.
-    Step(Caller<R>, Box<AtomicChunk>, Outcome),
+    /// An atomic chunk, with the outcomes of its steps.
+    Steps(Caller<R>, Box<AtomicChunk>, Vec<Outcome>),
+    Page(Caller<R>, Box<PageRead>, Vec<Outcome>),
     Tracked(Caller<R>, TrackedWrite, Outcome),
 }
 
@@ -68,25 +73,29 @@ impl<R> Wholes<R> {
         place: usize,
         outcome: Outcome,
     ) -> Option<Joined<R>> {
-        let mut whole = self.0.remove(&number).expect("a request outlives its parts");
-        let parts = match whole {
-            Whole::Atomic(caller, chunk) => return Some(Joined::Step(caller, chunk, outcome)),
-            Whole::Tracked(caller, write) => return Some(Joined::Tracked(caller, write, outcome)),
-            Whole::Split { ref mut parts, .. } | Whole::Forwarded { ref mut parts, .. } => parts,
+        let Entry::Occupied(mut whole) = self.0.entry(number) else {
+            unreachable!("a request outlives its parts")
         };
-        match (parts.set(place, outcome), whole) {
-            (Some(outcomes), Whole::Split { origin, split, .. }) => {
-                Some(Joined::Outcome(origin, split.outcome(outcomes)))
-            }
-            (Some(outcomes), Whole::Forwarded { store, id, .. }) => {
-                Some(Joined::Forwarded { store, id, outcomes })
-            }
-            (_, whole) => self.0.insert(number, whole).and(None),
-        }
+        let mut outcomes = match whole.get_mut() {
+            Whole::Split { parts, .. }
+            | Whole::Forwarded { parts, .. }
+            | Whole::Atomic { parts, .. }
+            | Whole::Page { parts, .. } => parts.set(place, outcome)?,
+            Whole::Tracked(..) => vec![outcome],
+        };
+        Some(match whole.remove() {
+            Whole::Split { origin, split, .. } => Joined::Outcome(origin, split.outcome(outcomes)),
+            Whole::Forwarded { store, id, .. } => Joined::Forwarded { store, id, outcomes },
+            Whole::Atomic { caller, chunk, .. } => Joined::Steps(caller, chunk, outcomes),
+            Whole::Page { caller, page, .. } => Joined::Page(caller, page, outcomes),
+            Whole::Tracked(caller, write) => Joined::Tracked(caller, write, outcomes.remove(0)),
+        })
     }
 
     /// Whether this store works on an atomic chunk without a client.
     pub(super) fn has_own(&self) -> bool {
-        self.0.values().any(|it| matches!(it, Whole::Atomic(Caller { origin: Origin::Own, .. }, _)))
+        self.0.values().any(|it| {
+            matches!(it, Whole::Atomic { caller: Caller { origin: Origin::Own, .. }, .. })
+        })
     }
 }

@@ -3,8 +3,8 @@
 //! They are served in the order of their arrival. A request that would hold keys itself, a *taker*, does not pass an
 //! older one that needs one of them, even while the keys are free, and runs alone. The others run together.
 //!
-//! Waiting causes no deadlock: a chunk takes all its keys of a region at once, and its regions in order, so the holder
-//! of a key waits only in later regions. After a merge that region may be the same one, so a taker for whose holds a request
+//! Waiting causes no deadlock: a chunk takes all its keys of a region at once, and waits only while it keeps none of a later
+//! region. After a merge that region may be the same one, so a taker for whose holds a request
 //! here waits passes the queue.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
@@ -14,7 +14,7 @@ use proto::peer::RegionId;
 
 use super::view::RoundView;
 use crate::cluster::job::{Now, Reader, ReaderOf, RoutedWrite};
-use crate::raw::command::{Chunk, Command, Write};
+use crate::raw::command::Chunk;
 use crate::raw::format::encode_key;
 use crate::raw::hold::{HoldAction, HoldId, Key};
 use crate::raw::span::for_keys;
@@ -62,22 +62,16 @@ impl<R> HoldQueue<R> {
         self.is_due = true;
     }
 
-    /// Queues a new taker if a queued request needs one of its keys. Returns the write if it need not wait.
-    pub(super) fn queue_behind_others(
-        &mut self,
-        write: Box<RoutedWrite<R>>,
-    ) -> Option<Box<RoutedWrite<R>>> {
+    /// Returns a key of a new taker that a queued request needs, if there is one.
+    pub(super) fn needed_by_others(&self, write: &RoutedWrite<R>) -> Option<Key> {
         if self.turns.is_empty()
             || taker(&write.chunk).is_none()
             || self.turns.contains_key(&write.job.arrival)
         {
-            return Some(write);
+            return None;
         }
         let keys: HashSet<Key> = keys_of(&write.chunk).into_iter().collect();
-        let mut needed = self.turns.values().flat_map(|turn| &turn.keys);
-        let Some(key) = needed.find(|key| keys.contains(*key)).cloned() else { return Some(write) };
-        self.wait(key, Waiter::Write(write));
-        None
+        self.turns.values().flat_map(|turn| &turn.keys).find(|key| keys.contains(*key)).cloned()
     }
 
     /// Takes the requests whose turn it is.
@@ -119,7 +113,7 @@ impl<R> HoldQueue<R> {
     /// Takes the waiting takers of the atomic chunk whose holds these commands end. It has given up, so nobody would free
     /// the keys that they get. Behind such a hold, the oldest taker is again one that is giving up, and so on without end.
     pub(super) fn take_given_up(&mut self, chunk: &Chunk) -> Vec<Waiter<R>> {
-        let [Command::Write(Write::Hold(step))] = &chunk.commands[..] else { return Vec::new() };
+        let Some(step) = chunk.step() else { return Vec::new() };
         if !matches!(step.action, HoldAction::Settle { .. }) {
             return Vec::new();
         }
@@ -173,7 +167,7 @@ impl<R> Waiter<R> {
 
 /// Returns the atomic chunk for which these commands would hold keys.
 fn taker(chunk: &Chunk) -> Option<HoldId> {
-    let [Command::Write(Write::Hold(step))] = &chunk.commands[..] else { return None };
+    let step = chunk.step()?;
     matches!(step.action, HoldAction::Take { .. }).then_some(step.id)
 }
 
@@ -205,7 +199,7 @@ mod tests {
     fn take(job: u64, keys: &[&'static str]) -> Chunk {
         let key = |key: &&'static str| (Cf::Default, Bytes::from(*key));
         let (first, keys) = (key(&"a"), keys.iter().map(key).collect());
-        let action = HoldAction::Take { first, keys, watched: Vec::new() };
+        let action = HoldAction::Take { first, keys, watched: Vec::new(), waits: true };
         Chunk::from(vec![HoldStep { id: HoldId { store: StoreId(1), job }, action }.into()])
     }
 
@@ -245,8 +239,10 @@ mod tests {
         let (mut queue, mut view) = (HoldQueue::default(), RoundView::new(engine));
         let held = view.held_key(&take(2, &["a", "b"])).expect("job 1 holds it");
         queue.wait(held, Waiter::Write(routed(10, take(2, &["a", "b"]))));
-        assert!(queue.queue_behind_others(routed(11, take(3, &["b"]))).is_none());
-        assert!(queue.queue_behind_others(routed(12, take(1, &["b"]))).is_none());
+        for write in [routed(11, take(3, &["b"])), routed(12, take(1, &["b"]))] {
+            let key = queue.needed_by_others(&write).expect("job 2 needs it");
+            queue.wait(key, Waiter::Write(write));
+        }
         let released: Vec<u64> = queue.release(&mut view).iter().map(|it| it.request().0).collect();
         assert_eq!(released, [12]);
     }

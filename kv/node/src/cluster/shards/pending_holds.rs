@@ -6,7 +6,7 @@ use proto::peer::RegionId;
 use raft::Index;
 
 use super::Regions;
-use crate::raw::command::{Chunk, Command, Write};
+use crate::raw::command::Chunk;
 
 /// Tracks whether a leader's log may contain holds that are not applied yet.
 #[derive(Debug, Default)]
@@ -20,9 +20,7 @@ pub(super) struct PendingHolds {
 impl PendingHolds {
     /// Takes note of a proposal.
     pub(super) fn proposes(&mut self, tag: u64, chunk: &Chunk, region: RegionId) {
-        if let [Command::Write(Write::Hold(step))] = &chunk.commands[..]
-            && step.typed().is_none()
-        {
+        if chunk.step().is_some_and(|step| step.typed().is_none()) {
             self.steps.insert(tag, region);
         }
     }

@@ -16,8 +16,11 @@ use raftstore::KeySpan;
 use super::commit_ts::{CommitTimestamps, leadership};
 use super::confirmed::ConfirmedReads;
 use super::hold_queue::Waiter;
+use super::recent_writes::RecentWrites;
 use super::{Core, Event, Regions};
-use crate::cluster::job::{Reader, ReaderOf};
+use crate::cluster::job::{Job, Reader, ReaderOf};
+use crate::raw::command::Chunk;
+use crate::raw::hold::look::{LookTask, Seen};
 use crate::read_task::TimedView;
 
 /// The readers in the shards, except those that wait for a held key.
@@ -146,13 +149,23 @@ impl<R> Reads<R> {
         }
     }
 
-    /// Permits a reader whose timestamp has had a read index already; returns any other.
+    /// Permits a first look, and a reader whose timestamp has had a read index already; returns any other.
     pub(super) fn permit_if_confirmed(
         &mut self,
         core: &mut Core<R>,
         region: RegionId,
         reader: Reader<R>,
     ) -> Option<Reader<R>> {
+        if let ReaderOf::Commands(_, chunk) = &reader.of
+            && let Some((_, None)) = chunk.look()
+        {
+            // The hold may have ended in an entry that is not applied here yet.
+            if core.view.held_key(chunk).is_some() {
+                return Some(reader);
+            }
+            self.permit(core, region, reader, Time(core.regions.executed_time(region)));
+            return None;
+        }
         let (regions, version) = (&core.regions, reader.version);
         let (applied, led) = (regions.readable_index(region), regions.leading_term(region));
         let is_confirmed = reader.read_ts != Timestamp::default()
@@ -192,13 +205,17 @@ impl<R> Reads<R> {
                 _ => core.holds.wait(key, Waiter::Read(region, reader)),
             };
         }
-        let event = match core.view.get() {
-            Ok(view) => {
-                let view = TimedView { view: view.clone(), time };
-                let range = fetched_range(&core.regions, region, &reader);
-                Event::Permitted(reader, view, ReadIndex { index, time }, range)
+        let event = match (core.view.get().cloned(), reader) {
+            (Ok(view), Reader { of: ReaderOf::Commands(job, chunk), .. })
+                if chunk.look().is_some() =>
+            {
+                look(&core.recent, region, (*job, &chunk), TimedView { view, time })
             }
-            Err(error) => {
+            (Ok(view), reader) => {
+                let range = fetched_range(&core.regions, region, &reader);
+                Event::Permitted(reader, TimedView { view, time }, ReadIndex { index, time }, range)
+            }
+            (Err(error), reader) => {
                 Event::ReadFailed(reader, RequestError::Engine(crate::engine_failure(&error)))
             }
         };
@@ -296,6 +313,22 @@ impl<R> Reads<R> {
 
     pub(super) fn waiting_groups(&self) -> usize {
         self.waiting.len()
+    }
+}
+
+/// Answers a look whose keys are unwritten, or has them read from the view of this round.
+fn look<R>(
+    recent: &RecentWrites,
+    region: RegionId,
+    (job, chunk): (Job<R>, &Chunk),
+    TimedView { view, time }: TimedView,
+) -> Event<R> {
+    let (keys, since) = chunk.look().unwrap_or_default();
+    match since.is_some_and(|since| recent.are_unwritten(region, keys, since)) {
+        true => Event::Done(job, Ok(vec![Seen { time, copy: None }.encode()])),
+        false => {
+            Event::Look(job, LookTask { keys: keys.to_vec(), view, stamp: recent.stamp(), time })
+        }
     }
 }
 

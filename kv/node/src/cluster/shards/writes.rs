@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use mark::mark;
-use proto::outcome::{RequestError, Response};
+use proto::outcome::{Failure, RequestError, Response};
 use proto::peer::{RegionError, RegionId};
 use proto::txn::{Target as Keys, WaitFor};
 use raftstore::Proposal;
@@ -29,7 +29,7 @@ use crate::cluster::split::Target;
 use crate::cluster::trial::Tried;
 use crate::raw::codec::encode_writes;
 use crate::raw::command::{Chunk, Command};
-use crate::raw::hold::Stamp;
+use crate::raw::hold::{Key, Stamp};
 use crate::raw::watch::{involves_watches, without_watches};
 
 type Boxed<R> = Box<RoutedWrite<R>>;
@@ -76,7 +76,9 @@ impl<R> Writes<R> {
             mark!("a request for held keys leaves the queue since its chunk has given up");
             core.fail(waiter, RequestError::Busy("its command has given up".to_owned()));
         }
-        let Some(write) = core.holds.queue_behind_others(write) else { return };
+        if let Some(key) = core.holds.needed_by_others(&write) {
+            return self.wait_for_hold(core, key, write);
+        }
         let Some(write) = self.locks.queue_behind_others(write, core.now) else { return };
         if let Some(refusal) = self.locks.refusal_of(&write) {
             return self.end(core, Event::Done(write.job, Ok(refusal)));
@@ -214,7 +216,10 @@ impl<R> Writes<R> {
     fn propose(&mut self, core: &mut Core<R>, mut write: Boxed<R>) {
         let (tag, Target { region, epoch, keys }) = (core.tags.next(), write.target.clone());
         let chunk = &write.chunk;
-        let plain = involves_watches(chunk).then(|| Arc::new(without_watches(chunk)));
+        let plain = chunk
+            .replicated()
+            .or_else(|| involves_watches(chunk).then(|| without_watches(chunk)))
+            .map(Arc::new);
         let chunk = plain.as_ref().unwrap_or(chunk);
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
@@ -269,7 +274,7 @@ impl<R> Writes<R> {
             Ok(responses) if responses.is_empty() && !write.chunk.commands.is_empty() => {
                 self.watching.ended(write.job.arrival, None);
                 match core.view.held_key(&write.chunk) {
-                    Some(key) => core.holds.wait(key, Waiter::Write(write)),
+                    Some(key) => self.wait_for_hold(core, key, write),
                     None => self.end(core, Event::Reroute(write.job)),
                 }
             }
@@ -283,6 +288,15 @@ impl<R> Writes<R> {
                 self.watching.ended(write.job.arrival, (!is_known).then_some(&write.chunk));
                 self.end(core, Event::Refused(write.job, error));
             }
+        }
+    }
+
+    /// Queues a write for a key that is not free, or refuses it if it must not wait.
+    fn wait_for_hold(&mut self, core: &mut Core<R>, key: Key, write: Boxed<R>) {
+        match write.chunk.is_impatient() {
+            true => self
+                .end(core, Event::Done(write.job, Ok(vec![Response::Failed(Failure::Conflict)]))),
+            false => core.holds.wait(key, Waiter::Write(write)),
         }
     }
 

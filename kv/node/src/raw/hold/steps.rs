@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use engine::{Cf, Direction, View};
 use mark::mark;
-use proto::outcome::{Response, Time};
+use proto::outcome::{Failure, Response, Time};
 
 use super::{Change, Hold, HoldAction, HoldId, HoldStep, Key, encode_changes, hold_of};
 use crate::raw::command::{Chunk, Command, Write};
@@ -27,6 +27,8 @@ impl Writer<'_> {
             // The store that watches a key has checked them before.
             HoldAction::Watch { .. } | HoldAction::Unwritten { .. } => Ok(Response::Changed(true)),
             HoldAction::Typed(typed) => self.run_typed(typed),
+            // No leader proposes them in this form.
+            HoldAction::Yield { .. } | HoldAction::Look { .. } => Err(Failure::Conflict.into()),
             HoldAction::Take { first, keys, .. } => {
                 let mut values = Vec::with_capacity(keys.len());
                 for (cf, key) in keys {
@@ -126,7 +128,7 @@ pub(crate) fn held_key<S: Source + ?Sized>(
         let own = match command {
             Command::Write(Write::Hold(step)) => match step.action {
                 HoldAction::Take { .. } => Some(step.id),
-                HoldAction::Typed(_) => None,
+                HoldAction::Typed(_) | HoldAction::Look { .. } => None,
                 _ => continue,
             },
             Command::Write(Write::DeleteRange { cf, start, end }) => {
@@ -197,7 +199,10 @@ mod tests {
         let mut step = |job, action| {
             writer.take_step(&HoldStep { id: HoldId { store: StoreId(1), job }, action }).unwrap()
         };
-        step(2, HoldAction::Take { first: key(), keys: vec![key()], watched: Vec::new() });
+        step(
+            2,
+            HoldAction::Take { first: key(), keys: vec![key()], watched: Vec::new(), waits: true },
+        );
         assert_eq!(step(1, decide()), Response::Changed(false));
         step(1, HoldAction::Resolve { first: key() });
         step(1, HoldAction::Settle { changes: vec![Change { key: key(), value: None }] });

@@ -11,7 +11,9 @@ use std::time::{Duration, Instant};
 
 use engine::Engine;
 use net::transport::Peers;
-use node::{EngineWrite, Node, Notice, RawMachine, Ready, Report, RoomReport, Work};
+use node::{
+    EngineWrite, Node, Notice, RawMachine, ReadDone, ReadTask, Ready, Report, RoomReport, Work,
+};
 use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::scheduler;
@@ -42,6 +44,12 @@ const APPLY_BYTES_AWAITED: u64 = 64 << 10;
 
 /// Approximate size of a snapshot chunk in bytes.
 const CHUNK_BYTES: u64 = 1 << 20;
+
+/// Number of short reads that share a job of the pool.
+const SHARED_READS: usize = 32;
+
+/// Maximum number of jobs for the short reads of a round, and for the others. One request may have a read for each region.
+const READ_JOBS_MAX: usize = 64;
 
 /// Components of the raft thread.
 pub(super) struct Parts {
@@ -289,12 +297,7 @@ impl RaftThread {
             // An error means that the applier has failed, which it has reported.
             let _ = self.parts.tasks.send((bytes, tasks));
         }
-        for task in reads {
-            match task.client() {
-                Some(_) => self.answers.push_read(task),
-                None => self.read_for_another(task),
-            }
-        }
+        self.start_reads(reads);
         for (reply, outcome) in answers {
             self.answers.push(reply, outcome);
         }
@@ -337,14 +340,37 @@ impl RaftThread {
         });
     }
 
-    /// Starts a read for another store.
-    fn read_for_another(&self, task: node::ReadTask<Reply>) {
+    /// Starts reads. Those whose results go back to the node share jobs of the pool if they are short, or many.
+    fn start_reads(&mut self, reads: Vec<ReadTask<Reply>>) {
+        let (mut short, mut long) = (Vec::new(), Vec::new());
+        for task in reads {
+            match task.client() {
+                Some(_) => self.answers.push_read(task),
+                None if task.is_short() => short.push(task),
+                None => long.push(task),
+            }
+        }
+        for (mut tasks, shared) in [(short, SHARED_READS), (long, 1)] {
+            let shared = tasks.len().div_ceil(READ_JOBS_MAX).max(shared);
+            while !tasks.is_empty() {
+                self.read_for_node(tasks.split_off(tasks.len().saturating_sub(shared)));
+            }
+        }
+    }
+
+    /// Starts a job with reads for other stores, or for the parts of divided requests.
+    fn read_for_node(&self, tasks: Vec<ReadTask<Reply>>) {
         let (inbox, clock) = (Arc::clone(&self.parts.inbox), Arc::clone(&self.parts.clock));
-        let job = move || match task.run(clock.now()) {
-            node::ReadDone::Report(result) => inbox.push(Event::Report(Report::Read(result))),
-            node::ReadDone::Answer(reply, outcome) => reply.answer(outcome),
+        let job = move || {
+            let done: Vec<_> = tasks.into_iter().map(|task| task.run(clock.now())).collect();
+            for done in done {
+                match done {
+                    ReadDone::Report(result) => inbox.push(Event::Report(Report::Read(result))),
+                    ReadDone::Answer(reply, outcome) => reply.answer(outcome),
+                }
+            }
         };
-        // If the pool is full, the read is dropped, and the other store's request times out.
+        // If the pool is full, the reads are dropped, and their requests time out.
         if self.parts.pool.spawn(Box::new(job)).is_err() {
             log::warn!("a read for another store is not done: the pool is full");
         }

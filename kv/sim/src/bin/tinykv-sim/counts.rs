@@ -41,6 +41,8 @@ pub(crate) fn print(words: &[String]) -> ExitCode {
         ("SET", Operation::Set),
         ("GET", Operation::Get),
         ("MSET", Operation::Mset),
+        ("MGET of 10", Operation::MgetTen),
+        ("MSET of 10", Operation::MsetTen),
         ("transaction", Operation::Transaction),
     ];
     for (name, operation) in operations {

@@ -1,17 +1,17 @@
 //! Execution state of an atomic chunk: [`AtomicChunk`].
 
 use std::convert::Infallible;
+use std::ops::Range;
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Durability, Engine, Memory};
+use engine::Cf;
 use proto::outcome::{RequestError, Response, Time};
 
+use super::looks::Looks;
 use crate::clock::conversion_ms;
 use crate::raw::command::{Chunk, Command, Condition, Write};
-use crate::raw::error::Error;
-use crate::raw::format::{
-    CLUSTER_VALUE_BYTES_MAX, absent_value, decode_value, encode_key, encode_value,
-};
+use crate::raw::error::{Error, engine_failure};
+use crate::raw::format::{absent_value, decode_value, encode_key, encode_value};
 use crate::raw::hold::{Change, HoldId, Key};
 use crate::raw::read::Source;
 use crate::raw::typed::step::{Typed, digest_of};
@@ -29,13 +29,17 @@ pub(in crate::cluster::router) struct AtomicChunk {
     pub(super) values: Vec<(Time, Option<Bytes>)>,
     /// Number of keys, from the front of `keys`, for which a hold has been requested.
     pub(super) asked: usize,
+    /// Maximum number of regions in which it takes keys at once.
+    pub(super) width: usize,
     pub(super) phase: Phase,
 }
 
 #[derive(Debug)]
 pub(super) enum Phase {
-    /// The chunk waits for the holds on this many more keys.
-    Taking(usize),
+    /// The chunk only reads, and holds nothing.
+    Looking(Looks),
+    /// The chunk waits for the holds on these parts of its keys.
+    Taking(Vec<Range<usize>>),
     Deciding {
         changes: Vec<Change>,
         responses: Vec<Response>,
@@ -44,8 +48,8 @@ pub(super) enum Phase {
     },
     /// The chunk changes nothing. Its responses are of one moment if its holds still stand, which the first key tells.
     Confirming(Vec<Response>),
-    /// The chunk is decided. `left` regions have still to answer.
-    Settling { left: usize, is_settled: bool, first: Change, responses: Vec<Response> },
+    /// The chunk is decided. The keys other than the first are being settled.
+    Settling { first: Change, responses: Vec<Response> },
     /// The first key is asked what was decided.
     Resolving { first: Key },
 }
@@ -54,12 +58,29 @@ impl AtomicChunk {
     pub(super) fn new(id: HoldId, chunk: Chunk, mut keys: Vec<Key>, phase: Phase) -> Box<Self> {
         keys.sort_unstable_by(|one, other| rank(one).cmp(&rank(other)));
         keys.dedup();
-        Box::new(AtomicChunk { id, chunk, keys, values: Vec::new(), asked: 0, phase })
+        Box::new(AtomicChunk {
+            id,
+            chunk,
+            keys,
+            values: Vec::new(),
+            asked: 0,
+            width: usize::MAX,
+            phase,
+        })
     }
 
     /// Executes the commands on the values of the held keys, at the time of the last region. Returns the responses,
     /// and what becomes of each key. `now` is `ahead_ms` ahead of the wall clock.
     pub(super) fn execute(
+        &self,
+        now: Time,
+        ahead_ms: i64,
+    ) -> Result<(Vec<Response>, Vec<Change>), RequestError> {
+        self.execute_in_memory(now, ahead_ms)
+            .map_err(|error| RequestError::Engine(engine_failure(&error)))
+    }
+
+    fn execute_in_memory(
         &self,
         now: Time,
         ahead_ms: i64,
@@ -73,7 +94,7 @@ impl AtomicChunk {
         let checked = self.without_checks();
         let time = held.iter().map(|(_, time, _)| *time).max().unwrap_or(now);
         let ahead = |time: Time, of: Time| time.0.checked_signed_diff(of.0).unwrap_or(0);
-        let (engine, mut batch) = (Memory::new(), Batch::new());
+        let mut writer = Writer::in_memory(time);
         let mut shifts = Vec::with_capacity(held.len());
         for ((cf, key), at, value) in &held {
             let expiry = value.as_ref().map(decode_value).transpose()?.and_then(|it| it.expiry);
@@ -81,14 +102,12 @@ impl AtomicChunk {
             let is_in_doubt = expiry.is_some_and(|expiry| (*at..=time).contains(&expiry));
             let ms = if is_in_doubt { ahead(time, *at) } else { conversion_ms(ahead(time, *at)) };
             if let Some(value) = value {
-                batch.put(*cf, encode_key(key), later(value, ms)?);
+                writer.overlay.batch.put(*cf, encode_key(key), later(value, ms)?);
             }
             shifts.push(ms);
         }
-        engine.write(batch, Durability::Never)?;
+        let given = writer.overlay.batch.len();
         let chunk = checked.later(conversion_ms(ahead(time, now) + ahead_ms));
-        let (may_expire, limit) = ([true; Cf::ALL.len()], CLUSTER_VALUE_BYTES_MAX);
-        let mut writer = Writer::new(&engine, time, may_expire, limit);
         let Ok(responses) =
             writer.execute_chunk(chunk.as_ref().unwrap_or(&checked), |writer, command| {
                 Ok::<_, Infallible>(writer.execute(command).unwrap_or_else(Error::into_response))
@@ -98,7 +117,7 @@ impl AtomicChunk {
             let engine_key = encode_key(&key.1);
             let value = writer.overlay.get(key.0, &engine_key)?;
             // Also with the value that it had, since it may be watched.
-            let is_changed = writer.overlay.is_written(key.0, &engine_key);
+            let is_changed = writer.overlay.is_written_since(given, key.0, &engine_key);
             let value = value.map(|value| later(&value, -ms)).transpose()?;
             let value = is_changed.then(|| value.unwrap_or_else(absent_value));
             changes.push(Change { key: key.clone(), value });
@@ -106,15 +125,15 @@ impl AtomicChunk {
         Ok((responses, changes))
     }
 
-    /// Whether the `values` of the keys that a region has just held differ, at its `time`, from what a draft read.
+    /// Whether a value, from a position of `values` on, differs from what a draft read.
     /// A value that cannot be decoded is left to [`AtomicChunk::execute`], which reports it.
-    pub(super) fn has_conflict(&self, time: Time, values: &[Option<Bytes>]) -> bool {
-        let keys = &self.keys[self.values.len()..];
+    pub(super) fn has_conflict(&self, from: usize) -> bool {
+        let (keys, values) = (&self.keys[from..self.values.len()], &self.values[from..]);
         let is_changed = |command: &Command| {
             let Typed::Unchanged { key, digest, .. } = command.typed()? else { return None };
-            let value = values.get(keys.binary_search_by_key(&rank(key), rank).ok()?)?;
+            let (time, value) = &values[keys.binary_search_by_key(&rank(key), rank).ok()?];
             let value = value.as_ref().map(decode_value).transpose().ok()?;
-            Some(digest_of(value.filter(|it| it.is_alive(time)).as_ref()) != digest)
+            Some(digest_of(value.filter(|it| it.is_alive(*time)).as_ref()) != digest)
         };
         self.chunk.commands.iter().any(|command| is_changed(command) == Some(true))
     }

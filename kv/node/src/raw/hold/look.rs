@@ -1,0 +1,79 @@
+//! Reading keys of several regions without holding them: what a region answers to [`HoldAction::Look`].
+//!
+//! [`HoldAction::Look`]: super::HoldAction::Look
+
+use std::sync::Arc;
+
+use bytes::{Buf, Bytes, BytesMut};
+use engine::View;
+use proto::outcome::{Failure, Response, Time};
+
+use super::{Key, Stamp, put_id, take_id};
+use crate::raw::error::{Error, Result};
+use crate::raw::format::split_held;
+use crate::raw::read::{ANSWER_BYTES_MAX, key_of};
+
+/// The answer to a look.
+#[derive(Debug)]
+pub(crate) struct Seen {
+    /// The time of the region.
+    pub(crate) time: Time,
+    /// The engine's values with their stamp; `None` if the keys were not written since the stamp of the request.
+    pub(crate) copy: Option<(Stamp, Vec<Option<Bytes>>)>,
+}
+
+/// The read of a look.
+#[derive(Debug)]
+pub(crate) struct LookTask {
+    pub(crate) keys: Vec<Key>,
+    /// It has all writes up to the stamp.
+    pub(crate) view: Arc<dyn View>,
+    pub(crate) stamp: Stamp,
+    pub(crate) time: Time,
+}
+
+impl Seen {
+    /// Returns `Values`: the time as u64 BE, and of a copy the stamp and the values.
+    pub(crate) fn encode(self) -> Response {
+        let mut parts = vec![Some(Bytes::copy_from_slice(&self.time.0.to_be_bytes()))];
+        if let Some((stamp, values)) = self.copy {
+            let mut encoded = BytesMut::new();
+            put_id(&mut encoded, stamp);
+            parts.extend([Some(encoded.freeze())].into_iter().chain(values));
+        }
+        Response::Values(parts)
+    }
+
+    pub(crate) fn decode(response: Response) -> Option<Seen> {
+        let Response::Values(parts) = response else { return None };
+        let mut parts = parts.into_iter();
+        let time = Time(parts.next()??.try_get_u64().ok()?);
+        let copy = match parts.next() {
+            Some(stamp) => Some((take_id(&mut stamp?)?, parts.collect())),
+            None => None,
+        };
+        Some(Seen { time, copy })
+    }
+}
+
+impl LookTask {
+    pub(crate) fn run(&self) -> Response {
+        self.read().unwrap_or_else(Error::into_response)
+    }
+
+    fn read(&self) -> Result<Response> {
+        let (mut values, mut bytes) = (Vec::with_capacity(self.keys.len()), 0);
+        for (cf, key) in &self.keys {
+            let value = self.view.get(*cf, &key_of(key)?)?;
+            if value.as_ref().and_then(split_held).is_some() {
+                return Err(Failure::Conflict.into());
+            }
+            bytes += value.as_ref().map_or(0, Bytes::len);
+            if bytes > ANSWER_BYTES_MAX {
+                return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
+            }
+            values.push(value);
+        }
+        Ok(Seen { time: self.time, copy: Some((self.stamp, values)) }.encode())
+    }
+}
