@@ -320,7 +320,7 @@ fuzz: ## run each fuzz target for FUZZ_SECONDS (needs: rustup toolchain install 
 bench-counts: ## messages, entries, syncs and round trips per operation, the same on every machine (ARGS='1 100 10000')
 	$(CARGO) run --release --package tinykv-sim -- counts $(ARGS)
 
-bench-regions: ## CPU per SET and per GET by the number of regions (REGIONS='1 100 1000' RUNS=3)
+bench-regions: ## CPU per SET, GET and MGET by the number of regions (REGIONS='1 100 1000' RUNS=3)
 	$(CARGO) build --release $(MALLOC) --package tinykv-server --package tinykv-client
 	kv/server/bench/regions.sh
 
