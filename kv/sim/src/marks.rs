@@ -173,6 +173,7 @@ pub const PRODUCT: &[&str] = &[
     "a write fails in its regions, in one for certain",
     "a write is carried out in some of its regions",
     "a write is refused for want of room",
+    "a write waits for a read of several regions",
     "a write waits while a store with room is asked to lead",
     "an answer comes to a question that nobody has",
     "an atomic chunk has keys in several regions",

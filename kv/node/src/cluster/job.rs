@@ -236,3 +236,27 @@ impl<R> Job<R> {
         RequestError::Engine(EngineFailure { kind: EngineFailureKind::Corrupt, message })
     }
 }
+
+#[cfg(test)]
+impl RoutedWrite<()> {
+    pub(super) fn of(arrival: u64, chunk: Chunk) -> Box<RoutedWrite<()>> {
+        let job = Job {
+            work: Work::from(chunk.clone()),
+            origin: Origin::Own,
+            via: Via::Direct,
+            named: None,
+            may_redirect: false,
+            deadline: 100,
+            arrival,
+            met_damage: false,
+            met_hold: false,
+            tracking: Tracking::Off,
+        };
+        let target = Target {
+            region: RegionId(1),
+            epoch: Epoch::FIRST,
+            keys: raftstore::KeySpan::of(Bytes::new()),
+        };
+        Box::new(RoutedWrite { job, chunk: Arc::new(chunk), target })
+    }
+}

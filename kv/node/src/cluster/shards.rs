@@ -11,7 +11,7 @@
 //! ```
 //!
 //! A step of a transaction needs no entry if it changes nothing ([`trials`]), and none at first if it takes pessimistic
-//! locks ([`deferred_locks`]).
+//! locks ([`deferred_locks`]). A read of several regions relies on [`recent_writes`], and may delay writes by [`pins`].
 //!
 //! The shards do not route. Whatever they cannot execute comes back as an [`Event`], and each job comes back once.
 
@@ -23,6 +23,7 @@ mod key_index;
 mod lock_queue;
 mod pending_holds;
 mod pending_steps;
+mod pins;
 mod reads;
 mod recent_writes;
 mod trials;
@@ -34,7 +35,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::Engine;
-use proto::outcome::{Outcome, RequestError};
+use proto::outcome::{Outcome, RequestError, Response};
 use proto::peer::{RegionError, RegionId};
 use proto::store::ReadIndex;
 use proto::txn::{Timestamp, WaitFor};
@@ -42,6 +43,7 @@ use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 
 use self::commit_ts::CommitTimestamps;
 use self::hold_queue::{HoldQueue, Waiter};
+use self::pins::Pins;
 use self::reads::{Reads, listed_keys};
 use self::recent_writes::RecentWrites;
 use self::view::RoundView;
@@ -50,7 +52,8 @@ use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
 use super::trial::{TrialTask, Tried};
 use crate::clock::conversion_ms;
 use crate::raw::command::Chunk;
-use crate::raw::hold::look::LookTask;
+use crate::raw::hold::look::{LookTask, Pin};
+use crate::raw::hold::{HoldAction, HoldStep};
 use crate::raw::machine::RawMachine;
 use crate::read_task::TimedView;
 use crate::removals::Listener;
@@ -92,6 +95,7 @@ pub(super) struct Shards<R> {
     core: Core<R>,
     writes: Writes<R>,
     reads: Reads<R>,
+    pins: Pins<R>,
 }
 
 /// The state that writes and reads both need.
@@ -122,7 +126,7 @@ impl<R> Shards<R> {
             events: Vec::new(),
             removals: Listener::default(),
         };
-        Shards { core, writes: Writes::default(), reads: Reads::default() }
+        Shards { core, writes: Writes::default(), reads: Reads::default(), pins: Pins::default() }
     }
 
     pub(super) fn report_removals(&mut self, listener: Listener) {
@@ -153,7 +157,41 @@ impl<R> Shards<R> {
 
     /// Executes a write.
     pub(super) fn write(&mut self, write: Box<RoutedWrite<R>>) {
-        self.writes.submit(&mut self.core, write);
+        if let Some(write) = self.pins.admit(write, self.core.now) {
+            self.writes.submit(&mut self.core, write);
+        }
+    }
+
+    /// Executes the writes that no longer wait for a pin.
+    fn release_pinned(&mut self) {
+        let core = &mut self.core;
+        for write in self.pins.release(core.now) {
+            match write.job.deadline <= core.now.ticks + 1 {
+                true => core.emit(Event::Done(
+                    write.job,
+                    Err(RequestError::Busy("a key is being read with others".to_owned())),
+                )),
+                false => self.writes.submit(core, write),
+            }
+        }
+    }
+
+    /// Sets or clears the pins of a look. Returns its job if it goes on to read.
+    pub(super) fn pin(&mut self, job: Job<R>, chunk: &Chunk) -> Option<Job<R>> {
+        let Some(HoldStep { id, action: HoldAction::Look(look) }) = chunk.step() else {
+            return Some(job);
+        };
+        match look.pin {
+            None => {}
+            Some(Pin::Set) => self.pins.set(*id, &look.keys, self.core.now),
+            Some(Pin::Clear) => {
+                self.pins.clear(*id, &look.keys);
+                self.release_pinned();
+                self.core.emit(Event::Done(job, Ok(vec![Response::Done])));
+                return None;
+            }
+        }
+        Some(job)
     }
 
     /// Proposes a command of this store itself, which touches no key outside of the region.
@@ -229,7 +267,7 @@ impl<R> Shards<R> {
     // Driving.
 
     /// Handles results of the applier.
-    pub(super) fn applied(&mut self, done: Vec<Done<Vec<proto::outcome::Response>>>) {
+    pub(super) fn applied(&mut self, done: Vec<Done<Vec<Response>>>) {
         if !done.is_empty() {
             self.core.view.release();
             self.core.recent.record(&done);
@@ -246,6 +284,8 @@ impl<R> Shards<R> {
 
     /// Ends the waits that are over, after a tick of the raft groups. Deferred locks stay while writes are paused.
     pub(super) fn tick(&mut self, is_paused: bool) {
+        self.pins.expire(self.core.now);
+        self.release_pinned();
         let core = &mut self.core;
         self.writes.tick(core);
         if !is_paused {
@@ -329,6 +369,7 @@ impl<R> Shards<R> {
     /// Answers the proposed writes with an error whose effect is unknown, and hands back those that would be proposed later.
     pub(super) fn give_up_writes(&mut self, error: &RequestError) {
         self.writes.give_up(&mut self.core, error);
+        self.pins.drain().into_iter().for_each(|write| self.core.emit(Event::Reroute(write.job)));
     }
 
     /// Answers all jobs, since the store stops.
@@ -336,14 +377,17 @@ impl<R> Shards<R> {
         let core = &mut self.core;
         self.writes.stop(core);
         self.reads.stop(core);
-        for waiter in core.holds.drain() {
+        for waiter in
+            core.holds.drain().into_iter().chain(self.pins.drain().into_iter().map(Waiter::Write))
+        {
             core.fail(waiter, RequestError::Stopped);
         }
     }
 
     /// Returns the number of writes, deferred locks and readers in it.
     pub(super) fn len(&self) -> usize {
-        self.writes.len() + self.reads.len() + self.core.holds.len() + self.core.events.len()
+        let waiting = self.core.holds.len() + self.pins.len();
+        self.writes.len() + self.reads.len() + waiting + self.core.events.len()
     }
 
     /// Returns the number of groups of readers that wait for their read index to be applied.

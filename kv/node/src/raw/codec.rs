@@ -482,6 +482,7 @@ mod tests {
 
     use super::super::hold::{Change, HoldAction, HoldId, HoldStep};
     use super::*;
+    use crate::raw::hold::look::{Look, Pin};
 
     fn commands() -> Vec<Command> {
         let cf = Cf::Write;
@@ -554,8 +555,12 @@ mod tests {
                 waits: false,
             }),
             step(HoldAction::Yield { keys: vec![(cf, key()), (cf, value())] }),
-            step(HoldAction::Look { keys: vec![(cf, key())], since: None }),
-            step(HoldAction::Look { keys: vec![(cf, key())], since: Some(stamp) }),
+            step(HoldAction::Look(Look {
+                keys: vec![(cf, key())],
+                since: None,
+                pin: Some(Pin::Clear),
+            })),
+            step(HoldAction::Look(Look { keys: vec![(cf, key())], since: Some(stamp), pin: None })),
             step(HoldAction::Watch { key: (cf, key()) }),
             step(HoldAction::Unwritten { key: (cf, key()), stamp }),
             step(HoldAction::Decide { first: (cf, key()), changes: changes() }),

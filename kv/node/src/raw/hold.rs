@@ -27,6 +27,7 @@ use super::command::{Chunk, Command, Write};
 use super::fields::{put_bytes, put_count, put_key, take_bytes, take_key};
 use super::format::{absent_value, decode_key, encode_key, split_held};
 use super::typed::step::Typed;
+use look::Look;
 
 /// A user's key with its column family.
 pub(crate) type Key = (Cf, Bytes);
@@ -76,9 +77,8 @@ pub(crate) enum HoldAction {
     /// Ends the holds of keys that the chunk will take again. Answered by `Done`. Unlike `Settle` it is never repeated,
     /// since a late copy would end the new holds.
     Yield { keys: Vec<Key> },
-    /// Reads keys, unless they are unwritten since a stamp. Answered by a [`look::Seen`]. Without a stamp the values may
-    /// be stale. It is alone in its chunk, and enters no log.
-    Look { keys: Vec<Key>, since: Option<Stamp> },
+    /// Answered by a [`look::Seen`]. It is alone in its chunk, and enters no log.
+    Look(Look),
     /// Decides the chunk, if its first key is still held for it. Answered by `Changed`.
     Decide { first: Key, changes: Vec<Change> },
     /// Ends the holds of keys that are still held for the chunk. Answered by `Done`.
@@ -103,7 +103,7 @@ impl HoldStep {
         let (keys, changes, first) = match &self.action {
             HoldAction::Take { keys, .. }
             | HoldAction::Yield { keys }
-            | HoldAction::Look { keys, .. } => (&keys[..], &[][..], None),
+            | HoldAction::Look(Look { keys, .. }) => (&keys[..], &[][..], None),
             HoldAction::Settle { changes } => (&[][..], &changes[..], None),
             HoldAction::Typed(typed) => (typed.keys(), &[][..], None),
             HoldAction::Decide { first: key, .. }
@@ -159,10 +159,10 @@ impl Chunk {
         }
     }
 
-    /// Returns its keys and its stamp, if it is a [`HoldAction::Look`].
-    pub(crate) fn look(&self) -> Option<(&[Key], Option<Stamp>)> {
+    /// Returns it as a look, if it is one.
+    pub(crate) fn look(&self) -> Option<&Look> {
         match &self.step()?.action {
-            HoldAction::Look { keys, since } => Some((keys, *since)),
+            HoldAction::Look(look) => Some(look),
             _ => None,
         }
     }
@@ -306,10 +306,9 @@ pub(super) fn put_step(out: &mut BytesMut, step: &HoldStep) {
             out.put_u8(9);
             put_keys(out, keys);
         }
-        HoldAction::Look { keys, since } => {
-            out.put_u8(10 + u8::from(since.is_some()));
-            put_keys(out, keys);
-            since.iter().for_each(|stamp| put_id(out, *stamp));
+        HoldAction::Look(look) => {
+            out.put_u8(10);
+            look.encode(out);
         }
     }
 }
@@ -335,8 +334,7 @@ pub(super) fn take_step(rest: &mut Bytes) -> Option<HoldStep> {
         5 => HoldAction::Unwritten { key: take_key(rest)?, stamp: take_id(rest)? },
         7 => HoldAction::Typed(Typed::decode(rest)?),
         9 => HoldAction::Yield { keys: take_keys(rest)? },
-        10 => HoldAction::Look { keys: take_keys(rest)?, since: None },
-        11 => HoldAction::Look { keys: take_keys(rest)?, since: Some(take_id(rest)?) },
+        10 => HoldAction::Look(Look::decode(rest)?),
         _ => return None,
     };
     Some(HoldStep { id, action })

@@ -104,36 +104,56 @@ fn a_store_that_lags_does_not_answer_with_its_stale_copies() {
     }
 }
 
-/// Reads two regions, and writes keys after each round of copies. Returns the answer, and the entries that the read took.
-fn read_beside_writes(written: &[u64]) -> (Vec<Response>, u64) {
+/// Reads two regions, and writes keys after each round of copies, of which the first ones take `ticks`. Returns the answer, the entries
+/// that the read took, and the most ticks that a write waited.
+fn read_beside_writes(written: &[u64], ticks: &[u64]) -> (Vec<Response>, u64, u64) {
     let (mut cluster, store) = with_follower();
-    let (before, mut writes) = (entries(&cluster), 0);
+    let (before, mut writes, mut waited) = (entries(&cluster), Vec::new(), 0);
     cluster.held_reads = Some(Vec::new());
     let call = cluster.ask(store, Chunk::from(vec![get(1..=2)]));
-    for value in ["1", "2", "3", "4", "5"] {
+    for (round, value) in ["1", "2", "3", "4", "5", "6", "7"].into_iter().enumerate() {
         let copies = cluster.held_reads.replace(Vec::new()).unwrap();
         for region in written.iter().filter(|_| !copies.is_empty()) {
-            cluster.ask(cluster.leader(*region), Chunk::from(vec![put([*region], value)]));
-            writes += 1;
+            writes.push(
+                cluster.ask(cluster.leader(*region), Chunk::from(vec![put([*region], value)])),
+            );
         }
-        for copy in copies {
+        for tick in 1..=ticks.get(round).copied().unwrap_or(0) {
+            if writes.iter().any(|call| !cluster.answers.contains_key(call)) {
+                waited = waited.max(tick);
+            }
+            cluster.tick();
+        }
+        for (store, copy) in copies {
             let ReadDone::Report(result) = copy.run(Time(0)) else { panic!("it is a part") };
             cluster.node(store).report(Report::Read(result));
         }
         cluster.settle();
     }
-    (cluster.answers[&call].clone().unwrap(), entries(&cluster) - before - writes)
+    assert!(writes.iter().all(|call| cluster.answers.get(call) == Some(&Ok(vec![Response::Done]))));
+    let entries = entries(&cluster) - before - writes.len() as u64;
+    (cluster.answers[&call].clone().unwrap(), entries, waited)
 }
 
 #[test]
 fn one_region_that_is_written_all_the_time_costs_a_read_no_entry() {
-    assert_eq!(read_beside_writes(&[2]), (values(&["old", "1"]), 0));
+    assert_eq!(read_beside_writes(&[2], &[]), (values(&["old", "1"]), 0, 0));
 }
 
 #[test]
-fn a_read_holds_its_keys_if_two_regions_keep_changing() {
-    let (responses, entries) = read_beside_writes(&[1, 2]);
-    assert_eq!(responses, values(&["4", "4"]));
+fn writes_of_two_regions_wait_for_a_read_that_they_keep_disturbing() {
+    assert_eq!(read_beside_writes(&[1, 2], &[]), (values(&["3", "3"]), 0, 0));
+}
+
+#[test]
+fn writes_pass_a_read_that_stalls() {
+    assert_eq!(read_beside_writes(&[1, 2], &[0, 0, 0, 15]), (values(&["4", "4"]), 0, 10));
+}
+
+#[test]
+fn a_read_that_does_not_finish_holds_its_keys() {
+    let (responses, entries, _) = read_beside_writes(&[1, 2], &[10, 10]);
+    assert_eq!(responses, values(&["2", "2"]));
     assert!(entries > 0);
 }
 

@@ -45,7 +45,7 @@ fn walk(cluster: &mut Cluster, level: u64, keys_max: usize) -> (Vec<Vec<Bytes>>,
         };
         cluster.held_reads = Some(Vec::new());
         let call = cluster.ask(1, Chunk::from(vec![Read::Walk(walk).into()]));
-        while let Some(task) = cluster.held_reads.as_mut().unwrap().pop() {
+        while let Some((_, task)) = cluster.held_reads.as_mut().unwrap().pop() {
             let ReadDone::Report(result) = task.run(Time(0)) else { panic!("it is a part") };
             reads += 1;
             cluster.node(1).report(Report::Read(result));

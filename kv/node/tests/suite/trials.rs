@@ -147,7 +147,7 @@ impl World {
 
     /// Runs the read tasks that were held back, and no longer holds any.
     fn run_held_reads(&mut self) {
-        for task in self.cluster.held_reads.take().unwrap() {
+        for (_, task) in self.cluster.held_reads.take().unwrap() {
             let ReadDone::Report(result) = task.run(Time(0)) else { panic!("it is a trial") };
             self.cluster.node(self.leader).report(Report::Read(result));
         }

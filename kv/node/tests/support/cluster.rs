@@ -76,8 +76,8 @@ pub struct Cluster {
     pub operations: Vec<scheduler::Operation>,
     /// Reads of the log that stores have left to the test.
     pub log_reads: Vec<LogRead>,
-    /// While it is `Some`, read tasks are left to the test instead of being run.
-    pub held_reads: Option<Vec<ReadTask<u64>>>,
+    /// While it is `Some`, read tasks are left to the test, with their stores, instead of being run.
+    pub held_reads: Option<Vec<(u64, ReadTask<u64>)>>,
 }
 
 /// The first key of a region.
@@ -308,7 +308,7 @@ impl Cluster {
                 it.node.report(Report::ChunkRead(chunk.run()));
             }
             if let Some(held) = &mut self.held_reads {
-                held.append(&mut ready.reads);
+                held.extend(ready.reads.drain(..).map(|task| (store, task)));
             }
             for read in ready.reads {
                 match read.run(Time(0)) {

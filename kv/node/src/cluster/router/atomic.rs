@@ -62,7 +62,7 @@ impl AtomicChunk {
         }
         let mut atomic = AtomicChunk::new(id, chunk, keys, Phase::Taking(Vec::new()));
         let next = match atomic.chunk.is_read() && topology.stores().have_announced() {
-            true => atomic.begin_looks(0, topology, now),
+            true => atomic.begin_looks(topology, now),
             false => atomic.take_next(topology, now),
         };
         (atomic, next)

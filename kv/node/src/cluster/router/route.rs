@@ -166,6 +166,7 @@ impl<R> Router<R> {
         }
         if chunk.is_read()
             && !job.met_hold
+            && chunk.look().is_none_or(|look| look.pin.is_none())
             && serves_reads(&self.topology, regions, &pass.admission, region)
         {
             return self.begin_read(pass.shards, job, chunk, (region, target.epoch.version));
@@ -187,6 +188,7 @@ impl<R> Router<R> {
         let Target { region, epoch, .. } = target;
         self.heat.record(region, &target.keys, chunk.commands.len());
         if chunk.is_read() {
+            let Some(job) = pass.shards.pin(job, &chunk) else { return };
             return self.begin_read(pass.shards, job, chunk, (region, epoch.version));
         }
         if pass.admission.is_paused {

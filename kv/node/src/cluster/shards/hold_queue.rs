@@ -185,12 +185,10 @@ mod tests {
 
     use bytes::Bytes;
     use engine::{Cf, Durability, Engine, Memory};
-    use proto::peer::{Epoch, Region, StoreId};
-    use raftstore::{KeySpan, StateMachine, Timed};
+    use proto::peer::{Region, StoreId};
+    use raftstore::{StateMachine, Timed};
 
     use super::*;
-    use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
-    use crate::cluster::split::Target;
     use crate::raw::codec::encode_chunk;
     use crate::raw::hold::HoldStep;
     use crate::raw::machine::RawMachine;
@@ -201,24 +199,6 @@ mod tests {
         let (first, keys) = (key(&"a"), keys.iter().map(key).collect());
         let action = HoldAction::Take { first, keys, watched: Vec::new(), waits: true };
         Chunk::from(vec![HoldStep { id: HoldId { store: StoreId(1), job }, action }.into()])
-    }
-
-    fn routed(arrival: u64, chunk: Chunk) -> Box<RoutedWrite<()>> {
-        let job = Job {
-            work: Work::from(chunk.clone()),
-            origin: Origin::Own,
-            via: Via::Direct,
-            named: None,
-            may_redirect: false,
-            deadline: 100,
-            arrival,
-            met_damage: false,
-            met_hold: false,
-            tracking: Tracking::Off,
-        };
-        let target =
-            Target { region: RegionId(1), epoch: Epoch::FIRST, keys: KeySpan::of(Bytes::new()) };
-        Box::new(RoutedWrite { job, chunk: Arc::new(chunk), target })
     }
 
     /// Job 1 holds "a" from before the merge of its region with that of "b".
@@ -238,8 +218,8 @@ mod tests {
             .expect("it is in memory");
         let (mut queue, mut view) = (HoldQueue::default(), RoundView::new(engine));
         let held = view.held_key(&take(2, &["a", "b"])).expect("job 1 holds it");
-        queue.wait(held, Waiter::Write(routed(10, take(2, &["a", "b"]))));
-        for write in [routed(11, take(3, &["b"])), routed(12, take(1, &["b"]))] {
+        queue.wait(held, Waiter::Write(RoutedWrite::of(10, take(2, &["a", "b"]))));
+        for write in [RoutedWrite::of(11, take(3, &["b"])), RoutedWrite::of(12, take(1, &["b"]))] {
             let key = queue.needed_by_others(&write).expect("job 2 needs it");
             queue.wait(key, Waiter::Write(write));
         }

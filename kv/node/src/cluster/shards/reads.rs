@@ -20,7 +20,7 @@ use super::recent_writes::RecentWrites;
 use super::{Core, Event, Regions};
 use crate::cluster::job::{Job, Reader, ReaderOf};
 use crate::raw::command::Chunk;
-use crate::raw::hold::look::{LookTask, Seen};
+use crate::raw::hold::look::{Look, LookTask, Seen};
 use crate::read_task::TimedView;
 
 /// The readers in the shards, except those that wait for a held key.
@@ -157,7 +157,7 @@ impl<R> Reads<R> {
         reader: Reader<R>,
     ) -> Option<Reader<R>> {
         if let ReaderOf::Commands(_, chunk) = &reader.of
-            && let Some((_, None)) = chunk.look()
+            && chunk.look().is_some_and(|look| look.since.is_none())
         {
             // The hold may have ended in an entry that is not applied here yet.
             if core.view.held_key(chunk).is_some() {
@@ -205,17 +205,18 @@ impl<R> Reads<R> {
                 _ => core.holds.wait(key, Waiter::Read(region, reader)),
             };
         }
-        let event = match (core.view.get().cloned(), reader) {
-            (Ok(view), Reader { of: ReaderOf::Commands(job, chunk), .. })
-                if chunk.look().is_some() =>
-            {
-                look(&core.recent, region, (*job, &chunk), TimedView { view, time })
-            }
-            (Ok(view), reader) => {
+        let event = match core.view.get() {
+            Ok(view) => {
+                let view = TimedView { view: view.clone(), time };
                 let range = fetched_range(&core.regions, region, &reader);
-                Event::Permitted(reader, TimedView { view, time }, ReadIndex { index, time }, range)
+                match reader.of {
+                    ReaderOf::Commands(job, chunk) if chunk.look().is_some() => {
+                        look(&core.recent, region, (*job, &chunk), view)
+                    }
+                    _ => Event::Permitted(reader, view, ReadIndex { index, time }, range),
+                }
             }
-            (Err(error), reader) => {
+            Err(error) => {
                 Event::ReadFailed(reader, RequestError::Engine(crate::engine_failure(&error)))
             }
         };
@@ -323,11 +324,11 @@ fn look<R>(
     (job, chunk): (Job<R>, &Chunk),
     TimedView { view, time }: TimedView,
 ) -> Event<R> {
-    let (keys, since) = chunk.look().unwrap_or_default();
+    let Look { keys, since, .. } = chunk.look().expect("the caller has checked");
     match since.is_some_and(|since| recent.are_unwritten(region, keys, since)) {
         true => Event::Done(job, Ok(vec![Seen { time, copy: None }.encode()])),
         false => {
-            Event::Look(job, LookTask { keys: keys.to_vec(), view, stamp: recent.stamp(), time })
+            Event::Look(job, LookTask { keys: keys.clone(), view, stamp: recent.stamp(), time })
         }
     }
 }

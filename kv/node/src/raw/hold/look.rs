@@ -1,17 +1,33 @@
-//! Reading keys of several regions without holding them: what a region answers to [`HoldAction::Look`].
-//!
-//! [`HoldAction::Look`]: super::HoldAction::Look
+//! Reading keys of several regions without holding them: a [`Look`], and what a region answers.
 
 use std::sync::Arc;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use engine::View;
 use proto::outcome::{Failure, Response, Time};
 
-use super::{Key, Stamp, put_id, take_id};
+use super::{Key, Stamp, put_id, put_keys, take_id, take_keys};
 use crate::raw::error::{Error, Result};
 use crate::raw::format::split_held;
 use crate::raw::read::{ANSWER_BYTES_MAX, key_of};
+
+/// A read of keys, unless they are unwritten since a stamp. Without a stamp the values may be stale.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Look {
+    pub(crate) keys: Vec<Key>,
+    pub(crate) since: Option<Stamp>,
+    /// With one, the look goes to the leader.
+    pub(crate) pin: Option<Pin>,
+}
+
+/// What becomes of the writes of a look's keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pin {
+    /// They wait for a moment.
+    Set,
+    /// They go on. Nothing is read, and the answer is `Done`.
+    Clear,
+}
 
 /// The answer to a look.
 #[derive(Debug)]
@@ -30,6 +46,23 @@ pub(crate) struct LookTask {
     pub(crate) view: Arc<dyn View>,
     pub(crate) stamp: Stamp,
     pub(crate) time: Time,
+}
+
+impl Look {
+    /// Appends the keys, the pin as u8, and 0, or 1 and the stamp.
+    pub(super) fn encode(&self, out: &mut BytesMut) {
+        put_keys(out, &self.keys);
+        out.put_u8(self.pin.map_or(0, |pin| 1 + pin as u8));
+        out.put_u8(u8::from(self.since.is_some()));
+        self.since.iter().for_each(|stamp| put_id(out, *stamp));
+    }
+
+    pub(super) fn decode(rest: &mut Bytes) -> Option<Look> {
+        let (keys, pins) = (take_keys(rest)?, [None, Some(Pin::Set), Some(Pin::Clear)]);
+        let pin = *pins.get(usize::from(rest.try_get_u8().ok()?))?;
+        let since = if rest.try_get_u8().ok()? == 0 { None } else { Some(take_id(rest)?) };
+        Some(Look { keys, since, pin })
+    }
 }
 
 impl Seen {

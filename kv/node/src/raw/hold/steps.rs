@@ -28,7 +28,7 @@ impl Writer<'_> {
             HoldAction::Watch { .. } | HoldAction::Unwritten { .. } => Ok(Response::Changed(true)),
             HoldAction::Typed(typed) => self.run_typed(typed),
             // No leader proposes them in this form.
-            HoldAction::Yield { .. } | HoldAction::Look { .. } => Err(Failure::Conflict.into()),
+            HoldAction::Yield { .. } | HoldAction::Look(_) => Err(Failure::Conflict.into()),
             HoldAction::Take { first, keys, .. } => {
                 let mut values = Vec::with_capacity(keys.len());
                 for (cf, key) in keys {
@@ -128,7 +128,7 @@ pub(crate) fn held_key<S: Source + ?Sized>(
         let own = match command {
             Command::Write(Write::Hold(step)) => match step.action {
                 HoldAction::Take { .. } => Some(step.id),
-                HoldAction::Typed(_) | HoldAction::Look { .. } => None,
+                HoldAction::Typed(_) | HoldAction::Look(_) => None,
                 _ => continue,
             },
             Command::Write(Write::DeleteRange { cf, start, end }) => {

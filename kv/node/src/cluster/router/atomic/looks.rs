@@ -3,14 +3,15 @@
 //! ```text
 //!   all regions at once    copy the values ──> read index: written since? ──┬── no ──> execute
 //!                                                  ^                        │
-//!                                                  └──── copy them again <──┘ yes; at last, hold the keys
+//!                                                  └──── copy them again <──┘ yes
 //! ```
 //!
 //! If no key was written between its copy and its read index, then all had these values when the round of read indexes
 //! began. So the first copy needs no read index of its own, and may be stale.
 //!
 //! One region may be written all the time. If no other has changed in two rounds, its copy from the first of them is of a
-//! moment at which the others had their values.
+//! moment at which the others had their values. If more keep changing, the leaders pin the keys, which delays their writes.
+//! Holds are the last resort: they look like writes to other readers, which would then resort to holds in turn.
 
 use std::ops::Range;
 
@@ -23,11 +24,14 @@ use super::{Next, by_region};
 use crate::cluster::job::Now;
 use crate::cluster::router::topology::Topology;
 use crate::raw::format::{decode_value, encode_key};
-use crate::raw::hold::look::Seen;
-use crate::raw::hold::{HoldAction, Stamp};
+use crate::raw::hold::look::{Look, Pin, Seen};
+use crate::raw::hold::{HoldAction, Key, Stamp};
 
-/// Maximum number of rounds, with that of the first copies.
-const ROUNDS_MAX: u32 = 4;
+/// Number of rounds without pins, with that of the first copies.
+const UNPINNED_ROUNDS: u32 = 3;
+
+/// Ticks after which the keys are held.
+const PATIENCE_TICKS: u32 = 20;
 
 /// The copies of a chunk's keys.
 #[derive(Debug)]
@@ -35,6 +39,8 @@ pub(super) struct Looks {
     parts: Vec<Part>,
     /// Number of rounds that have begun.
     rounds: u32,
+    /// The tick after which no round begins.
+    until: u64,
     /// The part that was the only one to change in the last round, if that had read indexes.
     only_changed: Option<usize>,
 }
@@ -50,11 +56,9 @@ struct Part {
 }
 
 impl AtomicChunk {
-    /// Begins to copy the keys, after a number of rounds.
-    pub(super) fn begin_looks(&mut self, rounds: u32, topology: &Topology, now: Now) -> Next {
-        let part = |keys| Part { keys, stamp: None, time: Time::default(), values: Vec::new() };
-        let parts = by_region(&self.keys, 0, topology.directory()).map(part).collect();
-        self.look(Looks { parts, rounds, only_changed: None }, topology, now)
+    /// Begins to copy the keys.
+    pub(super) fn begin_looks(&mut self, topology: &Topology, now: Now) -> Next {
+        self.look(Looks::new(&self.keys, topology, now.after(PATIENCE_TICKS)), topology, now)
     }
 
     /// Handles the outcomes of a round.
@@ -84,12 +88,16 @@ impl AtomicChunk {
             }
         }
         if seen.len() < looks.parts.len() {
-            return self.begin_looks(looks.rounds, topology, now);
+            return self.look(Looks::new(&self.keys, topology, looks.until), topology, now);
         }
         if !looks.absorb(seen) {
             return self.look(looks, topology, now);
         }
         mark!("keys of several regions are read without holds");
+        let release = match looks.rounds > UNPINNED_ROUNDS {
+            true => looks.steps(&self.keys, Some(Pin::Clear)),
+            false => Vec::new(),
+        };
         for Part { time, values, .. } in looks.parts {
             self.values.extend(values.into_iter().map(|value| (time, value)));
         }
@@ -97,26 +105,35 @@ impl AtomicChunk {
             true => Ok(vec![Response::Failed(Failure::Conflict)]),
             false => self.execute(now.time, now.ahead_ms).map(|(responses, _)| responses),
         };
-        Next::End { outcome, release: Vec::new() }
+        Next::End { outcome, release }
     }
 
-    /// Begins another round, or holds the keys after too many.
+    /// Begins another round, or holds the keys if that has taken too long.
     fn look(&mut self, looks: Looks, topology: &Topology, now: Now) -> Next {
-        if looks.rounds >= ROUNDS_MAX {
+        if now.ticks >= looks.until {
             mark!("a read holds its keys since they keep changing");
             return self.take_next(topology, now);
         }
-        let look = |part: &Part| HoldAction::Look {
-            keys: self.keys[part.keys.clone()].to_vec(),
-            since: part.stamp,
-        };
-        let steps = looks.parts.iter().map(look).collect();
+        let steps = looks.steps(&self.keys, (looks.rounds >= UNPINNED_ROUNDS).then_some(Pin::Set));
         self.phase = Phase::Looking(Looks { rounds: looks.rounds + 1, ..looks });
         Next::Steps(steps)
     }
 }
 
 impl Looks {
+    fn new(keys: &[Key], topology: &Topology, until: u64) -> Looks {
+        let part = |keys| Part { keys, stamp: None, time: Time::default(), values: Vec::new() };
+        let parts = by_region(keys, 0, topology.directory()).map(part).collect();
+        Looks { parts, rounds: 0, until, only_changed: None }
+    }
+
+    /// Returns a look for each part.
+    fn steps(&self, keys: &[Key], pin: Option<Pin>) -> Vec<HoldAction> {
+        let look =
+            |part: &Part| Look { keys: keys[part.keys.clone()].to_vec(), since: part.stamp, pin };
+        self.parts.iter().map(look).map(HoldAction::Look).collect()
+    }
+
     /// Takes the answers of a round. Returns whether the copies are now all of one moment.
     fn absorb(&mut self, seen: Vec<Seen>) -> bool {
         let is_confirmed = self.parts.iter().all(|part| part.stamp.is_some());
