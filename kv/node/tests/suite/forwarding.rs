@@ -70,8 +70,15 @@ fn the_parts_of_a_forwarded_write_reach_their_leaders() {
     }
     cluster.until("another store leads it", |cluster| cluster.raft(other).is_leader(new));
 
-    let delete = Write::Delete { cf: Cf::Default, keys: vec!["a".into(), "z".into()] };
-    let call = cluster.ask(behind, Chunk::from(vec![delete.into()]));
-    cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
-    assert_eq!(cluster.answers[&call], Ok(vec![Response::Count(0)]));
+    // Two commands are divided, and one is atomic.
+    let delete = |keys: &[&'static str]| {
+        Write::Delete { cf: Cf::Default, keys: keys.iter().map(|key| (*key).into()).collect() }
+            .into()
+    };
+    for commands in [vec![delete(&["a"]), delete(&["z"])], vec![delete(&["a", "z"])]] {
+        let counts = vec![Response::Count(0); commands.len()];
+        let call = cluster.ask(behind, Chunk::from(commands));
+        cluster.until("it is answered", |cluster| cluster.answers.contains_key(&call));
+        assert_eq!(cluster.answers[&call], Ok(counts));
+    }
 }

@@ -156,11 +156,11 @@ impl<R> Reads<R> {
         region: RegionId,
         reader: Reader<R>,
     ) -> Option<Reader<R>> {
-        if let ReaderOf::Commands(_, chunk) = &reader.of
-            && chunk.look().is_some_and(|look| look.since.is_none())
+        if let ReaderOf::Commands(_, step) = &reader.of
+            && step.look().is_some_and(|look| look.since.is_none())
         {
             // The hold may have ended in an entry that is not applied here yet.
-            if core.view.held_key(chunk).is_some() {
+            if core.view.held_key(step).is_some() {
                 return Some(reader);
             }
             self.permit(core, region, reader, Time(core.regions.executed_time(region)));
