@@ -6,6 +6,7 @@
 //! overwritten in between. A task is run on any thread that may wait for the disk, or tried first on one
 //! that may not.
 
+mod look;
 mod reduced;
 
 use std::sync::Arc;
@@ -21,12 +22,13 @@ use crate::pins::BackupTask;
 use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::draft::RegionView;
 use crate::raw::error::{Error, engine_failure};
-use crate::raw::hold::look::LookTask;
 use crate::raw::read::{self, ANSWER_BYTES_MAX};
 use crate::raw::scan::{Scan, scan};
 use crate::raw::span::names_all_keys;
 use crate::raw::typed;
 use crate::raw::write::GROUP_BYTES;
+
+pub(crate) use look::LookTask;
 
 /// A permitted read.
 #[derive(Debug)]

@@ -52,10 +52,10 @@ use super::job::{Job, Now, Numbers, Reader, RoutedWrite};
 use super::trial::{TrialTask, Tried};
 use crate::clock::conversion_ms;
 use crate::raw::command::Chunk;
-use crate::raw::hold::look::{LookTask, Pin};
+use crate::raw::hold::look::Pin;
 use crate::raw::hold::{HoldAction, HoldStep};
 use crate::raw::machine::RawMachine;
-use crate::read_task::TimedView;
+use crate::read_task::{LookTask, TimedView};
 use crate::removals::Listener;
 
 pub(super) use self::commit_ts::{Leadership, read_ts};

@@ -491,11 +491,6 @@ mod tests {
         let expiry = Expiry::At(Time(77));
         let pairs = || vec![(key(), value()), (Bytes::new(), Bytes::new())];
         let when = When { forever: true, expiring: false, later: true, earlier: false };
-        let change = |value| Change { key: (cf, key()), value };
-        let changes = || vec![change(None), change(Some(value()))];
-        let id = HoldId { store: StoreId(3), job: 1 << 40 };
-        let stamp = HoldId { store: proto::peer::StoreId(2), job: 9 };
-        let step = |action| Write::Hold(Box::new(HoldStep { id, action })).into();
         vec![
             Read::Get { cf, key: key() }.into(),
             Read::GetMany { cf, keys: vec![key(), Bytes::new()] }.into(),
@@ -536,6 +531,19 @@ mod tests {
             Write::SetRange { cf, key: key(), offset: 5, part: value() }.into(),
             Write::SetBit { cf, key: key(), offset: 1 << 40, bit: true }.into(),
             Write::CopyKey { cf, from: key(), to: value(), replaces: false, moves: true }.into(),
+        ]
+    }
+
+    fn steps() -> Vec<Command> {
+        let cf = Cf::Write;
+        let key = || Bytes::from_static(b"key");
+        let value = || Bytes::from_static(b"value");
+        let change = |value| Change { key: (cf, key()), value };
+        let changes = || vec![change(None), change(Some(value()))];
+        let id = HoldId { store: StoreId(3), job: 1 << 40 };
+        let stamp = HoldId { store: proto::peer::StoreId(2), job: 9 };
+        let step = |action| Write::Hold(Box::new(HoldStep { id, action })).into();
+        vec![
             step(HoldAction::Take {
                 first: (cf, key()),
                 keys: vec![(cf, key()), (cf, value())],
@@ -572,7 +580,7 @@ mod tests {
     #[test]
     fn what_is_written_is_read() {
         for is_atomic in [false, true] {
-            let chunk = Chunk { commands: commands(), is_atomic };
+            let chunk = Chunk { commands: [commands(), steps()].concat(), is_atomic };
             assert_eq!(decode(&encode_chunk(&chunk)), Some(Logged::Chunk(chunk)));
         }
         let sweep = vec![Bytes::from_static(b"an entry"), Bytes::new()];
@@ -581,7 +589,7 @@ mod tests {
 
     #[test]
     fn no_cut_or_changed_bytes_panic() {
-        let bytes = encode_chunk(&Chunk::from(commands()));
+        let bytes = encode_chunk(&Chunk::from([commands(), steps()].concat()));
         for len in 0..bytes.len() {
             let _ = decode(&bytes.slice(..len));
         }

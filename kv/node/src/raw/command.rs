@@ -10,6 +10,7 @@ use proto::outcome::Time;
 use proto::txn;
 use types::Call;
 
+use super::hold::look::Look;
 use super::hold::{HoldAction, HoldStep, NO_CHUNK};
 use super::typed::step::Typed;
 use super::walk::Walk;
@@ -312,6 +313,22 @@ pub struct When {
 }
 
 impl Chunk {
+    /// Returns its step, if it is a single one.
+    pub(crate) fn step(&self) -> Option<&HoldStep> {
+        match &self.commands[..] {
+            [Command::Write(Write::Hold(step))] => Some(step),
+            _ => None,
+        }
+    }
+
+    /// Returns it as a look, if it is one.
+    pub(crate) fn look(&self) -> Option<&Look> {
+        match &self.step()?.action {
+            HoldAction::Look(look) => Some(look),
+            _ => None,
+        }
+    }
+
     /// Whether it fetches keys for a [`Draft`](crate::Draft).
     pub(crate) fn is_fetch(&self) -> bool {
         matches!(self.commands.first().and_then(Command::typed), Some(Typed::Fetch { .. }))

@@ -23,7 +23,6 @@ use engine::Cf;
 use proto::outcome::Time;
 use proto::peer::StoreId;
 
-use super::command::{Chunk, Command, Write};
 use super::fields::{put_bytes, put_count, put_key, take_bytes, take_key};
 use super::format::{absent_value, decode_key, encode_key, split_held};
 use super::typed::step::Typed;
@@ -148,35 +147,16 @@ impl HoldStep {
         };
         self.keys().map(|(_, key)| key.len()).sum::<usize>() + changes
     }
-}
-
-impl Chunk {
-    /// Returns its step, if it is a single one.
-    pub(crate) fn step(&self) -> Option<&HoldStep> {
-        match &self.commands[..] {
-            [Command::Write(Write::Hold(step))] => Some(step),
-            _ => None,
-        }
-    }
-
-    /// Returns it as a look, if it is one.
-    pub(crate) fn look(&self) -> Option<&Look> {
-        match &self.step()?.action {
-            HoldAction::Look(look) => Some(look),
-            _ => None,
-        }
-    }
 
     /// Whether it takes keys, and fails instead of waiting for them.
     pub(crate) fn is_impatient(&self) -> bool {
-        self.step().is_some_and(|it| matches!(it.action, HoldAction::Take { waits: false, .. }))
+        matches!(self.action, HoldAction::Take { waits: false, .. })
     }
 
-    /// Returns it as it is replicated, if it is a step of which only the leader needs to know more. So a log has the form
-    /// that every release knows.
-    pub(crate) fn replicated(&self) -> Option<Chunk> {
-        let HoldStep { id, action } = self.step()?;
-        let action = match action {
+    /// Returns it as it is replicated, if that differs: only the leader needs to know more, so a log has the form that
+    /// every release knows.
+    pub(crate) fn replicated(&self) -> Option<HoldStep> {
+        let action = match &self.action {
             HoldAction::Take { first, keys, waits: false, .. } => {
                 let (first, keys) = (first.clone(), keys.clone());
                 HoldAction::Take { first, keys, watched: Vec::new(), waits: true }
@@ -187,7 +167,7 @@ impl Chunk {
             }
             _ => return None,
         };
-        Some(Chunk::from(vec![HoldStep { id: *id, action }.into()]))
+        Some(HoldStep { id: self.id, action })
     }
 }
 

@@ -14,6 +14,7 @@
 //! regions, and what happens if this store is lost: see [`crate::raw::hold`].
 
 mod chunk;
+mod copies;
 mod looks;
 mod takes;
 
@@ -90,7 +91,7 @@ impl AtomicChunk {
             return next;
         }
         match std::mem::replace(&mut self.phase, Phase::Taking(Vec::new())) {
-            Phase::Looking(looks) => self.looked(looks, outcomes, topology, now),
+            Phase::Looking(copies) => self.looked(copies, outcomes, topology, now),
             Phase::Taking(parts) => self.taken(&parts, outcomes, topology, now),
             Phase::Settling { first, responses } => settled(&outcomes, first, responses),
             phase => self.first_answered(phase, outcomes.remove(0), topology.directory()),

@@ -20,8 +20,8 @@ use super::recent_writes::RecentWrites;
 use super::{Core, Event, Regions};
 use crate::cluster::job::{Job, Reader, ReaderOf};
 use crate::raw::command::Chunk;
-use crate::raw::hold::look::{Look, LookTask, Seen};
-use crate::read_task::TimedView;
+use crate::raw::hold::look::{Look, Seen};
+use crate::read_task::{LookTask, TimedView};
 
 /// The readers in the shards, except those that wait for a held key.
 #[derive(Debug)]

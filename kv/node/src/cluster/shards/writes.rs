@@ -29,7 +29,7 @@ use crate::cluster::split::Target;
 use crate::cluster::trial::Tried;
 use crate::raw::codec::encode_writes;
 use crate::raw::command::{Chunk, Command};
-use crate::raw::hold::{Key, Stamp};
+use crate::raw::hold::{HoldStep, Key, Stamp};
 use crate::raw::watch::{involves_watches, without_watches};
 
 type Boxed<R> = Box<RoutedWrite<R>>;
@@ -216,10 +216,10 @@ impl<R> Writes<R> {
     fn propose(&mut self, core: &mut Core<R>, mut write: Boxed<R>) {
         let (tag, Target { region, epoch, keys }) = (core.tags.next(), write.target.clone());
         let chunk = &write.chunk;
-        let plain = chunk
-            .replicated()
-            .or_else(|| involves_watches(chunk).then(|| without_watches(chunk)))
-            .map(Arc::new);
+        let plain = match chunk.step().and_then(HoldStep::replicated) {
+            Some(step) => Some(Arc::new(Chunk::from(vec![step.into()]))),
+            None => involves_watches(chunk).then(|| Arc::new(without_watches(chunk))),
+        };
         let chunk = plain.as_ref().unwrap_or(chunk);
         let has_reads = chunk.commands.iter().any(Command::is_read);
         self.pending_holds.proposes(tag, chunk, region);
@@ -293,7 +293,7 @@ impl<R> Writes<R> {
 
     /// Queues a write for a key that is not free, or refuses it if it must not wait.
     fn wait_for_hold(&mut self, core: &mut Core<R>, key: Key, write: Boxed<R>) {
-        match write.chunk.is_impatient() {
+        match write.chunk.step().is_some_and(HoldStep::is_impatient) {
             true => self
                 .end(core, Event::Done(write.job, Ok(vec![Response::Failed(Failure::Conflict)]))),
             false => core.holds.wait(key, Waiter::Write(write)),

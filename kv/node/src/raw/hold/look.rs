@@ -1,15 +1,9 @@
 //! Reading keys of several regions without holding them: a [`Look`], and what a region answers.
 
-use std::sync::Arc;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use engine::View;
-use proto::outcome::{Failure, Response, Time};
+use proto::outcome::{Response, Time};
 
 use super::{Key, Stamp, put_id, put_keys, take_id, take_keys};
-use crate::raw::error::{Error, Result};
-use crate::raw::format::split_held;
-use crate::raw::read::{ANSWER_BYTES_MAX, key_of};
 
 /// A read of keys, unless they are unwritten since a stamp. Without a stamp the values may be stale.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,16 +30,6 @@ pub(crate) struct Seen {
     pub(crate) time: Time,
     /// The engine's values with their stamp; `None` if the keys were not written since the stamp of the request.
     pub(crate) copy: Option<(Stamp, Vec<Option<Bytes>>)>,
-}
-
-/// The read of a look.
-#[derive(Debug)]
-pub(crate) struct LookTask {
-    pub(crate) keys: Vec<Key>,
-    /// It has all writes up to the stamp.
-    pub(crate) view: Arc<dyn View>,
-    pub(crate) stamp: Stamp,
-    pub(crate) time: Time,
 }
 
 impl Look {
@@ -86,27 +70,5 @@ impl Seen {
             None => None,
         };
         Some(Seen { time, copy })
-    }
-}
-
-impl LookTask {
-    pub(crate) fn run(&self) -> Response {
-        self.read().unwrap_or_else(Error::into_response)
-    }
-
-    fn read(&self) -> Result<Response> {
-        let (mut values, mut bytes) = (Vec::with_capacity(self.keys.len()), 0);
-        for (cf, key) in &self.keys {
-            let value = self.view.get(*cf, &key_of(key)?)?;
-            if value.as_ref().and_then(split_held).is_some() {
-                return Err(Failure::Conflict.into());
-            }
-            bytes += value.as_ref().map_or(0, Bytes::len);
-            if bytes > ANSWER_BYTES_MAX {
-                return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
-            }
-            values.push(value);
-        }
-        Ok(Seen { time: self.time, copy: Some((self.stamp, values)) }.encode())
     }
 }

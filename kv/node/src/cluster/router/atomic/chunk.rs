@@ -7,7 +7,7 @@ use bytes::Bytes;
 use engine::Cf;
 use proto::outcome::{RequestError, Response, Time};
 
-use super::looks::Looks;
+use super::copies::Copies;
 use crate::clock::conversion_ms;
 use crate::raw::command::{Chunk, Command, Condition, Write};
 use crate::raw::error::{Error, engine_failure};
@@ -37,7 +37,7 @@ pub(in crate::cluster::router) struct AtomicChunk {
 #[derive(Debug)]
 pub(super) enum Phase {
     /// The chunk only reads, and holds nothing.
-    Looking(Looks),
+    Looking(Copies),
     /// The chunk waits for the holds on these parts of its keys.
     Taking(Vec<Range<usize>>),
     Deciding {
