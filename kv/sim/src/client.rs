@@ -267,7 +267,7 @@ impl Client {
             true => Op::GetMany { keys: keys().to_vec() },
             false => {
                 let value = self.value();
-                // A write of one key takes no hold, so only the order of real time keeps a reader from tearing.
+                // Writes of single keys take no holds, so they test that a read of both keys respects real-time order.
                 match TOGETHER.get(self.values as usize % 4) {
                     Some(key) => Op::Put { key: (*key).to_owned(), value },
                     None => Op::PutMany { pairs: keys().map(|key| (key, value.clone())).to_vec() },

@@ -166,7 +166,6 @@ impl Bench {
         let any = if self.begun.is_multiple_of(2) { one.clone() } else { other.clone() };
         let (cf, value) = (Cf::Default, Bytes::from_static(VALUE));
         let ten = (0..10).map(|tenth| key(first % (KEYS / 10) + tenth * KEYS / 10));
-        let ten: Vec<Bytes> = ten.collect();
         let (routed_by, command) = match self.operation {
             Operation::Set => {
                 (any.clone(), Write::Put { cf, key: any, value, expiry: Expiry::Never }.into())
@@ -176,10 +175,13 @@ impl Bench {
                 let pairs = vec![(one.clone(), value.clone()), (other, value)];
                 (one, Write::PutMany { cf, pairs, expiry: Expiry::Never }.into())
             }
-            Operation::MgetTen => (ten[0].clone(), Read::GetMany { cf, keys: ten }.into()),
+            Operation::MgetTen => {
+                let keys: Vec<Bytes> = ten.collect();
+                (keys[0].clone(), Read::GetMany { cf, keys }.into())
+            }
             Operation::MsetTen => {
-                let pairs = ten.iter().map(|key| (key.clone(), value.clone())).collect();
-                (ten[0].clone(), Write::PutMany { cf, pairs, expiry: Expiry::Never }.into())
+                let pairs: Vec<_> = ten.map(|key| (key, value.clone())).collect();
+                (pairs[0].0.clone(), Write::PutMany { cf, pairs, expiry: Expiry::Never }.into())
             }
             Operation::Transaction => return Client::Transaction(transaction(one, other, value)),
         };

@@ -12,7 +12,8 @@ use proto::peer::{Epoch, RegionId, StoreId};
 use proto::txn::Timestamp;
 
 use super::split::Target;
-use crate::raw::command::{Chunk, Command, Write};
+use crate::raw::command::Chunk;
+use crate::raw::hold::HoldStep;
 use crate::raw::ticket::Ticket;
 use crate::read_task::ScanProgress;
 
@@ -220,10 +221,9 @@ impl<R> Job<R> {
     /// Whether executing it twice does no harm, so that it is retried if its outcome is unknown.
     pub(super) fn is_repeatable(&self) -> bool {
         let Work::Commands { chunk, .. } = &self.work else { return true };
-        match (&self.tracking, &chunk.commands[..]) {
-            (Tracking::On(ticket), _) => ticket.is_inquiry,
-            (_, [Command::Write(Write::Hold(step))]) if step.is_cleanup() => true,
-            _ => chunk.is_read(),
+        match &self.tracking {
+            Tracking::On(ticket) => ticket.is_inquiry,
+            _ => chunk.step().is_some_and(HoldStep::is_cleanup) || chunk.is_read(),
         }
     }
 

@@ -153,8 +153,8 @@ impl HoldStep {
         matches!(self.action, HoldAction::Take { waits: false, .. })
     }
 
-    /// Returns it as it is replicated, if that differs: only the leader needs to know more, so a log has the form that
-    /// every release knows.
+    /// Converts a step that only leaders understand to one that every release can apply from its log. Returns `None` for
+    /// other steps.
     pub(crate) fn replicated(&self) -> Option<HoldStep> {
         let action = match &self.action {
             HoldAction::Take { first, keys, waits: false, .. } => {

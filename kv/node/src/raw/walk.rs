@@ -56,7 +56,7 @@ pub struct Walk {
     /// Position at which the page begins.
     pub cursor: Cursor,
     /// Number of keys at which the page ends. Keys with the same position are never divided, so it
-    /// may have a few more. Over many regions, it ends no earlier than at about four keys for each.
+    /// may have a few more. A cluster raises a small limit to about four keys per region, up to 10,000.
     pub keys_max: usize,
     /// Size of its keys in bytes at which the page ends.
     pub bytes_max: usize,

@@ -10,8 +10,10 @@ use crate::raw::command::{Chunk, Command, Read};
 use crate::raw::scan::Page;
 use crate::raw::walk::{Cursor, Lowest, Walk};
 
-/// Keys that a page has at least for each region, so that it is worth asking them all, and the limit of that.
+/// A page grows to about this many keys per region, since each page asks every region.
 const REGION_KEYS: usize = 4;
+
+/// Maximum number of keys to which a page grows.
 const RAISED_KEYS_MAX: usize = 10_000;
 
 /// Factor by which the number of regions that are asked again grows from round to round.

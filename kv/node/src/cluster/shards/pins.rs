@@ -1,7 +1,7 @@
 //! Keys whose writes wait for a moment, so that a read of several regions finds them unchanged: [`Pins`].
 //!
-//! Readers share a pin, and it takes no entry. It only helps a reader to finish: its answer is right without, so a pin
-//! may be lost or passed. A chunk that holds keys passes it, since the reader may be waiting for those.
+//! Readers share a pin, and it takes no entry. A read is correct without pins, so one may be lost or ignored.
+//! A chunk that already holds keys ignores pins, since the reader may be waiting for those keys.
 
 use std::collections::HashMap;
 

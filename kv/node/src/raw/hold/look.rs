@@ -10,16 +10,16 @@ use super::{Key, Stamp, put_id, put_keys, take_id, take_keys};
 pub(crate) struct Look {
     pub(crate) keys: Vec<Key>,
     pub(crate) since: Option<Stamp>,
-    /// With one, the look goes to the leader.
+    /// A look that sets or clears a pin goes to the leader.
     pub(crate) pin: Option<Pin>,
 }
 
-/// What becomes of the writes of a look's keys.
+/// Tells the leader to pin the keys of a look, or to unpin them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pin {
-    /// They wait for a moment.
+    /// Delays writes of the keys.
     Set,
-    /// They go on. Nothing is read, and the answer is `Done`.
+    /// Lets those writes continue. The look reads nothing, and is answered by `Done`.
     Clear,
 }
 
@@ -50,7 +50,7 @@ impl Look {
 }
 
 impl Seen {
-    /// Returns `Values`: the time as u64 BE, and of a copy the stamp and the values.
+    /// Returns `Values`: the time as u64 BE, followed by the stamp and the values if the keys were copied.
     pub(crate) fn encode(self) -> Response {
         let mut parts = vec![Some(Bytes::copy_from_slice(&self.time.0.to_be_bytes()))];
         if let Some((stamp, values)) = self.copy {

@@ -1,4 +1,4 @@
-//! What the [looks](super::looks) of a chunk have seen, and whether it is of one moment: [`Copies`].
+//! [`Copies`] keeps the values that [looks](super::looks) return, and decides when they form a consistent snapshot.
 
 use std::ops::Range;
 
@@ -20,7 +20,7 @@ pub(super) struct Copies {
     pub(super) rounds: u32,
     /// The tick after which no round begins.
     pub(super) until: u64,
-    /// The part that was the only one to change in the last round, if that had read indexes.
+    /// The only part that changed in the last round. The first round sets none, since its copies may be stale.
     only_changed: Option<usize>,
 }
 
@@ -48,7 +48,7 @@ impl Copies {
         self.parts.iter().map(look).map(HoldAction::Look).collect()
     }
 
-    /// Takes the answers of a round. Returns whether the copies are now all of one moment.
+    /// Takes the answers of a round. Returns whether the copies now form a consistent snapshot.
     pub(super) fn absorb(&mut self, seen: Vec<Seen>) -> bool {
         let is_confirmed = self.parts.iter().all(|part| part.stamp.is_some());
         let has_changed = |place: &usize| self.parts[*place].has_changed(&seen[*place]);

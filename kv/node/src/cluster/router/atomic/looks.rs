@@ -9,8 +9,8 @@
 //! If no key was written between its copy and its read index, then all had these values when the round of read indexes
 //! began. So the first copy needs no read index of its own, and may be stale.
 //!
-//! One region may be written all the time. If no other has changed in two rounds, its copy from the first of them is of a
-//! moment at which the others had their values. If more keep changing, the leaders pin the keys, which delays their writes.
+//! One region may change in every round. If the others stay unchanged for two rounds, the copy that it sent in the first of
+//! the two is consistent with theirs. If several regions keep changing, the leaders pin the keys, which delays their writes.
 //! Holds are the last resort: they look like writes to other readers, which would then resort to holds in turn.
 
 use mark::mark;
@@ -24,7 +24,7 @@ use crate::cluster::router::topology::Topology;
 use crate::raw::format::encode_key;
 use crate::raw::hold::look::Pin;
 
-/// Number of rounds without pins, with that of the first copies.
+/// Number of rounds before the keys are pinned, counting the one that first copies them.
 const UNPINNED_ROUNDS: u32 = 3;
 
 /// Ticks after which the keys are held.
@@ -52,7 +52,7 @@ impl AtomicChunk {
                 }
                 Ok(Some(response)) => match part.answer(response) {
                     Some(answer) => seen.push(answer),
-                    // Holding the keys reports the failure, or overcomes it.
+                    // The look has failed, for example on damaged data. Holds either succeed or report the error.
                     None => return self.take_next(topology, now),
                 },
                 Err(

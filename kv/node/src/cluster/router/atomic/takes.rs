@@ -1,4 +1,4 @@
-//! How an atomic chunk comes to hold its keys.
+//! The order in which an atomic chunk takes its holds.
 //!
 //! The region of the first key comes first, since that key decides. The others are asked all at once, and refuse if a key
 //! is not free. The chunk then waits in the first region that has refused, yields the keys behind it, and goes on with fewer
@@ -81,7 +81,7 @@ impl AtomicChunk {
         if !yields.is_empty() {
             mark!("an atomic chunk yields keys while it waits for an earlier one");
         }
-        // The take that waits doubles it again.
+        // The width doubles when the waiting take succeeds, so the next round asks about half as many regions.
         self.width = self.width.min(parts.len()) / 4;
         Next::Steps([self.takes(1, topology), yields].concat())
     }
