@@ -613,6 +613,22 @@ impl MemCursor {
         self.table.node(self.at).is_put()
     }
 
+    /// Skips versions of its key: up to the one that a reader at `seq` sees if that lies ahead, and otherwise up to the last.
+    /// Returns whether it has moved.
+    pub(super) fn leap(&mut self, seq: u64) -> bool {
+        let (table, probe) = (&*self.table, Probe::new(&self.key));
+        let list = &table.lists[self.cf.index()];
+        let has_key = |&at: &u32| at != END && table.node(at).compare_key(&probe).is_eq();
+        let to = match (self.direction, self.seq() <= seq) {
+            (Direction::Forward, true) => None,
+            (Direction::Forward, false) => Some(table.seek(list, &probe, seq)).filter(has_key),
+            (Direction::Backward, true) => Some(table.seek(list, &probe, seq)),
+            (Direction::Backward, false) => Some(table.seek(list, &probe, u64::MAX)),
+        };
+        let to = to.unwrap_or_else(|| table.seek_before(list, Some((&probe, 0))));
+        std::mem::replace(&mut self.at, to) != to
+    }
+
     /// Advances by one node.
     pub(super) fn advance(&mut self) {
         match self.direction {

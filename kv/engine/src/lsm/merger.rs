@@ -89,6 +89,15 @@ impl Merger {
         self.heap[0].value()
     }
 
+    /// Skips versions of the present key that do not matter to a reader at `seq`, if they are in a memtable. Returns whether it
+    /// has moved. The order of the sources stays, since their sequence numbers do not interleave.
+    pub(super) fn leap(&mut self, seq: u64) -> bool {
+        match &mut self.heap[0] {
+            Source::Mem(cursor) => cursor.leap(seq),
+            Source::Table(_) | Source::Level(_) => false,
+        }
+    }
+
     /// Advances by one version: steps the top source, removes it if it is exhausted, and restores
     /// the heap with `sink`.
     ///
