@@ -1,7 +1,8 @@
 //! What commands write: [`Changes`], and a view that has them on top: [`Layered`].
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 
 use bytes::Bytes;
 use engine::Direction;
@@ -29,6 +30,16 @@ pub struct Patch {
     /// New values by subkey; `None` removes an element.
     pub elements: BTreeMap<Bytes, Option<Bytes>>,
     has_value: bool,
+    /// By the direction and the first bound of a span, a subkey up to which `elements` hides all that the view below has.
+    /// Without it, each pop of a pipeline would read the elements of all earlier ones.
+    hidden: RefCell<BTreeMap<(bool, Bytes), Bytes>>,
+}
+
+impl Patch {
+    fn clear_elements(&mut self) {
+        self.elements.clear();
+        self.hidden.get_mut().clear();
+    }
 }
 
 impl Changes {
@@ -48,7 +59,7 @@ impl Changes {
         self.revision += 1;
         let patch = self.patches.entry(key).or_default();
         if value.as_ref().and_then(|it| generation(&it.data)) != Some(patch.generation) {
-            patch.elements.clear();
+            patch.clear_elements();
         }
         (patch.value, patch.has_value) = (value, true);
     }
@@ -67,7 +78,7 @@ impl Changes {
         };
         if patch.generation != generation {
             patch.generation = generation;
-            patch.elements.clear();
+            patch.clear_elements();
         }
         patch.elements.insert(subkey, value);
     }
@@ -110,7 +121,7 @@ impl Changes {
             .map(|(key, patch)| (key, *patch))
     }
 
-    /// Returns a view with these changes on top of another.
+    /// Returns a view with these changes on top of another, which must have the same contents at each call.
     pub fn over<'a>(&'a self, below: &'a dyn View) -> Layered<'a> {
         Layered { changes: self, below }
     }
@@ -123,9 +134,8 @@ pub struct Layered<'a> {
 }
 
 impl Layered<'_> {
-    fn written(&self, key: &Key, generation: u64) -> Option<&BTreeMap<Bytes, Option<Bytes>>> {
-        let patch = self.changes.patches.get(key).filter(|it| it.generation == generation);
-        patch.map(|it| &it.elements)
+    fn patch(&self, key: &Key, generation: u64) -> Option<&Patch> {
+        self.changes.patches.get(key).map(|it| &**it).filter(|it| it.generation == generation)
     }
 }
 
@@ -147,7 +157,7 @@ impl View for Layered<'_> {
         generation: u64,
         subkey: &[u8],
     ) -> Result<Option<Bytes>, Unavailable> {
-        match self.written(key, generation).and_then(|it| it.get(subkey)) {
+        match self.patch(key, generation).and_then(|it| it.elements.get(subkey)) {
             Some(value) => Ok(value.clone()),
             None => self.below.element(key, generation, subkey),
         }
@@ -160,14 +170,30 @@ impl View for Layered<'_> {
         span: &Span,
     ) -> Result<Vec<Element>, Unavailable> {
         let bounds = (Bound::Included(&span.start[..]), Bound::Excluded(&span.end[..]));
-        let written = self.written(key, generation).filter(|_| !span.is_empty());
-        let Some(written) = written.filter(|it| it.range::<[u8], _>(bounds).next().is_some())
-        else {
+        let patch = self.patch(key, generation).filter(|_| !span.is_empty());
+        let is_written = |it: &&Patch| it.elements.range::<[u8], _>(bounds).next().is_some();
+        let Some(Patch { elements: written, hidden, .. }) = patch.filter(is_written) else {
             return self.below.elements(key, generation, span);
         };
-        let (mut found, mut rest) = (Vec::new(), span.clone());
-        loop {
+        let is_forward = span.direction == Direction::Forward;
+        let from = (is_forward, if is_forward { &span.start } else { &span.end }.clone());
+        let (mut found, mut rest, mut is_hidden) = (Vec::new(), span.clone(), true);
+        if let Some(subkey) =
+            hidden.borrow().get(&from).filter(|it| RangeBounds::<[u8]>::contains(&bounds, &it[..]))
+        {
+            let (own, left) = span.divided(subkey);
+            found.extend(merged(Vec::new(), written, &own).take(span.limit));
+            rest = left.take(span.limit.saturating_add(1));
+        }
+        while found.len() < span.limit && !rest.is_empty() {
             let page = self.below.elements(key, generation, &rest)?;
+            if is_hidden {
+                let count = page.iter().take_while(|it| written.contains_key(&it.0)).count();
+                if let Some((subkey, _)) = page[..count].last() {
+                    hidden.borrow_mut().insert(from.clone(), subkey.clone());
+                }
+                is_hidden = count == page.len();
+            }
             let last = page.last().filter(|_| page.len() == rest.limit);
             let (read, left) = match last.map(|(subkey, _)| rest.divided(subkey)) {
                 Some((read, left)) => (read, Some(left).filter(|it| !it.is_empty())),
@@ -175,14 +201,11 @@ impl View for Layered<'_> {
             };
             let wanted = span.limit - found.len();
             found.extend(merged(page, written, &read).take(wanted));
-            match left {
-                // Removed elements have taken up the page.
-                Some(left) if found.len() < span.limit => {
-                    rest = left.take(read.limit.saturating_mul(2))
-                }
-                _ => return Ok(found),
-            }
+            let Some(left) = left else { break };
+            // Removed elements may have taken up the page.
+            rest = left.take(read.limit.saturating_mul(2));
         }
+        Ok(found)
     }
 }
 

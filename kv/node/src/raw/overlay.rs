@@ -1,5 +1,6 @@
 //! State of the engine after the writes of a group: [`Overlay`].
 
+mod hidden;
 mod order;
 
 use std::cell::{OnceCell, Ref, RefCell};
@@ -11,6 +12,7 @@ use smallvec::SmallVec;
 
 use super::format::encode_range;
 use super::read::{Source, count_keys};
+use hidden::Hidden;
 use order::Order;
 
 /// Batch of a group, and reads that see its writes.
@@ -37,6 +39,7 @@ struct Index {
     ranges: Vec<(usize, Cf, Range)>,
     /// The writes as of the last [`Overlaid`], which cannot borrow them.
     copies: Vec<Write>,
+    hidden: Hidden,
 }
 
 impl<'a> Overlay<'a> {
@@ -166,17 +169,18 @@ impl Overlaid {
     fn merge<'a, T: Send + 'a>(
         &'a self,
         (cf, range, direction): (Cf, &Range, Direction),
-        below: Box<dyn Iterator<Item = engine::Result<T>> + Send + 'a>,
+        below: impl FnOnce(Range) -> Box<dyn Iterator<Item = engine::Result<T>> + Send + 'a>,
         key_of: fn(&T) -> &Bytes,
         item: fn(&Bytes, &Bytes) -> T,
     ) -> Box<dyn Iterator<Item = engine::Result<T>> + Send + 'a> {
         let (index, is_forward) = (&*self.index, direction == Direction::Forward);
         if index.ranges.is_empty() && index.keys[cf.index()].is_empty() {
-            return below;
+            return below(range.clone());
         }
         let keys = (&range.start[..], range.end.as_deref());
         let mut own = index.alive(&index.copies, cf, keys, direction).peekable();
-        let mut below = below.peekable();
+        let (unhidden, origin) = index.hidden.narrow(cf, range, direction);
+        let (mut below, mut origin) = (below(unhidden).peekable(), Some(origin));
         Box::new(std::iter::from_fn(move || {
             loop {
                 // A key that the batch has too is skipped later, so that nothing is read beyond what is returned.
@@ -189,8 +193,13 @@ impl Overlaid {
                     return own.next().map(|(key, value)| Ok(item(key, value)));
                 }
                 match below.next()? {
-                    Ok(it) if index.get(&index.copies, cf, key_of(&it)).is_some() => {}
-                    left => return Some(left),
+                    Ok(it) if index.get(&index.copies, cf, key_of(&it)).is_some() => {
+                        origin.iter().for_each(|origin| index.hidden.extend(origin, key_of(&it)));
+                    }
+                    left => {
+                        origin.take();
+                        return Some(left);
+                    }
                 }
             }
         }))
@@ -206,13 +215,13 @@ impl View for Overlaid {
     }
 
     fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
-        let below = self.below.iter(cf, range.clone(), direction);
+        let below = |range| self.below.iter(cf, range, direction);
         let pair = |key: &Bytes, value: &Bytes| (key.clone(), value.clone());
         self.merge((cf, &range, direction), below, |(key, _)| key, pair)
     }
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
-        let below = self.below.keys(cf, range.clone(), direction);
+        let below = |range| self.below.keys(cf, range, direction);
         self.merge((cf, &range, direction), below, |key| key, |key, _| key.clone())
     }
 }

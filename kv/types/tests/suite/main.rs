@@ -123,6 +123,30 @@ fn ranks_are_right_and_cost_few_reads_in_a_large_sorted_set() {
     assert!(sorted.len() > 10_000 && keys.reads.get() / 300 < 300, "{} reads", keys.reads.get());
 }
 
+/// A pipeline or a script sees its earlier pops as changes on top of the stored set.
+#[test]
+fn a_pop_does_not_read_the_members_that_earlier_pops_have_hidden() {
+    let (mut stored, mut changes) = (Keys::default(), Changes::default());
+    let mut model: BTreeSet<usize> = (0..3000).map(|it| 2 * it).collect();
+    model.iter().for_each(|number| drop(stored.run(&format!("zadd z {number} {number}"))));
+    stored.reads.set(0);
+    for step in 0..2000 {
+        let (command, expected) = match step % 10 {
+            0 => (format!("zadd z {0} {0}", step + 1), model.insert(step + 1).then_some(1)),
+            1..6 => ("zpopmin z".to_owned(), model.pop_first()),
+            _ => ("zpopmax z".to_owned(), model.pop_last()),
+        };
+        let words = command.split(' ').map(|it| Bytes::from(it.to_owned())).collect();
+        let call = Call::new(0, Version::V2, step as u64, words).unwrap();
+        let executed = call.execute(&changes.over(&stored), 1 << 20).unwrap();
+        let reply = String::from_utf8_lossy(&executed.reply);
+        let last = reply.trim_end().rsplit([':', '\n']).next();
+        assert_eq!(last, Some(&*expected.unwrap().to_string()), "{command} at {step}");
+        changes.extend(executed.changes);
+    }
+    assert!(stored.reads.get() < 2000 * 10, "{} reads", stored.reads.get());
+}
+
 /// The node routes and holds a call by its keys, and every replica executes it.
 #[test]
 fn no_words_make_a_command_panic_or_write_a_key_that_it_does_not_name() {

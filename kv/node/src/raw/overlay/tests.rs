@@ -24,6 +24,32 @@ fn write() -> impl Strategy<Value = Batch> {
     })
 }
 
+#[test]
+fn a_pop_begins_behind_the_keys_that_earlier_ones_have_removed() {
+    let (below, mut stored) = (Memory::new(), Batch::new());
+    for key in 0..200_u8 {
+        stored.put(Cf::Write, vec![key], "stored");
+    }
+    below.write(stored, Durability::Never).unwrap();
+    let (mut overlay, all) = (Overlay::new(&below), Range::new(vec![0], vec![255]));
+    for (direction, keys) in [(Direction::Forward, 0..50), (Direction::Backward, 150..200)] {
+        let is_forward = direction == Direction::Forward;
+        let mut keys: Vec<u8> = keys.collect();
+        keys.sort_by_key(|key| if is_forward { *key } else { !key });
+        for key in keys {
+            let first = overlay.first(Cf::Write, &all.start[..]..&[255], direction).unwrap();
+            assert_eq!(first.unwrap().0, [key][..]);
+            overlay.batch.delete(Cf::Write, vec![key]);
+        }
+        let (rest, _) = overlay.index().hidden.narrow(Cf::Write, &all, direction);
+        let expected = if is_forward { (48, 255) } else { (0, 151) };
+        assert_eq!(rest, Range::new(vec![expected.0], vec![expected.1]));
+    }
+    overlay.batch.put(Cf::Write, vec![7], "again");
+    let first = overlay.first(Cf::Write, &[0][..]..&[255], Direction::Forward).unwrap();
+    assert_eq!(first, Some((vec![7].into(), "again".into())));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
 
