@@ -157,6 +157,13 @@ fn a_read_that_does_not_finish_holds_its_keys() {
     assert!(entries > 0);
 }
 
+#[test]
+fn a_read_that_resorts_to_holds_does_not_wait_for_its_own_pins() {
+    let (responses, entries, _) = read_beside_writes(&[1, 2], &[0, 0, 12, 9]);
+    assert_eq!(responses, values(&["4", "4"]));
+    assert!(entries > 0);
+}
+
 /// Each store begins in a region of its own, and then asks for the same ones as the others.
 #[test]
 fn writes_that_meet_in_later_regions_do_not_wait_for_each_other_in_a_circle() {

@@ -80,6 +80,11 @@ impl AtomicChunk {
         self.id
     }
 
+    /// Takes the steps that end its pins. It does not wait for them.
+    pub(super) fn take_unpins(&mut self) -> Vec<HoldAction> {
+        std::mem::take(&mut self.unpins)
+    }
+
     /// Handles the outcomes of its steps. Each way that the chunk can take from here ends with an answer.
     pub(super) fn steps_done(
         &mut self,

@@ -64,9 +64,10 @@ impl<R> Router<R> {
         &mut self,
         whole: u64,
         caller: Caller<R>,
-        (chunk, next): (Box<AtomicChunk>, Next),
+        (mut chunk, next): (Box<AtomicChunk>, Next),
     ) {
         let id = chunk.id();
+        self.release(id, chunk.take_unpins());
         match next {
             Next::Steps(actions) => {
                 let parts =

@@ -12,7 +12,7 @@ use crate::clock::conversion_ms;
 use crate::raw::command::{Chunk, Command, Condition, Write};
 use crate::raw::error::{Error, engine_failure};
 use crate::raw::format::{absent_value, decode_value, encode_key, encode_value};
-use crate::raw::hold::{Change, HoldId, Key};
+use crate::raw::hold::{Change, HoldAction, HoldId, Key};
 use crate::raw::read::Source;
 use crate::raw::typed::step::{Typed, digest_of};
 use crate::raw::write::Writer;
@@ -32,6 +32,8 @@ pub(in crate::cluster::router) struct AtomicChunk {
     /// Maximum number of regions in which it takes keys at once.
     pub(super) width: usize,
     pub(super) phase: Phase,
+    /// Steps that end its pins, and that have not begun.
+    pub(super) unpins: Vec<HoldAction>,
 }
 
 #[derive(Debug)]
@@ -66,6 +68,7 @@ impl AtomicChunk {
             asked: 0,
             width: usize::MAX,
             phase,
+            unpins: Vec::new(),
         })
     }
 

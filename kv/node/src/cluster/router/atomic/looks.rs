@@ -36,8 +36,24 @@ impl AtomicChunk {
         self.look(Copies::new(&self.keys, topology, now.after(PATIENCE_TICKS)), topology, now)
     }
 
-    /// Handles the outcomes of a round.
+    /// Handles the outcomes of a round. Its pins end unless the next round renews them.
     pub(super) fn looked(
+        &mut self,
+        copies: Copies,
+        outcomes: Vec<Outcome>,
+        topology: &mut Topology,
+        now: Now,
+    ) -> Next {
+        let is_pinned = |copies: &Copies| copies.rounds > UNPINNED_ROUNDS;
+        let unpins = is_pinned(&copies).then(|| copies.steps(&self.keys, Some(Pin::Clear)));
+        let next = self.after_round(copies, outcomes, topology, now);
+        if !matches!(&self.phase, Phase::Looking(copies) if is_pinned(copies)) {
+            self.unpins = unpins.unwrap_or_default();
+        }
+        next
+    }
+
+    fn after_round(
         &mut self,
         mut copies: Copies,
         outcomes: Vec<Outcome>,
@@ -69,10 +85,6 @@ impl AtomicChunk {
             return self.look(copies, topology, now);
         }
         mark!("keys of several regions are read without holds");
-        let release = match copies.rounds > UNPINNED_ROUNDS {
-            true => copies.steps(&self.keys, Some(Pin::Clear)),
-            false => Vec::new(),
-        };
         for Part { time, values, .. } in copies.parts {
             self.values.extend(values.into_iter().map(|value| (time, value)));
         }
@@ -80,7 +92,7 @@ impl AtomicChunk {
             true => Ok(vec![Response::Failed(Failure::Conflict)]),
             false => self.execute(now.time, now.ahead_ms).map(|(responses, _)| responses),
         };
-        Next::End { outcome, release }
+        Next::End { outcome, release: Vec::new() }
     }
 
     /// Begins another round, or holds the keys if that has taken too long.
