@@ -219,6 +219,10 @@ impl<R> Raft<R> {
         self.shards.report_removals(listener);
     }
 
+    pub(crate) fn skip_gaps(&mut self, gaps: Arc<txn::Gaps>) {
+        self.shards.skip_gaps(gaps);
+    }
+
     pub(crate) fn bound_timestamps(&mut self) {
         if self.has_scheduler {
             self.router.bound_timestamps();

@@ -63,5 +63,6 @@ pub use ready::{EngineWrite, LogWrite, Notice, Ready, Report, RoomReport, Work};
 pub use removals::{Cause, Removed};
 pub use request::{Op, Request};
 pub use solo::Solo;
+pub use txn::Gaps;
 pub use types::decimal::is_float;
 pub use version::{VERSION_FILE, check_version};

@@ -253,6 +253,13 @@ impl<R> Node<R> {
         }
     }
 
+    /// Lets the scans of transactions skip deleted keys. `gaps` must be the engine that the applier writes.
+    pub fn skip_gaps(&mut self, gaps: Arc<txn::Gaps>) {
+        if let Node::Raft(raft) = self {
+            raft.skip_gaps(gaps);
+        }
+    }
+
     /// Sets the function that is told of expired and evicted keys, on the node's thread, once they are removed. In a
     /// cluster the leader of a key's region is told, unless it loses the lead meanwhile. The leaderless mode tells nothing.
     pub fn report_removals(&mut self, listener: impl Fn(Removed) + Send + 'static) {

@@ -64,6 +64,16 @@ pub(crate) fn range_of(start: &[u8], end_key: Option<&[u8]>) -> Range {
     Range { start: encode_key(start), end: Some(end_key.map_or_else(end, encode_key)) }
 }
 
+/// Returns the bound after the oldest possible version of an encoded key.
+pub(crate) fn after_versions(encoded: &[u8]) -> Bytes {
+    [encoded, &[0xff; TIMESTAMP_BYTES + 1]].concat().into()
+}
+
+/// Returns the range of the engine's keys that belong to transactions.
+pub(crate) fn all_keys() -> std::ops::Range<Bytes> {
+    encode_key(&[])..end()
+}
+
 /// Returns the error for stored bytes that no transaction wrote.
 pub(crate) fn invalid(what: &str) -> engine::Error {
     engine::Error::Invalid(format!("stored data is not of a transaction: {what}"))

@@ -7,6 +7,7 @@
 //! - [`keys`]: where locks, records and values are; [`lock`], [`record`]: their encodings.
 //! - [`mvcc`]: reading and changing them. [`read`](fn@read), [`scan`]: reads that respect locks.
 //! - [`command`]: the writes.
+//! - [`Gaps`]: a cache of where keys are deleted, which scans skip. It is the only part with state.
 //!
 //! # How a region runs it
 //!
@@ -45,6 +46,7 @@
 
 mod command;
 mod error;
+mod gaps;
 mod keys;
 mod lock;
 mod mvcc;
@@ -56,6 +58,7 @@ mod versions;
 mod visibility;
 
 pub use command::{Command, Executed, execute};
+pub use gaps::{Gaps, GapsMoment};
 pub use keys::version_key;
 pub use lock::{Lock, SHORT_VALUE_BYTES_MAX};
 pub use mvcc::{MvccTxn, Reader};

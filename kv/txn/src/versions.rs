@@ -9,7 +9,7 @@ use bytes::Bytes;
 use engine::{Cf, Direction, Entries, Pairs, Range, View};
 use proto::txn::Timestamp;
 
-use crate::keys::{TIMESTAMP_BYTES, invalid};
+use crate::keys::{TIMESTAMP_BYTES, after_versions, invalid};
 use crate::record::Record;
 
 /// Number of records of one key after which a pass seeks.
@@ -37,7 +37,9 @@ impl Run {
     /// Returns the part of a range that a pass reaches after this key.
     pub(crate) fn beyond(&self, range: &Range, direction: Direction) -> Range {
         match direction {
-            Direction::Forward => Range { start: self.end(), end: range.end.clone() },
+            Direction::Forward => {
+                Range { start: after_versions(&self.key), end: range.end.clone() }
+            }
             Direction::Backward => Range::new(range.start.clone(), self.key.clone()),
         }
     }
@@ -49,7 +51,9 @@ impl Run {
         ts: Timestamp,
     ) -> engine::Result<Option<(Bytes, Bytes)>> {
         let start = [&self.key, &(!ts.0).to_be_bytes()[..]].concat();
-        for pair in view.iter(Cf::Write, Range::new(start, self.end()), Direction::Forward) {
+        for pair in
+            view.iter(Cf::Write, Range::new(start, after_versions(&self.key)), Direction::Forward)
+        {
             let (key, bytes) = pair?;
             if Record::parse(&bytes).ok_or_else(|| invalid("a record"))?.0.is_visible() {
                 return Ok(Some((key, bytes)));
@@ -60,11 +64,6 @@ impl Run {
 
     fn add_version(&mut self, version: &[u8]) -> bool {
         self.add(&version[..version.len().saturating_sub(TIMESTAMP_BYTES)])
-    }
-
-    /// Returns the bound after the oldest possible version.
-    fn end(&self) -> Bytes {
-        [&self.key, &[0xff; TIMESTAMP_BYTES + 1][..]].concat().into()
     }
 }
 

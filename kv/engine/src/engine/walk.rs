@@ -55,12 +55,13 @@ pub struct Visitor<'a> {
     skipped: Vec<u8>,
     /// The number of further keys that may be skipped.
     skips_left: Cell<usize>,
+    has_stopped: bool,
 }
 
 impl<'a> Visitor<'a> {
     /// Wraps a function.
     pub fn new(visit: Visit<'a>) -> Visitor<'a> {
-        Visitor { visit, skipped: Vec::new(), skips_left: Cell::new(0) }
+        Visitor { visit, skipped: Vec::new(), skips_left: Cell::new(0), has_stopped: false }
     }
 
     /// Whether the pair of a key is not wanted.
@@ -82,6 +83,13 @@ impl<'a> Visitor<'a> {
         };
         key[..len.min(key.len())].clone_into(&mut self.skipped);
         self.skips_left.set(keys);
-        next != Next::Stop
+        self.has_stopped = next == Next::Stop;
+        !self.has_stopped
+    }
+
+    /// Whether the function has ended the walk.
+    #[must_use]
+    pub fn has_stopped(&self) -> bool {
+        self.has_stopped
     }
 }

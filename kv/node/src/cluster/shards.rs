@@ -133,6 +133,10 @@ impl<R> Shards<R> {
         self.core.removals = listener;
     }
 
+    pub(super) fn skip_gaps(&mut self, gaps: Arc<txn::Gaps>) {
+        self.core.view.skip_gaps(gaps);
+    }
+
     /// Returns the raft groups.
     pub(super) fn regions(&self) -> &Regions {
         &self.core.regions

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use engine::Engine;
 use node::format::encode_key;
-use node::{ClusterOptions, Node, RawMachine, RegionLimits};
+use node::{ClusterOptions, Gaps, Node, RawMachine, RegionLimits};
 use parking_lot::Mutex;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
 use raft::ReadMode;
@@ -118,6 +118,8 @@ pub(crate) fn open(
         log::warn!("an entry of the log is damaged, and is fetched again from another store";
             "region" => entry.group.0, "index" => entry.index);
     }
+    let gaps = Arc::new(Gaps::new(engine));
+    let engine = Arc::clone(&gaps) as Arc<dyn Engine>;
     let mut applier = Applier::open(Arc::clone(&engine), RawMachine::default())?;
     let write = |batch| wal.write(batch, Durability::Synced).map(drop);
     let options = options_of(config).for_disk(batch_bytes_max, disk_bytes);
@@ -153,6 +155,7 @@ pub(crate) fn open(
     };
     let mut node = Node::raft(store, Arc::clone(&engine), options);
     node.bound_timestamps();
+    node.skip_gaps(gaps);
     Ok(Opened { node, raft: Some((wal, applier)), engine, disks, layout })
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use engine::Engine;
 use engine::bitcask::{self, Bitcask};
-use node::{ClusterOptions, Node, RawMachine};
+use node::{ClusterOptions, Gaps, Node, RawMachine};
 use proto::peer::StoreId;
 use raftstore::{Applier, LogEntry};
 use wal::{Durability, ErrFs, Fs, Wal};
@@ -54,6 +54,8 @@ impl Disk {
         if feature(features, "wal_knows_terms", 1u64) == 0 {
             report.given_up.push((wal::Lsn(0), wal::Lsn(0)));
         }
+        let gaps = Arc::new(Gaps::with_minimum(shared, 1));
+        let shared = Arc::clone(&gaps) as Arc<dyn Engine>;
         let mut applier = Applier::open(Arc::clone(&shared), RawMachine::default())?;
         applier.set_sharding(sharding(setup));
         let config = settings::store(setup);
@@ -84,7 +86,8 @@ impl Disk {
             scheduled: settings::region_limits(features),
             schedulers: Vec::new(),
         };
-        let node = Node::raft(store, shared, options);
+        let mut node = Node::raft(store, shared, options);
+        node.skip_gaps(gaps);
         let mut notes = Vec::new();
         if !is_clean {
             notes.push(format!(

@@ -2,6 +2,7 @@
 
 mod async_commit;
 mod encodings;
+mod gaps;
 mod garbage;
 mod model;
 mod pessimistic;

@@ -12,7 +12,7 @@ use crate::store::{Store, b, rollback, ts};
 
 /// A view that counts the pairs and keys that are taken from it.
 #[derive(Debug)]
-struct Counting(Arc<dyn View>, AtomicUsize);
+pub(crate) struct Counting(pub(crate) Arc<dyn View>, pub(crate) AtomicUsize);
 
 impl Counting {
     fn count(&self) {

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Direction, Durability, Engine as _, Memory, Range, View};
+use engine::{Batch, Cf, Direction, Durability, Engine, Memory, Range, View};
 use proto::txn::{
     CheckTxnStatus, KeyError, LockInfo, Mutation, Op, PessimisticLock, Prewrite, Read, ReadPoint,
     RecordKind, Response, StatusAction, Timestamp, TxnStatus, Version, Versions, Write,
@@ -15,7 +15,7 @@ use txn::{Command, Executed, Lock, MvccTxn, Reader, Record, execute, read};
 
 /// The engine of a replica, and what its leader knows.
 pub struct Store {
-    engine: Memory,
+    engine: Arc<dyn Engine>,
     /// The largest timestamp at which anybody has read.
     pub max_read_ts: Option<Timestamp>,
 }
@@ -112,7 +112,11 @@ impl Default for Store {
 
 impl Store {
     pub fn new() -> Store {
-        Store { engine: Memory::new(), max_read_ts: Some(ts(0)) }
+        Store::on(Arc::new(Memory::new()))
+    }
+
+    pub fn on(engine: Arc<dyn Engine>) -> Store {
+        Store { engine, max_read_ts: Some(ts(0)) }
     }
 
     pub fn view(&self) -> Arc<dyn View> {

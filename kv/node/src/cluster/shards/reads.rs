@@ -205,9 +205,13 @@ impl<R> Reads<R> {
                 _ => core.holds.wait(key, Waiter::Read(region, reader)),
             };
         }
-        let event = match core.view.get() {
+        let view = match &reader.of {
+            ReaderOf::Commands(_, chunk) => core.view.for_chunk(chunk),
+            ReaderOf::Part(_) | ReaderOf::Index(_) => core.view.get().cloned(),
+        };
+        let event = match view {
             Ok(view) => {
-                let view = TimedView { view: view.clone(), time };
+                let view = TimedView { view, time };
                 let range = fetched_range(&core.regions, region, &reader);
                 match reader.of {
                     ReaderOf::Commands(job, chunk) if chunk.look().is_some() => {

@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Cf, Engine, View};
-use proto::txn::Timestamp;
+use proto::txn::{Read as TxnRead, Timestamp};
+use txn::{Gaps, GapsMoment};
 
 use crate::raw::command::Chunk;
 use crate::raw::hold::steps::{held_key, indexed_holds};
@@ -24,6 +25,8 @@ const LISTED_MAX: usize = 256;
 pub(super) struct RoundView {
     engine: Arc<dyn Engine>,
     taken: Option<Holds>,
+    /// The gaps of the engine, with their moment before the last view was taken.
+    gaps: Option<(Arc<Gaps>, GapsMoment)>,
 }
 
 /// The held keys of a view, as a source in which all others are absent. A held key was written moments ago, so its value
@@ -50,7 +53,24 @@ impl Source for Holds {
 
 impl RoundView {
     pub(super) fn new(engine: Arc<dyn Engine>) -> RoundView {
-        RoundView { engine, taken: None }
+        RoundView { engine, taken: None, gaps: None }
+    }
+
+    pub(super) fn skip_gaps(&mut self, gaps: Arc<Gaps>) {
+        let moment = gaps.moment();
+        (self.gaps, self.taken) = (Some((gaps, moment)), None);
+    }
+
+    /// Returns the view for a chunk. That of a transaction's scan skips deleted keys.
+    pub(super) fn for_chunk(&mut self, chunk: &Chunk) -> engine::Result<Arc<dyn View>> {
+        let view = Arc::clone(self.get()?);
+        let ([command], Some((gaps, moment))) = (&chunk.commands[..], &self.gaps) else {
+            return Ok(view);
+        };
+        Ok(match command.txn_read() {
+            Some(TxnRead::Scan { point, .. }) => gaps.skip(view, *moment, point.ts),
+            _ => view,
+        })
     }
 
     /// Returns the view.
@@ -94,6 +114,9 @@ impl RoundView {
         let taken = match self.taken.take() {
             Some(taken) => taken,
             None => {
+                if let Some((gaps, moment)) = &mut self.gaps {
+                    *moment = gaps.moment();
+                }
                 let view = self.engine.view()?;
                 let keys = indexed_holds(&*view, LISTED_MAX + 1)?;
                 let keys = (keys.len() <= LISTED_MAX).then(|| keys.into_iter().collect());

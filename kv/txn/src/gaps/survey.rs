@@ -1,0 +1,182 @@
+//! Reads that find the bounds of gaps. No write runs meanwhile.
+
+use bytes::Bytes;
+use engine::{Cf, Direction, Range, Result, View};
+use parking_lot::Mutex;
+use proto::txn::{ReadPoint, RecordKind, Timestamp};
+
+use super::known::{Gap, Known, Span};
+use crate::keys::{after_versions, all_keys, invalid, split_version};
+use crate::record::Record;
+use crate::versions::records;
+
+/// Number of records after which a survey ends in one direction, since writers wait for it. The next one goes on from there.
+const RECORDS_MAX: u64 = 1024;
+
+/// The number of records that a seek counts for.
+const SEEK_RECORDS: u64 = 16;
+
+/// Consecutive deleted keys, in one direction.
+pub(super) struct Run {
+    /// Its parts that were not known.
+    pub(super) gaps: Vec<Gap>,
+    /// Its far end.
+    pub(super) bound: Bytes,
+    /// The encoded key that ends it with a value or a lock.
+    pub(super) live: Option<Bytes>,
+}
+
+/// Follows the deleted keys from an encoded key on, past known gaps.
+pub(super) fn run(
+    view: &dyn View,
+    known: &Mutex<Known>,
+    key: &Bytes,
+    direction: Direction,
+) -> Result<Run> {
+    let is_forward = direction == Direction::Forward;
+    let mut rest =
+        if is_forward { key.clone()..all_keys().end } else { all_keys().start..key.clone() };
+    let (mut gaps, mut budget) = (Vec::new(), RECORDS_MAX);
+    loop {
+        let near = if is_forward { rest.start.clone() } else { rest.end.clone() };
+        let (unknown, beyond) = known.lock().split(rest, direction, |_, _| true);
+        if !unknown.is_empty() {
+            let (gap, end) = deleted_keys(view, &unknown, direction, budget)?;
+            budget = budget.saturating_sub(gap.records + SEEK_RECORDS);
+            if end != End::Span || beyond.is_none() {
+                let bound = if is_forward { gap.span.end.clone() } else { gap.span.start.clone() };
+                gaps.extend((!gap.span.is_empty()).then_some(gap));
+                let live = if let End::Live(key) = end { Some(key) } else { None };
+                return Ok(Run { gaps, bound, live });
+            }
+            gaps.push(Gap { span: unknown, ..gap });
+        }
+        let Some(beyond) = beyond else { return Ok(Run { gaps, bound: near, live: None }) };
+        rest = beyond;
+    }
+}
+
+/// The reason why a pass over deleted keys has ended.
+#[derive(PartialEq, Eq)]
+enum End {
+    /// The span has no other keys.
+    Span,
+    Budget,
+    /// This encoded key has a value or a lock.
+    Live(Bytes),
+}
+
+/// Returns the gap with which a span begins, up to its last deleted key. The empty range beyond that key is left out, since
+/// new keys tend to be inserted there.
+fn deleted_keys(
+    view: &dyn View,
+    span: &Span,
+    direction: Direction,
+    records_max: u64,
+) -> Result<(Gap, End)> {
+    let is_forward = direction == Direction::Forward;
+    let near = if is_forward { &span.start } else { &span.end };
+    let mut gap = Gap { span: near.clone()..near.clone(), deleted_at: Timestamp(0), records: 0 };
+    let mut end = End::Span;
+    for key in keys(view, span, direction) {
+        let Key { encoded, newest, records } = key?;
+        let is_live = newest.is_some_and(|(_, kind)| kind == RecordKind::Put);
+        if is_live || gap.records >= records_max {
+            end = if is_live { End::Live(encoded) } else { End::Budget };
+            break;
+        }
+        gap.records += records;
+        gap.deleted_at = gap.deleted_at.max(newest.map_or(Timestamp(0), |(ts, _)| ts));
+        match is_forward {
+            true => gap.span.end = after_versions(&encoded),
+            false => gap.span.start = encoded,
+        }
+    }
+    let checked = if end == End::Span { span } else { &gap.span };
+    let Some(locked) = first_key(view, Cf::Lock, checked, direction)? else {
+        return Ok((gap, end));
+    };
+    match is_forward {
+        true => gap.span.end = gap.span.end.min(locked.clone()),
+        false => gap.span.start = gap.span.start.max(after_versions(&locked)),
+    }
+    Ok((gap, End::Live(locked)))
+}
+
+/// Narrows the gaps on both sides of a cut to their records, so that further keys at that place cut nothing.
+pub(super) fn trim(view: &dyn View, known: &Mutex<Known>, cut: &Span) -> Result<()> {
+    let gaps = known.lock().beside(cut);
+    let mut parts = [None, None];
+    for (side, direction) in [Direction::Backward, Direction::Forward].into_iter().enumerate() {
+        let Some(gap) = &gaps[side] else { continue };
+        let Some(version) = first_key(view, Cf::Write, &gap.span, direction)? else { continue };
+        let (encoded, Span { start, end }) = (split_version(&version)?.0, gap.span.clone());
+        let span = match direction {
+            Direction::Backward => start..after_versions(&encoded),
+            Direction::Forward => encoded..end,
+        };
+        parts[side] = Some(Gap { span, ..*gap });
+    }
+    // The cut has shared the records evenly, but one side may have them all.
+    if let [Some(only), None] | [None, Some(only)] = &mut parts {
+        only.records = gaps.iter().flatten().map(|gap| gap.records).sum();
+    }
+    for (gap, part) in gaps.iter().zip(parts) {
+        if let Some(gap) = gap {
+            known.lock().shrink(gap, part);
+        }
+    }
+    Ok(())
+}
+
+/// A key that has records.
+struct Key {
+    encoded: Bytes,
+    /// Its newest put or delete.
+    newest: Option<(Timestamp, RecordKind)>,
+    /// Number of records that were read.
+    records: u64,
+}
+
+fn keys<'a>(
+    view: &'a dyn View,
+    span: &Span,
+    direction: Direction,
+) -> impl Iterator<Item = Result<Key>> + use<'a> {
+    let mut pairs = records(view, range(span), direction, ReadPoint::LATEST).peekable();
+    std::iter::from_fn(move || {
+        let mut key: Option<Key> = None;
+        let is_of = |key: &Option<Key>, pair: &Result<(Bytes, Bytes)>| match (key, pair) {
+            (Some(key), Ok((version, _))) => version.starts_with(&key.encoded),
+            _ => true,
+        };
+        while let Some(pair) = pairs.next_if(|pair| is_of(&key, pair)) {
+            if let Err(error) = pair.and_then(|pair| add_record(&mut key, &pair)) {
+                return Some(Err(error));
+            }
+        }
+        key.map(Ok)
+    })
+}
+
+fn add_record(key: &mut Option<Key>, (version, bytes): &(Bytes, Bytes)) -> Result<()> {
+    let (encoded, ts) = split_version(version)?;
+    let (record, _) = Record::parse(bytes).ok_or_else(|| invalid("a record"))?;
+    let key = key.get_or_insert(Key { encoded, newest: None, records: 0 });
+    key.records += 1;
+    if record.is_visible() && key.newest.is_none_or(|(newest, _)| newest < ts) {
+        key.newest = Some((ts, record.kind));
+    }
+    Ok(())
+}
+
+fn first_key(view: &dyn View, cf: Cf, span: &Span, direction: Direction) -> Result<Option<Bytes>> {
+    if span.is_empty() {
+        return Ok(None);
+    }
+    view.keys(cf, range(span), direction).next().transpose()
+}
+
+fn range(span: &Span) -> Range {
+    Range::new(span.start.clone(), span.end.clone())
+}
