@@ -16,6 +16,7 @@ mod damage;
 mod engine;
 mod error;
 mod folder;
+pub mod gaps;
 mod index;
 pub mod lsm;
 mod memory;

@@ -16,7 +16,7 @@
 //! - [`mod@replay`] decides after a crash which batches of the logs count.
 //! - [`rewrite`] decides which versions go when tables are written, [`mod@pick`] which are merged.
 //! - [`space`] reclaims space on a disk that is nearly full, and [`skipped`] removes tombstones that slow scans.
-//! - [`version`] is what a reader takes. Readers take no lock that a writer or a job holds.
+//! - [`version`] is what a reader takes. Readers wait for no lock that a writer or a job holds.
 //!
 //! # Why a point read is linearizable
 //!

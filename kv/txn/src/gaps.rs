@@ -3,11 +3,6 @@
 //! A deleted key keeps its records until the safe point passes them. A queue, or a loop that deletes the first rows of a
 //! table, would thus step over all that it has deleted in the last minutes, at every scan.
 //!
-//! ```text
-//!   keys     live  D  D  D  D  D  D  D  D  D  D  D  D  D  D  live  live        D: its newest version is a delete
-//!   gaps          [───────────────────────)[───────)[──)                       the newer, the shorter
-//! ```
-//!
 //! A *gap* is a range without a lock, in which no key has a value from some timestamp on. Gaps are a cache in the memory of
 //! each replica: a scan returns the same with and without them.
 //!
@@ -18,7 +13,6 @@
 //!
 //! So a gap holds in every state of the engine since it was recorded, and a scan may use it if its view is one of those.
 
-mod known;
 mod neighbours;
 mod skipping;
 mod survey;
@@ -27,25 +21,30 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use engine::gaps::{GapMap, Span};
 use engine::{Batch, Cf, Direction, Durability, Engine, Lookup, Result, Stats, View, Write};
 use parking_lot::{Mutex, RwLock};
+use proto::txn::keys::split_key;
 use proto::txn::{RecordKind, Timestamp};
 
+use crate::keys::after_versions;
 use crate::record::Record;
-use known::{Known, Span};
 use neighbours::Neighbours;
 use skipping::Skipping;
 
 /// Number of records below which stepping over them costs no more than a seek.
 const RECORDS_MIN: u64 = 64;
 
+/// Maximum number of keys that a batch cuts out of one gap singly. With more, all between them is cut too, which saves seeks.
+const CUTS_MAX: usize = 16;
+
 /// An engine that knows where its transactional keys are deleted. All writes must go through it.
 #[derive(Debug)]
 pub struct Gaps {
     engine: Arc<dyn Engine>,
-    known: Arc<Mutex<Known>>,
+    known: Arc<Mutex<GapMap>>,
     neighbours: Mutex<Neighbours>,
-    /// Number of records that have been added to gaps. It dates the gaps and the views.
+    /// The clock of `known`, which dates the views.
     clock: AtomicU64,
     /// Shared by writes, and held alone while gaps are surveyed.
     writing: RwLock<()>,
@@ -85,6 +84,28 @@ impl Gaps {
         }
     }
 
+    /// Takes the user's keys of these engine keys out of their gaps. Returns the spans that it has removed.
+    fn cut<'a>(&self, keys: impl Iterator<Item = &'a Bytes>) -> Vec<Span> {
+        if self.moment() == GapsMoment(0) {
+            return Vec::new();
+        }
+        let mut known = self.known.lock();
+        let mut hits: Vec<_> = keys.filter_map(|key| Some((key, known.containing(key)?))).collect();
+        hits.sort_unstable_by_key(|(key, _)| *key);
+        let span = |least, greatest| split_key(least)..after_versions(&split_key(greatest));
+        let mut cuts = Vec::new();
+        for hits in hits.chunk_by(|one, next| one.1.span.start == next.1.span.start) {
+            match hits {
+                [(least, _), .., (greatest, _)] if hits.len() > CUTS_MAX => {
+                    cuts.push(span(least, greatest));
+                }
+                _ => cuts.extend(hits.iter().map(|(key, _)| span(key, key))),
+            }
+        }
+        cuts.iter().for_each(|cut| known.cut(cut, 0));
+        cuts
+    }
+
     /// Trims the gaps that a batch has cut, and records those around some deleted keys.
     fn learn(&self, cuts: &[Span], deleted: &[Bytes]) -> Result<()> {
         let _alone = self.writing.write();
@@ -93,16 +114,16 @@ impl Gaps {
             survey::trim(&*view, &self.known, cut)?;
             self.neighbours.lock().watch(&cut.start);
         }
-        for key in deleted.iter().filter(|key| !self.known.lock().contains(key)) {
+        for key in deleted.iter().filter(|key| self.known.lock().containing(key).is_none()) {
             let below = survey::run(&*view, &self.known, key, Direction::Backward)?;
             let above = survey::run(&*view, &self.known, key, Direction::Forward)?;
             let (run, found) = (below.bound..above.bound, [below.gaps, above.gaps].concat());
-            let records: u64 = found.iter().map(|gap| gap.records).sum();
+            let records: u64 = found.iter().map(|gap| gap.weight).sum();
             let mut known = self.known.lock();
-            if records >= self.records_min || !found.is_empty() && known.overlaps(&run) {
-                let added = records.max(1);
-                let now = self.clock.fetch_add(added, Ordering::SeqCst) + added;
-                known.add(found, &run, GapsMoment(now));
+            let extends = !found.is_empty() && known.overlapping(&run).next().is_some();
+            if extends || records >= self.records_min {
+                known.add(found, &run);
+                self.clock.store(known.clock(), Ordering::SeqCst);
                 drop(known);
                 let ends = below.live.iter().chain(&above.live);
                 ends.for_each(|key| self.neighbours.lock().watch(key));
@@ -116,7 +137,7 @@ impl Engine for Gaps {
     fn write(&self, batch: Batch, durability: Durability) -> Result<()> {
         let deleted = self.neighbours.lock().due(batch.writes().iter().filter_map(deleted));
         let shared = self.writing.read();
-        let cuts = self.known.lock().cut(batch.writes().iter().filter_map(revived));
+        let cuts = self.cut(batch.writes().iter().filter_map(revived));
         self.engine.write(batch, durability)?;
         drop(shared);
         if !cuts.is_empty() || !deleted.is_empty() {

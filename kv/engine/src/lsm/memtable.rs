@@ -24,6 +24,7 @@
 //! - A node is reachable only after all of it was written.
 //! - A reader at a sequence number below the newest published one sees all nodes up to it.
 
+mod deleted;
 mod recent;
 
 use std::cmp::Ordering;
@@ -39,7 +40,10 @@ use super::filter;
 use super::ranges::Ranges;
 use crate::plan::Plan;
 use crate::{Cf, Direction, Range};
+use deleted::{Deleted, LatestPuts};
 use recent::Recent;
+
+pub(super) use deleted::GAP_STEPS_MIN;
 
 /// Maximum number of levels of a list. A node is in the next level with a probability of a quarter: this is enough for
 /// 4^12 nodes.
@@ -97,6 +101,7 @@ struct List {
     head: u32,
     height: AtomicUsize,
     ranges: ArcSwap<Ranges>,
+    deleted: Deleted,
     puts: AtomicU64,
     deletes: AtomicU64,
     /// Bytes of keys and values.
@@ -111,6 +116,9 @@ struct Writing {
     /// the level.
     fingers: [[u32; HEIGHT_MAX]; Cf::ALL.len()],
     random: u64,
+    /// The sequence number of the first node.
+    first_seq: Option<u64>,
+    latest: [LatestPuts; Cf::ALL.len()],
 }
 
 /// Sizes of one column family.
@@ -152,6 +160,7 @@ impl Memtable {
             head: arena.take(&mut tail, LINKS + HEIGHT_MAX / 2),
             height: AtomicUsize::new(1),
             ranges: ArcSwap::default(),
+            deleted: Deleted::default(),
             puts: AtomicU64::new(0),
             deletes: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
@@ -160,7 +169,8 @@ impl Memtable {
             let list: &List = &lists[cf];
             [list.head; HEIGHT_MAX]
         });
-        let writing = Writing { tail, fingers, random: 0x9e37_79b9_7f4a_7c15 };
+        let (random, latest) = (0x9e37_79b9_7f4a_7c15, Default::default());
+        let writing = Writing { tail, fingers, random, first_seq: None, latest };
         Memtable {
             log,
             arena,
@@ -487,6 +497,11 @@ impl Writer<'_> {
             *finger = at;
         }
         table.recent.insert(cf, probe.hash, at);
+        self.writing.first_seq.get_or_insert(seq);
+        if value.is_some() {
+            self.writing.latest[cf.index()].push(at);
+            list.deleted.revive(key);
+        }
         let count = if value.is_some() { &list.puts } else { &list.deletes };
         count.fetch_add(1, Atomic::Relaxed);
         list.bytes.fetch_add((key.len() + value_len) as u64, Atomic::Relaxed);

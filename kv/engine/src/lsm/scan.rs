@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::Shared;
 use super::cache::Cache;
-use super::memtable::MemCursor;
+use super::memtable::{GAP_STEPS_MIN, MemCursor};
 use super::merger::Merger;
 use super::ranges::Ranges;
 use super::source::{LevelCursor, Source, Tables};
@@ -17,32 +18,51 @@ use crate::{Cf, Direction, Range, Result};
 /// million there; a table has only those that views need.
 const STEPS_MAX: u64 = 4;
 
+/// Number of consecutive deleted keys after which a scan looks for a gap, again and again.
+const LOOK_KEYS: u64 = 4;
+
 /// A range scan. It ends after an error, since unreadable data may shadow readable data.
 #[derive(Debug)]
-pub(super) struct Scan {
-    merger: Merger,
-    /// The removed ranges of all that is read.
-    removed: Vec<Arc<Ranges>>,
+pub(super) struct Scan<'a> {
+    shared: &'a Shared,
+    sources: Sources,
+    cf: Cf,
     range: Range,
     direction: Direction,
     seq: u64,
     /// The key that was looked at last, where it is not returned.
     skipped: Vec<u8>,
+    run: Run,
     /// The number of steps over versions of deleted keys.
-    pub(super) dead: u64,
+    dead: u64,
     ended: bool,
 }
 
-impl Scan {
-    /// A walk over a range as it was at `seq`.
-    pub(super) fn new(
+/// The deleted keys since the last live one.
+#[derive(Debug, Default)]
+struct Run {
+    keys: u64,
+    /// The keys from the first look for a gap on, and the steps in them.
+    span: std::ops::Range<Vec<u8>>,
+    steps: u64,
+}
+
+/// The memtables and tables of a range.
+#[derive(Debug)]
+struct Sources {
+    merger: Merger,
+    /// The removed ranges of all that is read.
+    removed: Vec<Arc<Ranges>>,
+}
+
+impl Sources {
+    fn open(
         version: &Version,
         cache: &Arc<Cache>,
         cf: Cf,
-        range: Range,
+        range: &Range,
         direction: Direction,
-        seq: u64,
-    ) -> Result<Scan> {
+    ) -> Result<Sources> {
         let (start, end) = (&range.start[..], range.end.as_deref());
         let is_empty = end.is_some_and(|end| end <= start);
         let mut sources = Vec::new();
@@ -89,9 +109,30 @@ impl Scan {
                 Ok(())
             })?;
         }
-        let merger = Merger::new(sources, direction);
-        let (skipped, ended) = (Vec::new(), false);
-        Ok(Scan { merger, removed, range, direction, seq, skipped, dead: 0, ended })
+        Ok(Sources { merger: Merger::new(sources, direction), removed })
+    }
+}
+
+impl Drop for Scan<'_> {
+    fn drop(&mut self) {
+        if self.dead > 0 {
+            self.shared.count_skipped(self.cf, self.dead);
+        }
+    }
+}
+
+impl<'a> Scan<'a> {
+    /// A walk over a range as it was at `seq`, which a view must have registered.
+    pub(super) fn new(
+        shared: &'a Shared,
+        cf: Cf,
+        range: Range,
+        direction: Direction,
+        seq: u64,
+    ) -> Result<Scan<'a>> {
+        let sources = Sources::open(&shared.version.load(), &shared.cache, cf, &range, direction)?;
+        let (skipped, run) = (Vec::new(), Run::default());
+        Ok(Scan { shared, sources, cf, range, direction, seq, skipped, run, dead: 0, ended: false })
     }
 
     /// Returns the next live key, and the result of `take` for its version.
@@ -103,42 +144,90 @@ impl Scan {
             Direction::Forward => self.next_forward(take),
             Direction::Backward => self.next_backward(take),
         };
+        if self.run.keys > 0 && next.is_ok() {
+            self.end_run();
+        }
         self.ended = !matches!(next, Ok(Some(_)));
         next.transpose()
     }
 
     /// The newest removal of a key that this walk sees.
     fn newest_removal(&self, key: &[u8]) -> u64 {
-        self.removed.iter().map(|ranges| ranges.newest(key, self.seq)).fold(0, u64::max)
+        self.sources.removed.iter().map(|ranges| ranges.newest(key, self.seq)).fold(0, u64::max)
     }
 
     /// Moves on from a version, and counts that step. The next version may have the same key.
     #[inline]
     fn step(&mut self, steps: &mut u64) -> Result<()> {
         *steps += 1;
-        if steps.is_multiple_of(STEPS_MAX) && self.merger.leap(self.seq) {
+        if steps.is_multiple_of(STEPS_MAX) && self.sources.merger.leap(self.seq) {
             return Ok(());
         }
-        self.merger.advance()
+        self.sources.merger.advance()
+    }
+
+    /// Adds a deleted key to the run, and seeks past the gap that it is in.
+    fn pass_deleted(&mut self, key: &[u8], steps: u64) -> Result<()> {
+        let (Run { keys, span, .. }, is_forward) =
+            (&mut self.run, self.direction == Direction::Forward);
+        (self.dead, *keys) = (self.dead + steps, *keys + 1);
+        if *keys < LOOK_KEYS {
+            return Ok(());
+        }
+        if *keys == LOOK_KEYS || !is_forward {
+            key.clone_into(&mut span.start);
+        }
+        if *keys == LOOK_KEYS || is_forward {
+            key.clone_into(&mut span.end);
+            span.end.push(0);
+        }
+        self.run.steps += steps;
+        if self.run.keys.is_multiple_of(LOOK_KEYS) { self.skip_gap(key) } else { Ok(()) }
+    }
+
+    fn skip_gap(&mut self, key: &[u8]) -> Result<()> {
+        let Scan { cf, direction, seq, .. } = *self;
+        let version = self.shared.version.load();
+        let Some(bound) = version.mems[0].beyond_gaps(cf, key, direction, seq) else {
+            return Ok(());
+        };
+        match direction {
+            Direction::Forward => (self.run.span.end, self.range.start) = (bound.to_vec(), bound),
+            Direction::Backward => {
+                (self.run.span.start, self.range.end) = (bound.to_vec(), Some(bound))
+            }
+        }
+        self.sources = Sources::open(&version, &self.shared.cache, cf, &self.range, direction)?;
+        Ok(())
+    }
+
+    fn end_run(&mut self) {
+        let Run { span, steps, .. } = &self.run;
+        if *steps >= GAP_STEPS_MIN {
+            let span = span.start.clone().into()..span.end.clone().into();
+            self.shared.version.load().mems[0].note_gap(self.cf, &span, self.seq, *steps);
+        }
+        (self.run.keys, self.run.steps) = (0, 0);
     }
 
     fn next_forward<T>(&mut self, take: impl Fn(&Merger) -> T) -> Result<Option<(Bytes, T)>> {
         let mut too_new = 0;
-        while self.merger.is_valid() {
-            let key = self.merger.key();
+        while self.sources.merger.is_valid() {
+            let key = self.sources.merger.key();
             if self.range.end.as_ref().is_some_and(|end| key >= &end[..]) {
                 return Ok(None);
             }
-            if self.merger.seq() > self.seq {
+            if self.sources.merger.seq() > self.seq {
                 self.step(&mut too_new)?;
                 continue;
             }
             let mut steps = 0;
             // The newest version that is seen; older ones follow.
-            let lives = self.merger.is_put() && self.merger.seq() >= self.newest_removal(key);
+            let lives = self.sources.merger.is_put()
+                && self.sources.merger.seq() >= self.newest_removal(key);
             if lives {
-                let (key, taken) = (self.merger.key_bytes(), take(&self.merger));
-                while self.merger.is_valid() && self.merger.key() == &key[..] {
+                let (key, taken) = (self.sources.merger.key_bytes(), take(&self.sources.merger));
+                while self.sources.merger.is_valid() && self.sources.merger.key() == &key[..] {
                     self.step(&mut steps)?;
                 }
                 return Ok(Some((key, taken)));
@@ -146,18 +235,18 @@ impl Scan {
             let mut skipped = std::mem::take(&mut self.skipped);
             skipped.clear();
             skipped.extend_from_slice(key);
-            while self.merger.is_valid() && self.merger.key() == &skipped[..] {
+            while self.sources.merger.is_valid() && self.sources.merger.key() == &skipped[..] {
                 self.step(&mut steps)?;
             }
-            self.dead += steps;
+            self.pass_deleted(&skipped, steps)?;
             self.skipped = skipped;
         }
         Ok(None)
     }
 
     fn next_backward<T>(&mut self, take: impl Fn(&Merger) -> T) -> Result<Option<(Bytes, T)>> {
-        while self.merger.is_valid() {
-            let key = self.merger.key_bytes();
+        while self.sources.merger.is_valid() {
+            let key = self.sources.merger.key_bytes();
             if key < self.range.start {
                 return Ok(None);
             }
@@ -165,61 +254,22 @@ impl Scan {
             let removed = self.newest_removal(&key);
             let mut newest = None;
             let mut steps = 0;
-            while self.merger.is_valid() && self.merger.key() == &key[..] {
-                let seq = self.merger.seq();
+            while self.sources.merger.is_valid() && self.sources.merger.key() == &key[..] {
+                let seq = self.sources.merger.seq();
                 if seq <= self.seq {
-                    let lives = self.merger.is_put() && seq >= removed;
-                    newest = lives.then(|| take(&self.merger));
+                    let lives = self.sources.merger.is_put() && seq >= removed;
+                    newest = lives.then(|| take(&self.sources.merger));
                 }
                 self.step(&mut steps)?;
             }
             if let Some(taken) = newest {
                 return Ok(Some((key, taken)));
             }
-            self.dead += steps;
+            self.pass_deleted(&key, steps)?;
         }
         Ok(None)
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::BTreeMap;
-
-    use wal::MemFs;
-
-    use super::*;
-    use crate::lsm::{Options, open};
-    use crate::{Batch, Durability, Engine};
-
-    #[test]
-    fn a_scan_leaps_over_the_versions_of_hot_keys() {
-        let options = Options { background: false, ..Options::default() };
-        let engine = open(Arc::new(MemFs::new()), "data", options).unwrap();
-        let (mut model, mut moments) = (BTreeMap::new(), Vec::new());
-        for number in 0..3000_u32 {
-            let key = Bytes::from(vec![(number % 7 % (1 + number / 400)) as u8]);
-            let (mut batch, value) = (Batch::new(), Bytes::from(number.to_string()));
-            match number % 3 {
-                0 => (batch.delete(Cf::Lock, key.clone()), model.remove(&key)),
-                _ => (batch.put(Cf::Lock, key.clone(), value.clone()), model.insert(key, value)),
-            };
-            engine.write(batch, Durability::Never).unwrap();
-            moments.push((engine.shared.version.load().mems[0].last_seq(), model.clone()));
-            if number == 1500 {
-                engine.rotate().unwrap();
-            }
-        }
-        let (version, cache) = (engine.shared.version.load(), &engine.shared.cache);
-        assert_eq!(version.mems.len(), 2);
-        for (seq, model) in moments.into_iter().step_by(5) {
-            for direction in [Direction::Forward, Direction::Backward] {
-                let mut scan =
-                    Scan::new(&version, cache, Cf::Lock, Range::all(), direction, seq).unwrap();
-                let pairs = std::iter::from_fn(|| scan.next(|merger| merger.value().unwrap()));
-                assert_eq!(pairs.collect::<Result<BTreeMap<_, _>>>().unwrap(), model, "at {seq}");
-                assert!(scan.dead <= 7 * 4 * STEPS_MAX, "{} steps at {seq}", scan.dead);
-            }
-        }
-    }
-}
+mod tests;

@@ -1,7 +1,7 @@
 //! Merges that scans ask for.
 //!
-//! A scan steps over every tombstone in its range, and over the versions behind it. Merges are otherwise driven by
-//! writes, so after mass deletes scans could stay slow for ever. Once they have skipped as many versions as an early
+//! A scan steps over the tombstones in its range, except for the long runs that a memtable has noted. Merges are otherwise
+//! driven by writes, so after mass deletes scans could stay slow for ever. Once they have skipped as many versions as an early
 //! flush and merge of level 0 would rewrite, these are done. The extra work is thus no more than what scans have wasted.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -93,7 +93,10 @@ mod tests {
         let (mut puts, mut deletes) = (Batch::new(), Batch::new());
         for number in 0..10_000_u32 {
             puts.put(Cf::Lock, number.to_be_bytes().to_vec(), "value");
-            deletes.delete(Cf::Lock, (number + 10).to_be_bytes().to_vec());
+            // The runs are too short to be noted as gaps.
+            if number % 10 != 0 {
+                deletes.delete(Cf::Lock, number.to_be_bytes().to_vec());
+            }
         }
         engine.write(puts, Durability::Never).unwrap();
         engine.rotate().unwrap();
@@ -101,7 +104,7 @@ mod tests {
         let merges_after = |scans: usize| {
             for _ in 0..scans {
                 let view = engine.view().unwrap();
-                assert_eq!(view.keys(Cf::Lock, Range::all(), Direction::Forward).count(), 10);
+                assert_eq!(view.keys(Cf::Lock, Range::all(), Direction::Forward).count(), 1000);
             }
             while engine.step().unwrap() {}
             engine.stats().extra.iter().find(|(name, _)| *name == "merges").unwrap().1
@@ -110,7 +113,7 @@ mod tests {
         assert_eq!(merges_after(10), 1);
         let version = engine.shared.version.load();
         let left = version.tree(Cf::Lock).tables().map(|(_, it)| it.facts.puts + it.facts.deletes);
-        assert_eq!(left.sum::<u64>(), 10);
+        assert_eq!(left.sum::<u64>(), 1000);
         assert_eq!(merges_after(10), 1);
     }
 }

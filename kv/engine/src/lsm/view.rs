@@ -36,11 +36,8 @@ impl LsmView {
         version.get(Wanted { cf, key, seq: self.seq }, self.shared.access(may_wait))
     }
 
-    fn scan(&self, cf: Cf, range: Range, direction: Direction) -> Result<Walk<'_>> {
-        let shared = &*self.shared;
-        let scan =
-            Scan::new(&shared.version.load(), &shared.cache, cf, range, direction, self.seq)?;
-        Ok(Walk { scan, shared, cf })
+    fn scan(&self, cf: Cf, range: Range, direction: Direction) -> Result<Scan<'_>> {
+        Scan::new(&self.shared, cf, range, direction, self.seq)
     }
 }
 
@@ -64,34 +61,13 @@ impl View for LsmView {
     }
 }
 
-/// A scan that reports in the end how many deleted versions it has skipped.
-struct Walk<'a> {
-    scan: Scan,
-    shared: &'a Shared,
-    cf: Cf,
-}
-
-impl Walk<'_> {
-    fn scan(&mut self) -> &mut Scan {
-        &mut self.scan
-    }
-}
-
-impl Drop for Walk<'_> {
-    fn drop(&mut self) {
-        if self.scan.dead > 0 {
-            self.shared.count_skipped(self.cf, self.scan.dead);
-        }
-    }
-}
-
 /// The iterator of a walk, or of the error that there was instead.
 fn walk<'a, T: Send + 'a>(
-    walk: Result<Walk<'a>>,
-    mut next: impl FnMut(&mut Scan) -> Option<Result<T>> + Send + 'a,
+    scan: Result<Scan<'a>>,
+    mut next: impl FnMut(&mut Scan<'a>) -> Option<Result<T>> + Send + 'a,
 ) -> Box<dyn Iterator<Item = Result<T>> + Send + 'a> {
-    match walk {
-        Ok(mut walk) => Box::new(std::iter::from_fn(move || next(walk.scan()))),
+    match scan {
+        Ok(mut scan) => Box::new(std::iter::from_fn(move || next(&mut scan))),
         Err(error) => Box::new(std::iter::once(Err(error))),
     }
 }

@@ -4,19 +4,19 @@ use std::iter::from_fn;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use engine::gaps::{Gap, GapMap};
 use engine::{Cf, Direction, Entries, Lookup, Pairs, Range, Result, View, Visitor, Walk};
 use parking_lot::Mutex;
 use proto::txn::Timestamp;
 
 use super::GapsMoment;
-use super::known::{Gap, Known};
 
 /// The view of a scan at `ts`. The gaps that it may use only ever shrink, so a key of which it has shown one record is shown
 /// whole.
 #[derive(Debug)]
 pub(super) struct Skipping {
     pub(super) view: Arc<dyn View>,
-    pub(super) known: Arc<Mutex<Known>>,
+    pub(super) known: Arc<Mutex<GapMap>>,
     pub(super) moment: GapsMoment,
     pub(super) ts: Timestamp,
 }
@@ -30,7 +30,7 @@ impl Skipping {
             }
             range => (Some(range), None),
         };
-        let holds = |gap: &Gap, since| since <= self.moment && gap.deleted_at <= self.ts;
+        let holds = |gap: &Gap| gap.added <= self.moment.0 && gap.from <= self.ts.0;
         from_fn(move || {
             while let Some(span) = rest.take() {
                 let (part, beyond) = self.known.lock().split(span, direction, holds);

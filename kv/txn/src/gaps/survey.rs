@@ -1,11 +1,11 @@
 //! Reads that find the bounds of gaps. No write runs meanwhile.
 
 use bytes::Bytes;
+use engine::gaps::{Gap, GapMap, Span};
 use engine::{Cf, Direction, Range, Result, View};
 use parking_lot::Mutex;
 use proto::txn::{ReadPoint, RecordKind, Timestamp};
 
-use super::known::{Gap, Known, Span};
 use crate::keys::{after_versions, all_keys, invalid, split_version};
 use crate::record::Record;
 use crate::versions::records;
@@ -29,7 +29,7 @@ pub(super) struct Run {
 /// Follows the deleted keys from an encoded key on, past known gaps.
 pub(super) fn run(
     view: &dyn View,
-    known: &Mutex<Known>,
+    known: &Mutex<GapMap>,
     key: &Bytes,
     direction: Direction,
 ) -> Result<Run> {
@@ -39,17 +39,17 @@ pub(super) fn run(
     let (mut gaps, mut budget) = (Vec::new(), RECORDS_MAX);
     loop {
         let near = if is_forward { rest.start.clone() } else { rest.end.clone() };
-        let (unknown, beyond) = known.lock().split(rest, direction, |_, _| true);
+        let (unknown, beyond) = known.lock().split(rest, direction, |_| true);
         if !unknown.is_empty() {
             let (gap, end) = deleted_keys(view, &unknown, direction, budget)?;
-            budget = budget.saturating_sub(gap.records + SEEK_RECORDS);
+            budget = budget.saturating_sub(gap.weight + SEEK_RECORDS);
             if end != End::Span || beyond.is_none() {
                 let bound = if is_forward { gap.span.end.clone() } else { gap.span.start.clone() };
                 gaps.extend((!gap.span.is_empty()).then_some(gap));
                 let live = if let End::Live(key) = end { Some(key) } else { None };
                 return Ok(Run { gaps, bound, live });
             }
-            gaps.push(Gap { span: unknown, ..gap });
+            gaps.push(Gap::new(unknown, gap.from, gap.weight));
         }
         let Some(beyond) = beyond else { return Ok(Run { gaps, bound: near, live: None }) };
         rest = beyond;
@@ -76,17 +76,17 @@ fn deleted_keys(
 ) -> Result<(Gap, End)> {
     let is_forward = direction == Direction::Forward;
     let near = if is_forward { &span.start } else { &span.end };
-    let mut gap = Gap { span: near.clone()..near.clone(), deleted_at: Timestamp(0), records: 0 };
+    let mut gap = Gap::new(near.clone()..near.clone(), 0, 0);
     let mut end = End::Span;
     for key in keys(view, span, direction) {
         let Key { encoded, newest, records } = key?;
         let is_live = newest.is_some_and(|(_, kind)| kind == RecordKind::Put);
-        if is_live || gap.records >= records_max {
+        if is_live || gap.weight >= records_max {
             end = if is_live { End::Live(encoded) } else { End::Budget };
             break;
         }
-        gap.records += records;
-        gap.deleted_at = gap.deleted_at.max(newest.map_or(Timestamp(0), |(ts, _)| ts));
+        gap.weight += records;
+        gap.from = gap.from.max(newest.map_or(0, |(ts, _)| ts.0));
         match is_forward {
             true => gap.span.end = after_versions(&encoded),
             false => gap.span.start = encoded,
@@ -104,22 +104,23 @@ fn deleted_keys(
 }
 
 /// Narrows the gaps on both sides of a cut to their records, so that further keys at that place cut nothing.
-pub(super) fn trim(view: &dyn View, known: &Mutex<Known>, cut: &Span) -> Result<()> {
-    let gaps = known.lock().beside(cut);
+pub(super) fn trim(view: &dyn View, known: &Mutex<GapMap>, cut: &Span) -> Result<()> {
+    let below = known.lock().ending_at(&cut.start).cloned();
+    let gaps = [below, known.lock().containing(&cut.end).cloned()];
     let mut parts = [None, None];
     for (side, direction) in [Direction::Backward, Direction::Forward].into_iter().enumerate() {
-        let Some(gap) = &gaps[side] else { continue };
+        let Some(mut gap) = gaps[side].clone() else { continue };
         let Some(version) = first_key(view, Cf::Write, &gap.span, direction)? else { continue };
-        let (encoded, Span { start, end }) = (split_version(&version)?.0, gap.span.clone());
-        let span = match direction {
-            Direction::Backward => start..after_versions(&encoded),
-            Direction::Forward => encoded..end,
-        };
-        parts[side] = Some(Gap { span, ..*gap });
+        let (encoded, _) = split_version(&version)?;
+        match direction {
+            Direction::Backward => gap.span.end = after_versions(&encoded),
+            Direction::Forward => gap.span.start = encoded,
+        }
+        parts[side] = Some(gap);
     }
     // The cut has shared the records evenly, but one side may have them all.
     if let [Some(only), None] | [None, Some(only)] = &mut parts {
-        only.records = gaps.iter().flatten().map(|gap| gap.records).sum();
+        only.weight = gaps.iter().flatten().map(|gap| gap.weight).sum();
     }
     for (gap, part) in gaps.iter().zip(parts) {
         if let Some(gap) = gap {
