@@ -635,6 +635,7 @@ impl MemCursor {
         let list = &table.lists[self.cf.index()];
         let has_key = |&at: &u32| at != END && table.node(at).compare_key(&probe).is_eq();
         let to = match (self.direction, self.seq() <= seq) {
+            (Direction::Forward, _) if !has_key(&table.node(self.at).link(0)) => return false,
             (Direction::Forward, true) => None,
             (Direction::Forward, false) => Some(table.seek(list, &probe, seq)).filter(has_key),
             (Direction::Backward, true) => Some(table.seek(list, &probe, seq)),

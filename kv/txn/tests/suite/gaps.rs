@@ -48,12 +48,12 @@ impl Table {
             Response::Pairs { pairs, .. } => Response::Pairs { pairs, next: None },
             other => other,
         };
-        let read = |view: &dyn View| pairs(txn::read(view, scan).unwrap());
+        let read = |view: &dyn View| pairs(txn::read(view, scan).expect("it is in memory"));
         assert_eq!(read(&*skipping), read(&**view), "{scan:?}");
         let scanned = counting.1.swap(0, Ordering::Relaxed);
         let reduce = |view: &dyn View| {
             let mut keep = Keep(Vec::new(), *limit as usize);
-            txn::reduce(view, scan, &mut keep, usize::MAX).unwrap().map(pairs)
+            txn::reduce(view, scan, &mut keep, usize::MAX).expect("it is in memory").map(pairs)
         };
         assert_eq!(reduce(&*skipping), reduce(&**view), "{scan:?}");
         scanned.max(counting.1.load(Ordering::Relaxed))
