@@ -6,8 +6,8 @@
 #   kv/server/bench/redis.sh                            # needs: apt install redis-server redis-tools
 #   RUNS=9 REQUESTS=500000 CLIENTS=64 SIZE=256 PIPELINES="1 16" SYNCS="always interval" ...
 #
-# COMMANDS chooses among set, get, hset, lpush, lpop, sadd and zadd. Each run of a collection's command starts from a
-# new key, and draws its elements from ELEMENTS different ones; lpop starts from a list that it empties.
+# COMMANDS chooses among set, get, hset, lpush, lpop, sadd, zadd and zpopmin. Each run of a collection's command starts from a
+# new key, and draws its elements from ELEMENTS different ones; lpop and zpopmin empty a full one.
 # DIR chooses the disk; TINYKV_FLAGS adds flags. Above 1.00 tinykv-server is ahead.
 set -eu
 
@@ -21,7 +21,7 @@ for program in redis-server redis-cli redis-benchmark; do
 done
 for command in $COMMANDS; do
     case $command in
-        set | get | hset | lpush | lpop | sadd | zadd) ;;
+        set | get | hset | lpush | lpop | sadd | zadd | zpopmin) ;;
         *) echo "COMMANDS: unknown command $command" >&2; exit 1 ;;
     esac
 done
@@ -69,6 +69,7 @@ prepare() {
     case $2 in
         get) redis-benchmark -h 127.0.0.1 -p "$1" -t set -c 1 -d "$SIZE" -n 1 ;;
         lpop) redis-benchmark -h 127.0.0.1 -p "$1" -t lpush -c "$CLIENTS" -d "$SIZE" -n "$REQUESTS" -P 64 ;;
+        zpopmin) redis-benchmark -h 127.0.0.1 -p "$1" -t zadd -c "$CLIENTS" -r 2000000000 -n "$REQUESTS" -P 64 ;;
     esac >/dev/null 2>&1 || refused "$1" "$2"
 }
 

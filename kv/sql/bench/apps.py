@@ -1,7 +1,8 @@
 """Statements of applications on three stores, beside one MariaDB: `make bench-sql-apps`.
 
 The first table has the time of queries that ORMs write, whose results must agree. The second has the rate of sessions
-that want the same rows. ROWS, THREADS, TIME and RUNS set the load. MariaDB takes the port PORT."""
+that want the same rows, and the third that of a purge. ROWS, THREADS, TIME and RUNS set the load.
+MariaDB takes the port PORT."""
 
 import os
 import pathlib
@@ -58,11 +59,15 @@ def script() -> Iterator[str]:
     yield "ANALYZE TABLE users, orders"
 
 
+def connect(system: System) -> "pymysql.Connection[pymysql.cursors.Cursor]":
+    return pymysql.connect(host="127.0.0.1", port=system.port, user="root", database="test", autocommit=True,
+                           ssl_disabled=True)
+
+
 def timed(system: System, statement: str) -> tuple[float, list[str]]:
     """Returns the median time of a query in microseconds, and its rows."""
     times = []
-    with pymysql.connect(host="127.0.0.1", port=system.port, user="root", database="test", autocommit=True,
-                         ssl_disabled=True) as db:
+    with connect(system) as db:
         for _ in range(3 * RUNS):
             start = time.perf_counter()
             rows = query(db, statement)
@@ -78,6 +83,15 @@ def rate(system: System, pattern: str) -> float:
     if done.returncode:
         raise SystemExit(done.stdout + done.stderr)
     return float(re.findall(r"transactions: +\d+ +\(([\d.]+)", done.stdout)[0])
+
+
+def purge(system: System) -> float:
+    """Deletes all orders in small batches, each of which scans from the first. Returns the rows per second."""
+    with connect(system) as db, db.cursor() as cursor:
+        start = time.perf_counter()
+        while cursor.execute("DELETE FROM orders ORDER BY id LIMIT 100"):
+            pass
+        return ROWS / (time.perf_counter() - start)
 
 
 def heading(unit: str) -> None:
@@ -108,6 +122,9 @@ def main() -> None:
             runs = [[rate(it, pattern) for it in systems] for _ in range(RUNS)]
             ours, theirs = map(statistics.median, zip(*runs, strict=True))
             report("Sessions on the same rows", pattern, "ops-per-second", ours, theirs)
+        heading("rows per second")
+        ours, theirs = map(purge, systems)
+        report("A purge in batches", "DELETE ... LIMIT 100", "ops-per-second", ours, theirs)
 
 
 if __name__ == "__main__":
