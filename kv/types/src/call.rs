@@ -17,7 +17,7 @@ use crate::table::by_name;
 use crate::view::{Unavailable, View};
 use crate::words::{put_words, take_words};
 use crate::workspace::Workspace;
-use crate::zset;
+use crate::{stream, zset};
 
 /// A command of the table with a valid number of words.
 #[derive(Clone, Debug)]
@@ -127,6 +127,25 @@ impl Call {
     #[must_use]
     pub fn is_read(&self) -> bool {
         self.spec.flags[0] == "readonly"
+    }
+
+    /// Whether it waits if it finds nothing.
+    #[must_use]
+    pub fn may_block(&self) -> bool {
+        match self.spec.name {
+            "xread" | "xreadgroup" => self.stream_options().is_some_and(|(blocks, _)| blocks),
+            _ => self.spec.flags.contains(&"blocking"),
+        }
+    }
+
+    /// Returns the group for which it reads streams.
+    #[must_use]
+    pub fn consumer_group(&self) -> Option<&Bytes> {
+        (self.spec.name == "xreadgroup").then(|| self.stream_options()?.1)?
+    }
+
+    fn stream_options(&self) -> Option<(bool, Option<&Bytes>)> {
+        stream::read::waiting_of(&self.words, self.spec.name == "xreadgroup")
     }
 
     /// Whether it may add data.

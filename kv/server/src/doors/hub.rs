@@ -30,7 +30,7 @@ pub(crate) use relay::Relay;
 pub(crate) use reservations::{Reservation, Reservations};
 pub(crate) use runs::{Run, Runs};
 pub(crate) use scripts::Scripts;
-pub(crate) use waiters::{Baton, Handover, Place, Unblocked, Waiters, Wake};
+pub(crate) use waiters::{Baton, Handover, Place, Rivalry, Unblocked, Waiters, Wake};
 
 use crate::clock::Clock;
 use crate::config::Config;

@@ -77,6 +77,20 @@ fn transactions_in_a_pipeline_take_few_entries() {
 }
 
 #[test]
+fn reads_of_a_stream_that_do_not_block_share_entries() {
+    let cluster = Cluster::start(3, &FLAGS);
+    let mut client = cluster.client(1);
+    let entries =
+        || (1..=3).map(|it| cluster.metric(it, "tinykv_raft_entries_proposed_total")).sum::<f64>();
+    check(&mut client, &[("XGROUP CREATE s g $ MKSTREAM", "OK")]);
+    let (before, read) = (entries(), "XREADGROUP GROUP g block STREAMS s >");
+    let steps = [("XADD s * f v", "\""), (read, "[[\"s\", [["), (read, "(nil)")];
+    check_pipeline(&mut client, &steps.repeat(100));
+    wait_until("the metrics count the entries", || entries() > before);
+    assert!(entries() - before < 50.0, "{} entries", entries() - before);
+}
+
+#[test]
 fn a_transaction_that_is_refused_does_not_fail_its_neighbours() {
     let cluster = Cluster::start(3, &FLAGS);
     let long = format!("SET z{} 1", "x".repeat(70_000));

@@ -1,5 +1,6 @@
 //! Clients that wait: in blocking commands, and for publications.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use testkit::wait_until;
@@ -42,6 +43,30 @@ fn blocked_clients_are_served_in_order_and_from_any_store() {
     );
     assert_eq!(next(&mut reader), "[[\"s\", [[\"5-0\", [\"f\", \"v\"]]]]]");
     check(&mut first, &[("LRANGE z 0 -1", "[\"3\"]"), ("BLPOP a 0.01", "(nil)")]);
+}
+
+#[test]
+fn an_entry_wakes_few_consumers_of_each_group_and_all_readers() {
+    const CONSUMERS: usize = 50;
+    let cluster = Cluster::start(3, &FLAGS);
+    let mut writer = cluster.client(1);
+    check(&mut writer, &[("XGROUP CREATE s g $ MKSTREAM", "OK"), ("XGROUP CREATE s h $", "OK")]);
+    let read = |group| format!("XREADGROUP GROUP {group} c COUNT 1 BLOCK 0 STREAMS s >");
+    let mut consumers =
+        Vec::from_iter((1..=CONSUMERS).map(|it| block(&cluster, 1, &read("g"), it)));
+    let others =
+        [read("h"), "XREAD BLOCK 0 STREAMS s $".into(), "XREAD BLOCK 0 STREAMS s 0".into()];
+    let mut others = [0, 1, 2].map(|at| block(&cluster, 1, &others[at], CONSUMERS + 1 + at));
+    let entries =
+        || (1..=3).map(|it| cluster.metric(it, "tinykv_raft_entries_proposed_total")).sum::<f64>();
+    let entry = |id| format!("[[\"s\", [[\"{id}-0\", [\"f\", \"v\"]]]]]");
+    let before = entries();
+    (1..=CONSUMERS).for_each(|id| writer.expect(&format!("XADD s {id} f v"), "-0"));
+    assert_eq!(others.each_mut().map(next), [1; 3].map(entry));
+    let taken = BTreeSet::from_iter(consumers.iter_mut().map(next));
+    assert_eq!(taken, (1..=CONSUMERS).map(entry).collect());
+    wait_until("the metrics count the entries", || entries() >= before + CONSUMERS as f64);
+    assert!(entries() - before < 12.0 * CONSUMERS as f64, "{} entries", entries() - before);
 }
 
 #[test]

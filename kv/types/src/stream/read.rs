@@ -166,6 +166,12 @@ fn open_group(space: &Workspace<'_>, key: &Bytes, group: &Bytes) -> Result<Group
     })
 }
 
+/// Returns whether a valid `XREAD` or `XREADGROUP` has the option `BLOCK`, and the name of its group.
+pub(crate) fn waiting_of(words: &[Bytes], is_group: bool) -> Option<(bool, Option<&Bytes>)> {
+    let reading = Reading::parse(Args(&words[1..]), is_group).ok()?;
+    Some((reading.timeout.is_some(), reading.group.map(|(group, _)| group)))
+}
+
 /// `XREAD` and `XREADGROUP`.
 pub(crate) fn xread(space: &mut Workspace<'_>, words: &[Bytes], is_group: bool) -> Result {
     let reading = Reading::parse(Args(&words[1..]), is_group)?;

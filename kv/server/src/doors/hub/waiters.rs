@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use proto::doors::{self, DoorMessage, Ticket};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
+use types::Group;
 use types::layout::Key;
 
 use super::relay::Relay;
@@ -62,7 +63,7 @@ struct Queue {
 #[derive(Debug)]
 struct Waiter {
     /// The kind of elements that it competes for, if any.
-    kind: Option<&'static str>,
+    kind: Option<Rivalry>,
     sender: mpsc::UnboundedSender<Wake>,
     /// Whether it is the first holder of a baton from a local write, and so will probably be served.
     is_claimed: bool,
@@ -81,6 +82,15 @@ impl Queue {
         }
         is_over
     }
+}
+
+/// Something of which each piece goes to one client. Once one of its clients has found none, the others need not look.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Rivalry {
+    /// The elements of a type of collection.
+    Elements(Group),
+    /// The new entries of a stream, for the consumer group of this name.
+    Entries(Bytes),
 }
 
 /// Why a blocked client goes on.
@@ -104,7 +114,7 @@ pub(crate) struct Baton {
     key: Key,
     holder: Ticket,
     /// The kinds of elements that the key was found not to have.
-    lacks: Vec<&'static str>,
+    lacks: Vec<Rivalry>,
     /// Whether it has [claimed](Waiter::is_claimed) its holder.
     has_claim: bool,
     /// Whether it has passed over claimed clients. It then goes to them last.
@@ -159,14 +169,14 @@ impl Waiters {
     pub(crate) fn enter(
         self: &Arc<Self>,
         keys: &[Key],
-        kind: Option<&'static str>,
+        kind: Option<Rivalry>,
         connection: u64,
     ) -> Place {
         let keys: Vec<Key> =
             keys.iter().map(|(cf, key)| (*cf, Bytes::copy_from_slice(key))).collect();
         let (ticket, (sender, wakes)) = (self.relay.ticket(), mpsc::unbounded_channel());
         for key in &keys {
-            let waiter = Waiter { kind, sender: sender.clone(), is_claimed: false };
+            let waiter = Waiter { kind: kind.clone(), sender: sender.clone(), is_claimed: false };
             self.update(key, |queue| drop(queue.local.insert(ticket, waiter)));
         }
         Place { waiters: Arc::clone(self), keys, ticket, connection, sender, wakes }
@@ -289,7 +299,7 @@ impl Baton {
     }
 
     /// Notes that the key has no element of a kind, so that others who want one are passed over.
-    pub(crate) fn lacks(&mut self, kind: Option<&'static str>) {
+    pub(crate) fn lacks(&mut self, kind: Option<Rivalry>) {
         self.lacks.extend(kind);
     }
 
@@ -322,7 +332,7 @@ impl Baton {
         }
         let after = |ticket| {
             let mut later = local.range((Bound::Excluded(ticket), Bound::Unbounded));
-            later.find(|(_, it)| it.kind.is_none_or(|kind| !self.lacks.contains(&kind)))
+            later.find(|(_, it)| it.kind.as_ref().is_none_or(|kind| !self.lacks.contains(kind)))
         };
         let skipped = || std::mem::take(&mut self.has_skipped).then(|| after(START))?;
         let (ticket, waiter) = after(self.holder).or_else(skipped)?;
@@ -373,7 +383,8 @@ mod tests {
         let announce = |store, since| waiters.note_remote(store, on_wire(&key), since);
         announce(2, Some((1, 2)));
         announce(3, Some((2, 3)));
-        let mut place = waiters.enter(std::slice::from_ref(&key), Some("list"), 7);
+        let mut place =
+            waiters.enter(std::slice::from_ref(&key), Some(Rivalry::Elements(Group::List)), 7);
         let mut defers = || match place.wakes.try_recv() {
             Ok(Wake::Turn(baton)) => Some(baton.defers()),
             _ => None,
@@ -392,8 +403,9 @@ mod tests {
     fn concurrent_writes_wake_different_clients_and_none_is_left_out() {
         let relay = Arc::new(Relay::new(None, 1, Arc::default()));
         let (waiters, key) = (Arc::new(Waiters::new(relay)), (Cf::Default, Bytes::from("list")));
-        let [mut older, mut younger] =
-            [1, 2].map(|id| waiters.enter(std::slice::from_ref(&key), Some("list"), id));
+        let [mut older, mut younger] = [1, 2].map(|id| {
+            waiters.enter(std::slice::from_ref(&key), Some(Rivalry::Elements(Group::List)), id)
+        });
         let take = |place: &mut Place| match place.wakes.try_recv() {
             Ok(Wake::Turn(baton)) => baton,
             other => panic!("no turn: {other:?}"),
@@ -401,7 +413,7 @@ mod tests {
         let writer = Handover::default();
         (0..2).for_each(|_| waiters.wake(&key, || Some(writer.sender.clone())));
         let (mut first, second) = (take(&mut older), take(&mut younger));
-        first.lacks(Some("list"));
+        first.lacks(Some(Rivalry::Elements(Group::List)));
         drop(first);
         // The younger one is served, and the second write may have added more.
         drop((younger, second));

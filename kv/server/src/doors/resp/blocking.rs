@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use node::{Called, Chunk, Command, Outcome, Read, Response};
 use proto::outcome::Effect;
 use proto::resp::Writer;
@@ -16,7 +16,7 @@ use super::batch::Batches;
 use super::exec::is_divided;
 use super::render::Render;
 use super::session::{Session, connected};
-use crate::doors::hub::{Baton, Place, Unblocked, Wake};
+use crate::doors::hub::{Baton, Place, Rivalry, Unblocked, Wake};
 
 /// Interval at which a blocked client looks at its keys although nobody has woken it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -35,7 +35,7 @@ pub(super) async fn run(
     output: &mut BytesMut,
 ) -> bool {
     let waiters = &session.context.hub.waiters;
-    let may_block = call.spec().flags.contains(&"blocking");
+    let may_block = call.may_block();
     let place =
         may_block.then(|| waiters.enter(awaited(&call), rivalry(&call), session.connection.id));
     let mut outcome = execute(session, batches, &call, may_block).await;
@@ -80,7 +80,7 @@ async fn execute(
     }
     // Finding nothing needs no commit, which would hold the keys: any write since the client was queued wakes it.
     if may_find_nothing
-        && rivalry(call).is_some()
+        && is_pop(call)
         && let Ok(response) = Attempt::default().execute(session, &command).await
         && Called::of(&response).is_some_and(|it| it.waiting.is_some())
     {
@@ -102,9 +102,17 @@ fn awaited(call: &Call) -> &[Key] {
     }
 }
 
-/// Returns the kind of elements that only one client gets. Readers of a stream do not take them from all others.
-fn rivalry(call: &Call) -> Option<&'static str> {
-    Some(call.spec().group).filter(|it| *it != Group::Stream).map(Group::name)
+/// Whether a blocking call removes what it finds, so that it waits only while its keys are absent.
+fn is_pop(call: &Call) -> bool {
+    call.spec().group != Group::Stream
+}
+
+/// Returns what a call competes for with other clients; `None` for `XREAD`, which leaves the entries to all.
+fn rivalry(call: &Call) -> Option<Rivalry> {
+    match is_pop(call) {
+        true => Some(Rivalry::Elements(call.spec().group)),
+        false => call.consumer_group().map(|it| Rivalry::Entries(Bytes::copy_from_slice(it))),
+    }
 }
 
 /// Tries a call again whenever its keys may have changed, until it has an outcome or its time is up.
@@ -140,11 +148,13 @@ async fn wait(
                 Wake::Unblocked(how) => return Err(how),
             },
         };
-        if let Some(baton) = baton.as_mut().filter(|it| rivalry(call).is_some() && it.defers()) {
+        if let Some(baton) = baton.as_mut().filter(|it| is_pop(call) && it.defers()) {
             look = look.min(Instant::now() + COURTESY);
             baton.lacks(rivalry(call));
             continue;
         }
+        // Those who take nothing need not take turns. The writer still waits for them.
+        let _writer = baton.take_if(|_| call.is_read()).map(|it| it.writer.clone());
         if let Some(outcome) =
             retry(session, batches, &call.resumed(waiting, rand::random()), baton.as_ref()).await
         {
@@ -166,7 +176,7 @@ async fn retry(
 ) -> Option<Outcome> {
     session.begin();
     // An attempt is a write, and most that no local writer has caused would find nothing.
-    if rivalry(call).is_some() && baton.is_none_or(|it| it.writer.is_none()) {
+    if is_pop(call) && baton.is_none_or(|it| it.writer.is_none()) {
         let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
         let looks: Vec<Command> = awaited(call).iter().map(look).collect();
         let found = session.execute(Chunk::from(looks).into()).await.ok()?;

@@ -28,7 +28,7 @@ pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Write
     if let Err(problem) = check_releases(session) {
         return keys::of_strings(spec.name, command).unwrap_or(Err(problem));
     }
-    Ok(match call.keys().len() > 1 || call.needs_draft() || spec.flags.contains(&"blocking") {
+    Ok(match call.keys().len() > 1 || call.needs_draft() || call.may_block() {
         true => Step::Call(call),
         false => Step::Node(call.into(), Render::Called),
     })
