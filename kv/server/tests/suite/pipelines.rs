@@ -83,7 +83,7 @@ fn reads_of_a_stream_that_do_not_block_share_entries() {
     let entries =
         || (1..=3).map(|it| cluster.metric(it, "tinykv_raft_entries_proposed_total")).sum::<f64>();
     check(&mut client, &[("XGROUP CREATE s g $ MKSTREAM", "OK")]);
-    let (before, read) = (entries(), "XREADGROUP GROUP g block STREAMS s >");
+    let (before, read) = (entries(), "XREADGROUP GROUP g c STREAMS s >");
     let steps = [("XADD s * f v", "\""), (read, "[[\"s\", [["), (read, "(nil)")];
     check_pipeline(&mut client, &steps.repeat(100));
     wait_until("the metrics count the entries", || entries() > before);

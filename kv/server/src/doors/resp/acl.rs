@@ -57,7 +57,7 @@ pub(super) fn may_change_users(session: &Session<'_>, spec: &Spec, command: &Com
                 && (2..command.len()).any(|at| is(command, at, "requirepass"))
                 && has(&["set"])
     };
-    !spec.joins_chunk()
+    !spec.joins_chunk(command)
         && session.context.user_sync.get().is_some()
         && match &session.transaction {
             Some(transaction) => {

@@ -85,7 +85,8 @@ async fn run_one(
         return session.count_rejected(spec.index, output);
     }
     let kind = Kind::of(session, spec);
-    let joins = pipeline.pending().map_or(spec.joins_chunk(), |pending| kind == Some(pending));
+    let joins_chunk = spec.joins_chunk(&command);
+    let joins = pipeline.pending().map_or(joins_chunk, |pending| kind == Some(pending));
     if !joins {
         complete(session, pipeline, output).await;
         slowlog::lap(session);
@@ -125,7 +126,7 @@ async fn run_one(
         Box::pin(hub.ask(setting)).await;
     }
     session.timed.push(command);
-    if !spec.joins_chunk() && pipeline.pending().is_none() {
+    if !joins_chunk && pipeline.pending().is_none() {
         session.complete(output).await;
         slowlog::lap(session);
     }

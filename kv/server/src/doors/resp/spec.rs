@@ -8,6 +8,7 @@ use proto::ring::Request;
 pub(crate) use types::Group;
 use types::{Call, Keys};
 
+use super::args::is;
 use super::object_render::ObjectRender;
 use super::problem::Problem;
 use super::queued::Transaction;
@@ -91,11 +92,12 @@ pub(crate) struct KeyScan {
 }
 
 impl Spec {
-    /// Whether its arguments contain keys, so that it can be part of a chunk.
-    pub(crate) fn joins_chunk(&self) -> bool {
-        self.keys != Keys::Fixed(0, 0, 0)
-            && self.group != Group::Scripting
-            && !self.flags.contains(&"blocking")
+    /// Whether a command of it has keys and does not block, so that it can be part of a chunk.
+    pub(crate) fn joins_chunk(&self, command: &Command) -> bool {
+        let may_block = self.flags.contains(&"blocking")
+            && (self.group != Group::Stream
+                || (1..command.len()).any(|at| is(command, at, "block")));
+        self.keys != Keys::Fixed(0, 0, 0) && self.group != Group::Scripting && !may_block
     }
 
     /// Whether it runs a script or a function.
