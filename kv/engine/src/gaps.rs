@@ -1,6 +1,6 @@
 //! Ranges in which all keys are deleted, so that a scan may seek past them: [`GapMap`].
 //!
-//! The map only keeps them in order and few. Its owner finds them, and removes a key from them before it is set again.
+//! The map sorts the gaps and bounds their number. Its owner finds them, and cuts a key out before writing it again.
 //!
 //! ```text
 //!   keys     live  D  D  D  D  D  D  D  D  D  D  D  D  D  D  live  live        D: deleted
@@ -33,7 +33,7 @@ pub struct Gap {
     pub from: u64,
     /// Estimated number of steps that a scan would take in it.
     pub weight: u64,
-    /// The [clock](GapMap::clock) once all of it was in the map.
+    /// The map's [clock](GapMap::clock) when the newest part of this gap was added.
     pub added: u64,
 }
 
@@ -102,7 +102,7 @@ impl GapMap {
 
     /// Adds gaps that overlap no others, and joins old neighbours within `run`.
     ///
-    /// A scan cannot use a gap that is newer than itself. So neighbours are joined only once they are as old as they are heavy:
+    /// A scan cannot use a gap that is newer than itself. So neighbours are joined only once their age has reached their weight:
     /// a run has O(log n) gaps, and an old scan steps over about twice the deletes that it predates.
     pub fn add(&mut self, found: Vec<Gap>, run: &Span) {
         self.clock += found.iter().map(|gap| gap.weight).sum::<u64>().max(1);

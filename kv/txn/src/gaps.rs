@@ -51,7 +51,7 @@ pub struct Gaps {
     records_min: u64,
 }
 
-/// The gaps that hold in any view that is taken afterwards.
+/// A reading of the gaps' clock. Gaps added up to then are valid in any view that is taken afterwards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct GapsMoment(u64);
 

@@ -14,11 +14,11 @@ const WATCHED_MAX: usize = 16 << 10;
 /// A sample of all deletes finds new gaps. The deletes of keys that border on a gap let it grow, in whatever order they come.
 #[derive(Debug)]
 pub(super) struct Neighbours {
-    /// One in so many deletes is a sample.
+    /// Average number of deletes per sample.
     period: u64,
     /// The hashes of encoded keys that border on a gap.
     watched: HashSet<u32>,
-    /// Those that were deleted since the last sample. They wait for the next, or a queue would be surveyed at every delete.
+    /// Watched keys that were deleted since the last sample. Surveying them at once would cost a queue one survey per delete.
     deleted: Vec<Bytes>,
 }
 

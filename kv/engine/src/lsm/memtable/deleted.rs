@@ -15,10 +15,10 @@ use super::{Memtable, read};
 use crate::gaps::{Gap, GapMap, Span};
 use crate::{Cf, Direction};
 
-/// Number of steps that cost more than a seek.
+/// Minimum number of steps that a gap must save to be worth a seek.
 pub(in crate::lsm) const GAP_STEPS_MIN: u64 = 32;
 
-/// Number of puts that may overtake a scan before it can note no gap.
+/// Number of latest puts that are remembered. A scan whose view lacks that many records no gap.
 const PUTS_MAX: usize = 4096;
 
 /// The gaps of one column family.
@@ -61,7 +61,7 @@ impl Deleted {
 }
 
 impl Memtable {
-    /// Returns the bound at which a scan at `seq` leaves the gaps that it has entered at a key.
+    /// Returns the far end of the adjacent gaps that begin with the one containing `key`, as far as they are valid at `seq`.
     pub(in crate::lsm) fn beyond_gaps(
         &self,
         cf: Cf,
@@ -80,9 +80,9 @@ impl Memtable {
         bound.cloned()
     }
 
-    /// Notes that a scan at `seq` has found no key in a span, in so many steps.
+    /// Records `span` as a gap. A scan at `seq` has found no live key in it, and `steps` is the cost of that scan.
     pub(in crate::lsm) fn note_gap(&self, cf: Cf, span: &Span, seq: u64, steps: u64) {
-        // Later puts may also be in an older memtable, unless this one had begun by then.
+        // If this memtable began after `seq`, an older one may have puts that the scan has not seen.
         let writing = self.writing.try_lock().filter(|it| it.first_seq.is_some_and(|it| it <= seq));
         let Some(writing) = writing else { return };
         let puts = writing.latest[cf.index()].newest_first().map(|at| self.node(at));

@@ -61,7 +61,7 @@ impl RoundView {
         (self.gaps, self.taken) = (Some((gaps, moment)), None);
     }
 
-    /// Returns the view for a chunk. That of a transaction's scan skips deleted keys.
+    /// Returns the view for a chunk. If the chunk is a transaction's scan, the view skips deleted keys.
     pub(super) fn for_chunk(&mut self, chunk: &Chunk) -> engine::Result<Arc<dyn View>> {
         let view = Arc::clone(self.get()?);
         let ([command], Some((gaps, moment))) = (&chunk.commands[..], &self.gaps) else {

@@ -14,7 +14,7 @@ pub(crate) struct Look {
     pub(crate) pin: Option<Pin>,
 }
 
-/// Tells the leader to pin the keys of a look, or to unpin them.
+/// A request to the leader to start or stop delaying the writes of a look's keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pin {
     /// Delays writes of the keys.

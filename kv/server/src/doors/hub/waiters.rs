@@ -84,7 +84,7 @@ impl Queue {
     }
 }
 
-/// Something of which each piece goes to one client. Once one of its clients has found none, the others need not look.
+/// The items that blocked clients compete for. Once one client has found none, its rivals are not woken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Rivalry {
     /// The elements of a type of collection.
