@@ -21,6 +21,7 @@ mod foreign_keys;
 mod group;
 mod hash;
 mod insert;
+mod leap;
 mod operator;
 mod program;
 mod scan;
@@ -95,6 +96,8 @@ pub(crate) struct Executor<'a> {
     sequences: HashMap<i128, random::Sequence>,
     /// The work since the interrupt was checked, in rows.
     steps: usize,
+    /// The number of pairs that its scans have read.
+    scanned: usize,
     /// Whether a warning is an error: in a write without `IGNORE`, if the mode is strict.
     is_strict: bool,
     /// Whether the statement has `IGNORE`, which also turns violated constraints into warnings.
@@ -138,6 +141,7 @@ impl<'a> Executor<'a> {
             ahead: HashMap::new(),
             sequences: HashMap::new(),
             steps: 0,
+            scanned: 0,
             is_strict: false,
             ignores: false,
             is_single_insert: false,

@@ -8,6 +8,7 @@ mod bounds;
 mod expr;
 mod lookups;
 mod pushed;
+mod scan;
 mod usage;
 mod write;
 
@@ -15,15 +16,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use crate::catalog::Table;
-use crate::codec::entry;
-use crate::datum::Type;
 use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 
 pub(crate) use self::bounds::Bounds;
 pub(crate) use self::expr::{Estimate, Expr, Field, Probes, Subquery, Test, has_subquery};
 pub(crate) use self::lookups::{Lookup, lookups_in};
-pub(crate) use self::pushed::{Pushed, Reduction};
+pub(crate) use self::pushed::{Pushed, Reduction, TOP_ROWS_MAX};
+pub(crate) use self::scan::{Leap, Scan};
 pub(crate) use ::expr::Slot;
 pub(crate) use write::{Insert, Selection, Statement, Target};
 
@@ -105,6 +105,11 @@ pub(crate) enum Operator {
         offset: usize,
         count: usize,
     },
+    /// Passes on the first rows, and those after them that have the same value in a slot as the last one.
+    LimitWithTies {
+        count: usize,
+        slot: Slot,
+    },
     /// Locks the rows whose keys are in the slots.
     Lock(Vec<Slot>),
     /// The same without waiting: a row that another transaction has locked is left out.
@@ -136,9 +141,9 @@ pub(crate) struct Hash {
     pub(crate) kept: Vec<Slot>,
     /// Slots of outer queries that the input reads. The table is rebuilt when they change.
     pub(crate) outer: Vec<Slot>,
-    /// An index lookup that is used instead, until it has cost as much as reading the input.
-    pub(crate) lookup: Option<Box<Scan>>,
-    /// The expected rows of the input if it has a lookup; 0 if they are not known.
+    /// A plan that finds the rows for one probe by an index. It is used instead, until it has cost as much as the input.
+    pub(crate) lookup: Option<Box<Plan>>,
+    /// The expected cost of the input in rows, if it has a lookup; 0 if that is not known.
     pub(crate) rows: usize,
 }
 
@@ -155,28 +160,13 @@ pub(crate) struct TableRef {
     pub(crate) uses: Option<Arc<[usize]>>,
 }
 
-/// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
-#[derive(Debug)]
-pub(crate) struct Scan {
-    pub(crate) source: TableRef,
-    /// Position of the index; `None` means the primary key.
-    pub(crate) index: Option<usize>,
-    /// Conditions on the first columns of the key. All but the last select single values.
-    pub(crate) bounds: Vec<Bounds>,
-    pub(crate) is_reverse: bool,
-    /// The number of rows after which the consumer probably stops.
-    pub(crate) expected: Option<usize>,
-    /// The work of later operators that the stores can begin.
-    pub(crate) pushed: Pushed,
-}
-
 #[derive(Clone, Debug)]
 pub(crate) struct SortKey {
     pub(crate) expr: Expr,
     pub(crate) is_descending: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct AggregateCall {
     pub(crate) function: Aggregate,
     pub(crate) arguments: Vec<Expr>,
@@ -185,7 +175,7 @@ pub(crate) struct AggregateCall {
     pub(crate) result: Arc<Field>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct WindowCall {
     pub(crate) function: WindowFunction,
     pub(crate) arguments: Vec<Expr>,
@@ -195,7 +185,7 @@ pub(crate) struct WindowCall {
     pub(crate) result: Arc<Field>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum WindowFunction {
     RowNumber,
     Rank,
@@ -233,55 +223,6 @@ impl TableRef {
 
     pub(crate) fn key_slot(&self) -> Slot {
         self.first + self.table.columns.len()
-    }
-}
-
-impl Scan {
-    /// Returns a scan of all rows.
-    pub(crate) fn full(source: &TableRef, index: Option<usize>) -> Scan {
-        Scan {
-            source: source.clone(),
-            index,
-            bounds: Vec::new(),
-            is_reverse: false,
-            expected: None,
-            pushed: Pushed::default(),
-        }
-    }
-
-    /// Returns the positions of the columns of its key.
-    pub(crate) fn key_columns(&self) -> &[usize] {
-        let table = &self.source.table;
-        self.index.map_or(&table.primary_key, |at| &table.indexes[at].columns)
-    }
-
-    /// Returns the type of a column of its key.
-    pub(crate) fn key_type(&self, at: usize) -> &Type {
-        &self.source.table.columns[self.key_columns()[at]].ty
-    }
-
-    /// Whether the bounds name one whole key.
-    pub(crate) fn is_one_row(&self) -> bool {
-        self.is_point_get() && self.bounds.iter().all(|it| it.points() == Some(1))
-    }
-
-    /// Whether it scans an index whose entries have the values of all wanted columns, by their positions.
-    pub(crate) fn covers(&self, is_wanted: impl Fn(usize) -> bool) -> bool {
-        let table = &self.source.table;
-        let is_in = |key: &[usize], column: usize| {
-            let mut found =
-                key.iter().take_while(|at| entry::is_delimited(&table.columns[**at].ty));
-            entry::is_readable(&table.columns[column].ty) && found.any(|at| *at == column)
-        };
-        let has = |column| is_in(self.key_columns(), column) || is_in(&table.primary_key, column);
-        self.index.is_some() && (0..table.columns.len()).all(|at| !is_wanted(at) || has(at))
-    }
-
-    /// Whether the bounds name whole keys, which are fetched instead of scanned.
-    pub(crate) fn is_point_get(&self) -> bool {
-        self.index.is_none_or(|at| self.source.table.indexes[at].is_unique)
-            && self.bounds.len() == self.key_columns().len().max(1)
-            && self.bounds.iter().all(|it| it.points().is_some())
     }
 }
 

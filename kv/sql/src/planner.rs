@@ -19,11 +19,13 @@ mod quotient;
 mod reuse;
 mod scope;
 mod semijoin;
+mod simplify;
 mod stages;
 mod system;
 
 mod call;
 mod expression;
+mod indexed;
 mod load;
 mod predicate;
 mod query;

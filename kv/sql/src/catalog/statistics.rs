@@ -74,13 +74,20 @@ impl Distribution {
         (1.0 - self.nulls) / self.distinct
     }
 
+    /// Returns the share of rows that have the most frequent value.
+    pub(crate) fn share_of_most_frequent(&self) -> f64 {
+        let longest = self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len).max().unwrap_or(1);
+        self.share_of_value().max(self.share_of_quantiles((longest - 1) as f64))
+    }
+
     /// Whether some values are far more frequent, or far rarer, than others.
     pub(crate) fn is_skewed(&self) -> bool {
         let runs = self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len);
         let longest = runs.clone().max().unwrap_or(0);
         // Among few values, each of ordinary frequency is a quantile.
         let has_rare = 4.0 * self.distinct <= self.quantiles.len() as f64
-            && (runs.count() as f64) < self.distinct.round();
+            && (runs.clone().any(|it| 4 * it < longest)
+                || (runs.count() as f64) < self.distinct.round());
         has_rare
             || longest > 1 && self.share_of_quantiles(longest as f64) > 4.0 * self.share_of_value()
     }

@@ -35,6 +35,10 @@ pub(crate) fn take<'k>(cells: &mut &'k [u8]) -> Option<&'k [u8]> {
     cells.split_off(..=len)
 }
 
+pub(crate) fn begins_with_null(cells: &[u8]) -> bool {
+    cells.first() == Some(&NULL)
+}
+
 /// Decodes a cell of a type that [`is_readable`]; `None` if it is invalid.
 pub(crate) fn read(cell: &[u8], ty: &Type) -> Option<Value> {
     let int = match cell.split_first()? {

@@ -5,7 +5,7 @@ use crate::codec::range::KeyRange;
 use crate::codec::{entry, key};
 use crate::datum::Value;
 use crate::error::{Error, Result};
-use crate::plan::Scan;
+use crate::plan::{Scan, TableRef};
 
 impl Executor<'_> {
     /// Whether a scan reads nothing but index entries.
@@ -14,9 +14,12 @@ impl Executor<'_> {
         if source.is_locking || !scan.covers(|at| self.reads(source.first + at)) {
             return Ok(false);
         }
-        // Only its row tells whether an entry is outdated by the transaction's own write.
-        let rows = KeyRange::with_prefix(key::row_key(source.table.id, &[]));
-        Ok(!self.txn()?.has_written(&rows)?)
+        Ok(!self.has_written_rows(source)?)
+    }
+
+    /// Whether the transaction has written a table. Then only its row tells whether an entry is outdated.
+    pub(super) fn has_written_rows(&mut self, source: &TableRef) -> Result<bool> {
+        self.txn()?.has_written(&KeyRange::with_prefix(key::row_key(source.table.id, &[])))
     }
 
     /// Fills the slots of a [covered](Executor::is_covered) scan from an entry and its handle.

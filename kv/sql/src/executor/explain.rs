@@ -80,7 +80,7 @@ impl Executor<'_> {
                 Some(lookup) => {
                     return Ok(tree(
                         "Lookups, or a hash table once that is cheaper",
-                        self.scan_lines(lookup)?,
+                        self.lines(lookup, profile)?,
                     ));
                 }
                 None => (
@@ -99,6 +99,9 @@ impl Executor<'_> {
             Operator::Limit { offset: 0, count } => (&format!("Limit {count}"), Vec::new()),
             Operator::Limit { offset, count } => {
                 (&format!("Limit {count} offset {offset}"), Vec::new())
+            }
+            Operator::LimitWithTies { count, .. } => {
+                (&format!("Limit {count} with ties"), Vec::new())
             }
             Operator::Lock(_) => ("Lock", Vec::new()),
             Operator::SkipLocked(_) => ("Lock, or skip", Vec::new()),
@@ -119,9 +122,10 @@ impl Executor<'_> {
     fn scan_lines(&mut self, scan: &Scan) -> Result<Vec<String>> {
         let table = &scan.source.table;
         let method = match &scan.bounds[..] {
+            _ if scan.leap.is_some() => "Loose scan",
             [] => "Full scan",
             _ if !scan.is_point_get() => "Range scan",
-            bounds if bounds.iter().all(|it| it.points() == Some(1)) => "Point get",
+            _ if scan.is_one_row() => "Point get",
             _ => "Batch get",
         };
         let (name, prefix, prefix_bytes) = match scan.index.map(|at| &table.indexes[at]) {
@@ -161,8 +165,8 @@ impl Executor<'_> {
         let bounds = scan
             .bounds
             .iter()
-            .zip(scan.key_columns())
-            .map(|(it, at)| describe(it, &table.columns[*at].name));
+            .zip(scan.boundable_columns())
+            .map(|(it, at)| describe(it, &table.columns[at].name));
         Ok(tree(&titled(&title, bounds), keys))
     }
 }
@@ -191,6 +195,7 @@ fn describe(bounds: &Bounds, column: &str) -> String {
         Bounds::Compare(comparison, value) => format!("{column} {} {value}", comparison.symbol()),
         Bounds::Prefix(prefix) => format!("{column} begins with {}", quote(prefix)),
         Bounds::Among(_) => format!("{column} in a subquery"),
+        Bounds::Except(excluded) => format!("not {}", describe(excluded, column)),
         Bounds::All(parts) => joined(parts, " and "),
         Bounds::Any(parts) => format!("({})", joined(parts, " or ")),
     }

@@ -11,7 +11,7 @@ use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail};
-use crate::plan::{Expr, Hash, Plan, Scan, Slot, Subquery, Test, slots_of};
+use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
 use crate::syntax::ast::Comparison;
 
 /// The number of scanned rows that cost about as much as one index lookup.
@@ -57,7 +57,7 @@ impl<'a> Executor<'a> {
             (None, None) => self.build(input, &hash.build, &hash.kept, &hash.outer, usize::MAX)?,
             (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
-                None => return self.scan(lookup, consume),
+                None => return self.look_up(input, lookup, consume),
             },
         };
         let Some(key) = hash_key(&self.eval_all(&hash.probe)?) else { return Ok(true) };
@@ -65,6 +65,16 @@ impl<'a> Executor<'a> {
             executor.restore(&hash.kept, row);
             consume(executor)
         })
+    }
+
+    /// Runs the lookup of a hash operator. That of a derived table may read far more rows than it produces.
+    fn look_up(&mut self, input: &Plan, lookup: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
+        let before = self.scanned;
+        let wants_more = self.run(lookup, consume)?;
+        if !matches!(lookup, Plan::Scan(_)) {
+            self.lookups.entry(input).or_default().now += self.scanned - before;
+        }
+        Ok(wants_more)
     }
 
     /// Adds the pairs and the keys that were fetched for an operator to the cost of its lookups.
@@ -78,9 +88,10 @@ impl<'a> Executor<'a> {
         &mut self,
         input: &Plan,
         hash: &Hash,
-        lookup: &Scan,
+        lookup: &Plan,
     ) -> Result<Option<Rc<HashTable>>> {
-        let cost = if self.has_fetched(lookup) { 1 } else { ROWS_PER_LOOKUP };
+        let is_fetched = lookup.first_scan().is_some_and(|it| self.has_fetched(it));
+        let cost = if is_fetched { 1 } else { ROWS_PER_LOOKUP };
         let spent = self.lookups.entry(input).or_default();
         spent.now += cost;
         let cost = spent.now;

@@ -78,6 +78,9 @@ impl<'a> Executor<'a> {
                 })?;
                 Ok(wants_more)
             }
+            Operator::LimitWithTies { count, slot } => {
+                self.limit_with_ties(input, *count, *slot, consume)
+            }
             Operator::Lock(slots) => self.run(input, &mut |executor| {
                 for value in executor.save(slots) {
                     if let Value::Bytes(key) = value {
@@ -158,6 +161,27 @@ impl<'a> Executor<'a> {
     /// Whether the row in the slots satisfies all conditions.
     pub(super) fn passes(&mut self, conditions: &[Expr]) -> Result<bool> {
         self.each(conditions, |executor, it| Ok(executor.truth(it)? == Some(true)))
+    }
+
+    fn limit_with_ties(
+        &mut self,
+        input: &Plan,
+        count: usize,
+        slot: Slot,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let (mut seen, mut last, mut wants_more) = (0, Vec::new(), true);
+        self.run(input, &mut |executor| {
+            seen += 1;
+            if seen == count {
+                last = executor.key_of(&[slot]);
+            } else if seen > count && executor.key_of(&[slot]) != last {
+                return Ok(false);
+            }
+            wants_more = consume(executor)?;
+            Ok(wants_more)
+        })?;
+        Ok(wants_more)
     }
 
     fn count_and_limit(

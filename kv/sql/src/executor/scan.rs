@@ -1,13 +1,16 @@
 //! Reads the rows of a table: bounds become key ranges, and those become gets or scans.
 
 use std::collections::HashSet;
+use std::ops::Bound::Unbounded;
 
 use bytes::Bytes;
 use expr::program::decode_group;
 
+use super::ahead::joined;
 use super::{Consumer, Evaluator, Executor};
+use crate::catalog::Column;
 use crate::codec::key;
-use crate::codec::range::KeyRange;
+use crate::codec::range::{self, KeyRange};
 use crate::datum::Value;
 use crate::error::Result;
 use crate::plan::{Bounds, Reduction, Scan};
@@ -15,7 +18,7 @@ use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
 
 /// Maximum number of rows that are fetched by their keys at once.
-const FETCH_ROWS: usize = 256;
+pub(super) const FETCH_ROWS: usize = 256;
 
 /// Approximate memory of a range and of its place in a cursor, in bytes.
 const RANGE_BYTES: usize = 128;
@@ -31,6 +34,11 @@ impl<'a> Executor<'a> {
                 pairs.reverse();
             }
             return self.produce_all(scan, &pairs, consume);
+        }
+        if let Some(leap) = scan.leap
+            && !self.has_written_rows(&scan.source)?
+        {
+            return self.leap((scan, leap), ranges, consume);
         }
         let mut program = None;
         let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS) && !scan.is_point_get();
@@ -91,7 +99,7 @@ impl<'a> Executor<'a> {
         self.produce(scan, &pairs, consume)
     }
 
-    fn produce_all(
+    pub(super) fn produce_all(
         &mut self,
         scan: &Scan,
         pairs: &[(Bytes, Bytes)],
@@ -110,6 +118,7 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let (source, table) = (&scan.source, &scan.source.table);
+        self.scanned += pairs.len();
         let Some(index) = scan.index else {
             return self.each(pairs, |executor, (key, stored)| {
                 let first = executor.open_group(scan, stored);
@@ -159,24 +168,51 @@ impl<'a> Executor<'a> {
 
     /// Returns the ranges that a scan reads, in ascending order.
     pub(super) fn key_ranges(&mut self, scan: &Scan) -> Result<Vec<KeyRange>> {
+        if scan.branches.is_empty() {
+            return self.ranges_within(scan, &scan.bounds);
+        }
+        let mut ranges = Vec::new();
+        for branch in &scan.branches {
+            self.step()?;
+            ranges.extend(self.ranges_within(scan, branch)?);
+        }
+        Ok(if scan.is_point_get() { range::union(ranges) } else { joined(ranges) })
+    }
+
+    fn ranges_within(&mut self, scan: &Scan, bounds: &[Bounds]) -> Result<Vec<KeyRange>> {
         let table = &scan.source.table;
         let prefix = scan.index.map_or_else(
             || key::row_key(table.id, &[]),
             |at| key::index_prefix(table.id, table.indexes[at].id),
         );
         let mut ranges = vec![KeyRange::with_prefix(prefix)];
-        for (at, bounds) in scan.bounds.iter().enumerate() {
-            let ty = scan.key_type(at);
+        for (at, bounds) in scan.boundable_columns().zip(bounds) {
+            let Column { ty, is_not_null, .. } = &table.columns[at];
             let column = bounds.ranges(ty, &mut |simple| match simple {
                 Bounds::Compare(_, value) => Ok(vec![self.eval(value)?]),
                 Bounds::Among(subquery) => self.values_of(subquery, ty),
                 _ => Ok(Vec::new()),
             })?;
-            ranges = ranges
-                .iter()
-                .flat_map(|point| column.iter().map(|it| it.under(&point.start)))
-                .collect();
+            let under = |point: &KeyRange, own: &KeyRange| match scan.branches.is_empty() {
+                true => own.under(&point.start),
+                false => extended(own, point, *is_not_null),
+            };
+            ranges =
+                ranges.iter().flat_map(|point| column.iter().map(|it| under(point, it))).collect();
         }
         Ok(ranges)
     }
+}
+
+/// Returns a range of a column under one value of the columns before it. An open end becomes that of the value, so that it
+/// touches the range of a neighbouring branch, and both take one request.
+fn extended(own: &KeyRange, point: &KeyRange, is_not_null: bool) -> KeyRange {
+    let (all, mut range) = (KeyRange::between(Unbounded, Unbounded), own.under(&point.start));
+    if own.start == all.start && is_not_null {
+        range.start.clone_from(&point.start);
+    }
+    if own.end == all.end {
+        range.end.clone_from(&point.end);
+    }
+    range
 }

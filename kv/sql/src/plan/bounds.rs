@@ -21,6 +21,8 @@ pub(crate) enum Bounds {
     Prefix(String),
     /// The column has one of the values of a subquery, which reads no outer slot.
     Among(Arc<Subquery>),
+    /// The column is not null, and has none of some constant values.
+    Except(Box<Bounds>),
     All(Vec<Bounds>),
     Any(Vec<Bounds>),
 }
@@ -37,6 +39,16 @@ impl Bounds {
             Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
             Bounds::Any(parts) => parts.iter().map(Bounds::points).sum(),
             _ => None,
+        }
+    }
+
+    /// The same with null as a value. Within each such value, the keys are in the order of the next column.
+    pub(crate) fn singles(&self) -> Option<usize> {
+        match self {
+            Bounds::Null => Some(1),
+            Bounds::All(parts) => parts.iter().filter_map(Bounds::singles).min(),
+            Bounds::Any(parts) => parts.iter().map(Bounds::singles).sum(),
+            other => other.points(),
         }
     }
 
@@ -84,6 +96,7 @@ impl Bounds {
                 .into_iter()
                 .reduce(|a, b| range::intersection(&a, &b))
                 .unwrap_or_default(),
+            Bounds::Except(excluded) => complement(excluded.ranges(ty, values)?),
             Bounds::Null => vec![KeyRange::with_prefix(key::of([&Value::Null]))],
             Bounds::Prefix(prefix) => {
                 let low = ty.collation().prefix_key(prefix).into_owned();
@@ -103,6 +116,17 @@ impl Bounds {
             ),
         })
     }
+}
+
+/// Returns the keys that are neither null nor in some sorted ranges.
+fn complement(excluded: Vec<KeyRange>) -> Vec<KeyRange> {
+    let (KeyRange { mut start, end }, mut rest) =
+        (KeyRange::between(Unbounded, Unbounded), Vec::new());
+    for range in excluded {
+        rest.push(KeyRange { start: std::mem::replace(&mut start, range.end), end: range.start });
+    }
+    rest.push(KeyRange { start, end });
+    range::union(rest)
 }
 
 /// Returns the values of a column that satisfy a comparison with a value, which may be of another type.

@@ -1,6 +1,6 @@
 //! The scans that an operator begins for each of its rows: [`Lookup`].
 
-use super::{Bounds, Expr, Operator, Plan, Scan, has_subquery};
+use super::{Bounds, Expr, Hash, Operator, Plan, Scan, has_subquery};
 
 /// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row.
 #[derive(Clone, Copy)]
@@ -13,16 +13,43 @@ pub(crate) struct Lookup<'p> {
 impl Plan {
     /// Returns the lookups with which a run of this plan begins.
     pub(crate) fn lookups(&self) -> Vec<Lookup<'_>> {
-        let lookup = match self {
-            Plan::Unary(input, Operator::Hash(hash)) if hash.lookup.is_some() => {
-                hash.lookup.as_deref().map(|scan| Lookup { scan, hashed: Some(input) })
+        match self {
+            Plan::Unary(input, Operator::Hash(Hash { lookup: Some(lookup), .. })) => {
+                let mut lookups = lookup.lookups();
+                lookups.iter_mut().for_each(|it| it.hashed = Some(input));
+                lookups
             }
-            Plan::Unary(input, _) | Plan::Join { left: input, .. } => return input.lookups(),
-            Plan::Set { left, right, .. } => return [left.lookups(), right.lookups()].concat(),
-            Plan::Scan(scan) => Some(Lookup { scan, hashed: None }),
+            Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.lookups(),
+            Plan::Set { left, right, .. } => [left.lookups(), right.lookups()].concat(),
+            Plan::Scan(scan) if is_lookup(&scan.bounds) => vec![Lookup { scan, hashed: None }],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Whether it begins with a lookup, also on each side of a set operation.
+    pub(crate) fn begins_with_lookups(&self) -> bool {
+        match self {
+            Plan::Unary(_, Operator::Hash(Hash { lookup: Some(first), .. }))
+            | Plan::Unary(first, _)
+            | Plan::Join { left: first, .. } => first.begins_with_lookups(),
+            Plan::Set { left, right, .. } => {
+                left.begins_with_lookups() && right.begins_with_lookups()
+            }
+            Plan::Scan(scan) => is_lookup(&scan.bounds),
+            _ => false,
+        }
+    }
+
+    /// Returns the scan with which its first run begins.
+    pub(crate) fn first_scan(&self) -> Option<&Scan> {
+        match self {
+            Plan::Unary(_, Operator::Hash(Hash { lookup: Some(first), .. }))
+            | Plan::Unary(first, _)
+            | Plan::Join { left: first, .. }
+            | Plan::Set { left: first, .. } => first.first_scan(),
+            Plan::Scan(scan) => Some(scan),
             _ => None,
-        };
-        lookup.filter(|it| is_lookup(&it.scan.bounds)).into_iter().collect()
+        }
     }
 
     /// Returns the number of rows of its first table after which the consumer probably stops.

@@ -10,7 +10,7 @@ use super::{AggregateCall, Expr, Field, Operator, Plan, Scan, Slot, SortKey, Tab
 use crate::datum::{Type, Value};
 
 /// Maximum number of rows of a top-n in the stores.
-const TOP_ROWS_MAX: usize = 4096;
+pub(crate) const TOP_ROWS_MAX: usize = 4096;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pushed {
@@ -76,7 +76,7 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
 impl Scan {
     /// Whether it reads ranges of rows, to which a program applies.
     pub(crate) fn takes_program(&self) -> bool {
-        self.index.is_none() && !self.is_point_get()
+        self.index.is_none() && self.leap.is_none() && !self.is_point_get()
     }
 }
 

@@ -103,9 +103,10 @@ impl Usage {
                 self.slots(slots);
             }
             Operator::Sort { keys, .. } => self.keys(keys),
+            Operator::LimitWithTies { slot, .. } => self.slots(&[*slot]),
             Operator::Hash(hash) => {
                 self.exprs(hash.build.iter().chain(&hash.probe));
-                hash.lookup.iter().for_each(|it| self.scan(it));
+                hash.lookup.iter().for_each(|it| self.plan(it));
             }
             Operator::Group { keys, aggregates, .. } => {
                 self.exprs(keys);
@@ -123,12 +124,12 @@ impl Usage {
 
     fn scan(&mut self, scan: &Scan) {
         self.has_locking_scan |= scan.source.is_locking;
-        scan.bounds.iter().for_each(|it| self.bounds(it));
+        scan.bounds.iter().chain(scan.branches.iter().flatten()).for_each(|it| self.bounds(it));
     }
 
     fn bounds(&mut self, bounds: &Bounds) {
         match bounds {
-            Bounds::Null | Bounds::Prefix(_) => {}
+            Bounds::Null | Bounds::Prefix(_) | Bounds::Except(_) => {}
             Bounds::Compare(_, value) => self.exprs([value]),
             Bounds::Among(subquery) => self.subquery(subquery),
             Bounds::All(parts) | Bounds::Any(parts) => parts.iter().for_each(|it| self.bounds(it)),

@@ -9,8 +9,8 @@ use crate::plan::{Bounds, Expr, Scan, TableRef};
 use crate::syntax::ast::Comparison;
 
 /// A request that is waited for, and one among many in parallel.
-const REQUEST: f64 = 100.0;
-const PARALLEL_REQUEST: f64 = 20.0;
+pub(super) const REQUEST: f64 = 100.0;
+pub(super) const PARALLEL_REQUEST: f64 = 20.0;
 
 /// A row that a store passes over, and one that is fetched by its key.
 pub(super) const SCANNED_ROW: f64 = 0.4;
@@ -22,6 +22,12 @@ pub(super) const LOOKUP: f64 = 2.0 * REQUEST;
 /// A row that reaches the server, and an index entry that does.
 pub(super) const RETURNED_ROW: f64 = 1.0;
 const SENT_ENTRY: f64 = 0.5;
+
+/// A row that reaches the server, and is sorted there.
+pub(super) const SORTED_ROW: f64 = 1.5;
+
+/// The chance that a scan under a limit reads to its end, since no row or only a late one passes its filter.
+const MISS_CHANCE: f64 = 0.01;
 
 /// The share of rows that satisfy a condition of which nothing is known.
 pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;
@@ -50,6 +56,27 @@ impl<'a> Estimator<'a> {
         self.statistics.rows.max(1) as f64
     }
 
+    pub(super) fn environment(&self) -> &'a Environment<'a> {
+        self.environment
+    }
+
+    /// Returns the number of different values of the column at a position.
+    pub(super) fn distinct(&self, at: usize) -> f64 {
+        self.distribution(at).map_or(self.rows(), |it| it.distinct)
+    }
+
+    /// Returns the number of rows that have the most frequent value of a column, which may be null.
+    pub(super) fn ties(&self, at: usize, counts_nulls: bool) -> f64 {
+        let share = |it: &Distribution| {
+            it.share_of_most_frequent().max(if counts_nulls { it.nulls } else { 0.0 })
+        };
+        self.rows() * self.distribution(at).map_or(1.0, share)
+    }
+
+    fn distribution(&self, at: usize) -> Option<&'a Distribution> {
+        self.statistics.columns.get(&self.table.columns[at].id)
+    }
+
     /// Returns the cost of one run of a scan. `matching` gives the share of rows that satisfy all conditions.
     pub(super) fn cost(
         &self,
@@ -74,13 +101,17 @@ impl<'a> Estimator<'a> {
     /// Returns the number of rows that one run of a scan reads.
     pub(super) fn rows_read(&self, scan: &Scan, matching: impl FnOnce() -> f64) -> f64 {
         let all = self.statistics.rows.max(ROWS_MIN) as f64;
-        let shares =
-            scan.key_columns().iter().zip(&scan.bounds).map(|(at, bounds)| self.share(*at, bounds));
-        let rows =
-            if scan.is_point_get() { range_count(scan) } else { all * shares.product::<f64>() };
-        rows * scan
-            .expected
-            .map_or(1.0, |limit| (limit as f64 / (all * matching()).max(1.0)).min(1.0))
+        let share = |bounds: &Vec<Bounds>| {
+            scan.boundable_columns().zip(bounds).map(|(at, it)| self.share(at, it)).product::<f64>()
+        };
+        let rows = match scan.is_point_get() {
+            true => range_count(scan),
+            false => all * scan.alternatives().iter().map(share).sum::<f64>().min(1.0),
+        };
+        let Some(limit) = scan.expected else { return rows };
+        let matching = (all * matching()).max(1.0);
+        let risk = MISS_CHANCE * (1.0 - matching / rows).max(0.0);
+        rows * (limit as f64 / matching + risk).min(1.0)
     }
 
     /// Returns the cost of some runs of a scan whose keys are fetched together.
@@ -93,9 +124,11 @@ impl<'a> Estimator<'a> {
     /// Returns the share of rows whose column at a position is within bounds.
     pub(super) fn share(&self, at: usize, bounds: &Bounds) -> f64 {
         let column = &self.table.columns[at];
-        let Some(distribution) = self.statistics.columns.get(&column.id) else {
-            return UNKNOWN_SHARE;
-        };
+        let Some(distribution) = self.distribution(at) else { return UNKNOWN_SHARE };
+        if let Bounds::Except(excluded) = bounds {
+            let values = excluded.points().map_or(0.0, |_| self.share(at, excluded));
+            return (1.0 - distribution.nulls - values).max(0.1 / self.rows());
+        }
         let is_point = bounds.points().is_some();
         // A plan that does not look at the value of a parameter can be used again.
         let ranges = (!is_point || distribution.is_skewed()).then(|| {
@@ -126,6 +159,7 @@ impl<'a> Estimator<'a> {
                 .min(self.distribution_of(other).map_or(1.0, |it| 1.0 / it.distinct)),
             Bounds::Among(_) => distribution.share_of_value() * bounds.points().unwrap_or(1) as f64,
             Bounds::Compare(..) | Bounds::Prefix(_) => UNKNOWN_SHARE,
+            Bounds::Except(excluded) => 1.0 - self.guess(distribution, excluded).min(1.0),
             Bounds::All(parts) => parts.iter().map(|it| self.guess(distribution, it)).product(),
             Bounds::Any(parts) => parts.iter().map(|it| self.guess(distribution, it)).sum(),
         }
@@ -150,5 +184,7 @@ impl<'a> Estimator<'a> {
 }
 
 fn range_count(scan: &Scan) -> f64 {
-    scan.bounds.iter().map(|it| it.points().unwrap_or(1) as f64).product()
+    let count =
+        |all: &Vec<Bounds>| all.iter().map(|it| it.singles().unwrap_or(1) as f64).product::<f64>();
+    scan.alternatives().iter().map(count).sum()
 }

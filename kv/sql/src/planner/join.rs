@@ -2,15 +2,15 @@
 //! given the tables before it. Each condition is checked as soon as its tables are there.
 
 mod outer;
+mod rows;
 
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::Estimator;
-use super::order::{self, Member, Set};
-use crate::plan::{Bounds, Expr, Field, Hash, Operator, Plan, Query, Scan, Slot, TableRef};
+use super::order::{self, Member, Set, Source};
+use super::{Environment, simplify};
+use crate::plan::{Estimate, Expr, Field, Plan, Query, Scan, Slot, TableRef};
 use crate::syntax::ast::Comparison;
 
 pub(super) const RELATIONS_MAX: usize = Set::BITS as usize;
@@ -36,8 +36,20 @@ pub(super) enum Relation {
 
 /// A derived table whose access paths are yet to be chosen, so that conditions on its columns can still reach them.
 pub(super) trait Unplanned {
-    /// Takes a condition on its columns, or returns it if it must be checked on the result.
+    /// Takes a condition on its columns and those of an outer row, or returns it if it must be checked on the result.
     fn take(&mut self, condition: Expr) -> Option<Expr>;
+
+    /// Returns a copy that fills the same slots, if it can have a second plan.
+    fn copy(&self) -> Option<Box<dyn Unplanned>> {
+        None
+    }
+
+    fn estimate(&self, _: &Environment<'_>) -> Option<Estimate> {
+        None
+    }
+
+    /// Lets it produce its rows in any order.
+    fn ignore_order(&mut self) {}
 
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan;
 }
@@ -109,6 +121,20 @@ impl Join {
         }
     }
 
+    /// Lets its derived tables produce their rows in any order.
+    pub(super) fn ignore_orders(&mut self) {
+        for relation in &mut self.relations {
+            if let Relation::Derived { query, .. } = relation {
+                query.ignore_order();
+            }
+        }
+    }
+
+    /// Whether a constant condition rejects all rows, so that nothing has to be read.
+    pub(super) fn is_empty(&self) -> bool {
+        self.conditions.iter().take_while(|it| !it.is_volatile()).any(simplify::is_false)
+    }
+
     /// Returns the slots that its conditions and its relations read.
     fn read_slots(&self) -> Vec<Slot> {
         let own = self.conditions.iter().flat_map(Expr::slots);
@@ -129,6 +155,12 @@ impl Join {
         is_repeated: bool,
     ) -> (Plan, bool) {
         self.tighten();
+        if self.is_empty() {
+            return (Plan::unit().filter(vec![Expr::Boolean(false)]), true);
+        }
+        // The first row of one relation may find no partner in the others.
+        let wanted =
+            Wanted { is_any_one: wanted.is_any_one && self.relations.len() == 1, ..wanted };
         let slots: Vec<Vec<Slot>> = self.relations.iter().map(Relation::slots).collect();
         let owners = |read: Vec<Slot>| -> Set {
             let owners =
@@ -148,8 +180,8 @@ impl Join {
         }
         let members: Vec<Member<'_>> = pending
             .iter()
-            .filter(|it| it.1 == 0)
-            .filter_map(|(own, _, it)| it.member(*own))
+            .filter(|it| it.1 == 0 && pending.len() > 1)
+            .filter_map(|(own, _, it)| it.member(environment, *own))
             .collect();
         let mut cheapest = order::cheapest(environment, &members, &conditions, wanted)
             .unwrap_or_default()
@@ -210,10 +242,12 @@ impl Relation {
     }
 
     /// Returns it as a member of the inner join, unless it is the inner side of an outer one.
-    fn member(&self, own: Set) -> Option<Member<'_>> {
+    fn member(&self, environment: &Environment<'_>, own: Set) -> Option<Member<'_>> {
         match self {
-            Relation::Table(table) => Some((own, Some(table))),
-            Relation::Derived { .. } => Some((own, None)),
+            Relation::Table(table) => Some((own, Source::Table(table))),
+            Relation::Derived { query, .. } => {
+                Some((own, Source::Derived(query.estimate(environment))))
+            }
             Relation::Optional(_) => None,
         }
     }
@@ -247,80 +281,4 @@ impl Relation {
             true,
         ]
     }
-
-    fn plan(
-        self,
-        environment: &Environment<'_>,
-        mut conditions: Vec<Expr>,
-        wanted: Wanted<'_>,
-        is_repeated: bool,
-    ) -> (Plan, bool) {
-        let kept = self.slots();
-        let is_local = |expr: &Expr| expr.slots().iter().all(|it| kept.contains(it));
-        let is_repeated = is_repeated || !conditions.iter().all(is_local);
-        let (build, probe): (Vec<_>, _) =
-            conditions.iter().filter_map(|it| hash_key(it, &kept)).unzip();
-        let (input, outer, is_ordered) = match self {
-            Relation::Optional(join) => {
-                let (plan, _) = join.plan(environment, Wanted::default(), true);
-                return (plan.then(Operator::OrNulls(kept)).filter(conditions), false);
-            }
-            Relation::Derived { mut query, outer, .. } => {
-                let left = |it| if is_local(&it) { query.take(it) } else { Some(it) };
-                conditions = conditions.into_iter().filter_map(left).collect();
-                (query.plan(environment), outer, false)
-            }
-            Relation::Table(table) => {
-                let usable: Vec<&Expr> = conditions.iter().collect();
-                let (scan, is_ordered) = access::choose(environment, &table, &usable, wanted);
-                if let Some(scans) = access::merged(environment, &scan, &usable) {
-                    (Plan::Merge(scans), Vec::new(), false)
-                } else if scan.bounds.iter().all(Bounds::is_constant) {
-                    let exact = access::index_only(&scan, &usable).unwrap_or_default();
-                    let numbered = conditions.into_iter().enumerate();
-                    conditions =
-                        numbered.filter(|it| !exact.contains(&it.0)).map(|it| it.1).collect();
-                    (Plan::Scan(scan), Vec::new(), is_ordered)
-                } else if build.is_empty() || !wanted.order.is_empty() {
-                    return (Plan::Scan(scan).filter(conditions), is_ordered);
-                } else {
-                    let hash = Hash {
-                        build,
-                        probe,
-                        kept,
-                        outer: Vec::new(),
-                        lookup: Some(Box::new(scan)),
-                        rows: Estimator::of(environment, &table).map_or(0, |it| it.rows() as usize),
-                    };
-                    return (
-                        Plan::Scan(Scan::full(&table, None))
-                            .then(Operator::Hash(hash))
-                            .filter(conditions),
-                        false,
-                    );
-                }
-            }
-        };
-        if !is_repeated {
-            return (input.filter(conditions), is_ordered);
-        }
-        let (local, others) =
-            conditions.into_iter().partition(|it| is_local(it) && !it.is_volatile());
-        let hash = Hash { build, probe, kept, outer, lookup: None, rows: 0 };
-        (input.filter(local).then(Operator::Hash(hash)).filter(others), is_ordered)
-    }
-}
-
-/// Splits an equality into a side that reads only `own` slots, and a side that reads only others.
-fn hash_key(condition: &Expr, own: &[Slot]) -> Option<(Expr, Expr)> {
-    let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
-    let reads = |expr: &Expr, is_own: bool| {
-        let slots = expr.slots();
-        !slots.is_empty() && slots.iter().all(|it| own.contains(it) == is_own)
-    };
-    let [a, b] = &**pair;
-    let (build, probe) =
-        [(a, b), (b, a)].into_iter().find(|it| reads(it.0, true) && reads(it.1, false))?;
-    (a.ty().has_keys_of(&b.ty()) && !condition.is_volatile())
-        .then(|| (build.clone(), probe.clone()))
 }

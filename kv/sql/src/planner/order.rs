@@ -5,8 +5,8 @@
 
 use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
-use crate::plan::{Bounds, Expr, TableRef};
+use super::cost::{Estimator, PARALLEL_REQUEST, RETURNED_ROW, SCANNED_ROW};
+use crate::plan::{Bounds, Estimate, Expr, TableRef};
 use crate::syntax::ast::Comparison;
 
 /// A set of relations of a join, by their positions.
@@ -21,11 +21,26 @@ const COMPARED_ROW: f64 = 0.1;
 /// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.
 const UNEVENNESS: f64 = 2.0;
 
-/// The number of rows that a derived table is assumed to have.
+/// The number of rows that a derived table is assumed to have without an estimate.
 const DERIVED_ROWS: f64 = 100.0;
 
-/// A relation as the single member of a set, with its table unless it is derived.
-pub(super) type Member<'a> = (Set, Option<&'a TableRef>);
+/// The cost of a derived table for the key of one row.
+const DERIVED_LOOKUP: f64 = 2.0 * PARALLEL_REQUEST;
+
+/// A relation as the single member of a set.
+pub(super) type Member<'a> = (Set, Source<'a>);
+
+#[derive(Clone, Copy)]
+pub(super) enum Source<'a> {
+    Table(&'a TableRef),
+    Derived(Option<Estimate>),
+}
+
+impl<'a> Source<'a> {
+    fn table(self) -> Option<&'a TableRef> {
+        if let Source::Table(table) = self { Some(table) } else { None }
+    }
+}
 
 /// The first relations of a join.
 #[derive(Clone)]
@@ -46,7 +61,7 @@ pub(super) fn cheapest(
         return None;
     }
     // Statistics are requested for all tables, also if the first has none.
-    let tables = members.iter().filter_map(|it| it.1);
+    let tables = members.iter().filter_map(|it| it.1.table());
     if tables.filter(|it| Estimator::of(environment, it).is_none()).count() > 0 {
         return None;
     }
@@ -75,19 +90,20 @@ impl Prefix {
     /// to yield `fanout` rows of the join.
     fn limited(
         environment: &Environment<'_>,
-        (own, table): &Member<'_>,
+        (own, source): &Member<'_>,
         conditions: &[(Set, Expr)],
         wanted: Wanted<'_>,
         fanout: f64,
     ) -> Option<Prefix> {
-        let (limit, table) = wanted.limit.filter(|_| !wanted.order.is_empty()).zip(*table)?;
+        let (limit, table) =
+            wanted.limit.filter(|_| !wanted.order.is_empty()).zip(source.table())?;
         let local: Vec<&Expr> =
             conditions.iter().filter(|it| it.0 == *own).map(|it| &it.1).collect();
         let (scan, true) = access::choose(environment, table, &local, wanted) else { return None };
         let estimator = Estimator::of(environment, table)?;
         let (share, fanout) = (access::share_of(&estimator, table, &local), fanout / UNEVENNESS);
         let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
-        let is_index_only = access::index_only(&scan, &local).is_some();
+        let is_index_only = access::index_only(environment, &scan, &local).is_some();
         let cost = estimator.cost(&scan, is_index_only, || share * fanout) + RETURNED_ROW * rows;
         Some(Prefix { order: vec![*own], rows, cost })
     }
@@ -95,7 +111,7 @@ impl Prefix {
     fn then(
         &self,
         environment: &Environment<'_>,
-        (own, table): &Member<'_>,
+        (own, source): &Member<'_>,
         conditions: &[(Set, Expr)],
     ) -> Prefix {
         let joined = self.order.iter().fold(*own, |set, it| set | it);
@@ -111,26 +127,32 @@ impl Prefix {
         let once = |cost: f64, rows: f64| {
             cost + RETURNED_ROW * rows + COMPARED_ROW * self.rows * if has_key { 1.0 } else { rows }
         };
-        let (cost, rows_each) =
-            match table.and_then(|it| Some((it, Estimator::of(environment, it)?))) {
-                None => (once(0.0, DERIVED_ROWS), if has_key { 1.0 } else { DERIVED_ROWS }),
-                Some((table, estimator)) => {
-                    let rows = |conditions| {
-                        estimator.rows() * access::share_of(&estimator, table, conditions)
-                    };
-                    let (scan, _) = access::choose(environment, table, &all, Wanted::default());
-                    let is_index_only = access::index_only(&scan, &all).is_some();
-                    let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
-                    let cost = match scan.bounds.iter().all(Bounds::is_constant) {
-                        true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
-                        // The executor changes to a hash table once the lookups have cost as much.
-                        false if has_key => lookups
-                            .min(2.0 * once(SCANNED_ROW * estimator.rows(), estimator.rows())),
-                        false => lookups,
-                    };
-                    (cost, rows(&all))
-                }
-            };
+        let (cost, rows_each) = match source
+            .table()
+            .and_then(|it| Some((it, Estimator::of(environment, it)?)))
+        {
+            None if let Source::Derived(Some(Estimate { rows, cost })) = *source => match has_key {
+                true => (cost.min(DERIVED_LOOKUP * self.rows), 1.0),
+                false => (once(cost, rows), rows),
+            },
+            None => (once(0.0, DERIVED_ROWS), if has_key { 1.0 } else { DERIVED_ROWS }),
+            Some((table, estimator)) => {
+                let rows =
+                    |conditions| estimator.rows() * access::share_of(&estimator, table, conditions);
+                let (scan, _) = access::choose(environment, table, &all, Wanted::default());
+                let is_index_only = access::index_only(environment, &scan, &all).is_some();
+                let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
+                let cost = match scan.bounds.iter().all(Bounds::is_constant) {
+                    true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
+                    // The executor changes to a hash table once the lookups have cost as much.
+                    false if has_key => {
+                        lookups.min(2.0 * once(SCANNED_ROW * estimator.rows(), estimator.rows()))
+                    }
+                    false => lookups,
+                };
+                (cost, rows(&all))
+            }
+        };
         let rows = (self.rows * rows_each).max(1.0);
         Prefix {
             order: [&self.order[..], &[*own]].concat(),

@@ -85,6 +85,7 @@ impl Planner<'_> {
         for key in group.iter_mut().filter(|it| folding::is_constant(it)) {
             *key = Expr::Constant(Value::Null);
         }
+        self.normalize(&mut join);
         let locked = lock.map(|it| locked_slots(&mut join, it)).transpose()?;
         let mut stages = Stages {
             join,

@@ -55,6 +55,12 @@ impl Unplanned for SetOperation {
         (taken != [true; 2]).then_some(condition)
     }
 
+    fn copy(&self) -> Option<Box<dyn Unplanned>> {
+        let [left, right] = self.sides.each_ref().map(|(own, it)| Some((own.clone(), it.copy()?)));
+        let (sides, fields) = ([left?, right?], self.fields.clone());
+        Some(Box::new(SetOperation { sides, fields, ..*self }))
+    }
+
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
         let SetOperation { operator, is_all, sides, fields } = *self;
         let [left, right] = sides.map(|side| project(Query::of(side, environment), &fields));
@@ -75,7 +81,10 @@ impl Unplanned for SetOperation {
 fn translated(condition: &Expr, result: &[Arc<Field>], side: &[Arc<Field>]) -> Option<Expr> {
     condition.rewrite(&mut |leaf| match leaf {
         Expr::Field(field) => {
-            let own = &side[result.iter().position(|it| it.slot == field.slot)?];
+            let Some(at) = result.iter().position(|it| it.slot == field.slot) else {
+                return Some(leaf.clone());
+            };
+            let own = &side[at];
             let is_alike = match (&own.ty, &field.ty) {
                 (Type::Int(_), Type::Int(_)) | (Type::Unsigned(_), Type::Unsigned(_)) => true,
                 (Type::Text(_, one), Type::Text(_, other)) => one == other,

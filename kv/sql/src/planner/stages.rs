@@ -6,25 +6,22 @@
 //!
 //! Under a limit, the subqueries of the select list come last.
 
-use std::cmp::Ordering;
+mod input;
+
 use std::sync::Arc;
 
-use super::Environment;
-use super::access::{Wanted, is_same_text};
+use super::access::is_same_text;
 use super::join::{Join, Relation, Unplanned};
-use super::operand::call;
 use super::rollup::group_fields;
 use super::semijoin::Selected;
+use super::{Environment, simplify};
 use crate::datum::{Type, Value};
-use crate::function::aggregate::Aggregate;
 use crate::plan::{
-    AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
-    has_subquery, slots_of,
+    AggregateCall, Estimate, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey,
+    WindowCall, has_subquery, slots_of,
 };
-use crate::syntax::ast::SetOperator;
 
-/// Maximum number of `MIN` and `MAX` of a query that are each read from a key.
-const EXTREMES_MAX: usize = 16;
+pub(super) use self::input::sorted_input;
 
 /// A `SELECT` whose names are resolved.
 pub(super) struct Stages {
@@ -78,6 +75,7 @@ impl Slice {
 impl Stages {
     pub(super) fn plan(mut self, environment: &Environment<'_>) -> Query {
         let mut kept = self.join.slots();
+        self.check_having_early();
         let (plan, is_sorted) = self.input(environment);
         let late = self.take_late_columns();
         let Stages { mut group, aggregates, windows, outputs, order, slice, .. } = self;
@@ -139,6 +137,7 @@ impl Stages {
             table: table.clone(),
             conditions: conditions.clone(),
             is_whole,
+            distinct: Vec::new(),
         })
     }
 
@@ -147,45 +146,15 @@ impl Stages {
         self.computed.iter().any(|it| matches!(it.1, Expr::Constant(Value::Bytes(_))))
     }
 
-    /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
-    /// arrive together.
-    fn input(&mut self, environment: &Environment<'_>) -> (Plan, bool) {
-        let mut join = std::mem::take(&mut self.join);
-        if self.locked.is_none() {
-            let outputs = slots_of(&self.outputs);
-            join.adapt(environment, self.exprs().flat_map(Expr::slots).chain(outputs).collect());
+    /// Moves the parts of `HAVING` that drop whole groups by their keys to the join, where they can reach an index.
+    fn check_having_early(&mut self) {
+        if self.having.is_empty() || self.locked.is_some() || self.is_volatile() {
+            return;
         }
-        if !self.is_grouped && self.windows.is_empty() {
-            return (sorted_input(environment, join, &mut self.order, self.slice), false);
+        for condition in simplify::conjuncts(std::mem::take(&mut self.having)) {
+            let is_early = self.commutes_with(&condition, &condition.slots());
+            if is_early { &mut self.join.conditions } else { &mut self.having }.push(condition);
         }
-        if let Some((order, limit)) = self.order_of_groups().zip(self.slice.end()) {
-            // A group ends when the next one begins.
-            let wanted = Wanted { order: &order, limit: Some(limit.saturating_add(1)) };
-            let (plan, is_sorted) = join.plan(environment, wanted, false);
-            if is_sorted {
-                self.order.clear();
-            }
-            return (plan, is_sorted);
-        }
-        let is_single = self.group.is_empty() && !self.skips_locked;
-        let ends = is_single.then(|| extreme_rows(environment, &join, &self.aggregates)).flatten();
-        (ends.unwrap_or_else(|| join.plan(environment, Wanted::default(), false).0), false)
-    }
-
-    /// Returns an order of the input in which the first rows make the first groups of the result.
-    fn order_of_groups(&self) -> Option<Vec<SortKey>> {
-        let is_plain = self.rollup.is_none() && self.having.is_empty() && self.windows.is_empty();
-        let slots = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
-        let is_key = |it: &SortKey| it.expr.as_slot().is_some_and(|slot| slots.contains(&slot));
-        if !is_plain || slots.is_empty() || !self.order.iter().all(is_key) {
-            return None;
-        }
-        let is_descending = self.order.last().is_some_and(|it| it.is_descending);
-        let is_sorted =
-            |key: &&Expr| self.order.iter().any(|it| it.expr.as_slot() == key.as_slot());
-        let others = self.group.iter().filter(|it| !is_sorted(it));
-        let others = others.map(|it| SortKey { expr: it.clone(), is_descending });
-        Some(self.order.iter().cloned().chain(others).collect())
     }
 
     fn is_volatile(&self) -> bool {
@@ -214,9 +183,9 @@ impl Stages {
         own.chain(orders).chain(arguments).chain(partitions)
     }
 
-    /// Whether leaving out the rows of the join that fail a condition changes no other row of the result.
-    fn commutes_with(&self, condition: &Expr) -> bool {
-        let (own, slots) = (self.join.slots(), condition.slots());
+    /// Whether leaving out the rows of the join that fail a condition on some slots changes no other row of the result.
+    fn commutes_with(&self, condition: &Expr, slots: &[Slot]) -> bool {
+        let own = self.join.slots();
         let are_among = |keys: &[Expr]| {
             slots.iter().all(|slot| keys.iter().any(|it| it.as_slot() == Some(*slot)))
         };
@@ -231,16 +200,53 @@ impl Stages {
 
 impl Unplanned for Stages {
     fn take(&mut self, condition: Expr) -> Option<Expr> {
+        // Any other slots are those of an outer row.
+        let mut slots = condition.slots();
+        slots.retain(|slot| self.outputs.iter().any(|it| it.slot == *slot));
         if self.slice.count.is_some()
             || self.locked.is_some()
             || self.is_volatile()
             || condition.is_volatile()
-            || !self.commutes_with(&condition)
+            || !self.commutes_with(&condition, &slots)
         {
             return Some(condition);
         }
         self.join.conditions.push(condition);
         None
+    }
+
+    fn copy(&self) -> Option<Box<dyn Unplanned>> {
+        Some(Box::new(Stages {
+            join: self.join.copy()?,
+            group: self.group.clone(),
+            rollup: self.rollup.clone(),
+            aggregates: self.aggregates.clone(),
+            having: self.having.clone(),
+            windows: self.windows.clone(),
+            computed: self.computed.clone(),
+            outputs: self.outputs.clone(),
+            order: self.order.clone(),
+            locked: self.locked.clone(),
+            ..*self
+        }))
+    }
+
+    fn estimate(&self, environment: &Environment<'_>) -> Option<Estimate> {
+        let Join { relations, conditions } = &self.join;
+        let ([Relation::Table(table)], None) = (&relations[..], self.slice.count) else {
+            return None;
+        };
+        if !self.having.is_empty() || self.is_grouped && self.group.is_empty() {
+            return None;
+        }
+        let selected = Selected { conditions: conditions.clone(), ..Selected::all(table) };
+        selected.distinct_by(environment, &self.group).estimate(environment)
+    }
+
+    fn ignore_order(&mut self) {
+        if self.slice.count.is_none() && self.locked.is_none() && !self.is_volatile() {
+            self.order.clear();
+        }
     }
 
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
@@ -253,7 +259,7 @@ impl Unplanned for Stages {
 pub(super) fn treats_equal_values_alike(condition: &Expr) -> bool {
     let is_beside_its_kind = |text: &Expr, other: &Expr| {
         text.as_slot().is_some()
-            && other.slots().is_empty()
+            && (other.slots().is_empty() || other.as_slot().is_some())
             && is_same_text(&text.ty(), &other.ty())
     };
     match condition {
@@ -261,7 +267,10 @@ pub(super) fn treats_equal_values_alike(condition: &Expr) -> bool {
             field.ty.widened(),
             Type::Text(..) | Type::Json | Type::Double | Type::Decimal(..)
         ),
-        Expr::Subquery(..) => false,
+        Expr::Call(function, operand, _) if function.name() == "isnull" => {
+            operand[0].as_slot().is_some() || treats_equal_values_alike(&operand[0])
+        }
+        Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => false,
         Expr::Compare(_, pair)
             if is_beside_its_kind(&pair[0], &pair[1]) || is_beside_its_kind(&pair[1], &pair[0]) =>
         {
@@ -274,55 +283,6 @@ pub(super) fn treats_equal_values_alike(condition: &Expr) -> bool {
         }
         _ => condition.children().iter().all(treats_equal_values_alike),
     }
-}
-
-/// Plans a join, and clears `order` if its rows are sorted already.
-pub(super) fn sorted_input(
-    environment: &Environment<'_>,
-    join: Join,
-    order: &mut Vec<SortKey>,
-    slice: Slice,
-) -> Plan {
-    let (plan, is_ordered) = join.plan(environment, Wanted { order, limit: slice.end() }, false);
-    if is_ordered {
-        order.clear();
-    }
-    plan
-}
-
-/// Plans the input of aggregates that are all `MIN` and `MAX` of keys, which need only one row each.
-fn extreme_rows(
-    environment: &Environment<'_>,
-    join: &Join,
-    calls: &[AggregateCall],
-) -> Option<Plan> {
-    let both = |left, right| Plan::Set {
-        operator: SetOperator::Union,
-        left: Box::new(left),
-        right: Box::new(right),
-        slots: Vec::new(),
-    };
-    let ends = calls.iter().map(|it| extreme_row(environment, join, it));
-    let ends = (calls.len() <= EXTREMES_MAX).then(|| ends.collect::<Option<Vec<_>>>())??;
-    ends.into_iter().reduce(both)
-}
-
-/// Plans the row that has the result of `MIN` or `MAX`, if a key leads to it.
-fn extreme_row(
-    environment: &Environment<'_>,
-    join: &Join,
-    aggregate: &AggregateCall,
-) -> Option<Plan> {
-    let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
-        (&aggregate.function, &aggregate.arguments[..], join.copy())
-    else {
-        return None;
-    };
-    join.conditions.push(call("not", vec![call("isnull", vec![column.clone()]).ok()?]).ok()?);
-    let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
-    let (plan, is_ordered) =
-        join.plan(environment, Wanted { order: &order, limit: Some(1) }, false);
-    is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 }))
 }
 
 /// Adds window functions to a plan, and their results to the slots that are `kept`.

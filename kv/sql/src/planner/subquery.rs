@@ -8,13 +8,14 @@ use super::comparison::{Rule, check_dates, comparable};
 use super::operand::operand_columns;
 use super::semijoin::Selected;
 use super::source::with_inlined_literals;
+use super::stages::Stages;
 use crate::error::Result;
 use crate::plan::{Expr, Operator, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
 
 impl Planner<'_> {
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {
-        let (subquery, _) = self.subquery(query, Test::Scalar)?;
+        let (subquery, _) = self.subquery(query, Test::Scalar, &[])?;
         if subquery.query.fields.len() != 1 {
             return Err(operand_columns(1));
         }
@@ -22,7 +23,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let (mut subquery, selected) = self.subquery(query, Test::Exists)?;
+        let (mut subquery, selected) = self.subquery(query, Test::Exists, &[])?;
         subquery.keys = selected.and_then(|it| it.keys(&self.environment, &subquery.outer));
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
@@ -41,8 +42,8 @@ impl Planner<'_> {
         query: &ast::Query,
         is_negated: bool,
     ) -> Result<Expr> {
-        let (row, (mut subquery, selected)) =
-            (self.rounded_row(operand)?, self.subquery(query, Test::Any(comparison))?);
+        let row = self.rounded_row(operand)?;
+        let (mut subquery, selected) = self.subquery(query, Test::Any(comparison), &row)?;
         let columns = if comparison == Comparison::Eq { row.len() } else { 1 };
         if subquery.query.fields.len() != columns || row.len() > columns {
             return Err(operand_columns(columns));
@@ -73,12 +74,20 @@ impl Planner<'_> {
         Ok(Expr::Subquery(Arc::new(subquery), converted))
     }
 
-    /// Plans a subquery, and returns the rows that it selects if it reads one table.
-    fn subquery(&mut self, query: &ast::Query, test: Test) -> Result<(Subquery, Option<Selected>)> {
+    /// Plans a subquery whose rows may be compared with `row`, and returns the rows that it selects if it reads one table.
+    fn subquery(
+        &mut self,
+        query: &ast::Query,
+        test: Test,
+        row: &[Expr],
+    ) -> Result<(Subquery, Option<Selected>)> {
         let before = self.random_calls;
         let ((selected, query), outer) =
             self.correlated(|planner| match planner.stages(query)? {
-                Some(stages) => Ok((stages.selected(), stages.plan(&planner.environment))),
+                Some(mut stages) => {
+                    let selected = planner.reduce(&mut stages, test, row);
+                    Ok((selected, stages.plan(&planner.environment)))
+                }
                 None => Ok((None, planner.query(query)?)),
             })?;
         // The rows for `IN` and `ANY` are computed once.
@@ -87,6 +96,24 @@ impl Planner<'_> {
         }
         let is_volatile = self.random_calls > before;
         Ok((Subquery { outer, is_volatile, ..Subquery::new(query, test) }, selected))
+    }
+
+    /// Leaves out the rows of a subquery that its test does not need. Returns those that it selects if it reads one table.
+    fn reduce(&self, stages: &mut Stages, test: Test, row: &[Expr]) -> Option<Selected> {
+        let mut selected = stages.selected();
+        if test == Test::Exists {
+            stages.slice.count.get_or_insert(1);
+        }
+        // A comparison in another collation could tell equal values apart.
+        if let ([operand], [field]) = (row, &stages.outputs[..])
+            && operand.ty().has_keys_of(&field.ty)
+            && let Some(whole) = selected.take_if(|it| it.is_whole && it.is_uncorrelated())
+        {
+            let whole = whole.distinct_by(&self.environment, &[Expr::Field(field.clone())]);
+            stages.is_distinct |= !whole.distinct.is_empty();
+            selected = Some(whole);
+        }
+        selected
     }
 
     /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.

@@ -84,7 +84,9 @@ impl Planner<'_> {
         let is_join = join.relations.len() > 1;
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
         let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
-        let plan = slice.of(sorted_input(&self.environment, join, &mut order, slice), order, kept);
+        self.normalize(&mut join);
+        let plan = sorted_input(&self.environment, join, &mut order, slice, true);
+        let plan = slice.of(plan, order, kept);
         Ok((Selection { plan, is_join, conditions }, tables, scope.fields))
     }
 
@@ -167,10 +169,11 @@ impl Planner<'_> {
         // It means the same in every session.
         let (collation, was_in_catalog) =
             (take(&mut self.environment.collation), replace(&mut self.is_in_catalog, true));
-        let (expr, _) =
-            self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?))?;
+        let planned =
+            self.within(Scope::of(fields), |planner| planner.expr(&syntax::expression(text)?));
         (self.scopes, self.environment.collation, self.is_in_catalog) =
             (scopes, collation, was_in_catalog);
+        let (expr, _) = planned?;
         if self.queries > queries {
             Err(Error::unsupported("subqueries in the definition of a table"))
         } else {

@@ -120,7 +120,7 @@ impl Cursor {
     }
 
     /// Drops the first lanes if they are finished. Returns whether one is left.
-    fn has_more(&mut self) -> bool {
+    pub(crate) fn has_more(&mut self) -> bool {
         while self.lanes.pop_front_if(|it| it.rest.is_empty() && it.pages.is_empty()).is_some() {}
         !self.lanes.is_empty()
     }

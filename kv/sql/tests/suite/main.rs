@@ -22,6 +22,7 @@ mod schema_change;
 mod scripts;
 mod shapes;
 mod show;
+mod spellings;
 mod stored;
 
 use sql_testkit::cluster;

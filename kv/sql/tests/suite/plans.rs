@@ -41,6 +41,9 @@ pub(crate) fn condition(rng: &mut StdRng, depth: u32) -> String {
     let (name, stored, others) = COLUMNS.choose(rng).unwrap();
     let [a, b] = [(); 2].map(|()| pick(rng, &[stored, others, &["NULL"]]));
     let [one, other] = [(); 2].map(|()| pick(rng, &[&["=", "<", "<=", ">", ">=", "<>"]]));
+    if rng.random_ratio(1, 3) {
+        return respelled(rng, depth);
+    }
     match rng.random_range(0..7 + 4 * depth) {
         0 | 1 => format!("x.{name} {one} {a}"),
         2 => format!("({a} {one} x.{name} OR x.{name} {other} {b})"),
@@ -54,6 +57,34 @@ pub(crate) fn condition(rng: &mut StdRng, depth: u32) -> String {
             format!("x.{name} IN (SELECT {inner} FROM $ x WHERE {})", condition(rng, 0))
         }
         _ => format!("{} AND {}", condition(rng, depth - 1), condition(rng, depth - 1)),
+    }
+}
+
+/// Returns a condition that reaches a key only after the planner has rewritten it.
+fn respelled(rng: &mut StdRng, depth: u32) -> String {
+    let (name, stored, others) = COLUMNS.choose(rng).unwrap();
+    let [a, b, c] = [(); 3].map(|()| pick(rng, &[stored, stored, others, &["NULL"]]));
+    let [i, j] = [(); 2].map(|()| pick(rng, &[COLUMNS[0].1]));
+    let [s, t] = [(); 2].map(|()| pick(rng, &[COLUMNS[4].1, &["NULL"]]));
+    let (symbol, id) = (pick(rng, &[&["<", "<=", ">", ">=", "<>"]]), rng.random_range(0..60));
+    let constant = pick(rng, &[&["1 = 0", "1 = 1", "NULL", "'a' IS NULL", "NOT NULL"]]);
+    match rng.random_range(0..13) {
+        0 => format!("NOT ({})", condition(rng, depth.saturating_sub(1))),
+        1 => format!("x.{name} NOT IN ({a}, {b}, {c})"),
+        2 => format!("x.{name} IS NOT NULL"),
+        3 => format!("x.{name} <=> {a}"),
+        4 => format!("({constant} OR {})", condition(rng, 0)),
+        5 => format!("NOT ({constant} AND {})", condition(rng, 0)),
+        6 => format!("(x.i, x.s, x.id) {symbol} ({i}, {s}, {id})"),
+        7 => format!("(x.{name}, x.id) {symbol} ({a}, {id})"),
+        8 => format!("(x.i, x.s) IN (({i}, {s}), ({j}, {t}), (NULL, 'a'))"),
+        9 => format!("x.{name} <=> {a} AND x.id {symbol} {id}"),
+        10 => format!("x.s {} BINARY {s}", pick(rng, &[&["=", "LIKE"]])),
+        11 => {
+            let patterns = ["'!a%' ESCAPE '!'", "'aa%' ESCAPE 'a'", "'\\\\a%'", "CONCAT('A', '%')"];
+            format!("x.{} LIKE {}", pick(rng, &[&["s", "b"]]), pick(rng, &[&patterns]))
+        }
+        _ => pick(rng, &[&["x.i", "NOT x.i", "x.u IS FALSE", "x.i IS NOT TRUE"]]).to_owned(),
     }
 }
 
@@ -224,7 +255,7 @@ fn explain_analyze_counts_the_rows_and_requests_of_each_operator() {
     let (_, mut session) = shop(&Stores::new(1000));
     let plan = run(
         &mut session,
-        "EXPLAIN ANALYZE SELECT * FROM orders WHERE customer = 7 AND id > 2000 LIMIT 5",
+        "EXPLAIN ANALYZE SELECT * FROM orders WHERE customer = 7 AND id + 0 > 2000 LIMIT 5",
     );
     let work = plan
         .lines()

@@ -106,7 +106,7 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         4,
     ),
     ("SELECT id IN (SELECT id FROM orders WHERE user = 21) FROM users WHERE id = 20", "1", 2, 0),
-    ("SELECT DISTINCT status FROM orders", "paid\nnew", 3, 6),
+    ("SELECT DISTINCT org % 2 FROM users", "1\n0", 1, 2),
     ("SELECT COUNT(DISTINCT org) FROM users", "10", 1, 10),
     ("SELECT COUNT(*) FROM (SELECT DISTINCT org FROM users) d", "10", 1, 10),
     (

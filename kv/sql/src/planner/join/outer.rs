@@ -31,6 +31,21 @@ impl Join {
         }
     }
 
+    /// Whether a condition after this outer join is `IS NULL` of a column that no partner has null in.
+    pub(super) fn fails_with_partner(&self, condition: &Expr) -> bool {
+        let (Expr::Call(function, operand, _), [Relation::Table(source)]) =
+            (condition, &self.relations[..])
+        else {
+            return false;
+        };
+        let is_never_null = |slot: Slot| {
+            source.columns().contains(&slot)
+                && (source.table.columns[slot - source.first].is_not_null
+                    || self.conditions.iter().any(|it| rejects_nulls(it, &[slot])))
+        };
+        function.name() == "isnull" && operand[0].as_slot().is_some_and(is_never_null)
+    }
+
     fn needs_partner(&self, relation: &Relation) -> bool {
         let Relation::Optional(inner) = relation else { return false };
         let slots = inner.slots();

@@ -1,0 +1,96 @@
+//! The reading of one table by one of its keys: [`Scan`].
+
+use super::{Bounds, Pushed, TableRef};
+use crate::codec::entry;
+
+/// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
+#[derive(Debug)]
+pub(crate) struct Scan {
+    pub(crate) source: TableRef,
+    /// Position of the index; `None` means the primary key.
+    pub(crate) index: Option<usize>,
+    /// Conditions on the first columns of the key. All but the last select single values.
+    pub(crate) bounds: Vec<Bounds>,
+    /// Narrower bounds for each alternative of an `OR` over several columns. If there are any, it reads only their keys.
+    pub(crate) branches: Vec<Vec<Bounds>>,
+    pub(crate) leap: Option<Leap>,
+    pub(crate) is_reverse: bool,
+    /// The number of rows after which the consumer probably stops.
+    pub(crate) expected: Option<usize>,
+    /// The work of later operators that the stores can begin.
+    pub(crate) pushed: Pushed,
+}
+
+/// Groups of keys of which a scan needs only the first row.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Leap {
+    /// The number of columns that are equal within a group.
+    pub(crate) columns: usize,
+    /// Whether it also needs the first row in which the next column is not null.
+    pub(crate) has_extreme: bool,
+    pub(crate) needs_last: bool,
+}
+
+impl Scan {
+    /// Returns a scan of all rows.
+    pub(crate) fn full(source: &TableRef, index: Option<usize>) -> Scan {
+        Scan {
+            source: source.clone(),
+            index,
+            bounds: Vec::new(),
+            branches: Vec::new(),
+            leap: None,
+            is_reverse: false,
+            expected: None,
+            pushed: Pushed::default(),
+        }
+    }
+
+    /// Returns the positions of the columns of its key.
+    pub(crate) fn key_columns(&self) -> &[usize] {
+        let table = &self.source.table;
+        self.index.map_or(&table.primary_key, |at| &table.indexes[at].columns)
+    }
+
+    /// Returns the positions of the columns that can have bounds. The entries of an index that is not unique continue with
+    /// the primary key.
+    pub(crate) fn boundable_columns(&self) -> impl Iterator<Item = usize> {
+        let (table, own) = (&self.source.table, self.key_columns());
+        let has_handle = self.index.is_some_and(|at| !table.indexes[at].is_unique);
+        let handle = table.primary_key.iter().take_while(move |it| has_handle && !own.contains(it));
+        own.iter().chain(handle).copied()
+    }
+
+    /// Returns the lists of bounds whose keys it reads.
+    pub(crate) fn alternatives(&self) -> &[Vec<Bounds>] {
+        if self.branches.is_empty() { std::slice::from_ref(&self.bounds) } else { &self.branches }
+    }
+
+    /// Whether the bounds name one whole key.
+    pub(crate) fn is_one_row(&self) -> bool {
+        let is_one = |bounds: &[Bounds]| bounds.iter().all(|it| it.points() == Some(1));
+        self.is_point_get() && matches!(self.alternatives(), [only] if is_one(only))
+    }
+
+    /// Whether it scans an index whose entries have the values of all wanted columns, by their positions.
+    pub(crate) fn covers(&self, is_wanted: impl Fn(usize) -> bool) -> bool {
+        let table = &self.source.table;
+        let is_in = |key: &[usize], column: usize| {
+            let mut found =
+                key.iter().take_while(|at| entry::is_delimited(&table.columns[**at].ty));
+            entry::is_readable(&table.columns[column].ty) && found.any(|at| *at == column)
+        };
+        let has = |column| is_in(self.key_columns(), column) || is_in(&table.primary_key, column);
+        self.index.is_some() && (0..table.columns.len()).all(|at| !is_wanted(at) || has(at))
+    }
+
+    /// Whether the bounds name whole keys, which are fetched instead of scanned.
+    pub(crate) fn is_point_get(&self) -> bool {
+        let is_whole = |bounds: &Vec<Bounds>| {
+            bounds.len() == self.key_columns().len().max(1)
+                && bounds.iter().all(|it| it.points().is_some())
+        };
+        self.index.is_none_or(|at| self.source.table.indexes[at].is_unique)
+            && self.alternatives().iter().all(is_whole)
+    }
+}

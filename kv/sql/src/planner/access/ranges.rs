@@ -1,0 +1,107 @@
+//! The bounds of a scan over the columns of its key.
+
+use super::column::KeyColumn;
+use crate::plan::{Bounds, Expr, Scan};
+use crate::planner::Environment;
+
+/// Maximum number of ranges that lists for several columns may multiply to.
+const RANGES_MAX: usize = 4096;
+
+/// Narrows a scan of a whole key by some conditions.
+pub(super) fn bounded(environment: &Environment<'_>, mut scan: Scan, conditions: &[&Expr]) -> Scan {
+    scan.bounds = of_columns(environment, &scan, conditions);
+    if !scan.bounds.is_empty() && are_known(&scan.bounds) {
+        let of_condition = |at| branches(environment, &scan, conditions, at);
+        scan.branches = (0..conditions.len()).find_map(of_condition).unwrap_or_default();
+    }
+    scan
+}
+
+/// Returns bounds for as many columns of the key as possible.
+fn of_columns(environment: &Environment<'_>, scan: &Scan, conditions: &[&Expr]) -> Vec<Bounds> {
+    let (mut all, mut ranges) = (Vec::new(), 1);
+    for at in scan.boundable_columns() {
+        let column = KeyColumn::new(environment, &scan.source, at);
+        let Some(bounds) = column.all(conditions.iter().copied()) else { break };
+        let (is_last, count) = (bounds.singles().is_none(), range_count(&bounds));
+        // The primary key at the end of an entry must not turn a scan that runs once into a lookup.
+        let adds_lookup = all.len() >= scan.key_columns().len()
+            && (bounds.has_subquery() || !bounds.is_constant() && are_known(&all));
+        if adds_lookup || ranges > 1 && count > 1 && ranges * count > RANGES_MAX {
+            break;
+        }
+        ranges *= count;
+        all.push(bounds);
+        if is_last {
+            break;
+        }
+    }
+    all
+}
+
+/// Returns bounds for each alternative of the condition at a position, if they select less than those of the scan.
+fn branches(
+    environment: &Environment<'_>,
+    scan: &Scan,
+    conditions: &[&Expr],
+    at: usize,
+) -> Option<Vec<Vec<Bounds>>> {
+    let Expr::Or(_) = conditions[at] else { return None };
+    let read = conditions[at].slots();
+    let columns = scan.boundable_columns().filter(|it| read.contains(&(scan.source.first + it)));
+    if columns.count() < 2 {
+        return None;
+    }
+    let alternatives = alternatives(conditions[at]);
+    let (mut branches, mut ranges, limit) = (Vec::new(), 0, RANGES_MAX.max(alternatives.len()));
+    for parts in alternatives {
+        let all = [&conditions[..at], &conditions[at + 1..], &parts].concat();
+        let bounds = of_columns(environment, scan, &all);
+        ranges += product(&bounds);
+        if bounds.is_empty() || !are_known(&bounds) || ranges > limit {
+            return None;
+        }
+        branches.push(bounds);
+    }
+    let is_deeper = branches.iter().any(|it| it.len() > scan.bounds.len());
+    (is_deeper || ranges < product(&scan.bounds)).then_some(branches)
+}
+
+/// Splits a condition at `OR`, and each `AND` at its first `OR`. Returns the conjuncts of each alternative.
+fn alternatives(condition: &Expr) -> Vec<Vec<&Expr>> {
+    match condition {
+        Expr::Or(parts) => parts.iter().flat_map(alternatives).collect(),
+        Expr::And(parts) => {
+            let mut common: Vec<&Expr> = parts.iter().collect();
+            let Some(at) = parts.iter().position(|it| matches!(it, Expr::Or(_))) else {
+                return vec![common];
+            };
+            let inner = alternatives(common.remove(at));
+            if inner.len().saturating_mul(common.len()) > RANGES_MAX {
+                return vec![parts.iter().collect()];
+            }
+            inner.into_iter().map(|own| [&common[..], &own].concat()).collect()
+        }
+        other => vec![vec![other]],
+    }
+}
+
+/// Whether bounds need neither another row nor a query.
+pub(super) fn are_known(bounds: &[Bounds]) -> bool {
+    bounds.iter().all(|it| it.is_constant() && !it.has_subquery())
+}
+
+fn product(bounds: &[Bounds]) -> usize {
+    bounds.iter().map(range_count).product()
+}
+
+/// Returns an upper bound of the number of ranges.
+fn range_count(bounds: &Bounds) -> usize {
+    match bounds {
+        Bounds::All(parts) => 1 + parts.iter().map(|it| range_count(it) - 1).sum::<usize>(),
+        Bounds::Any(parts) => parts.iter().map(range_count).sum(),
+        Bounds::Except(excluded) => 1 + excluded.points().unwrap_or(0),
+        Bounds::Among(_) => RANGES_MAX,
+        _ => 1,
+    }
+}

@@ -1,0 +1,210 @@
+//! The plan for the rows of one relation of a join. One that runs for each row of others is either read once into a hash
+//! table, or begins with lookups that may give way to such a table.
+
+use super::{Join, Relation, Unplanned};
+use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
+use crate::planner::Environment;
+use crate::planner::access::{self, Wanted, is_given};
+use crate::planner::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
+use crate::planner::semijoin::Selected;
+use crate::syntax::ast::Comparison;
+
+/// A derived table gets lookups if this many of them cost less than reading it.
+const LOOKUPS_MIN: f64 = 3.0;
+
+/// The conditions that are checked on the rows of a relation.
+struct Conditions {
+    all: Vec<Expr>,
+    /// The slots of the relation.
+    own: Vec<Slot>,
+}
+
+impl Relation {
+    /// Returns its plan, and whether the rows have the wanted order.
+    pub(super) fn plan(
+        self,
+        environment: &Environment<'_>,
+        conditions: Vec<Expr>,
+        wanted: Wanted<'_>,
+        is_repeated: bool,
+    ) -> (Plan, bool) {
+        let conditions = Conditions { all: conditions, own: self.slots() };
+        let is_repeated = is_repeated || !conditions.all.iter().all(|it| conditions.is_local(it));
+        match self {
+            Relation::Optional(join) => (optional(environment, join, conditions), false),
+            Relation::Derived { query, outer, .. } => {
+                (derived(environment, query, outer, conditions, is_repeated), false)
+            }
+            Relation::Table(source) => table(environment, &source, conditions, wanted, is_repeated),
+        }
+    }
+}
+
+impl Conditions {
+    fn is_local(&self, condition: &Expr) -> bool {
+        condition.slots().iter().all(|it| self.own.contains(it))
+    }
+
+    /// Returns a hash operator whose keys are the equalities with other relations.
+    fn hash(&self) -> Hash {
+        let (build, probe) = self.all.iter().filter_map(|it| hash_key(it, &self.own)).unzip();
+        Hash { build, probe, kept: self.own.clone(), outer: Vec::new(), lookup: None, rows: 0 }
+    }
+
+    /// Takes those that can be checked before the rows enter a hash table.
+    fn take_local(&mut self) -> Vec<Expr> {
+        let all = std::mem::take(&mut self.all).into_iter();
+        let (local, others) = all.partition(|it| self.is_local(it) && !it.is_volatile());
+        self.all = others;
+        local
+    }
+}
+
+fn optional(environment: &Environment<'_>, join: Join, conditions: Conditions) -> Plan {
+    let is_stable = !join.conditions.iter().chain(&conditions.all).any(Expr::is_volatile);
+    // In an anti-join, the first partner rejects the row as well as all of them do.
+    let plan = if is_stable && conditions.all.iter().any(|it| join.fails_with_partner(it)) {
+        let (plan, _) = join.plan(environment, Wanted::ANY_ONE, true);
+        plan.then(Operator::Limit { offset: 0, count: 1 })
+    } else {
+        join.plan(environment, Wanted::default(), true).0
+    };
+    plan.then(Operator::OrNulls(conditions.own)).filter(conditions.all)
+}
+
+fn derived(
+    environment: &Environment<'_>,
+    mut query: Box<dyn Unplanned>,
+    outer: Vec<Slot>,
+    mut conditions: Conditions,
+    is_repeated: bool,
+) -> Plan {
+    let all = std::mem::take(&mut conditions.all).into_iter();
+    conditions.all = all
+        .filter_map(|it| if conditions.is_local(&it) { query.take(it) } else { Some(it) })
+        .collect();
+    if !is_repeated {
+        return query.plan(environment).filter(conditions.all);
+    }
+    let local = conditions.take_local();
+    let lookup = outer.is_empty().then(|| keyed(environment, &*query, &conditions)).flatten();
+    let (whole, mut hash) = (query.plan(environment), Hash { outer, ..conditions.hash() });
+    let cost = |plan: &Plan| {
+        let scan = plan.first_scan()?;
+        Some(Estimator::of(environment, &scan.source)?.cost(scan, false, || 1.0))
+    };
+    if let Some(lookup) = lookup
+        && let Some((each, all)) = cost(&lookup).zip(cost(&whole))
+        && LOOKUPS_MIN * each < all
+    {
+        (hash.lookup, hash.rows) = (Some(Box::new(lookup.filter(local.clone()))), in_rows(all));
+    }
+    whole.filter(local).then(Operator::Hash(hash)).filter(conditions.all)
+}
+
+/// Plans a derived table for the keys of one outer row, if an index leads to its rows.
+fn keyed(
+    environment: &Environment<'_>,
+    query: &dyn Unplanned,
+    conditions: &Conditions,
+) -> Option<Plan> {
+    let is_key = |it: &&Expr| hash_key(it, &conditions.own).is_some();
+    let keys: Vec<&Expr> = conditions.all.iter().filter(is_key).collect();
+    // A serializable transaction never changes to a hash table.
+    let mut query = (environment.can_reverse && !keys.is_empty()).then(|| query.copy())??;
+    let taken = keys.into_iter().filter(|it| query.take(Expr::clone(it)).is_none()).count();
+    (taken > 0).then(|| query.plan(environment)).filter(Plan::begins_with_lookups)
+}
+
+fn table(
+    environment: &Environment<'_>,
+    source: &TableRef,
+    mut conditions: Conditions,
+    wanted: Wanted<'_>,
+    is_repeated: bool,
+) -> (Plan, bool) {
+    let usable: Vec<&Expr> = conditions.all.iter().collect();
+    // A hash table takes all rows, whatever the limit is.
+    let is_unlimited = is_repeated && wanted.order.is_empty();
+    let asked = if is_unlimited { Wanted::default() } else { wanted };
+    let (mut scan, mut is_ordered) = access::choose(environment, source, &usable, asked);
+    let input = if let Some(scans) = access::merged(environment, &scan, &usable) {
+        is_ordered = false;
+        Plan::Merge(scans)
+    } else if scan.bounds.iter().all(Bounds::is_constant) {
+        let exact = access::index_only(environment, &scan, &usable).unwrap_or_default();
+        let numbered = conditions.all.into_iter().enumerate();
+        conditions.all = numbered.filter(|it| !exact.contains(&it.0)).map(|it| it.1).collect();
+        Plan::Scan(scan)
+    } else {
+        if is_unlimited {
+            scan.expected = wanted.limit;
+        }
+        if !wanted.order.is_empty() || conditions.hash().build.is_empty() {
+            return (Plan::Scan(scan).filter(conditions.all), is_ordered);
+        }
+        return (adaptive(environment, scan, conditions, wanted), false);
+    };
+    if !is_repeated {
+        return (input.filter(conditions.all), is_ordered);
+    }
+    let (mut input, hash) = (input.filter(conditions.take_local()), conditions.hash());
+    if wanted.is_any_one && hash.build.len() == conditions.all.len() {
+        let selected = Selected::all(source);
+        input = selected.distinct_by(environment, &hash.build).without_repeats(input);
+    }
+    (input.then(Operator::Hash(hash)).filter(conditions.all), is_ordered)
+}
+
+/// Returns lookups in a table that give way to a hash table. With statistics, that holds only the rows that can matter.
+fn adaptive(
+    environment: &Environment<'_>,
+    lookup: Scan,
+    conditions: Conditions,
+    wanted: Wanted<'_>,
+) -> Plan {
+    let (source, mut hash) = (&lookup.source, conditions.hash());
+    let mut selected = Selected::all(source);
+    // Without them, only the number of rows that it produces bounds an attempt to read the table.
+    if Estimator::of(environment, source).is_some() && !source.is_locking {
+        let is_early = |it: &&Expr| conditions.is_local(it) && cannot_fail(it);
+        selected.conditions = conditions.all.iter().filter(is_early).cloned().collect();
+        if wanted.is_any_one && selected.conditions.len() + hash.build.len() == conditions.all.len()
+        {
+            selected = selected.distinct_by(environment, &hash.build);
+        }
+    }
+    hash.rows = selected.estimate(environment).map_or(0, |it| in_rows(it.cost));
+    let whole = selected.plan(environment);
+    hash.lookup = Some(Box::new(Plan::Scan(lookup)));
+    whole.then(Operator::Hash(hash)).filter(conditions.all)
+}
+
+/// Converts a cost to the number of rows that a scan returns for it.
+fn in_rows(cost: f64) -> usize {
+    (cost / (SCANNED_ROW + RETURNED_ROW)) as usize
+}
+
+/// Whether a condition has neither errors nor warnings, so that it can be checked on rows that no lookup would reach.
+fn cannot_fail(condition: &Expr) -> bool {
+    let is_harmless = match condition {
+        Expr::Field(_) | Expr::And(_) | Expr::Or(_) | Expr::Compare(..) | Expr::In(..) => true,
+        Expr::Call(function, ..) => matches!(function.name(), "not" | "isnull" | "like"),
+        other => is_given(other),
+    };
+    is_harmless && condition.children().iter().all(cannot_fail)
+}
+
+/// Splits an equality into a side that reads only `own` slots, and a side that reads only others.
+fn hash_key(condition: &Expr, own: &[Slot]) -> Option<(Expr, Expr)> {
+    let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
+    let reads = |expr: &Expr, is_own: bool| {
+        let slots = expr.slots();
+        !slots.is_empty() && slots.iter().all(|it| own.contains(it) == is_own)
+    };
+    let [a, b] = &**pair;
+    let (build, probe) =
+        [(a, b), (b, a)].into_iter().find(|it| reads(it.0, true) && reads(it.1, false))?;
+    (a.ty().has_keys_of(&b.ty()) && !condition.is_volatile())
+        .then(|| (build.clone(), probe.clone()))
+}

@@ -1,0 +1,73 @@
+//! Conditions in the form in which keys apply: without constant parts, and with `NOT` only before a single test.
+//!
+//! Programs build such conditions from optional filters, as in `? IS NULL OR id = ?`, and write `1 = 0` for an empty list.
+//! A row passes only if a condition is true, so null counts as false here.
+
+use super::folding;
+use super::operand::call;
+use crate::plan::Expr;
+use crate::syntax::ast::Comparison;
+
+/// Returns conditions that the same rows satisfy. If no row can, the result is a single `FALSE`.
+pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
+    match connected(conditions, false, false) {
+        Expr::Boolean(true) => Vec::new(),
+        other => other.into_conjuncts(),
+    }
+}
+
+pub(super) fn is_false(condition: &Expr) -> bool {
+    matches!(condition, Expr::Boolean(false))
+}
+
+/// Simplifies a condition, or its negation.
+fn simplified(condition: Expr, is_negated: bool) -> Expr {
+    if let Some(value) = folding::value(&condition) {
+        return Expr::Boolean(value.truth() == Some(!is_negated));
+    }
+    let is_flag = |it: &Expr| it.as_slot().is_some() && it.ty().is_integer();
+    match condition {
+        Expr::And(parts) => connected(parts, is_negated, is_negated),
+        Expr::Or(parts) => connected(parts, !is_negated, is_negated),
+        Expr::Compare(comparison, pair) if is_negated => Expr::Compare(comparison.negated(), pair),
+        Expr::Call(function, mut operand, _) if function.name() == "not" => {
+            simplified(operand.remove(0), !is_negated)
+        }
+        Expr::Call(function, mut operand, _)
+            if matches!(function.name(), "istrue" | "isfalse")
+                && !is_negated
+                && is_flag(&operand[0]) =>
+        {
+            simplified(operand.remove(0), function.name() == "isfalse")
+        }
+        flag if is_flag(&flag) => Expr::Compare(
+            if is_negated { Comparison::Eq } else { Comparison::Ne },
+            Box::new([flag, Expr::Constant(0.into())]),
+        ),
+        other if is_negated => call("not", vec![other]).expect("NOT takes any condition"),
+        other => other,
+    }
+}
+
+/// Simplifies some parts, or their negations, and connects them by `OR` if `decisive` is true and by `AND` otherwise.
+fn connected(parts: Vec<Expr>, decisive: bool, is_negated: bool) -> Expr {
+    let mut kept = Vec::with_capacity(parts.len());
+    for part in parts {
+        match simplified(part, is_negated) {
+            Expr::Boolean(truth) if truth != decisive => {}
+            // The parts before it are still evaluated for their effects.
+            Expr::Boolean(_) if !kept.iter().any(Expr::is_volatile) => {
+                return Expr::Boolean(decisive);
+            }
+            Expr::Or(inner) if decisive => kept.extend(inner),
+            Expr::And(inner) if !decisive => kept.extend(inner),
+            other => kept.push(other),
+        }
+    }
+    match kept.len() {
+        0 => Expr::Boolean(!decisive),
+        1 => kept.remove(0),
+        _ if decisive => Expr::Or(kept),
+        _ => Expr::And(kept),
+    }
+}

@@ -1,0 +1,201 @@
+//! The rows that the later stages of a `SELECT` need from its join. Often a key leads to a few that are enough.
+
+use std::cmp::Ordering;
+
+use super::{Slice, Stages, treats_equal_values_alike};
+use crate::function::aggregate::Aggregate;
+use crate::plan::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey, slots_of};
+use crate::planner::Environment;
+use crate::planner::access::{Representatives, Wanted};
+use crate::planner::cost::Estimator;
+use crate::planner::join::{Join, Relation};
+use crate::planner::operand::call;
+use crate::syntax::ast::SetOperator;
+
+/// Maximum number of `MIN` and `MAX` of a query that are each read from a key.
+const EXTREMES_MAX: usize = 16;
+
+/// Maximum share of a table's rows that the server sorts, so that the stores need not read the others.
+const TIES_SHARE_MAX: f64 = 0.125;
+
+impl Stages {
+    /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
+    /// arrive together.
+    pub(super) fn input(&mut self, environment: &Environment<'_>) -> (Plan, bool) {
+        let mut join = std::mem::take(&mut self.join);
+        if self.locked.is_none() {
+            join.adapt(environment, self.read_slots());
+            if let Some(plan) = self.leaping(environment, &join) {
+                return (plan, false);
+            }
+        }
+        if !self.is_grouped && self.windows.is_empty() {
+            let are_all_kept = self.having.is_empty() && !self.is_distinct && !self.skips_locked;
+            let plan = sorted_input(environment, join, &mut self.order, self.slice, are_all_kept);
+            return (plan, false);
+        }
+        if let Some((order, limit)) = self.order_of_groups().zip(self.slice.end()) {
+            // A group ends when the next one begins.
+            let wanted = Wanted::first(&order, Some(limit.saturating_add(1)));
+            let (plan, is_sorted) = join.plan(environment, wanted, false);
+            if is_sorted {
+                self.order.clear();
+            }
+            return (plan, is_sorted);
+        }
+        let is_count = |it: &AggregateCall| it.function == Aggregate::Count;
+        if self.is_grouped && self.group.is_empty() && self.aggregates.iter().all(is_count) {
+            join.ignore_orders();
+        }
+        let is_single = self.group.is_empty() && !self.skips_locked;
+        let ends = is_single.then(|| extreme_rows(environment, &join, &self.aggregates)).flatten();
+        (ends.unwrap_or_else(|| join.plan(environment, Wanted::default(), false).0), false)
+    }
+
+    /// Returns the slots that the stages after the join read, each as often as they do.
+    fn read_slots(&self) -> Vec<Slot> {
+        self.exprs().flat_map(Expr::slots).chain(slots_of(&self.outputs)).collect()
+    }
+
+    /// Plans a loose scan of its one table, if that pays.
+    fn leaping(&self, environment: &Environment<'_>, join: &Join) -> Option<Plan> {
+        let [Relation::Table(table)] = &join.relations[..] else { return None };
+        let wanted = self.representatives()?;
+        let is_known = |it: &Slot| wanted.columns.contains(it) || wanted.extreme == Some(*it);
+        let is_of_group = |it: &Expr| treats_equal_values_alike(it) && !it.is_volatile();
+        if !self.read_slots().iter().filter(|it| table.columns().contains(it)).all(is_known)
+            || !join.conditions.iter().all(is_of_group)
+            || join.is_empty()
+        {
+            return None;
+        }
+        let scan = wanted.scan(environment, table, &join.conditions.iter().collect::<Vec<_>>())?;
+        Some(Plan::Scan(scan).filter(join.conditions.clone()))
+    }
+
+    /// Returns the rows that give the same result as all rows, if it ignores repeated values.
+    fn representatives(&self) -> Option<Representatives> {
+        let slots = |exprs: &[Expr]| exprs.iter().map(Expr::as_slot).collect::<Option<Vec<_>>>();
+        let mut wanted =
+            Representatives { columns: slots(&self.group)?, extreme: None, needs_greatest: false };
+        if !self.is_grouped {
+            let is_plain = self.computed.is_empty() && self.having.is_empty();
+            wanted.columns = slots_of(&self.outputs);
+            return (self.is_distinct && is_plain && self.windows.is_empty()).then_some(wanted);
+        }
+        for AggregateCall { function, arguments, is_distinct, .. } in &self.aggregates {
+            match (function, &slots(arguments)?[..]) {
+                (Aggregate::Extreme(end), [slot])
+                    if wanted.extreme.is_none_or(|it| it == *slot) =>
+                {
+                    wanted.extreme = Some(*slot);
+                    wanted.needs_greatest |= *end == Ordering::Greater;
+                }
+                (Aggregate::Count, slots) if *is_distinct => wanted.columns.extend(slots),
+                _ => return None,
+            }
+        }
+        (self.rollup.is_none() && !wanted.columns.is_empty()).then_some(wanted)
+    }
+
+    /// Returns an order of the input in which the first rows make the first groups of the result.
+    fn order_of_groups(&self) -> Option<Vec<SortKey>> {
+        let is_plain = self.rollup.is_none() && self.having.is_empty() && self.windows.is_empty();
+        let slots = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
+        let is_key = |it: &SortKey| it.expr.as_slot().is_some_and(|slot| slots.contains(&slot));
+        if !is_plain || slots.is_empty() || !self.order.iter().all(is_key) {
+            return None;
+        }
+        let is_descending = self.order.last().is_some_and(|it| it.is_descending);
+        let is_sorted =
+            |key: &&Expr| self.order.iter().any(|it| it.expr.as_slot() == key.as_slot());
+        let others = self.group.iter().filter(|it| !is_sorted(it));
+        let others = others.map(|it| SortKey { expr: it.clone(), is_descending });
+        Some(self.order.iter().cloned().chain(others).collect())
+    }
+}
+
+/// Plans a join, and clears `order` if its rows are sorted already. `are_all_kept` says that each of them becomes a row
+/// of the result, from which the slice is taken.
+pub(in crate::planner) fn sorted_input(
+    environment: &Environment<'_>,
+    join: Join,
+    order: &mut Vec<SortKey>,
+    slice: Slice,
+    are_all_kept: bool,
+) -> Plan {
+    let count = slice.end().filter(|_| are_all_kept);
+    let is_any_one = order.is_empty() && count == Some(1);
+    let copy =
+        count.filter(|it| *it > 0 && order.len() > 1).and_then(|it| Some((join.copy()?, it)));
+    let (plan, is_ordered) =
+        join.plan(environment, Wanted { order, limit: slice.end(), is_any_one }, false);
+    if is_ordered {
+        order.clear();
+        return plan;
+    }
+    copy.and_then(|(join, count)| first_rows(environment, join, &order[0], count)).unwrap_or(plan)
+}
+
+/// Plans the rows that can be among the first ones of an order, if a key gives only its first column.
+fn first_rows(
+    environment: &Environment<'_>,
+    mut join: Join,
+    first: &SortKey,
+    count: usize,
+) -> Option<Plan> {
+    let slot = first.expr.as_slot()?;
+    let source = join.tables().into_iter().find(|it| it.columns().contains(&slot))?.clone();
+    let at = slot - source.first;
+    source.table.keys().find(|(_, columns, _)| columns.contains(&at))?;
+    // Nulls come first in an ascending order.
+    let estimator = Estimator::of(environment, &source)?;
+    let ties = estimator.ties(at, !first.is_descending);
+    if ties > TIES_SHARE_MAX * estimator.rows() {
+        return None;
+    }
+    let limit = Some(count.saturating_add(ties as usize + 1));
+    let (plan, is_ordered) =
+        join.plan(environment, Wanted::first(std::slice::from_ref(first), limit), false);
+    // Where a condition fixes the column, all rows tie, and the stores had better sort them.
+    let is_fixed = |scan: &Scan| {
+        let mut bounds = scan.boundable_columns().zip(&scan.bounds);
+        bounds.any(|(column, bounds)| column == at && bounds.singles() == Some(1))
+    };
+    (is_ordered && !plan.first_scan().is_none_or(is_fixed))
+        .then(|| plan.then(Operator::LimitWithTies { count, slot }))
+}
+
+/// Plans the input of aggregates that are all `MIN` and `MAX` of keys, which need only one row each.
+fn extreme_rows(
+    environment: &Environment<'_>,
+    join: &Join,
+    calls: &[AggregateCall],
+) -> Option<Plan> {
+    let both = |left, right| Plan::Set {
+        operator: SetOperator::Union,
+        left: Box::new(left),
+        right: Box::new(right),
+        slots: Vec::new(),
+    };
+    let ends = calls.iter().map(|it| extreme_row(environment, join, it));
+    let ends = (calls.len() <= EXTREMES_MAX).then(|| ends.collect::<Option<Vec<_>>>())??;
+    ends.into_iter().reduce(both)
+}
+
+/// Plans the row that has the result of `MIN` or `MAX`, if a key leads to it.
+fn extreme_row(
+    environment: &Environment<'_>,
+    join: &Join,
+    aggregate: &AggregateCall,
+) -> Option<Plan> {
+    let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
+        (&aggregate.function, &aggregate.arguments[..], join.copy())
+    else {
+        return None;
+    };
+    join.conditions.push(call("not", vec![call("isnull", vec![column.clone()]).ok()?]).ok()?);
+    let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
+    let (plan, is_ordered) = join.plan(environment, Wanted::first(&order, Some(1)), false);
+    is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 }))
+}
