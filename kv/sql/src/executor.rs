@@ -26,6 +26,7 @@ mod operator;
 mod program;
 mod scan;
 mod sort;
+mod subquery;
 mod window;
 mod write;
 

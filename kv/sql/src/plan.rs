@@ -221,6 +221,12 @@ impl TableRef {
         self.first..self.key_slot()
     }
 
+    /// Whether some slots include those of its primary key.
+    pub(crate) fn is_identified_by(&self, slots: &[Slot]) -> bool {
+        let key = &self.table.primary_key;
+        !key.is_empty() && key.iter().all(|at| slots.contains(&(self.first + at)))
+    }
+
     pub(crate) fn key_slot(&self) -> Slot {
         self.first + self.table.columns.len()
     }

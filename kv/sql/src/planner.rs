@@ -18,6 +18,7 @@ mod pattern;
 mod quotient;
 mod reuse;
 mod scope;
+mod selected;
 mod semijoin;
 mod simplify;
 mod stages;

@@ -194,7 +194,7 @@ fn describe(bounds: &Bounds, column: &str) -> String {
         Bounds::Null => format!("{column} is null"),
         Bounds::Compare(comparison, value) => format!("{column} {} {value}", comparison.symbol()),
         Bounds::Prefix(prefix) => format!("{column} begins with {}", quote(prefix)),
-        Bounds::Among(_) => format!("{column} in a subquery"),
+        Bounds::Among(..) => format!("{column} in a subquery"),
         Bounds::Except(excluded) => format!("not {}", describe(excluded, column)),
         Bounds::All(parts) => joined(parts, " and "),
         Bounds::Any(parts) => format!("({})", joined(parts, " or ")),

@@ -1,18 +1,17 @@
-//! Rows that are read once and used many times: the inner sides of joins, and subqueries.
+//! Rows that are read once and used many times: the inner sides of joins, and those of [subqueries](super::subquery).
 
+use std::cell::OnceCell;
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::ptr;
 use std::rc::Rc;
 
-use expr::connect;
-
 use super::memory::Reservation;
 use super::{Consumer, Executor};
 use crate::codec::key;
-use crate::datum::{Type, Value};
-use crate::error::{Kind, Result, bail};
-use crate::plan::{Expr, Hash, Plan, Slot, Subquery, Test, slots_of};
-use crate::syntax::ast::Comparison;
+use crate::datum::Value;
+use crate::error::{Kind, Result};
+use crate::plan::{Expr, Hash, Plan, Slot};
 
 /// The number of scanned rows that cost about as much as one index lookup.
 const ROWS_PER_LOOKUP: usize = 32;
@@ -33,15 +32,39 @@ pub(super) struct Spent {
 /// Rows by their keys. Those with a null in the key are under `None`.
 pub(super) struct HashTable {
     rows: HashMap<Option<Vec<u8>>, Vec<Vec<Value>>>,
-    len: usize,
+    pub(super) len: usize,
+    /// The positions of its rows in the order of their first values, if it has no keys.
+    order: OnceCell<Vec<usize>>,
     /// The values of the outer slots for which it was built.
     outer: Vec<Value>,
     memory: Reservation,
 }
 
 impl HashTable {
-    fn get(&self, key: Option<Vec<u8>>) -> &[Vec<Value>] {
+    pub(super) fn get(&self, key: Option<Vec<u8>>) -> &[Vec<Value>] {
         self.rows.get(&key).map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Vec<Value>> {
+        self.rows.values().flatten()
+    }
+
+    /// Returns the rows of a table without keys that decide every comparison of a value with any of its first values:
+    /// a null, the least, the greatest, and the first that is not less than the value.
+    pub(super) fn deciding(&self, value: &Value) -> impl Iterator<Item = &Vec<Value>> {
+        let rows = self.get(Some(Vec::new()));
+        let order = self.order.get_or_init(|| {
+            let mut order: Vec<usize> = (0..rows.len()).collect();
+            order.sort_by(|a, b| {
+                let (a, b) = (&rows[*a][0], &rows[*b][0]);
+                a.compare(b).unwrap_or_else(|| b.is_null().cmp(&a.is_null()))
+            });
+            order
+        });
+        let least = order.partition_point(|at| rows[*at][0].is_null());
+        let is_less = |at: &usize| rows[*at][0].compare(value).is_none_or(Ordering::is_lt);
+        let places = [0, least, order.len().saturating_sub(1), order.partition_point(is_less)];
+        places.into_iter().filter_map(|it| Some(&rows[*order.get(it)?]))
     }
 }
 
@@ -75,6 +98,13 @@ impl<'a> Executor<'a> {
             self.lookups.entry(input).or_default().now += self.scanned - before;
         }
         Ok(wants_more)
+    }
+
+    /// Accounts for a lookup in place of a plan, and returns the number of those so far.
+    pub(super) fn count_lookup(&mut self, plan: &Plan) -> usize {
+        let spent = self.lookups.entry(plan).or_default();
+        spent.now += ROWS_PER_LOOKUP;
+        spent.now / ROWS_PER_LOOKUP
     }
 
     /// Adds the pairs and the keys that were fetched for an operator to the cost of its lookups.
@@ -116,97 +146,12 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Returns the values of a subquery with one column that is compared with a key.
-    pub(super) fn values_of(&mut self, subquery: &Subquery, ty: &Type) -> Result<Vec<Value>> {
-        let table = self.rows_of(subquery, ty.has_keys_of(&subquery.query.fields[0].ty))?;
-        let values = table.rows.values().flatten().map(|row| row[0].clone());
-        Ok(values.collect())
-    }
-
-    /// Returns the rows of a subquery, under their values if it `is_keyed`.
-    fn rows_of(
-        &mut self,
-        Subquery { query, test, outer, is_volatile, .. }: &Subquery,
-        is_keyed: bool,
-    ) -> Result<Rc<HashTable>> {
-        if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
-            return Ok(table);
-        }
-        let keys: Vec<Expr> =
-            query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
-        let limit = match test {
-            Test::Exists => 1,
-            Test::Scalar => 2,
-            Test::Any(_) => usize::MAX,
-        };
-        self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)
-    }
-
-    /// Returns the value of a subquery, whose rows may be compared with `row`.
-    pub(super) fn test(
-        &mut self,
-        subquery @ Subquery { query, test, .. }: &Subquery,
-        row: &[Expr],
-    ) -> Result<Value> {
-        if let Some(value) = self.test_by_probes(subquery, row)? {
-            return Ok(value);
-        }
-        let is_keyed = *test == Test::Any(Comparison::Eq)
-            && row.iter().zip(&query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty));
-        let table = self.rows_of(subquery, is_keyed)?;
-        let mut all = table.rows.values().flatten();
-        let comparison = match test {
-            Test::Exists => return Ok((table.len > 0).into()),
-            Test::Scalar if table.len > 1 => {
-                bail!(SubqueryRows, "Subquery returns more than 1 row")
-            }
-            Test::Scalar => return Ok(all.next().map(|row| row[0].clone()).into()),
-            Test::Any(comparison) => comparison,
-        };
-        let row = self.eval_all(row)?;
-        let holds = |other: &Vec<Value>| {
-            connect(
-                row.iter().zip(other).map(|(a, b)| Ok(a.compare(b).map(|it| comparison.holds(it)))),
-                false,
-            )
-        };
-        match hash_key(&row).filter(|_| is_keyed) {
-            None => self.work(table.len).and_then(|()| connect(all.map(holds), true)),
-            key => connect(table.get(key).iter().chain(table.get(None)).map(holds), true),
-        }
-        .map(Value::from)
-    }
-
-    /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery.
-    fn test_by_probes(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Option<Value>> {
-        let (Some(probes), [Expr::Field(operand)]) = (&subquery.probes, row) else {
-            return Ok(None);
-        };
-        let plan = ptr::from_ref(&subquery.query.plan);
-        if self.tables.contains_key(&plan)
-            || probes.equal.outer != [operand.slot]
-            || self.slots[operand.slot].is_null()
-        {
-            return Ok(None);
-        }
-        let spent = self.lookups.entry(plan).or_default();
-        spent.now += ROWS_PER_LOOKUP;
-        if spent.now > ROWS_PER_LOOKUP * probes.count_max {
-            return Ok(None);
-        }
-        if self.rows_of(&probes.equal, false)?.len > 0 {
-            return Ok(Some(true.into()));
-        }
-        let nulls = probes.null.as_ref().map(|it| self.rows_of(it, false)).transpose()?;
-        Ok(Some(nulls.is_none_or(|it| it.len == 0).then_some(false).into()))
-    }
-
-    fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {
+    pub(super) fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {
         self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
     }
 
     /// Reads and caches at most `limit` rows of a plan.
-    fn build(
+    pub(super) fn build(
         &mut self,
         plan: &Plan,
         keys: &[Expr],
@@ -218,6 +163,7 @@ impl<'a> Executor<'a> {
         let mut table = HashTable {
             rows: HashMap::new(),
             len: 0,
+            order: OnceCell::new(),
             outer: self.save(outer),
             memory: self.memory.sibling(),
         };
@@ -233,6 +179,6 @@ impl<'a> Executor<'a> {
     }
 }
 
-fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
+pub(super) fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
     (!values.iter().any(Value::is_null)).then(|| key::transient(values))
 }

@@ -190,7 +190,7 @@ impl<'a> Executor<'a> {
             let Column { ty, is_not_null, .. } = &table.columns[at];
             let column = bounds.ranges(ty, &mut |simple| match simple {
                 Bounds::Compare(_, value) => Ok(vec![self.eval(value)?]),
-                Bounds::Among(subquery) => self.values_of(subquery, ty),
+                Bounds::Among(subquery, at) => self.values_of(subquery, *at, ty),
                 _ => Ok(Vec::new()),
             })?;
             let under = |point: &KeyRange, own: &KeyRange| match scan.branches.is_empty() {

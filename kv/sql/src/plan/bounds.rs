@@ -19,8 +19,8 @@ pub(crate) enum Bounds {
     Null,
     Compare(Comparison, Expr),
     Prefix(String),
-    /// The column has one of the values of a subquery, which reads no outer slot.
-    Among(Arc<Subquery>),
+    /// The column has one of the values of a subquery, which reads no outer slot, in the column at a position.
+    Among(Arc<Subquery>, usize),
     /// The column is not null, and has none of some constant values.
     Except(Box<Bounds>),
     All(Vec<Bounds>),
@@ -33,7 +33,7 @@ impl Bounds {
         match self {
             Bounds::Compare(Comparison::Eq, _) => Some(1),
             // A single point would be a promise.
-            Bounds::Among(subquery) => {
+            Bounds::Among(subquery, _) => {
                 Some(subquery.estimate.map_or(SUBQUERY_ROWS, |it| (it.rows as usize).max(2)))
             }
             Bounds::All(parts) => parts.iter().filter_map(Bounds::points).min(),
@@ -58,13 +58,13 @@ impl Bounds {
     }
 
     pub(crate) fn has_subquery(&self) -> bool {
-        self.has(&|it| matches!(it, Bounds::Among(_)))
+        self.has(&|it| matches!(it, Bounds::Among(..)))
     }
 
     /// Returns the cost of its subqueries, as far as it is known.
     pub(crate) fn subquery_cost(&self) -> f64 {
         match self {
-            Bounds::Among(subquery) => subquery.estimate.map_or(0.0, |it| it.cost),
+            Bounds::Among(subquery, _) => subquery.estimate.map_or(0.0, |it| it.cost),
             Bounds::All(parts) | Bounds::Any(parts) => {
                 parts.iter().map(Bounds::subquery_cost).sum()
             }
@@ -111,7 +111,7 @@ impl Bounds {
             Bounds::Compare(comparison, _) => {
                 values(self)?.iter().filter_map(|it| compared(*comparison, it, ty)).collect()
             }
-            Bounds::Among(_) => range::union(
+            Bounds::Among(..) => range::union(
                 values(self)?.iter().filter_map(|it| compared(Comparison::Eq, it, ty)).collect(),
             ),
         })

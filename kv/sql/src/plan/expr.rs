@@ -44,7 +44,7 @@ pub(crate) struct Subquery {
     pub(crate) estimate: Option<Estimate>,
     /// Lookups that may answer `IN` for a few rows.
     pub(crate) probes: Option<Box<Probes>>,
-    /// An outer column of `EXISTS`, which holds only if that has a value of this subquery.
+    /// If it is correlated: an outer column, and a subquery with all values of that for which it can hold.
     pub(crate) keys: Option<(Slot, Arc<Subquery>)>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) struct Estimate {
 /// Subqueries that tell whether that of `IN` has a row with the operand's value, and one with null.
 #[derive(Debug)]
 pub(crate) struct Probes {
-    /// Its one outer slot is the operand.
+    pub(crate) operand: Slot,
     pub(crate) equal: Subquery,
     /// `None` if the column is never null.
     pub(crate) null: Option<Subquery>,
@@ -87,6 +87,12 @@ impl Subquery {
             probes: None,
             keys: None,
         }
+    }
+
+    /// Whether its rows are found by a hash of the row with which they are compared.
+    pub(crate) fn is_keyed(&self, row: &[Expr]) -> bool {
+        self.test == Test::Any(Comparison::Eq)
+            && row.iter().zip(&self.query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty))
     }
 }
 

@@ -68,7 +68,8 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
     for expr in exprs {
         expr.walk(&mut |part| match part {
             Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => {
-                lookups.extend(subquery.query.plan.lookups())
+                let first = subquery.probes.as_ref().map_or(&**subquery, |it| &it.equal);
+                lookups.extend(first.query.plan.lookups())
             }
             _ => {}
         });

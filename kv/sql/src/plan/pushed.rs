@@ -60,7 +60,10 @@ pub(super) fn push(plan: &mut Plan, operator: &Operator) {
             scan.pushed.reduction = folds.map(|folds| Reduction::Groups(Vec::new(), folds));
         }
         (Operator::Group { keys, aggregates, .. }, plan) => {
-            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable)) {
+            let slots: Vec<Slot> = keys.iter().filter_map(Expr::as_slot).collect();
+            if let Some(scan) = whole_scan(plan).filter(|_| keys.iter().all(is_pushable))
+                && !scan.source.is_identified_by(&slots)
+            {
                 let folds = aggregates.iter().map(fold).collect::<Option<_>>();
                 scan.pushed.reduction = match folds {
                     Some(folds) => Some(Reduction::Groups(keys.clone(), folds)),

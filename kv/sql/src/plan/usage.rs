@@ -131,7 +131,7 @@ impl Usage {
         match bounds {
             Bounds::Null | Bounds::Prefix(_) | Bounds::Except(_) => {}
             Bounds::Compare(_, value) => self.exprs([value]),
-            Bounds::Among(subquery) => self.subquery(subquery),
+            Bounds::Among(subquery, _) => self.subquery(subquery),
             Bounds::All(parts) | Bounds::Any(parts) => parts.iter().for_each(|it| self.bounds(it)),
         }
     }

@@ -224,7 +224,7 @@ impl Planner<'_> {
             &mut self.host(&call.name, &[Clause::Having, Clause::Output])?.clause,
             Clause::Row,
         );
-        let arguments = match (&function, &call.arguments[..]) {
+        let mut arguments = match (&function, &call.arguments[..]) {
             (Aggregate::Sum | Aggregate::Average, [argument]) => {
                 vec![self.number(argument)?]
             }
@@ -259,6 +259,10 @@ impl Planner<'_> {
             },
             _ => return Err(argument_count(&call.name)),
         };
+        // The ends of a `TIMESTAMP` column are found as it is stored, so that a key applies.
+        let stored = stored_timestamp(&arguments[0]).cloned();
+        let stored = stored.filter(|_| matches!(function, Aggregate::Extreme(_)));
+        let is_converted = stored.map(|it| arguments[0] = it).is_some();
         let (mut order, slots): (Vec<_>, _) = (
             self.sort_keys(&call.order)?.into_iter().map(null_as_zero).collect(),
             arguments[0].slots(),
@@ -283,7 +287,7 @@ impl Planner<'_> {
             order,
             result: result.clone(),
         });
-        Ok(Expr::Field(result))
+        if is_converted { self.in_local_time(Expr::Field(result)) } else { Ok(Expr::Field(result)) }
     }
 
     pub(super) fn sort_keys(&mut self, order: &[ast::Order]) -> Result<Vec<SortKey>> {

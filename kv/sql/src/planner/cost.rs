@@ -2,10 +2,12 @@
 //!
 //! Costs are about microseconds of all processes together.
 
-use super::Environment;
+use std::cmp::Ordering;
+
+use super::{Environment, folding};
 use crate::catalog::{Distribution, Statistics, Table};
 use crate::datum::Value;
-use crate::plan::{Bounds, Expr, Scan, TableRef};
+use crate::plan::{Bounds, Expr, Scan, TableRef, has_subquery};
 use crate::syntax::ast::Comparison;
 
 /// A request that is waited for, and one among many in parallel.
@@ -31,6 +33,9 @@ const MISS_CHANCE: f64 = 0.01;
 
 /// The share of rows that satisfy a condition of which nothing is known.
 pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;
+
+/// The share of rows between two unknown values, or beyond the result of a subquery such as the latest time.
+const NARROW_SHARE: f64 = 0.02;
 
 /// A table counts as at least this large. A small one may have grown, and any plan is fast for it otherwise.
 const ROWS_MIN: u64 = 1000;
@@ -157,8 +162,12 @@ impl<'a> Estimator<'a> {
             Bounds::Compare(Comparison::Eq, other) => distribution
                 .share_of_value()
                 .min(self.distribution_of(other).map_or(1.0, |it| 1.0 / it.distinct)),
-            Bounds::Among(_) => distribution.share_of_value() * bounds.points().unwrap_or(1) as f64,
+            Bounds::Among(..) => {
+                distribution.share_of_value() * bounds.points().unwrap_or(1) as f64
+            }
+            Bounds::Compare(_, value) if has_subquery(value) => NARROW_SHARE,
             Bounds::Compare(..) | Bounds::Prefix(_) => UNKNOWN_SHARE,
+            Bounds::All(parts) if is_interval(parts) => NARROW_SHARE,
             Bounds::Except(excluded) => 1.0 - self.guess(distribution, excluded).min(1.0),
             Bounds::All(parts) => parts.iter().map(|it| self.guess(distribution, it)).product(),
             Bounds::Any(parts) => parts.iter().map(|it| self.guess(distribution, it)).sum(),
@@ -171,7 +180,9 @@ impl<'a> Estimator<'a> {
                 self.environment.dependencies.note_value(*at);
                 Some(self.environment.parameters.get(*at)?.clone().with_collation(ty.collation()))
             }
-            Bounds::Compare(_, value) => value.as_constant().cloned(),
+            Bounds::Compare(_, value) => {
+                value.as_constant().cloned().or_else(|| folding::lossy_value(value))
+            }
             _ => None,
         }
     }
@@ -181,6 +192,13 @@ impl<'a> Estimator<'a> {
         let (table, at) = field.origin.as_ref()?;
         self.environment.statistics.get(&table.id)?.columns.get(&table.columns[*at].id)
     }
+}
+
+/// Whether bounds are a lower and an upper one.
+fn is_interval(parts: &[Bounds]) -> bool {
+    let [Bounds::Compare(a, _), Bounds::Compare(b, _)] = parts else { return false };
+    let sides = |ordering| a.holds(ordering) != b.holds(ordering);
+    sides(Ordering::Less) && sides(Ordering::Greater)
 }
 
 fn range_count(scan: &Scan) -> f64 {

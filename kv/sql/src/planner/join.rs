@@ -40,7 +40,7 @@ pub(super) trait Unplanned {
     fn take(&mut self, condition: Expr) -> Option<Expr>;
 
     /// Returns a copy that fills the same slots, if it can have a second plan.
-    fn copy(&self) -> Option<Box<dyn Unplanned>> {
+    fn copy(&self, _: &Environment<'_>) -> Option<Box<dyn Unplanned>> {
         None
     }
 
@@ -50,6 +50,18 @@ pub(super) trait Unplanned {
 
     /// Lets it produce its rows in any order.
     fn ignore_order(&mut self) {}
+
+    /// Lets it leave all columns unfilled but those in some slots.
+    fn keep_columns(&mut self, _: &[Slot]) {}
+
+    /// Returns a plan for the rows that its consumer would like to get, and whether they have the wanted order.
+    fn plan_for(
+        self: Box<Self>,
+        environment: &Environment<'_>,
+        wanted: Wanted<'_>,
+    ) -> (Plan, bool) {
+        (self.plan(environment), wanted.order.is_empty())
+    }
 
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan;
 }
@@ -98,27 +110,60 @@ impl Join {
         tables.collect()
     }
 
-    /// Returns a copy, if it joins only tables and can be read twice with the same result.
-    pub(super) fn copy(&self) -> Option<Join> {
+    /// Returns a copy, if it can be read twice with the same result.
+    pub(super) fn copy(&self, environment: &Environment<'_>) -> Option<Join> {
         let copy = |relation: &Relation| match relation {
             Relation::Table(table) => Some(Relation::Table(table.clone())),
-            Relation::Optional(join) => join.copy().map(Relation::Optional),
-            Relation::Derived { .. } => None,
+            Relation::Optional(join) => join.copy(environment).map(Relation::Optional),
+            Relation::Derived { query, slots, outer } => {
+                let query = query.copy(environment)?;
+                Some(Relation::Derived { query, slots: slots.clone(), outer: outer.clone() })
+            }
         };
         let relations = self.relations.iter().map(copy).collect::<Option<_>>()?;
         let is_stable = !self.conditions.iter().any(Expr::is_volatile);
         is_stable.then(|| Join { relations, conditions: self.conditions.clone() })
     }
 
-    /// Takes note of the slots that the rest of the query reads. It drops the tables that do not matter, and tells the
-    /// others how often each column is read.
-    pub(super) fn adapt(&mut self, environment: &Environment<'_>, mut read: Vec<Slot>) {
-        self.prune(environment, &read);
+    /// Adapts to the slots that the rest of the query reads. It drops the relations that do not matter, and tells the others
+    /// how often each column is read. `counts_repeats` says whether a row that repeats those slots changes the result.
+    pub(super) fn adapt(
+        &mut self,
+        environment: &Environment<'_>,
+        mut read: Vec<Slot>,
+        counts_repeats: bool,
+    ) {
+        self.prune(environment, &read, counts_repeats);
         read.extend(self.read_slots());
-        for table in self.tables() {
-            let uses = |slot| read.iter().filter(|it| **it == slot).count();
-            table.uses = Some(table.columns().map(uses).collect());
+        self.count_uses(&read);
+    }
+
+    fn count_uses(&mut self, read: &[Slot]) {
+        for relation in &mut self.relations {
+            match relation {
+                Relation::Table(table) => {
+                    let uses = |slot| read.iter().filter(|it| **it == slot).count();
+                    table.uses = Some(table.columns().map(uses).collect());
+                }
+                Relation::Derived { query, .. } => query.keep_columns(read),
+                Relation::Optional(join) => join.count_uses(read),
+            }
         }
+    }
+
+    /// Estimates its inner join; `None` unless all tables of that have statistics.
+    pub(super) fn estimate(&self, environment: &Environment<'_>) -> Option<Estimate> {
+        let owners = Owners::of(self);
+        let conditions: Vec<_> =
+            self.conditions.iter().map(|it| (owners.of_condition(it), it.clone())).collect();
+        order::estimate(environment, &self.members(environment, &owners), &conditions)
+    }
+
+    /// Returns the relations of the inner join that can come in any order.
+    fn members(&self, environment: &Environment<'_>, owners: &Owners) -> Vec<Member<'_>> {
+        let numbered = self.relations.iter().enumerate();
+        let free = numbered.filter(|(_, it)| owners.of_slots(it.needs()) == 0);
+        free.filter_map(|(at, it)| it.member(environment, 1 << at)).collect()
     }
 
     /// Lets its derived tables produce their rows in any order.
@@ -136,7 +181,7 @@ impl Join {
     }
 
     /// Returns the slots that its conditions and its relations read.
-    fn read_slots(&self) -> Vec<Slot> {
+    pub(super) fn read_slots(&self) -> Vec<Slot> {
         let own = self.conditions.iter().flat_map(Expr::slots);
         own.chain(self.relations.iter().flat_map(Relation::needs)).collect()
     }
@@ -161,31 +206,18 @@ impl Join {
         // The first row of one relation may find no partner in the others.
         let wanted =
             Wanted { is_any_one: wanted.is_any_one && self.relations.len() == 1, ..wanted };
-        let slots: Vec<Vec<Slot>> = self.relations.iter().map(Relation::slots).collect();
-        let owners = |read: Vec<Slot>| -> Set {
-            let owners =
-                read.into_iter().filter_map(|slot| slots.iter().position(|it| it.contains(&slot)));
-            owners.fold(0, |set, at| set | 1 << at)
-        };
-        let read_by = |expr: &Expr| owners(expr.slots());
-        let all = (0..slots.len()).fold(0, |set: Set, at| set | 1 << at);
-        let mut conditions: Vec<(Set, Expr)> = self
-            .conditions
-            .into_iter()
-            .map(|it| (if it.is_volatile() { all } else { read_by(&it) }, it))
-            .collect();
-        let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
-        for (at, relation) in self.relations.into_iter().enumerate() {
-            pending.push((1 << at, owners(relation.needs()), relation));
-        }
-        let members: Vec<Member<'_>> = pending
-            .iter()
-            .filter(|it| it.1 == 0 && pending.len() > 1)
-            .filter_map(|(own, _, it)| it.member(environment, *own))
-            .collect();
+        let owners = Owners::of(&self);
+        let conditions = std::mem::take(&mut self.conditions).into_iter();
+        let mut conditions: Vec<_> = conditions.map(|it| (owners.of_condition(&it), it)).collect();
+        let members =
+            if self.relations.len() > 1 { self.members(environment, &owners) } else { Vec::new() };
         let mut cheapest = order::cheapest(environment, &members, &conditions, wanted)
             .unwrap_or_default()
             .into_iter();
+        let mut pending: Vec<(Set, Set, Relation)> = Vec::new();
+        for (at, relation) in self.relations.into_iter().enumerate() {
+            pending.push((1 << at, owners.of_slots(relation.needs()), relation));
+        }
         let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
         while !pending.is_empty() {
             let merit = |at: &usize| {
@@ -220,6 +252,28 @@ impl Join {
             .unwrap_or_else(Plan::unit)
             .filter(conditions.into_iter().map(|(_, it)| it).collect());
         (plan, is_ordered || wanted.order.is_empty())
+    }
+}
+
+/// The slots of each relation of a join.
+struct Owners(Vec<Vec<Slot>>);
+
+impl Owners {
+    fn of(join: &Join) -> Owners {
+        Owners(join.relations.iter().map(Relation::slots).collect())
+    }
+
+    fn of_slots(&self, slots: Vec<Slot>) -> Set {
+        let owner = |slot| self.0.iter().position(|it| it.contains(&slot));
+        slots.into_iter().filter_map(owner).fold(0, |set, at| set | 1 << at)
+    }
+
+    /// Returns the relations after which a condition can be checked.
+    fn of_condition(&self, condition: &Expr) -> Set {
+        match condition.is_volatile() {
+            true => (0..self.0.len()).fold(0, |set, at| set | 1 << at),
+            false => self.of_slots(condition.slots()),
+        }
     }
 }
 

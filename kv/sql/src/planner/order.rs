@@ -57,7 +57,29 @@ pub(super) fn cheapest(
     conditions: &[(Set, Expr)],
     wanted: Wanted<'_>,
 ) -> Option<Vec<Set>> {
-    if !(2..=RELATIONS_MAX).contains(&members.len()) {
+    (members.len() > 1).then(|| best(environment, members, conditions, wanted))?.map(|it| it.order)
+}
+
+/// Estimates the members in that order.
+pub(super) fn estimate(
+    environment: &Environment<'_>,
+    members: &[Member<'_>],
+    conditions: &[(Set, Expr)],
+) -> Option<Estimate> {
+    if members.iter().any(|it| matches!(it.1, Source::Derived(None))) {
+        return None;
+    }
+    let Prefix { rows, cost, .. } = best(environment, members, conditions, Wanted::default())?;
+    Some(Estimate { rows, cost })
+}
+
+fn best(
+    environment: &Environment<'_>,
+    members: &[Member<'_>],
+    conditions: &[(Set, Expr)],
+    wanted: Wanted<'_>,
+) -> Option<Prefix> {
+    if members.len() > RELATIONS_MAX {
         return None;
     }
     // Statistics are requested for all tables, also if the first has none.
@@ -82,7 +104,7 @@ pub(super) fn cheapest(
         let part = Prefix::limited(environment, first, conditions, wanted, whole.rows / rows);
         part.map(complete).filter(|it| it.cost < whole.cost).unwrap_or(whole)
     };
-    members.iter().map(beginning_with).min_by(by_cost).map(|it| it.order)
+    members.iter().map(beginning_with).min_by(by_cost)
 }
 
 impl Prefix {

@@ -150,25 +150,25 @@ impl Planner<'_> {
         })
     }
 
-    /// Plans a reference to the common table expression at a position.
-    pub(super) fn cte(&mut self, at: usize) -> Result<Query> {
+    /// Resolves a reference to the common table expression at a position.
+    pub(super) fn cte(&mut self, at: usize) -> Result<Opaque> {
         let entry = self.ctes[at].clone();
         // It sees only the names that were visible at its definition.
         let (ctes, scopes) = (self.ctes.split_off(at), self.scopes.split_off(entry.scopes));
         let ast::Cte { name, columns, query, is_recursive } = &*entry.cte;
-        let Query { plan, fields } = match &query.body {
+        let (fields, rows) = match &query.body {
             Body::Set { operator: SetOperator::Union, is_all, left, right } if *is_recursive => {
                 let (rows, slice) = (
                     self.recursive(&entry, *is_all, left, right)?,
                     self.slice(query.limit.as_ref())?,
                 );
-                Query::of(self.ordered(rows, &query.order, slice)?, &self.environment)
+                self.ordered(rows, &query.order, slice)?
             }
-            _ => self.query(query)?,
+            _ => self.unplanned(query)?,
         };
         self.ctes.extend(ctes);
         self.scopes.extend(scopes);
-        Ok(Query { plan, fields: renamed(&fields, name, columns)? })
+        Ok((renamed(&fields, name, columns)?, rows))
     }
 }
 

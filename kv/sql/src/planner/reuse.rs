@@ -15,6 +15,10 @@ use crate::datum::{Charset, Type, Value};
 use crate::plan::Expr;
 use crate::syntax::ast;
 
+/// Maximum number of nodes that a statement copies or estimates again, and the number that a query itself counts as.
+const SPENT_NODES_MAX: usize = 64 << 10;
+const QUERY_NODES: usize = 64;
+
 /// Records the parameters, statistics and snapshot on which a plan depends.
 #[derive(Debug, Default)]
 pub(crate) struct Dependencies {
@@ -30,6 +34,8 @@ pub(crate) struct Dependencies {
     complete_since: Cell<Timestamp>,
     /// The ids of the tables for which it has asked for statistics.
     estimated: RefCell<BTreeSet<u64>>,
+    /// The work for estimates and second plans of nested queries so far.
+    spent: Cell<usize>,
 }
 
 /// The values of a parameter for which a plan is right.
@@ -64,6 +70,15 @@ impl Dependencies {
 
     pub(super) fn note_estimated(&self, table: u64) {
         self.estimated.borrow_mut().insert(table);
+    }
+
+    /// Accounts for another look at a nested query with some expressions. Returns `false` if there were too many, since their
+    /// number could multiply with each level.
+    pub(super) fn afford<'e>(&self, exprs: impl IntoIterator<Item = &'e Expr>) -> bool {
+        let mut nodes = QUERY_NODES;
+        exprs.into_iter().for_each(|it| it.walk(&mut |_| nodes += 1));
+        self.spent.set(self.spent.get() + nodes);
+        self.spent.get() <= SPENT_NODES_MAX
     }
 
     pub(crate) fn is_transient(&self) -> bool {

@@ -9,6 +9,7 @@ use super::join::Join;
 use super::query::ordinal;
 use super::scope::{Clause, Scope};
 use super::stages::{Slice, Stages};
+use super::zone::stored_timestamp;
 use super::{Planner, folding};
 use crate::datum::Value;
 use crate::error::{Result, bail};
@@ -80,7 +81,14 @@ impl Planner<'_> {
         if self.environment.mode.checks_grouping {
             clauses.check_grouping(&join, &windows, is_grouped, select.is_distinct)?;
         }
-        let Clauses { outputs, computed, mut group, having, order } = clauses;
+        let Clauses { outputs, computed, mut group, having, mut order } = clauses;
+        // A `TIMESTAMP` is sorted as it is stored, also if the result shows its local time.
+        for SortKey { expr, .. } in &mut order {
+            let item = computed.iter().find(|it| expr.as_slot() == Some(it.0));
+            if let Some(stored) = item.and_then(|it| stored_timestamp(&it.1)) {
+                *expr = stored.clone();
+            }
+        }
         // A constant key is not even evaluated.
         for key in group.iter_mut().filter(|it| folding::is_constant(it)) {
             *key = Expr::Constant(Value::Null);

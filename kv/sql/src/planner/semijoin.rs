@@ -1,158 +1,98 @@
-//! The other direction of `IN` and `EXISTS` over one table.
+//! The other direction of `IN` and `EXISTS`.
 //!
-//! As written, `IN` reads its subquery once, and `EXISTS` makes a lookup for each outer row. Either is slow if the other
-//! side is the small one. So `IN` also gets [`Probes`] for its first rows, and `EXISTS` the keys that can satisfy it,
-//! which may become the bounds of the outer scan.
+//! As written, `IN` reads its subquery, and `EXISTS` makes a lookup for each outer row. Either is slow if the other side is
+//! the small one. So `IN` also gets [`Probes`], and a correlated subquery the keys that can satisfy it, which may become the
+//! bounds of the outer scan.
 
 use std::sync::Arc;
 
 use super::Environment;
-use super::access::{self, Wanted};
-use super::cost::{Estimator, LOOKUP, RETURNED_ROW};
-use super::join::{Join, Relation};
+use super::access::Wanted;
+use super::cost::LOOKUP;
+use super::join::{Join, Unplanned};
 use super::operand::call;
-use crate::plan::{
-    Estimate, Expr, Field, Operator, Plan, Probes, Query, Slot, Subquery, TableRef, Test,
-};
+use super::selected::Selected;
+use crate::plan::{Expr, Field, Probes, Query, Slot, Subquery, Test};
 use crate::syntax::ast::Comparison;
 
-/// The number of rows for each value from which the stores drop the repeated ones.
-const REPEATS_MIN: f64 = 2.0;
+/// Maximum expected number of keys from several tables. Without its outer row, their join may be a product.
+const JOINED_KEYS_MAX: f64 = 100_000.0;
 
-/// The rows of one table that satisfy some conditions, from which a subquery or a hash table takes its own.
-pub(super) struct Selected {
-    pub(super) table: TableRef,
-    pub(super) conditions: Vec<Expr>,
-    /// Whether the subquery has all of them.
-    pub(super) is_whole: bool,
-    /// Columns for whose values one row is enough; none if all rows are needed.
-    pub(super) distinct: Vec<Slot>,
-}
-
-impl Selected {
-    pub(super) fn all(table: &TableRef) -> Selected {
-        Selected {
-            table: table.clone(),
-            conditions: Vec::new(),
-            is_whole: true,
-            distinct: Vec::new(),
-        }
-    }
-
-    /// Keeps one row for each value of some keys, if they are columns whose values often repeat.
-    pub(super) fn distinct_by(mut self, environment: &Environment<'_>, keys: &[Expr]) -> Selected {
-        let column = |it: &Expr| it.as_slot().filter(|it| self.table.columns().contains(it));
-        let slots: Vec<Slot> = keys.iter().map(column).collect::<Option<_>>().unwrap_or_default();
-        if !slots.is_empty()
-            && let Some(estimator) = Estimator::of(environment, &self.table)
-            && REPEATS_MIN * self.values(&estimator, &slots) <= self.rows(&estimator)
-        {
-            self.distinct = slots;
-        }
-        self
-    }
-
-    pub(super) fn is_uncorrelated(&self) -> bool {
-        self.conditions.iter().flat_map(Expr::slots).all(|it| self.table.columns().contains(&it))
-    }
-
-    /// Drops the rows of a plan for its table that it does not need.
-    pub(super) fn without_repeats(&self, plan: Plan) -> Plan {
-        if self.distinct.is_empty() {
-            return plan;
-        }
-        let kept = Relation::Table(self.table.clone()).slots();
-        plan.then(Operator::Distinct { slots: self.distinct.clone(), kept })
-    }
-
-    /// Returns `None` if the table has no statistics.
-    pub(super) fn estimate(&self, environment: &Environment<'_>) -> Option<Estimate> {
-        let estimator = Estimator::of(environment, &self.table)?;
-        let conditions: Vec<&Expr> = self.conditions.iter().collect();
-        let (scan, _) = access::choose(environment, &self.table, &conditions, Wanted::default());
-        let rows = match &self.distinct[..] {
-            [] => self.rows(&estimator),
-            slots => self.values(&estimator, slots),
-        };
-        Some(Estimate { rows, cost: estimator.cost(&scan, false, || 1.0) + RETURNED_ROW * rows })
-    }
-
-    pub(super) fn plan(&self, environment: &Environment<'_>) -> Plan {
-        self.without_repeats(self.join().plan(environment, Wanted::default(), false).0)
-    }
-
-    /// Estimates the number of rows that satisfy its conditions.
-    fn rows(&self, estimator: &Estimator<'_>) -> f64 {
-        let conditions: Vec<&Expr> = self.conditions.iter().collect();
-        estimator.rows() * access::share_of(estimator, &self.table, &conditions)
-    }
-
-    /// Estimates the number of combinations of values in some columns of the table.
-    fn values(&self, estimator: &Estimator<'_>, slots: &[Slot]) -> f64 {
-        slots.iter().map(|slot| estimator.distinct(slot - self.table.first)).product()
-    }
-
-    /// Returns the probes for `operand IN` an uncorrelated subquery, if an index leads to the values of its column.
-    pub(super) fn probes(
-        &self,
-        environment: &Environment<'_>,
-        subquery: &Subquery,
-        operand: &Expr,
-    ) -> Option<Probes> {
-        let (field, slot) = (&subquery.query.fields[0], operand.as_slot()?);
-        if !self.table.columns().contains(&field.slot) || !operand.ty().has_keys_of(&field.ty) {
-            return None;
-        }
-        let column = Expr::Field(field.clone());
-        let equality = Expr::Compare(Comparison::Eq, Box::new([column.clone(), operand.clone()]));
-        let equal = self.exists(environment, equality, vec![slot]);
-        let null = match field.is_not_null {
-            true => None,
-            false => Some(self.exists(environment, call("isnull", vec![column]).ok()?, Vec::new())),
-        };
-        let count_max = (subquery.estimate?.cost / LOOKUP) as usize;
-        (!equal.query.plan.lookups().is_empty()).then_some(Probes { equal, null, count_max })
-    }
-
-    /// Returns an outer column of `EXISTS`, and an uncorrelated subquery with at least the values for which it holds.
-    pub(super) fn keys(
-        self,
-        environment: &Environment<'_>,
-        outer: &[Slot],
-    ) -> Option<(Slot, Arc<Subquery>)> {
-        let is_local = |it: &Expr| !it.slots().iter().any(|slot| outer.contains(slot));
-        let (conditions, correlated): (Vec<_>, Vec<_>) =
-            self.conditions.into_iter().partition(is_local);
-        let (field, slot) = correlated.iter().find_map(|it| linked(it, &self.table, outer))?;
-        let local = Selected { conditions, ..self };
-        let local = local.distinct_by(environment, &[Expr::Field(field.clone())]);
-        let (estimate, plan) = (Some(local.estimate(environment)?), local.plan(environment));
-        let keys = Subquery::new(Query { plan, fields: vec![field] }, Test::Any(Comparison::Eq));
-        Some((slot, Arc::new(Subquery { estimate, ..keys })))
-    }
-
-    /// Plans whether one of the rows satisfies a further condition, which reads some `outer` slots.
-    fn exists(&self, environment: &Environment<'_>, condition: Expr, outer: Vec<Slot>) -> Subquery {
-        let mut join = self.join();
-        join.conditions.insert(0, condition);
-        let (plan, _) = join.plan(environment, Wanted::ANY_ONE, false);
-        Subquery { outer, ..Subquery::new(Query { plan, fields: Vec::new() }, Test::Exists) }
-    }
-
-    fn join(&self) -> Join {
-        let table = TableRef { uses: None, ..self.table.clone() };
-        Join { relations: vec![Relation::Table(table)], conditions: self.conditions.clone() }
-    }
-}
-
-/// Returns the column of a table and the outer slot that a condition equates.
-fn linked(condition: &Expr, table: &TableRef, outer: &[Slot]) -> Option<(Arc<Field>, Slot)> {
-    let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
-    let [Expr::Field(a), Expr::Field(b)] = &**pair else { return None };
-    let is_link = |(own, other): &(&Arc<Field>, &Arc<Field>)| {
-        table.columns().contains(&own.slot)
-            && outer.contains(&other.slot)
-            && a.ty.has_keys_of(&b.ty)
+/// Returns the probes for `operand IN` a subquery, of which `rows` is a copy, if an index leads to the values of its column.
+pub(super) fn probes(
+    environment: &Environment<'_>,
+    subquery: &Subquery,
+    rows: Box<dyn Unplanned>,
+    operand: &Expr,
+) -> Option<Probes> {
+    let (field, slot) = (&subquery.query.fields[0], operand.as_slot()?);
+    let count_max = match subquery.outer.is_empty() {
+        true => (subquery.estimate?.cost / LOOKUP) as usize,
+        false if subquery.query.plan.begins_with_lookups() => return None,
+        // Its rows would have to be read again for each outer row.
+        false => usize::MAX,
     };
-    [(a, b), (b, a)].into_iter().find(is_link).map(|(own, other)| (own.clone(), other.slot))
+    let exists = |mut rows: Box<dyn Unplanned>, condition: Expr, outer: Vec<Slot>| {
+        let (plan, _) =
+            rows.take(condition).is_none().then(|| rows.plan_for(environment, Wanted::ANY_ONE))?;
+        Some(Subquery { outer, ..Subquery::new(Query { plan, fields: Vec::new() }, Test::Exists) })
+    };
+    let column = Expr::Field(field.clone());
+    let null = match field.is_not_null {
+        true => None,
+        false => {
+            let condition = call("isnull", vec![column.clone()]).ok()?;
+            Some(exists(rows.copy(environment)?, condition, subquery.outer.clone())?)
+        }
+    };
+    let equality = Expr::Compare(Comparison::Eq, Box::new([column, operand.clone()]));
+    let equal = exists(rows, equality, [&subquery.outer[..], &[slot]].concat())?;
+    equal.query.plan.begins_with_lookups().then_some(Probes {
+        operand: slot,
+        equal,
+        null,
+        count_max,
+    })
+}
+
+/// Returns an outer column of a correlated subquery over a join, and an uncorrelated subquery with at least the values for
+/// which that has rows. `compared` is the column of `IN` with its operand.
+pub(super) fn keys(
+    environment: &Environment<'_>,
+    mut join: Join,
+    outer: &[Slot],
+    compared: Option<[&Expr; 2]>,
+) -> Option<(Slot, Arc<Subquery>)> {
+    let own = join.slots();
+    let is_correlated = |it: &mut Expr| it.slots().iter().any(|slot| outer.contains(slot));
+    let correlated: Vec<Expr> = join.conditions.extract_if(.., is_correlated).collect();
+    if outer.is_empty() || join.read_slots().iter().any(|it| outer.contains(it)) {
+        return None;
+    }
+    let equated = correlated.iter().filter_map(|it| match it {
+        Expr::Compare(Comparison::Eq, pair) => Some(pair.each_ref()),
+        _ => None,
+    });
+    let (field, slot) = compared.into_iter().chain(equated).find_map(|it| linked(it, &own))?;
+    let (estimate, plan) = match Selected::of(&join) {
+        Some(selected) => {
+            let selected = selected.distinct_by(environment, &[Expr::Field(field.clone())]);
+            (selected.estimate(environment)?, selected.plan(environment))
+        }
+        None => {
+            let estimate = join.estimate(environment).filter(|it| it.rows <= JOINED_KEYS_MAX)?;
+            (estimate, join.plan(environment, Wanted::default(), false).0)
+        }
+    };
+    let keys = Subquery::new(Query { plan, fields: vec![field] }, Test::Any(Comparison::Eq));
+    Some((slot, Arc::new(Subquery { estimate: Some(estimate), ..keys })))
+}
+
+/// Returns the column of a join and the outer slot among two equal operands.
+fn linked(pair: [&Expr; 2], own: &[Slot]) -> Option<(Arc<Field>, Slot)> {
+    let [Expr::Field(a), Expr::Field(b)] = pair else { return None };
+    let is_link = |(field, other): &(&Arc<Field>, &Arc<Field>)| {
+        own.contains(&field.slot) && !own.contains(&other.slot) && a.ty.has_keys_of(&b.ty)
+    };
+    [(a, b), (b, a)].into_iter().find(is_link).map(|(field, other)| (field.clone(), other.slot))
 }

@@ -10,7 +10,7 @@ use super::stages::treats_equal_values_alike;
 use super::{Environment, Planner};
 use crate::datum::Type;
 use crate::error::{Result, bail};
-use crate::plan::{Expr, Field, Operator, Plan, Query, slots_of};
+use crate::plan::{Estimate, Expr, Field, Operator, Plan, Query, slots_of};
 use crate::syntax::ast::SetOperator;
 
 /// A set operation whose sides are not planned yet.
@@ -55,10 +55,18 @@ impl Unplanned for SetOperation {
         (taken != [true; 2]).then_some(condition)
     }
 
-    fn copy(&self) -> Option<Box<dyn Unplanned>> {
-        let [left, right] = self.sides.each_ref().map(|(own, it)| Some((own.clone(), it.copy()?)));
+    fn copy(&self, environment: &Environment<'_>) -> Option<Box<dyn Unplanned>> {
+        let [left, right] =
+            self.sides.each_ref().map(|(own, it)| Some((own.clone(), it.copy(environment)?)));
         let (sides, fields) = ([left?, right?], self.fields.clone());
         Some(Box::new(SetOperation { sides, fields, ..*self }))
+    }
+
+    fn estimate(&self, environment: &Environment<'_>) -> Option<Estimate> {
+        let [left, right] = self.sides.each_ref().map(|it| it.1.estimate(environment));
+        let (left, right) = left.zip(right)?;
+        let added = if self.operator == SetOperator::Union { right.rows } else { 0.0 };
+        Some(Estimate { rows: left.rows + added, cost: left.cost + right.cost })
     }
 
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {

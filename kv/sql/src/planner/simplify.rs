@@ -5,6 +5,7 @@
 
 use super::folding;
 use super::operand::call;
+use super::zone::stored_timestamp;
 use crate::plan::Expr;
 use crate::syntax::ast::Comparison;
 
@@ -39,6 +40,12 @@ fn simplified(condition: Expr, is_negated: bool) -> Expr {
                 && is_flag(&operand[0]) =>
         {
             simplified(operand.remove(0), function.name() == "isfalse")
+        }
+        Expr::Call(function, ref operand, ref ty)
+            if function.name() == "isnull"
+                && let Some(stored) = stored_timestamp(&operand[0]).cloned() =>
+        {
+            simplified(Expr::Call(function, vec![stored], ty.clone()), is_negated)
         }
         flag if is_flag(&flag) => Expr::Compare(
             if is_negated { Comparison::Eq } else { Comparison::Ne },

@@ -82,7 +82,7 @@ impl Planner<'_> {
             }
             let is_select = matches!(entry.cte.query.body, ast::Body::Select(_));
             if !self.scopes.is_empty() || entry.cte.is_recursive && !is_select {
-                return self.opaque(alias, &[], |planner| planner.cte(at).map(planned));
+                return self.opaque(alias, &[], |planner| planner.cte(at));
             }
             // It sees only the names that were visible at its definition.
             let later = self.ctes.split_off(at);

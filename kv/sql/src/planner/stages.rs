@@ -7,21 +7,22 @@
 //! Under a limit, the subqueries of the select list come last.
 
 mod input;
+mod nested;
 
 use std::sync::Arc;
 
-use super::access::is_same_text;
-use super::join::{Join, Relation, Unplanned};
+use super::access::Wanted;
+use super::join::Join;
 use super::rollup::group_fields;
-use super::semijoin::Selected;
 use super::{Environment, simplify};
-use crate::datum::{Type, Value};
+use crate::datum::Value;
 use crate::plan::{
-    AggregateCall, Estimate, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey,
-    WindowCall, has_subquery, slots_of,
+    AggregateCall, Expr, Field, Operator, Plan, Query, RollupKey, Slot, SortKey, WindowCall,
+    has_subquery, slots_of,
 };
 
 pub(super) use self::input::sorted_input;
+pub(super) use self::nested::treats_equal_values_alike;
 
 /// A `SELECT` whose names are resolved.
 pub(super) struct Stages {
@@ -74,9 +75,12 @@ impl Slice {
 
 impl Stages {
     pub(super) fn plan(mut self, environment: &Environment<'_>) -> Query {
-        let mut kept = self.join.slots();
-        self.check_having_early();
-        let (plan, is_sorted) = self.input(environment);
+        let (kept, input) = (self.join.slots(), self.input(environment, Wanted::default()));
+        self.above(input, kept)
+    }
+
+    /// Adds all later stages to its [input](Stages::input), which fills the slots in `kept`.
+    fn above(mut self, (plan, is_sorted): (Plan, bool), mut kept: Vec<Slot>) -> Query {
         let late = self.take_late_columns();
         let Stages { mut group, aggregates, windows, outputs, order, slice, .. } = self;
         let locking = if self.skips_locked { Operator::SkipLocked } else { Operator::Lock };
@@ -128,19 +132,6 @@ impl Stages {
         Query { plan, fields: outputs }
     }
 
-    /// Returns its table and its conditions, if each of its rows is one of that table, and it can be planned twice.
-    pub(super) fn selected(&self) -> Option<Selected> {
-        let Join { relations, conditions } = &self.join;
-        let [Relation::Table(table)] = &relations[..] else { return None };
-        let is_whole = self.having.is_empty() && self.slice.count.is_none();
-        (!self.is_grouped && self.locked.is_none() && !self.is_volatile()).then(|| Selected {
-            table: table.clone(),
-            conditions: conditions.clone(),
-            is_whole,
-            distinct: Vec::new(),
-        })
-    }
-
     /// Whether it computes a constant string of bytes.
     pub(super) fn has_bytes(&self) -> bool {
         self.computed.iter().any(|it| matches!(it.1, Expr::Constant(Value::Bytes(_))))
@@ -181,107 +172,6 @@ impl Stages {
         let computed = self.computed.iter().map(|it| &it.1);
         let own = self.group.iter().chain(&self.having).chain(computed);
         own.chain(orders).chain(arguments).chain(partitions)
-    }
-
-    /// Whether leaving out the rows of the join that fail a condition on some slots changes no other row of the result.
-    fn commutes_with(&self, condition: &Expr, slots: &[Slot]) -> bool {
-        let own = self.join.slots();
-        let are_among = |keys: &[Expr]| {
-            slots.iter().all(|slot| keys.iter().any(|it| it.as_slot() == Some(*slot)))
-        };
-        let is_combined = self.is_grouped || self.is_distinct || !self.windows.is_empty();
-        !slots.is_empty()
-            && slots.iter().all(|it| own.contains(it))
-            && (!self.is_grouped || self.rollup.is_none() && are_among(&self.group))
-            && self.windows.iter().all(|it| are_among(&it.partition))
-            && (!is_combined || treats_equal_values_alike(condition))
-    }
-}
-
-impl Unplanned for Stages {
-    fn take(&mut self, condition: Expr) -> Option<Expr> {
-        // Any other slots are those of an outer row.
-        let mut slots = condition.slots();
-        slots.retain(|slot| self.outputs.iter().any(|it| it.slot == *slot));
-        if self.slice.count.is_some()
-            || self.locked.is_some()
-            || self.is_volatile()
-            || condition.is_volatile()
-            || !self.commutes_with(&condition, &slots)
-        {
-            return Some(condition);
-        }
-        self.join.conditions.push(condition);
-        None
-    }
-
-    fn copy(&self) -> Option<Box<dyn Unplanned>> {
-        Some(Box::new(Stages {
-            join: self.join.copy()?,
-            group: self.group.clone(),
-            rollup: self.rollup.clone(),
-            aggregates: self.aggregates.clone(),
-            having: self.having.clone(),
-            windows: self.windows.clone(),
-            computed: self.computed.clone(),
-            outputs: self.outputs.clone(),
-            order: self.order.clone(),
-            locked: self.locked.clone(),
-            ..*self
-        }))
-    }
-
-    fn estimate(&self, environment: &Environment<'_>) -> Option<Estimate> {
-        let Join { relations, conditions } = &self.join;
-        let ([Relation::Table(table)], None) = (&relations[..], self.slice.count) else {
-            return None;
-        };
-        if !self.having.is_empty() || self.is_grouped && self.group.is_empty() {
-            return None;
-        }
-        let selected = Selected { conditions: conditions.clone(), ..Selected::all(table) };
-        selected.distinct_by(environment, &self.group).estimate(environment)
-    }
-
-    fn ignore_order(&mut self) {
-        if self.slice.count.is_none() && self.locked.is_none() && !self.is_volatile() {
-            self.order.clear();
-        }
-    }
-
-    fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
-        Stages::plan(*self, environment).plan
-    }
-}
-
-/// Whether a condition has one result for all rows of a group. Equal text may be spelled differently, which only a
-/// comparison under its own collation ignores.
-pub(super) fn treats_equal_values_alike(condition: &Expr) -> bool {
-    let is_beside_its_kind = |text: &Expr, other: &Expr| {
-        text.as_slot().is_some()
-            && (other.slots().is_empty() || other.as_slot().is_some())
-            && is_same_text(&text.ty(), &other.ty())
-    };
-    match condition {
-        Expr::Field(field) => !matches!(
-            field.ty.widened(),
-            Type::Text(..) | Type::Json | Type::Double | Type::Decimal(..)
-        ),
-        Expr::Call(function, operand, _) if function.name() == "isnull" => {
-            operand[0].as_slot().is_some() || treats_equal_values_alike(&operand[0])
-        }
-        Expr::Subquery(subquery, _) if !subquery.outer.is_empty() => false,
-        Expr::Compare(_, pair)
-            if is_beside_its_kind(&pair[0], &pair[1]) || is_beside_its_kind(&pair[1], &pair[0]) =>
-        {
-            true
-        }
-        Expr::In(text, values)
-            if values.iter().all(|it| is_beside_its_kind(text, &Expr::Constant(it.clone()))) =>
-        {
-            true
-        }
-        _ => condition.children().iter().all(treats_equal_values_alike),
     }
 }
 

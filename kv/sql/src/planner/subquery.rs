@@ -2,16 +2,26 @@
 
 use std::sync::Arc;
 
-use super::Planner;
 use super::collation::strength;
 use super::comparison::{Rule, check_dates, comparable};
+use super::join::{Join, Unplanned};
 use super::operand::operand_columns;
-use super::semijoin::Selected;
+use super::selected::Selected;
 use super::source::with_inlined_literals;
 use super::stages::Stages;
+use super::{Planner, semijoin};
 use crate::error::Result;
-use crate::plan::{Expr, Operator, Subquery, Test};
+use crate::plan::{Expr, Operator, Query, Subquery, Test};
 use crate::syntax::ast::{self, Comparison};
+
+/// Copies of a subquery, from which its [other direction](semijoin) can be planned.
+#[derive(Default)]
+struct Copies {
+    /// All of it, for `IN`.
+    whole: Option<Box<dyn Unplanned>>,
+    /// Its join, if it has no rows unless that has some.
+    join: Option<Join>,
+}
 
 impl Planner<'_> {
     pub(super) fn scalar_subquery(&mut self, query: &ast::Query) -> Result<Expr> {
@@ -23,8 +33,9 @@ impl Planner<'_> {
     }
 
     pub(super) fn exists(&mut self, query: &ast::Query) -> Result<Expr> {
-        let (mut subquery, selected) = self.subquery(query, Test::Exists, &[])?;
-        subquery.keys = selected.and_then(|it| it.keys(&self.environment, &subquery.outer));
+        let (mut subquery, Copies { join, .. }) = self.subquery(query, Test::Exists, &[])?;
+        subquery.keys =
+            join.and_then(|it| semijoin::keys(&self.environment, it, &subquery.outer, None));
         if let (Some(expansion), ast::Body::Select(select)) = (&mut self.expansion, &query.body)
             && let [ast::Item::All(_, span)] = &select.items[..]
             && !select.is_distinct
@@ -43,7 +54,8 @@ impl Planner<'_> {
         is_negated: bool,
     ) -> Result<Expr> {
         let row = self.rounded_row(operand)?;
-        let (mut subquery, selected) = self.subquery(query, Test::Any(comparison), &row)?;
+        let (mut subquery, Copies { whole, join }) =
+            self.subquery(query, Test::Any(comparison), &row)?;
         let columns = if comparison == Comparison::Eq { row.len() } else { 1 };
         if subquery.query.fields.len() != columns || row.len() > columns {
             return Err(operand_columns(columns));
@@ -62,11 +74,16 @@ impl Planner<'_> {
             }
             converted.push(operand);
         }
-        if let Some(selected) = selected.filter(|it| it.is_whole && subquery.outer.is_empty())
-            && let (Comparison::Eq, [operand]) = (comparison, &converted[..])
+        if let ([operand], [field]) = (&converted[..], &subquery.query.fields[..])
+            && computed.is_empty()
+            && operand.ty().has_keys_of(&field.ty)
         {
-            subquery.estimate = selected.estimate(&self.environment);
-            subquery.probes = selected.probes(&self.environment, &subquery, operand).map(Box::new);
+            let (environment, column) = (&self.environment, Expr::Field(field.clone()));
+            let keys =
+                |it| semijoin::keys(environment, it, &subquery.outer, Some([&column, operand]));
+            subquery.keys = join.and_then(keys);
+            let probes = whole.and_then(|it| semijoin::probes(environment, &subquery, it, operand));
+            subquery.probes = probes.map(Box::new);
         }
         if !computed.is_empty() {
             subquery.query.plan = subquery.query.plan.then(Operator::Project(computed));
@@ -74,46 +91,51 @@ impl Planner<'_> {
         Ok(Expr::Subquery(Arc::new(subquery), converted))
     }
 
-    /// Plans a subquery whose rows may be compared with `row`, and returns the rows that it selects if it reads one table.
+    /// Plans a subquery whose rows may be compared with `row`.
     fn subquery(
         &mut self,
         query: &ast::Query,
         test: Test,
         row: &[Expr],
-    ) -> Result<(Subquery, Option<Selected>)> {
-        let before = self.random_calls;
-        let ((selected, query), outer) =
-            self.correlated(|planner| match planner.stages(query)? {
-                Some(mut stages) => {
-                    let selected = planner.reduce(&mut stages, test, row);
-                    Ok((selected, stages.plan(&planner.environment)))
-                }
-                None => Ok((None, planner.query(query)?)),
-            })?;
+    ) -> Result<(Subquery, Copies)> {
+        let (before, is_in) = (self.random_calls, test == Test::Any(Comparison::Eq));
+        let mut copies = Copies::default();
+        let ((fields, rows), outer) = self.correlated(|planner| {
+            let Some(mut stages) = planner.stages(query)? else { return planner.unplanned(query) };
+            if is_in || test == Test::Exists {
+                copies.join = stages.necessary_join(&planner.environment);
+            }
+            planner.reduce(&mut stages, test, row);
+            Ok((stages.outputs.clone(), Box::new(stages)))
+        })?;
         // The rows for `IN` and `ANY` are computed once.
         if matches!(test, Test::Any(_)) {
             self.random_calls = before;
         }
-        let is_volatile = self.random_calls > before;
-        Ok((Subquery { outer, is_volatile, ..Subquery::new(query, test) }, selected))
+        let environment = &self.environment;
+        let estimate = (is_in && outer.is_empty()).then(|| rows.estimate(environment)).flatten();
+        copies.whole = (is_in && row.len() == 1).then(|| rows.copy(environment)).flatten();
+        let (planned, is_volatile) =
+            (Query::of((fields, rows), environment), self.random_calls > before);
+        Ok((Subquery { outer, is_volatile, estimate, ..Subquery::new(planned, test) }, copies))
     }
 
-    /// Leaves out the rows of a subquery that its test does not need. Returns those that it selects if it reads one table.
-    fn reduce(&self, stages: &mut Stages, test: Test, row: &[Expr]) -> Option<Selected> {
-        let mut selected = stages.selected();
+    /// Leaves out the rows of a subquery that its test does not need.
+    fn reduce(&self, stages: &mut Stages, test: Test, row: &[Expr]) {
         if test == Test::Exists {
             stages.slice.count.get_or_insert(1);
         }
         // A comparison in another collation could tell equal values apart.
         if let ([operand], [field]) = (row, &stages.outputs[..])
             && operand.ty().has_keys_of(&field.ty)
-            && let Some(whole) = selected.take_if(|it| it.is_whole && it.is_uncorrelated())
+            && !stages.is_grouped
+            && stages.slice.count.is_none()
+            && stages.locked.is_none()
+            && let Some(selected) = Selected::of(&stages.join)
         {
-            let whole = whole.distinct_by(&self.environment, &[Expr::Field(field.clone())]);
-            stages.is_distinct |= !whole.distinct.is_empty();
-            selected = Some(whole);
+            let selected = selected.distinct_by(&self.environment, &[Expr::Field(field.clone())]);
+            stages.is_distinct |= !selected.distinct.is_empty();
         }
-        selected
     }
 
     /// Converts an operand and a column of a subquery. MySQL compares dates as in a join for `IN`, and as in a list for `NOT IN`.

@@ -85,7 +85,7 @@ impl Planner<'_> {
         let is_repeatable = |it: &&Expr| !is_join && !it.is_volatile();
         let conditions = join.conditions.iter().filter(is_repeatable).cloned().collect();
         self.normalize(&mut join);
-        let plan = sorted_input(&self.environment, join, &mut order, slice, true);
+        let plan = sorted_input(&self.environment, join, &mut order, slice.end(), true);
         let plan = slice.of(plan, order, kept);
         Ok((Selection { plan, is_join, conditions }, tables, scope.fields))
     }

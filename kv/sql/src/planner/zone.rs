@@ -30,15 +30,15 @@ impl Planner<'_> {
         stored_timestamp(&local).cloned().map_or_else(|| self.converted("to_utc", local), Ok)
     }
 
-    /// Makes a comparison of a `TIMESTAMP` column with a constant or another such column use UTC, so that keys apply.
+    /// Makes a comparison of a `TIMESTAMP` column with another one, or with a value that reads no row, use UTC, so that keys apply.
     pub(super) fn compared_in_utc(&self, comparison: Expr) -> Result<Expr> {
         let is_known = |it: &Expr| {
-            stored_timestamp(it).is_some() || (it.as_constant().is_some() && it.ty().is_moment())
+            stored_timestamp(it).is_some() || (it.slots().is_empty() && it.ty().is_moment())
         };
         match comparison {
             Expr::Compare(operator, pair)
                 if pair.iter().all(is_known)
-                    && pair.iter().any(|it| it.as_constant().is_none()) =>
+                    && pair.iter().any(|it| stored_timestamp(it).is_some()) =>
             {
                 let [left, right] = *pair;
                 Ok(Expr::Compare(operator, Box::new([self.in_utc(left)?, self.in_utc(right)?])))

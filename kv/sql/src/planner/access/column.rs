@@ -59,12 +59,12 @@ impl<'a> KeyColumn<'a> {
             Expr::Subquery(subquery, row)
                 if subquery.test == Test::Any(Comparison::Eq)
                     && subquery.outer.is_empty()
-                    && matches!(&row[..], [operand] if self.is(operand)) =>
+                    && (row.len() == 1 || subquery.is_keyed(row)) =>
             {
-                self.among(subquery)
+                self.among(subquery, row.iter().position(|it| self.is(it))?)
             }
             Expr::Subquery(subquery, _) => {
-                self.among(&subquery.keys.as_ref().filter(|it| it.0 == self.slot)?.1)
+                self.among(&subquery.keys.as_ref().filter(|it| it.0 == self.slot)?.1, 0)
             }
             Expr::Call(function, arguments, _) => match (function.name(), &arguments[..]) {
                 ("isnull", [operand]) if self.is(operand) => Some(Bounds::Null),
@@ -114,9 +114,10 @@ impl<'a> KeyColumn<'a> {
         expr.as_slot() == Some(self.slot)
     }
 
-    fn among(&self, subquery: &Arc<Subquery>) -> Option<Bounds> {
-        let ty = &subquery.query.fields[0].ty;
-        (self.keeps_order(ty) && !self.is_finer_than(ty)).then(|| Bounds::Among(subquery.clone()))
+    fn among(&self, subquery: &Arc<Subquery>, at: usize) -> Option<Bounds> {
+        let ty = &subquery.query.fields[at].ty;
+        (self.keeps_order(ty) && !self.is_finer_than(ty))
+            .then(|| Bounds::Among(subquery.clone(), at))
     }
 
     fn compared(&self, comparison: Comparison, value: &Expr) -> Option<Bounds> {

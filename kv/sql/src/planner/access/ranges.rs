@@ -101,7 +101,7 @@ fn range_count(bounds: &Bounds) -> usize {
         Bounds::All(parts) => 1 + parts.iter().map(|it| range_count(it) - 1).sum::<usize>(),
         Bounds::Any(parts) => parts.iter().map(range_count).sum(),
         Bounds::Except(excluded) => 1 + excluded.points().unwrap_or(0),
-        Bounds::Among(_) => RANGES_MAX,
+        Bounds::Among(..) => RANGES_MAX,
         _ => 1,
     }
 }

@@ -16,11 +16,18 @@ impl Join {
         }
     }
 
-    /// Removes each outer join that adds at most one row, of which nothing is `read`.
-    pub(super) fn prune(&mut self, environment: &Environment<'_>, read: &[Slot]) {
+    /// Removes each outer join of which nothing is `read`, if it adds at most one row or repeated rows do not count.
+    pub(super) fn prune(
+        &mut self,
+        environment: &Environment<'_>,
+        read: &[Slot],
+        counts_repeats: bool,
+    ) {
+        let counts_repeats = counts_repeats || self.conditions.iter().any(Expr::is_volatile);
         // A later one may be the only reader of an earlier one.
         for at in (0..self.relations.len()).rev() {
-            if !self.relations[at].is_optional_row(environment) {
+            let only_repeats = !counts_repeats && self.relations[at].is_optional_tables();
+            if !only_repeats && !self.relations[at].is_optional_row(environment) {
                 continue;
             }
             let relation = self.relations.remove(at);
@@ -56,6 +63,13 @@ impl Join {
 }
 
 impl Relation {
+    /// Whether it is the inner side of an outer join that reads only tables, and has no effects.
+    fn is_optional_tables(&self) -> bool {
+        let Relation::Optional(Join { relations, conditions }) = self else { return false };
+        relations.iter().all(|it| matches!(it, Relation::Table(_)) || it.is_optional_tables())
+            && !conditions.iter().any(Expr::is_volatile)
+    }
+
     /// Whether it is the inner side of an outer join that finds its row by a unique key, and has no effects.
     fn is_optional_row(&self, environment: &Environment<'_>) -> bool {
         let Relation::Optional(Join { relations, conditions }) = self else { return false };

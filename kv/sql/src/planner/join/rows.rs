@@ -2,11 +2,12 @@
 //! table, or begins with lookups that may give way to such a table.
 
 use super::{Join, Relation, Unplanned};
+use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted, is_given};
 use crate::planner::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
-use crate::planner::semijoin::Selected;
+use crate::planner::selected::Selected;
 use crate::syntax::ast::Comparison;
 
 /// A derived table gets lookups if this many of them cost less than reading it.
@@ -33,7 +34,7 @@ impl Relation {
         match self {
             Relation::Optional(join) => (optional(environment, join, conditions), false),
             Relation::Derived { query, outer, .. } => {
-                (derived(environment, query, outer, conditions, is_repeated), false)
+                derived(environment, (query, outer), conditions, wanted, is_repeated)
             }
             Relation::Table(source) => table(environment, &source, conditions, wanted, is_repeated),
         }
@@ -47,7 +48,15 @@ impl Conditions {
 
     /// Returns a hash operator whose keys are the equalities with other relations.
     fn hash(&self) -> Hash {
-        let (build, probe) = self.all.iter().filter_map(|it| hash_key(it, &self.own)).unzip();
+        let sides = || self.all.iter().filter_map(|it| sides_of(it, &self.own));
+        let mut keys: Vec<_> =
+            sides().filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)).collect();
+        if keys.is_empty() {
+            // Equal numbers are equal as doubles, and the conditions are still checked afterwards.
+            let numbers = sides().filter(|sides| sides.iter().all(|it| it.ty().is_number()));
+            keys = numbers.map(|sides| sides.map(|it| it.clone().cast(&Type::Double))).collect();
+        }
+        let (build, probe) = keys.into_iter().map(<(Expr, Expr)>::from).unzip();
         Hash { build, probe, kept: self.own.clone(), outer: Vec::new(), lookup: None, rows: 0 }
     }
 
@@ -74,46 +83,51 @@ fn optional(environment: &Environment<'_>, join: Join, conditions: Conditions) -
 
 fn derived(
     environment: &Environment<'_>,
-    mut query: Box<dyn Unplanned>,
-    outer: Vec<Slot>,
+    (mut query, outer): (Box<dyn Unplanned>, Vec<Slot>),
     mut conditions: Conditions,
+    wanted: Wanted<'_>,
     is_repeated: bool,
-) -> Plan {
+) -> (Plan, bool) {
     let all = std::mem::take(&mut conditions.all).into_iter();
     conditions.all = all
         .filter_map(|it| if conditions.is_local(&it) { query.take(it) } else { Some(it) })
         .collect();
     if !is_repeated {
-        return query.plan(environment).filter(conditions.all);
+        // A limit says little about the rows that a filter takes.
+        let wanted =
+            if conditions.all.is_empty() { wanted } else { Wanted::first(wanted.order, None) };
+        let (plan, is_ordered) = query.plan_for(environment, wanted);
+        return (plan.filter(conditions.all), is_ordered);
     }
     let local = conditions.take_local();
-    let lookup = outer.is_empty().then(|| keyed(environment, &*query, &conditions)).flatten();
-    let (whole, mut hash) = (query.plan(environment), Hash { outer, ..conditions.hash() });
-    let cost = |plan: &Plan| {
-        let scan = plan.first_scan()?;
-        Some(Estimator::of(environment, &scan.source)?.cost(scan, false, || 1.0))
-    };
-    if let Some(lookup) = lookup
-        && let Some((each, all)) = cost(&lookup).zip(cost(&whole))
-        && LOOKUPS_MIN * each < all
+    let mut hash = Hash { outer, ..conditions.hash() };
+    if hash.outer.is_empty()
+        && let Some((lookup, cost)) = keyed(environment, &*query, &conditions)
     {
-        (hash.lookup, hash.rows) = (Some(Box::new(lookup.filter(local.clone()))), in_rows(all));
+        (hash.lookup, hash.rows) = (Some(Box::new(lookup.filter(local.clone()))), in_rows(cost));
     }
-    whole.filter(local).then(Operator::Hash(hash)).filter(conditions.all)
+    let whole = query.plan(environment).filter(local);
+    (whole.then(Operator::Hash(hash)).filter(conditions.all), false)
 }
 
-/// Plans a derived table for the keys of one outer row, if an index leads to its rows.
+/// Plans a derived table for the keys of one outer row, if an index leads to its rows. Also returns the cost of all rows.
 fn keyed(
     environment: &Environment<'_>,
-    query: &dyn Unplanned,
+    whole: &dyn Unplanned,
     conditions: &Conditions,
-) -> Option<Plan> {
-    let is_key = |it: &&Expr| hash_key(it, &conditions.own).is_some();
+) -> Option<(Plan, f64)> {
+    let is_key = |it: &&Expr| sides_of(it, &conditions.own).is_some();
     let keys: Vec<&Expr> = conditions.all.iter().filter(is_key).collect();
     // A serializable transaction never changes to a hash table.
-    let mut query = (environment.can_reverse && !keys.is_empty()).then(|| query.copy())??;
-    let taken = keys.into_iter().filter(|it| query.take(Expr::clone(it)).is_none()).count();
-    (taken > 0).then(|| query.plan(environment)).filter(Plan::begins_with_lookups)
+    let mut query =
+        (environment.can_reverse && !keys.is_empty()).then(|| whole.copy(environment))??;
+    if keys.into_iter().filter(|it| query.take(Expr::clone(it)).is_none()).count() == 0 {
+        return None;
+    }
+    let (cost, plan) = (whole.estimate(environment)?.cost, query.plan(environment));
+    let scan = plan.first_scan().filter(|_| plan.begins_with_lookups())?;
+    let each = Estimator::of(environment, &scan.source)?.cost(scan, false, || 1.0);
+    (LOOKUPS_MIN * each < cost).then_some((plan, cost))
 }
 
 fn table(
@@ -196,15 +210,19 @@ fn cannot_fail(condition: &Expr) -> bool {
 }
 
 /// Splits an equality into a side that reads only `own` slots, and a side that reads only others.
-fn hash_key(condition: &Expr, own: &[Slot]) -> Option<(Expr, Expr)> {
+fn sides_of<'e>(condition: &'e Expr, own: &[Slot]) -> Option<[&'e Expr; 2]> {
     let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
     let reads = |expr: &Expr, is_own: bool| {
         let slots = expr.slots();
         !slots.is_empty() && slots.iter().all(|it| own.contains(it) == is_own)
     };
     let [a, b] = &**pair;
-    let (build, probe) =
-        [(a, b), (b, a)].into_iter().find(|it| reads(it.0, true) && reads(it.1, false))?;
-    (a.ty().has_keys_of(&b.ty()) && !condition.is_volatile())
-        .then(|| (build.clone(), probe.clone()))
+    let sides = [[a, b], [b, a]].into_iter().find(|it| reads(it[0], true) && reads(it[1], false));
+    sides.filter(|_| !condition.is_volatile())
+}
+
+/// Whether two operands are equal exactly if their keys are.
+fn have_same_keys(sides: [&Expr; 2]) -> bool {
+    let [a, b] = sides.map(Expr::ty);
+    a.has_keys_of(&b) || (a.is_moment() && b.is_moment())
 }

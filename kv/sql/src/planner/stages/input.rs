@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use super::{Slice, Stages, treats_equal_values_alike};
+use super::{Stages, treats_equal_values_alike};
 use crate::function::aggregate::Aggregate;
 use crate::plan::{AggregateCall, Expr, Operator, Plan, Scan, Slot, SortKey, slots_of};
 use crate::planner::Environment;
@@ -20,21 +20,30 @@ const TIES_SHARE_MAX: f64 = 0.125;
 
 impl Stages {
     /// Plans the join, and clears the order if the result will have it anyway. Returns whether the rows of each group
-    /// arrive together.
-    pub(super) fn input(&mut self, environment: &Environment<'_>) -> (Plan, bool) {
-        let mut join = std::mem::take(&mut self.join);
+    /// arrive together. `outer` has the limit of a query around it.
+    pub(super) fn input(
+        &mut self,
+        environment: &Environment<'_>,
+        outer: Wanted<'_>,
+    ) -> (Plan, bool) {
+        self.check_having_early();
+        let counts_repeats = self.counts_repeats();
+        let (mut join, limit) = (std::mem::take(&mut self.join), self.slice.end().or(outer.limit));
         if self.locked.is_none() {
-            join.adapt(environment, self.read_slots());
+            join.adapt(environment, self.read_slots(), counts_repeats);
             if let Some(plan) = self.leaping(environment, &join) {
                 return (plan, false);
             }
         }
         if !self.is_grouped && self.windows.is_empty() {
-            let are_all_kept = self.having.is_empty() && !self.is_distinct && !self.skips_locked;
-            let plan = sorted_input(environment, join, &mut self.order, self.slice, are_all_kept);
-            return (plan, false);
+            let is_certain = (self.slice.count.is_some() || outer.is_any_one)
+                && self.having.is_empty()
+                && !self.is_distinct
+                && !self.skips_locked;
+            return (sorted_input(environment, join, &mut self.order, limit, is_certain), false);
         }
-        if let Some((order, limit)) = self.order_of_groups().zip(self.slice.end()) {
+        let order = || self.order_of_rows(&join).or_else(|| self.order_of_groups());
+        if let Some((limit, order)) = limit.and_then(|it| Some((it, order()?))) {
             // A group ends when the next one begins.
             let wanted = Wanted::first(&order, Some(limit.saturating_add(1)));
             let (plan, is_sorted) = join.plan(environment, wanted, false);
@@ -50,6 +59,17 @@ impl Stages {
         let is_single = self.group.is_empty() && !self.skips_locked;
         let ends = is_single.then(|| extreme_rows(environment, &join, &self.aggregates)).flatten();
         (ends.unwrap_or_else(|| join.plan(environment, Wanted::default(), false).0), false)
+    }
+
+    /// Whether its result can change if a row of the join is repeated.
+    fn counts_repeats(&self) -> bool {
+        let counts =
+            |it: &AggregateCall| !it.is_distinct && !matches!(it.function, Aggregate::Extreme(_));
+        let is_visible = match self.is_grouped {
+            true => self.aggregates.iter().any(counts),
+            false => !self.windows.is_empty() || !self.is_distinct && self.slice.end() != Some(1),
+        };
+        is_visible || self.is_volatile()
     }
 
     /// Returns the slots that the stages after the join read, each as often as they do.
@@ -98,6 +118,20 @@ impl Stages {
         (self.rollup.is_none() && !wanted.columns.is_empty()).then_some(wanted)
     }
 
+    /// Returns the order of the result if each group is that of one row of a table, by whose columns it is sorted.
+    fn order_of_rows(&self, join: &Join) -> Option<Vec<SortKey>> {
+        let groups = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
+        let sorted =
+            self.order.iter().map(|it| it.expr.as_slot()).collect::<Option<Vec<Slot>>>()?;
+        let is_subject = |relation: &Relation| {
+            let Relation::Table(source) = relation else { return false };
+            source.is_identified_by(&groups)
+                && groups.iter().chain(&sorted).all(|it| source.columns().contains(it))
+        };
+        let is_plain = self.rollup.is_none() && self.windows.is_empty() && !sorted.is_empty();
+        (is_plain && join.relations.iter().any(is_subject)).then(|| self.order.clone())
+    }
+
     /// Returns an order of the input in which the first rows make the first groups of the result.
     fn order_of_groups(&self) -> Option<Vec<SortKey>> {
         let is_plain = self.rollup.is_none() && self.having.is_empty() && self.windows.is_empty();
@@ -115,21 +149,20 @@ impl Stages {
     }
 }
 
-/// Plans a join, and clears `order` if its rows are sorted already. `are_all_kept` says that each of them becomes a row
-/// of the result, from which the slice is taken.
+/// Plans a join, and clears `order` if its rows are sorted already. `is_certain` says that no row after the limit is needed.
 pub(in crate::planner) fn sorted_input(
     environment: &Environment<'_>,
     join: Join,
     order: &mut Vec<SortKey>,
-    slice: Slice,
-    are_all_kept: bool,
+    limit: Option<usize>,
+    is_certain: bool,
 ) -> Plan {
-    let count = slice.end().filter(|_| are_all_kept);
+    let count = limit.filter(|_| is_certain);
     let is_any_one = order.is_empty() && count == Some(1);
-    let copy =
-        count.filter(|it| *it > 0 && order.len() > 1).and_then(|it| Some((join.copy()?, it)));
-    let (plan, is_ordered) =
-        join.plan(environment, Wanted { order, limit: slice.end(), is_any_one }, false);
+    let copy = count
+        .filter(|it| *it > 0 && order.len() > 1)
+        .and_then(|it| Some((join.copy(environment)?, it)));
+    let (plan, is_ordered) = join.plan(environment, Wanted { order, limit, is_any_one }, false);
     if is_ordered {
         order.clear();
         return plan;
@@ -190,7 +223,7 @@ fn extreme_row(
     aggregate: &AggregateCall,
 ) -> Option<Plan> {
     let (Aggregate::Extreme(wanted), [column @ Expr::Field(_)], Some(mut join)) =
-        (&aggregate.function, &aggregate.arguments[..], join.copy())
+        (&aggregate.function, &aggregate.arguments[..], join.copy(environment))
     else {
         return None;
     };

@@ -1,0 +1,114 @@
+//! The values of subqueries.
+
+use std::ptr;
+use std::rc::Rc;
+
+use expr::connect;
+
+use super::Executor;
+use super::hash::{HashTable, hash_key};
+use crate::datum::{Type, Value};
+use crate::error::{Result, bail};
+use crate::plan::{Expr, Subquery, Test, slots_of};
+
+impl Executor<'_> {
+    /// Returns the values of a subquery in the column at a position, which is compared with a key of a type.
+    pub(super) fn values_of(
+        &mut self,
+        subquery: &Subquery,
+        at: usize,
+        ty: &Type,
+    ) -> Result<Vec<Value>> {
+        let table = self.rows_of(subquery, ty.has_keys_of(&subquery.query.fields[at].ty))?;
+        Ok(table.all().map(|row| row[at].clone()).collect())
+    }
+
+    /// Returns the rows of a subquery, under their values if it `is_keyed`.
+    fn rows_of(
+        &mut self,
+        Subquery { query, test, outer, is_volatile, .. }: &Subquery,
+        is_keyed: bool,
+    ) -> Result<Rc<HashTable>> {
+        if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
+            return Ok(table);
+        }
+        let keys: Vec<Expr> =
+            query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
+        let limit = match test {
+            Test::Exists => 1,
+            Test::Scalar => 2,
+            Test::Any(_) => usize::MAX,
+        };
+        self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)
+    }
+
+    /// Returns the value of a subquery, whose rows may be compared with `row`.
+    pub(super) fn test(
+        &mut self,
+        subquery @ Subquery { query, test, .. }: &Subquery,
+        row: &[Expr],
+    ) -> Result<Value> {
+        if let Some(value) = self.test_by_probes(subquery, row)? {
+            return Ok(value);
+        }
+        let is_keyed = subquery.is_keyed(row);
+        let table = self.rows_of(subquery, is_keyed)?;
+        let mut all = table.all();
+        let comparison = match test {
+            Test::Exists => return Ok((table.len > 0).into()),
+            Test::Scalar if table.len > 1 => {
+                bail!(SubqueryRows, "Subquery returns more than 1 row")
+            }
+            Test::Scalar => return Ok(all.next().map(|row| row[0].clone()).into()),
+            Test::Any(comparison) => comparison,
+        };
+        let is_sorted = subquery.outer.is_empty()
+            && matches!(row, [operand] if is_ordered_alike(&operand.ty(), &query.fields[0].ty));
+        let row = self.eval_all(row)?;
+        let holds = |other: &Vec<Value>| {
+            connect(
+                row.iter().zip(other).map(|(a, b)| Ok(a.compare(b).map(|it| comparison.holds(it)))),
+                false,
+            )
+        };
+        // With one column, all rows that involve a null have the same result.
+        let nulls = if row.len() == 1 { 1 } else { usize::MAX };
+        match hash_key(&row) {
+            None if row.len() == 1 => connect(all.take(1).map(holds), true),
+            key @ Some(_) if is_keyed => {
+                let rows = table.get(key).iter().chain(table.get(None).iter().take(nulls));
+                connect(rows.map(holds), true)
+            }
+            Some(_) if is_sorted => connect(table.deciding(&row[0]).map(holds), true),
+            _ => self.work(table.len).and_then(|()| connect(all.map(holds), true)),
+        }
+        .map(Value::from)
+    }
+
+    /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery.
+    fn test_by_probes(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Option<Value>> {
+        let (Some(probes), [Expr::Field(operand)]) = (&subquery.probes, row) else {
+            return Ok(None);
+        };
+        let plan = &subquery.query.plan;
+        if (subquery.outer.is_empty() && self.tables.contains_key(&ptr::from_ref(plan)))
+            || probes.operand != operand.slot
+            || self.slots[operand.slot].is_null()
+            || self.count_lookup(plan) > probes.count_max
+        {
+            return Ok(None);
+        }
+        if self.rows_of(&probes.equal, false)?.len > 0 {
+            return Ok(Some(true.into()));
+        }
+        let nulls = probes.null.as_ref().map(|it| self.rows_of(it, false)).transpose()?;
+        Ok(Some(nulls.is_none_or(|it| it.len == 0).then_some(false).into()))
+    }
+}
+
+/// Whether values of a column that are in their own order are also in the order in which an operand compares with them.
+fn is_ordered_alike(operand: &Type, column: &Type) -> bool {
+    (operand.is_number() && column.is_number())
+        || (operand.is_moment() && column.is_moment())
+        || (operand.has_keys_of(column) && *column != Type::Json)
+}
