@@ -218,7 +218,7 @@ impl Join {
         for (at, relation) in self.relations.into_iter().enumerate() {
             pending.push((1 << at, owners.of_slots(relation.needs()), relation));
         }
-        let (mut plan, mut joined, mut is_ordered) = (None, 0, true);
+        let (mut plan, mut joined, mut is_ordered) = (None, owners.outer(), true);
         while !pending.is_empty() {
             let merit = |at: &usize| {
                 let (own, needs, relation) = &pending[*at];
@@ -263,6 +263,11 @@ impl Owners {
         Owners(join.relations.iter().map(Relation::slots).collect())
     }
 
+    /// Returns the set that stands for an outer row.
+    fn outer(&self) -> Set {
+        if self.0.len() < RELATIONS_MAX { order::OUTER } else { 0 }
+    }
+
     fn of_slots(&self, slots: Vec<Slot>) -> Set {
         let owner = |slot| self.0.iter().position(|it| it.contains(&slot));
         slots.into_iter().filter_map(owner).fold(0, |set, at| set | 1 << at)
@@ -272,7 +277,12 @@ impl Owners {
     fn of_condition(&self, condition: &Expr) -> Set {
         match condition.is_volatile() {
             true => (0..self.0.len()).fold(0, |set, at| set | 1 << at),
-            false => self.of_slots(condition.slots()),
+            false => {
+                let slots = condition.slots();
+                let is_correlated =
+                    slots.iter().any(|slot| !self.0.iter().any(|it| it.contains(slot)));
+                self.of_slots(slots) | if is_correlated { self.outer() } else { 0 }
+            }
         }
     }
 }

@@ -12,6 +12,12 @@ use crate::syntax::ast::Comparison;
 /// A set of relations of a join, by their positions.
 pub(super) type Set = u128;
 
+/// The row of an outer query, which is joined before all relations. A join that needs this bit for a relation has none.
+pub(super) const OUTER: Set = 1 << (Set::BITS - 1);
+
+/// The number of times that a join which reads an outer row is assumed to run.
+const OUTER_ROWS: f64 = 100.0;
+
 /// Maximum number of relations that are ordered by cost.
 const RELATIONS_MAX: usize = 12;
 
@@ -79,7 +85,7 @@ fn best(
     conditions: &[(Set, Expr)],
     wanted: Wanted<'_>,
 ) -> Option<Prefix> {
-    if members.len() > RELATIONS_MAX {
+    if members.len() > RELATIONS_MAX || members.iter().any(|it| it.0 == OUTER) {
         return None;
     }
     // Statistics are requested for all tables, also if the first has none.
@@ -97,17 +103,30 @@ fn best(
             }
         }
     };
+    let runs = if conditions.iter().any(|it| it.0 & OUTER != 0) { OUTER_ROWS } else { 1.0 };
     let beginning_with = |first: &Member<'_>| {
-        let empty = Prefix { order: Vec::new(), rows: 1.0, cost: 0.0 };
-        let start = empty.then(environment, first, conditions);
+        let after = |rows| {
+            Prefix { order: vec![OUTER], rows, cost: 0.0 }.then(environment, first, conditions)
+        };
+        // Unless the first relation reads the outer row, each run reads it anew.
+        let start = match conditions.iter().any(|it| it.0 == first.0 | OUTER) {
+            true => after(runs),
+            false => after(1.0).times(runs),
+        };
         let (rows, whole) = (start.rows, complete(start));
         let part = Prefix::limited(environment, first, conditions, wanted, whole.rows / rows);
-        part.map(complete).filter(|it| it.cost < whole.cost).unwrap_or(whole)
+        part.map(|it| complete(it.times(runs))).filter(|it| it.cost < whole.cost).unwrap_or(whole)
     };
-    members.iter().map(beginning_with).min_by(by_cost)
+    let mut best = members.iter().map(beginning_with).min_by(by_cost)?;
+    best.order.remove(0);
+    Some(best.times(1.0 / runs))
 }
 
 impl Prefix {
+    fn times(self, runs: f64) -> Prefix {
+        Prefix { rows: self.rows * runs, cost: self.cost * runs, ..self }
+    }
+
     /// Returns the part of a first table that a limit needs, if a key gives the wanted order. Each of its rows is expected
     /// to yield `fanout` rows of the join.
     fn limited(
@@ -120,14 +139,14 @@ impl Prefix {
         let (limit, table) =
             wanted.limit.filter(|_| !wanted.order.is_empty()).zip(source.table())?;
         let local: Vec<&Expr> =
-            conditions.iter().filter(|it| it.0 == *own).map(|it| &it.1).collect();
+            conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
         let (scan, true) = access::choose(environment, table, &local, wanted) else { return None };
         let estimator = Estimator::of(environment, table)?;
         let (share, fanout) = (access::share_of(&estimator, table, &local), fanout / UNEVENNESS);
         let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
         let is_index_only = access::index_only(environment, &scan, &local).is_some();
         let cost = estimator.cost(&scan, is_index_only, || share * fanout) + RETURNED_ROW * rows;
-        Some(Prefix { order: vec![*own], rows, cost })
+        Some(Prefix { order: vec![OUTER, *own], rows, cost })
     }
 
     fn then(
