@@ -41,6 +41,7 @@ use crate::client::Client;
 use crate::error::{Error, Result};
 use locks::{KeepAlive, WAIT_MAX};
 use reads::Reads;
+use snapshot::Extent;
 
 pub use cluster::{Cluster, Pending};
 pub use large::LargeCommit;
@@ -246,30 +247,49 @@ impl Transaction {
         end: Option<Bytes>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>> {
-        let start = start.into();
+        self.scan_in(start.into(), end, limit, false).await
+    }
+
+    /// Reads the last keys from `start` to before `end`, descending, at most `limit` of them.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn scan_reverse(
+        &self,
+        start: impl Into<Bytes>,
+        end: Option<Bytes>,
+        limit: usize,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
+        self.scan_in(start.into(), end, limit, true).await
+    }
+
+    async fn scan_in(
+        &self,
+        start: Bytes,
+        end: Option<Bytes>,
+        limit: usize,
+        is_reverse: bool,
+    ) -> Result<Vec<(Bytes, Bytes)>> {
         let is_inside = |key: &Bytes| *key >= start && end.as_ref().is_none_or(|end| key < end);
         let own = self.writes.iter().filter(|(key, _)| is_inside(key));
         let own: Vec<_> = own.filter_map(|(key, it)| Some((key, it.value()?))).collect();
         // Each buffered delete may hide a stored pair.
         let wanted = limit.saturating_add(own.len());
-        let stored = self.snapshot.scan(start.clone(), end.clone(), wanted).await?;
+        let extent = Extent { start, end, limit: wanted, is_reverse };
+        let stored = self.snapshot.scan_extent(extent.clone()).await?;
         if let Some(reads) = &self.reads {
-            reads.add_scan((start.clone(), end.clone(), wanted), stored.clone());
+            reads.add_scan(extent, stored.clone());
         }
-        let is_complete = stored.len() < wanted;
-        let last = stored.last().map(|(key, _)| key.clone());
+        // At least `limit` of the pairs up to the last one that was read remain, so no own write beyond it is returned.
         let mut pairs: BTreeMap<Bytes, Bytes> = stored.into_iter().collect();
         for (key, value) in own {
             match value {
-                // Beyond the last pair that was read, others may come first.
-                Some(value) if is_complete || last.as_ref().is_some_and(|last| key <= last) => {
-                    pairs.insert(key.clone(), value);
-                }
-                Some(_) => {}
-                None => drop(pairs.remove(key)),
-            }
+                Some(value) => pairs.insert(key.clone(), value),
+                None => pairs.remove(key),
+            };
         }
-        Ok(pairs.into_iter().take(limit).collect())
+        let pairs = pairs.into_iter();
+        Ok(if is_reverse { pairs.rev().take(limit).collect() } else { pairs.take(limit).collect() })
     }
 
     /// Sets a key.

@@ -23,6 +23,7 @@ mod semijoin;
 mod simplify;
 mod stages;
 mod system;
+mod transitive;
 
 mod call;
 mod expression;
@@ -87,8 +88,8 @@ pub(crate) struct Environment<'a> {
     pub(crate) mode: SqlMode,
     /// The snapshot that will be read. Younger indexes are not used.
     pub(crate) read_ts: Timestamp,
-    /// Whether the transaction can scan in descending order.
-    pub(crate) can_reverse: bool,
+    /// Whether all that the transaction reads can make it fail.
+    pub(crate) is_serializable: bool,
     pub(crate) statistics: &'a AllStatistics,
     pub(crate) dependencies: &'a Dependencies,
 }

@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::snapshot::Snapshot;
+use super::snapshot::{Extent, Snapshot};
 use crate::error::Result;
 
 /// Maximum number of keys per validation request.
@@ -31,16 +31,8 @@ pub(super) struct Reads(Mutex<ReadSet>);
 #[derive(Debug, Default)]
 pub(super) struct ReadSet {
     values: BTreeMap<Bytes, Option<Bytes>>,
-    scans: Vec<Scanned>,
-}
-
-/// A range with the pairs that were found in it.
-#[derive(Debug)]
-struct Scanned {
-    start: Bytes,
-    end: Option<Bytes>,
-    limit: usize,
-    pairs: Vec<(Bytes, Bytes)>,
+    /// Each with the pairs that it has found.
+    scans: Vec<(Extent, Vec<(Bytes, Bytes)>)>,
 }
 
 impl Reads {
@@ -48,12 +40,8 @@ impl Reads {
         self.0.lock().values.insert(key, value);
     }
 
-    pub(super) fn add_scan(
-        &self,
-        (start, end, limit): (Bytes, Option<Bytes>, usize),
-        pairs: Vec<(Bytes, Bytes)>,
-    ) {
-        self.0.lock().scans.push(Scanned { start, end, limit, pairs });
+    pub(super) fn add_scan(&self, extent: Extent, pairs: Vec<(Bytes, Bytes)>) {
+        self.0.lock().scans.push((extent, pairs));
     }
 
     /// Returns the reads without those of some keys; `None` if no others are left.
@@ -77,8 +65,8 @@ impl ReadSet {
                 return Ok(Some(Bytes::clone(key)));
             }
         }
-        for Scanned { start, end, limit, pairs } in scans {
-            let found = snapshot.scan(start.clone(), end.clone(), *limit).await?;
+        for (extent, pairs) in scans {
+            let found = snapshot.scan_extent(extent.clone()).await?;
             let same = pairs.iter().zip(&found).take_while(|(one, other)| one == other).count();
             if let Some((key, _)) = pairs.get(same).max(found.get(same)) {
                 return Ok(Some(key.clone()));

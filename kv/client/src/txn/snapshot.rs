@@ -38,6 +38,15 @@ impl Transactions {
     }
 }
 
+/// The keys of a scan: the first or the last ones from `start` to before `end`, at most `limit` of them.
+#[derive(Clone, Debug)]
+pub(super) struct Extent {
+    pub(super) start: Bytes,
+    pub(super) end: Option<Bytes>,
+    pub(super) limit: usize,
+    pub(super) is_reverse: bool,
+}
+
 impl Snapshot {
     /// Returns its timestamp.
     #[must_use]
@@ -91,12 +100,20 @@ impl Snapshot {
         end: Option<Bytes>,
         limit: usize,
     ) -> Result<Vec<(Bytes, Bytes)>> {
-        let (mut all, mut from) = (Vec::new(), Some(start.into()));
-        while let Some(start) = from.take().filter(|_| all.len() < limit) {
+        self.scan_extent(Extent { start: start.into(), end, limit, is_reverse: false }).await
+    }
+
+    pub(super) async fn scan_extent(&self, extent: Extent) -> Result<Vec<(Bytes, Bytes)>> {
+        let (Extent { mut start, mut end, limit, is_reverse }, mut all) = (extent, Vec::new());
+        while all.len() < limit {
             let limit = u32::try_from(limit - all.len()).unwrap_or(u32::MAX).min(PAGE);
-            let page = self.page(start, end.clone(), limit, false).await?;
+            let page = self.page(start.clone(), end.clone(), limit, is_reverse).await?;
             all.extend(page.pairs);
-            from = page.next;
+            match page.next {
+                Some(next) if is_reverse => end = Some(next),
+                Some(next) => start = next,
+                None => break,
+            }
         }
         Ok(all)
     }

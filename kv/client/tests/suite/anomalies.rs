@@ -218,3 +218,25 @@ async fn of_two_that_commit_at_once_one_is_serializable() {
     let both = tokio::join!(commits(one), commits(other));
     assert!(both == (true, false) || both == (false, true), "{both:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_reverse_scan_has_own_writes_and_depends_only_on_the_keys_that_it_passed() {
+    for (inserted, is_committed) in [("0", true), ("y", false)] {
+        let table = Table::new(Isolation::Serializable).await;
+        let mut setup = table.begin().await;
+        for key in ["3", "z"] {
+            setup.put(key, "");
+        }
+        assert!(commits(setup).await);
+        let (mut one, mut other) = (table.begin().await, table.begin().await);
+        one.delete("3");
+        one.put("15", "");
+        let found = one.scan_reverse("", None, 2).await.unwrap();
+        assert_eq!(found.into_iter().map(|it| it.0).collect::<Vec<_>>(), ["z", "2"]);
+        let found = one.scan_reverse("1", Some("2".into()), 1).await.unwrap();
+        assert_eq!(found[0].0, "15");
+        other.put(inserted, "");
+        assert!(commits(other).await);
+        assert_eq!(commits(one).await, is_committed, "{inserted}");
+    }
+}

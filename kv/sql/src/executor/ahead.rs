@@ -245,7 +245,7 @@ impl<'a> Executor<'a> {
             }
             fetched.pairs.iter().map(|(_, value)| value.clone()).collect()
         };
-        if scan.index.is_some() && !self.is_covered(scan)? {
+        if scan.index.is_some() && !self.is_covered(scan) {
             let keys = handles.iter().map(|it| key::row_key(scan.source.table.id, it).into());
             self.fetch_values(keys.collect(), &mut fetched)?;
         }

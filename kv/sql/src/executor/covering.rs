@@ -1,25 +1,37 @@
 //! Index scans that need no rows, since their entries have all the columns that the query reads.
 
+use bytes::Bytes;
+
 use super::Executor;
 use crate::codec::range::KeyRange;
 use crate::codec::{entry, key};
 use crate::datum::Value;
 use crate::error::{Error, Result};
 use crate::plan::{Scan, TableRef};
+use crate::store::rows::Row;
 
 impl Executor<'_> {
     /// Whether a scan reads nothing but index entries.
-    pub(super) fn is_covered(&mut self, scan: &Scan) -> Result<bool> {
-        let source = &scan.source;
-        if source.is_locking || !scan.covers(|at| self.reads(source.first + at)) {
-            return Ok(false);
-        }
-        Ok(!self.has_written_rows(source)?)
+    pub(super) fn is_covered(&self, scan: &Scan) -> bool {
+        !scan.source.is_locking && scan.covers(|at| self.reads(scan.source.first + at))
     }
 
-    /// Whether the transaction has written a table. Then only its row tells whether an entry is outdated.
     pub(super) fn has_written_rows(&mut self, source: &TableRef) -> Result<bool> {
         self.txn()?.has_written(&KeyRange::with_prefix(key::row_key(source.table.id, &[])))
+    }
+
+    /// Whether an entry of the snapshot belongs to a row of which the transaction has written a newer version, with another
+    /// entry.
+    pub(super) fn is_outdated(
+        &mut self,
+        scan: &Scan,
+        (entry, handle): &(Bytes, Bytes),
+    ) -> Result<bool> {
+        let (table, Some(index)) = (&scan.source.table, scan.index) else { return Ok(false) };
+        let key = key::row_key(table.id, handle).into();
+        let Some(written) = self.txn()?.written(&key)? else { return Ok(false) };
+        let row = written.map(|it| Row::decode(table, (key, it))).transpose()?;
+        Ok(row.is_none_or(|it| it.index_key(table, &table.indexes[index]) != entry))
     }
 
     /// Fills the slots of a [covered](Executor::is_covered) scan from an entry and its handle.

@@ -153,7 +153,7 @@ impl Executor<'_> {
                     .then(|| format!("and {} more", ranges.len() - RANGES_SHOWN)),
             );
         }
-        let is_covered = self.is_covered(scan)?;
+        let is_covered = self.is_covered(scan);
         keys.extend(is_covered.then(|| "index only".to_owned()));
         let is_pushed = self.resources.pushes_down && (scan.index.is_none() || is_covered);
         keys.extend(is_pushed.then(|| pushed_line(scan)).flatten());

@@ -27,7 +27,7 @@ impl<'a> Executor<'a> {
         let (mut found, mut count) = (Pairs::new(), PAGE_MIN);
         for mut range in ranges {
             while range.start < range.end {
-                let (pairs, has_more) = self.first_pairs(range.clone(), false, count)?;
+                let (pairs, has_more) = self.first_pairs(scan, range.clone(), false, count)?;
                 let grouped = pairs.iter().map(|pair| Ok((group_of(scan, leap, &pair.0)?, pair)));
                 let grouped: Vec<_> = grouped.collect::<Result<_>>()?;
                 for run in grouped.chunk_by(|a, b| a.0 == b.0) {
@@ -41,7 +41,7 @@ impl<'a> Executor<'a> {
                 if leap.needs_last {
                     let end = range.start.as_slice().min(&range.end).to_vec();
                     let rest = KeyRange { start: [last, &[0][..]].concat(), end };
-                    found.extend(self.first_pairs(rest, true, 1)?.0);
+                    found.extend(self.first_pairs(scan, rest, true, 1)?.0);
                 }
                 if found.len() >= FETCH_ROWS
                     && !self.produce_all(scan, &std::mem::take(&mut found), consume)?
@@ -56,12 +56,19 @@ impl<'a> Executor<'a> {
     /// Returns the first page of a range that has any pairs, and whether more may follow.
     fn first_pairs(
         &mut self,
+        scan: &Scan,
         range: KeyRange,
         is_reverse: bool,
         count: usize,
     ) -> Result<(Pairs, bool)> {
         let mut cursor = Cursor::new(range, is_reverse, Some(count));
-        while let Some(pairs) = cursor.next_page(self.txn()?)? {
+        while let Some(page) = cursor.next_page(self.txn()?)? {
+            let mut pairs = Pairs::new();
+            for pair in page {
+                if !self.is_outdated(scan, &pair)? {
+                    pairs.push(pair);
+                }
+            }
             if !pairs.is_empty() {
                 return Ok((pairs, cursor.has_more()));
             }

@@ -35,20 +35,10 @@ impl<'a> Executor<'a> {
             }
             return self.produce_all(scan, &pairs, consume);
         }
-        if let Some(leap) = scan.leap
-            && !self.has_written_rows(&scan.source)?
-        {
+        if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
         }
-        let mut program = None;
-        let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS) && !scan.is_point_get();
-        let takes_program = scan.takes_program() || (is_long && self.is_covered(scan)?);
-        if takes_program && self.resources.pushes_down && !self.txn()?.is_serializable() {
-            let is_merged = self
-                .txn()?
-                .has_written(&KeyRange { start: first.start.clone(), end: last.end.clone() })?;
-            program = self.program(scan, is_merged);
-        }
+        let span = KeyRange { start: first.start.clone(), end: last.end.clone() };
         if scan.is_reverse {
             ranges.reverse();
         }
@@ -60,13 +50,31 @@ impl<'a> Executor<'a> {
                 .each(keys.chunks(FETCH_ROWS), |executor, keys| executor.get(scan, keys, consume));
         }
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
-        program.into_iter().for_each(|it| cursor.push_down(it));
+        self.push_down(scan, &span, &mut cursor)?;
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
             if !self.produce_all(scan, &pairs, consume)? {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Gives a cursor within a span of keys the program of its scan, if that is of any use.
+    fn push_down(&mut self, scan: &Scan, span: &KeyRange, cursor: &mut Cursor) -> Result<()> {
+        let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS);
+        let takes_program = scan.takes_program() || (is_long && self.is_covered(scan));
+        if !takes_program || !self.resources.pushes_down || self.txn()?.is_serializable() {
+            return Ok(());
+        }
+        let is_merged = match scan.index {
+            Some(_) => self.has_written_rows(&scan.source)?,
+            None => {
+                self.txn()?.has_written(span)?
+                    && !(scan.pushed.reduction.is_some() && cursor.leave_out_writes(self.txn()?)?)
+            }
+        };
+        self.program(scan, is_merged).into_iter().for_each(|it| cursor.push_down(it));
+        Ok(())
     }
 
     /// Produces the rows of several scans of a table, each once.
@@ -132,8 +140,12 @@ impl<'a> Executor<'a> {
                 consume(executor)
             });
         };
-        if self.is_covered(scan)? {
-            return self.each(pairs, |executor, (entry, handle)| {
+        if self.is_covered(scan) {
+            let has_written = self.has_written_rows(source)?;
+            return self.each(pairs, |executor, pair @ (entry, handle)| {
+                if has_written && executor.is_outdated(scan, pair)? {
+                    return Ok(true);
+                }
                 let first = executor.open_group(scan, handle);
                 executor.read_entry(scan, entry, first.as_ref().unwrap_or(handle))?;
                 consume(executor)

@@ -61,8 +61,7 @@ pub(super) fn choose(
 ) -> (Scan, bool) {
     let candidate = |index, conditions: &[&Expr]| {
         let mut scan = bounded(environment, Scan::full(source, index), conditions);
-        let direction = direction(&scan, wanted.order)
-            .filter(|is_reverse| environment.can_reverse || !is_reverse);
+        let direction = direction(&scan, wanted.order);
         scan.is_reverse = direction == Some(true);
         scan.expected = direction.and(wanted.limit);
         (scan, direction.is_some())
@@ -95,7 +94,7 @@ pub(super) fn choose(
     // A serializable transaction should read little, since all that it reads can conflict.
     if all.len() > 1
         && !merit(&all[0]).0
-        && environment.can_reverse
+        && !environment.is_serializable
         && let Some(estimator) = Estimator::of(environment, source)
     {
         let matching = || share_of(&estimator, source, conditions);
@@ -109,10 +108,8 @@ pub(super) fn choose(
             }
         };
         // The stores keep only a short top-n from reaching the server.
-        let sorting = match wanted.limit {
-            Some(limit) if limit > TOP_ROWS_MAX => SORTED_ROW * estimator.rows() * matching(),
-            _ => 0.0,
-        };
+        let is_long = !wanted.order.is_empty() && wanted.limit.is_none_or(|it| it > TOP_ROWS_MAX);
+        let sorting = if is_long { SORTED_ROW * estimator.rows() * matching() } else { 0.0 };
         let cost = |scan, is_ordered| {
             let is_index_only = index_only(environment, scan, conditions).is_some();
             estimator.cost(scan, is_index_only, matching)
@@ -173,14 +170,15 @@ pub(super) fn merged(
         (branches.len() <= BRANCHES_MAX).then(|| scans.collect::<Option<Vec<Scan>>>())?
     };
     let scans = conditions.iter().filter(|_| !single.is_point_get()).find_map(of_branches)?;
-    let is_better = match Estimator::of(environment, source).filter(|_| environment.can_reverse) {
-        None => single.bounds.is_empty(),
-        Some(estimator) => {
-            let cost =
-                |scan| estimator.cost(scan, false, || share_of(&estimator, source, conditions));
-            scans.iter().map(cost).sum::<f64>() < cost(single)
-        }
-    };
+    let is_better =
+        match Estimator::of(environment, source).filter(|_| !environment.is_serializable) {
+            None => single.bounds.is_empty(),
+            Some(estimator) => {
+                let cost =
+                    |scan| estimator.cost(scan, false, || share_of(&estimator, source, conditions));
+                scans.iter().map(cost).sum::<f64>() < cost(single)
+            }
+        };
     is_better.then_some(scans)
 }
 
@@ -200,7 +198,17 @@ pub(super) fn share_of(estimator: &Estimator<'_>, source: &TableRef, conditions:
             share *= estimator.share(slot - source.first, &Bounds::All(bounds));
         }
     }
-    is_counted.iter().filter(|it| !**it).fold(share, |share, _| share * UNKNOWN_SHARE)
+    let of_branch = |branch: &Expr| match branch {
+        Expr::And(parts) => share_of(estimator, source, &parts.iter().collect::<Vec<_>>()),
+        other => share_of(estimator, source, &[other]),
+    };
+    let of_other = |(condition, _): (&&Expr, _)| match condition {
+        Expr::Or(branches) if branches.len() <= BRANCHES_MAX => {
+            1.0 - branches.iter().map(|it| 1.0 - of_branch(it)).product::<f64>()
+        }
+        _ => UNKNOWN_SHARE,
+    };
+    share * conditions.iter().zip(is_counted).filter(|it| !it.1).map(of_other).product::<f64>()
 }
 
 /// Returns whether a scan has to be reversed to have an order; `None` if neither direction has it.

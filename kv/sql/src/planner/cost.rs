@@ -29,7 +29,7 @@ const SENT_ENTRY: f64 = 0.5;
 pub(super) const SORTED_ROW: f64 = 1.5;
 
 /// The chance that a scan under a limit reads to its end, since no row or only a late one passes its filter.
-const MISS_CHANCE: f64 = 0.01;
+const MISS_CHANCE: f64 = 0.03;
 
 /// The share of rows that satisfy a condition of which nothing is known.
 pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;

@@ -4,14 +4,15 @@ use std::ptr;
 
 use super::Planner;
 use super::join::{Join, Relation};
-use super::simplify;
 use super::source::table_fields;
+use super::{simplify, transitive};
 use crate::plan::{Expr, TableRef};
 
 impl Planner<'_> {
     /// Gives the conditions of a join the form in which keys apply.
     pub(super) fn normalize(&mut self, join: &mut Join) {
         join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
+        join.conditions.extend(transitive::ranges(join));
         for relation in &mut join.relations {
             match relation {
                 Relation::Table(table) => {

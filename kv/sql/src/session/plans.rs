@@ -41,7 +41,7 @@ pub(super) struct Planned {
 #[derive(Clone, Copy)]
 pub(super) struct Snapshot {
     pub(super) read_ts: Timestamp,
-    pub(super) can_reverse: bool,
+    pub(super) is_serializable: bool,
 }
 
 /// Plans by the id of their parsed statement.
@@ -74,11 +74,11 @@ impl Snapshot {
     pub(super) const ANY: Snapshot = Snapshot::at(Timestamp(u64::MAX));
 
     pub(super) const fn at(read_ts: Timestamp) -> Snapshot {
-        Snapshot { read_ts, can_reverse: true }
+        Snapshot { read_ts, is_serializable: false }
     }
 
     pub(super) fn of(txn: &Txn) -> Snapshot {
-        Snapshot { read_ts: txn.read_ts, can_reverse: !txn.is_serializable() }
+        Snapshot { read_ts: txn.read_ts, is_serializable: txn.is_serializable() }
     }
 }
 
@@ -120,7 +120,7 @@ impl Session {
             self.variables.collation(),
             self.variables.mode(),
             self.variables.zone(),
-            snapshot.can_reverse,
+            snapshot.is_serializable,
             limit,
         );
         if let Some(id) = id
@@ -173,7 +173,7 @@ impl Session {
         &self,
         catalog: &Catalog,
         parameters: &[Value],
-        Snapshot { read_ts, can_reverse }: Snapshot,
+        Snapshot { read_ts, is_serializable }: Snapshot,
         dependencies: &Dependencies,
         body: impl FnOnce(Environment<'_>) -> Result<T>,
     ) -> Result<T> {
@@ -190,7 +190,7 @@ impl Session {
             collation: self.variables.collation(),
             mode: self.variables.mode(),
             read_ts,
-            can_reverse,
+            is_serializable,
             statistics: &self.instance.store.statistics.all(),
             dependencies,
         })

@@ -25,6 +25,9 @@ const PAGE_MAX: usize = 1024;
 /// Maximum number of lanes that are read at the same time.
 const LANES_MAX: usize = 16;
 
+/// Maximum number of the transaction's own writes at which requests are cut.
+const LEFT_OUT_MAX: usize = 32;
+
 /// Bytes of unread pages from which a lane waits for the consumer.
 const AHEAD_BYTES: usize = 64 << 10;
 
@@ -71,8 +74,36 @@ impl Cursor {
         }
     }
 
-    /// Sends a program with all further requests. If the transaction [has written](Txn::has_written) in the ranges, it
-    /// must return keys, and treat each row by itself.
+    /// Cuts the keys that the transaction has written out of the requests of a new cursor, so that no page of a store has
+    /// to be merged with them. Returns `false` if they are too many.
+    pub(crate) fn leave_out_writes(&mut self, txn: &mut Txn) -> Result<bool> {
+        let (mut lanes, mut count) = (VecDeque::new(), 0);
+        for lane in &self.lanes {
+            let (mut unread, Range { mut start, end }) = (lane.rest.clone(), lane.rest.clone());
+            let own = txn.buffer.page(&mut unread, false, LEFT_OUT_MAX)?;
+            count += own.len();
+            if count > LEFT_OUT_MAX || !unread.is_empty() {
+                return Ok(false);
+            }
+            let mut parts = Vec::new();
+            for key in own.into_keys() {
+                let after: Bytes = [&key, &[0][..]].concat().into();
+                let mut written = Lane::new(key.clone()..after.clone());
+                written.add(Page { pairs: Vec::new(), next: None }, self.is_reverse);
+                parts.extend([Lane::new(replace(&mut start, after)..key), written]);
+            }
+            parts.push(Lane::new(start..end));
+            if self.is_reverse {
+                parts.reverse();
+            }
+            lanes.extend(parts);
+        }
+        self.lanes = lanes;
+        Ok(true)
+    }
+
+    /// Sends a program with all further requests. If the transaction [has written](Txn::has_written) keys that they cover,
+    /// it must return keys, and treat each row by itself.
     pub(crate) fn push_down(&mut self, program: Bytes) {
         self.program = Some(program);
     }
@@ -168,18 +199,23 @@ impl Cursor {
         }
     }
 
-    /// Reads a page through the client's transaction, which checks its range at the commit. The planner does not reverse
-    /// such scans.
+    /// Reads a page through the client's transaction, which checks its range at the commit.
     fn fetch_recorded(&mut self, txn: &mut Txn) -> Result<()> {
         let Some(lane) = self.lanes.front_mut().filter(|it| it.pages.is_empty()) else {
             return Ok(());
         };
-        let Range { start, end } = lane.rest.clone();
-        let pairs = txn.wait(txn.inner().scan(start, Some(end), self.page_size))?;
+        let (Range { start, end }, inner) = (lane.rest.clone(), txn.inner());
+        let pairs = match self.is_reverse {
+            true => txn.wait(inner.scan_reverse(start, Some(end), self.page_size))?,
+            false => txn.wait(inner.scan(start, Some(end), self.page_size))?,
+        };
         txn.requests += 1;
         txn.record(bytes_of(&pairs))?;
-        let next = pairs.get(self.page_size - 1).map(|(last, _)| [last, &[0][..]].concat().into());
-        lane.add(Page { pairs, next }, false);
+        let next = pairs.get(self.page_size - 1).map(|(last, _)| match self.is_reverse {
+            true => last.clone(),
+            false => [last, &[0][..]].concat().into(),
+        });
+        lane.add(Page { pairs, next }, self.is_reverse);
         Ok(())
     }
 

@@ -411,6 +411,11 @@ impl Txn {
         Ok(!self.buffer.is_empty() && !self.buffer.page(&mut range(), false, 1)?.is_empty())
     }
 
+    /// Returns its own version of a key, if it has one.
+    pub(crate) fn written(&mut self, key: &Bytes) -> Result<Option<Option<Bytes>>> {
+        Ok(self.buffer.get(key)?.map(|it| it.value))
+    }
+
     pub(crate) fn is_serializable(&self) -> bool {
         self.options.isolation == Isolation::Serializable
     }

@@ -104,6 +104,67 @@ const QUERIES: &[(&str, &str, usize)] = &[
         "(no rows)",
         1,
     ),
+    ("SELECT n FROM (SELECT id, at + 1 n FROM $) d ORDER BY id DESC LIMIT 1", "NULL", 1),
+    ("SELECT MAX(id) FROM (SELECT id, at + 1 n FROM $) d", "5999", 1),
+    (
+        "SELECT n FROM (SELECT user, COUNT(*) n FROM $ GROUP BY user) d ORDER BY user LIMIT 1",
+        "10",
+        400,
+    ),
+    (
+        "WITH c AS (SELECT * FROM $) SELECT (SELECT COUNT(*) FROM c WHERE user = e.id) FROM $ e WHERE id = 5",
+        "10",
+        10,
+    ),
+    (
+        "SELECT id FROM $ WHERE id = 5 AND id IN (SELECT user FROM $ GROUP BY user HAVING COUNT(*) > 9)",
+        "5",
+        20,
+    ),
+    (
+        "SELECT id FROM $ WHERE id = 5 AND id IN (SELECT e.user FROM $ e JOIN $ f ON f.id = e.at)",
+        "5",
+        10,
+    ),
+    ("SELECT id FROM $ e WHERE id = 5 AND id IN (SELECT user FROM $ WHERE at > e.at)", "5", 10),
+    (
+        "SELECT COUNT(*) FROM $ e WHERE user IN (SELECT at FROM $ WHERE id = 30 AND id < e.id)",
+        "9",
+        10,
+    ),
+    (
+        "SELECT id FROM $ e WHERE EXISTS (SELECT 1 FROM $ f JOIN $ g ON g.id = f.at WHERE g.user = e.id AND f.id = 30)",
+        "10",
+        1,
+    ),
+    (
+        "SELECT COUNT(*) FROM $ WHERE (user, id) IN (SELECT id, id + 600 FROM $ WHERE id < 2)",
+        "2",
+        22,
+    ),
+    (
+        "SELECT e.id, COUNT(*) n FROM $ e LEFT JOIN $ f ON f.user = e.id GROUP BY e.id HAVING n > 1 ORDER BY e.name LIMIT 1",
+        "0 | 10",
+        30,
+    ),
+    ("SELECT COUNT(DISTINCT e.id) FROM $ e LEFT JOIN $ f ON f.at = e.id WHERE e.id < 3", "3", 3),
+    (
+        "SELECT e.id FROM $ e JOIN $ f ON f.id = e.user WHERE f.id > 597 ORDER BY e.user, e.id LIMIT 1",
+        "598",
+        1,
+    ),
+    (
+        "SELECT COUNT(f.at) FROM $ e JOIN $ f ON f.user BETWEEN e.id AND e.id + 1 WHERE e.id = 5",
+        "18",
+        20,
+    ),
+    ("SELECT id FROM $ WHERE user = 599 OR name = 'x' ORDER BY id LIMIT 3, 1", "2399", 10),
+    (
+        "BEGIN; DELETE FROM $ WHERE id = 2; SELECT DISTINCT state FROM $",
+        "NULL\ndone\nnew\nsent",
+        16,
+    ),
+    ("ROLLBACK; SET TRANSACTION ISOLATION LEVEL SERIALIZABLE; SELECT MAX(id) FROM $", "5999", 1),
 ];
 
 #[test]
@@ -125,7 +186,8 @@ fn a_query_reads_only_the_keys_that_it_needs() {
     execute(&mut events.session, "SET tinysql_pushdown = ON").unwrap();
     for (query, expected, pairs_max) in [
         ("SELECT COUNT(*) FROM (SELECT * FROM $ ORDER BY at) d", "6000", 10),
-        ("SELECT COUNT(*) FROM $ WHERE state IN ('new', 'sent')", "180", 2),
+        ("BEGIN; DELETE FROM $ WHERE id IN (7, 8, 5000); SELECT COUNT(*) FROM $", "5997", 10),
+        ("ROLLBACK; SELECT COUNT(*) FROM $ WHERE state IN ('new', 'sent')", "180", 2),
         (
             "SELECT COUNT(*) FROM $ WHERE id < 900 AND id + 0 NOT IN (SELECT flag FROM $)",
             "898",
@@ -162,7 +224,7 @@ fn query(rng: &mut StdRng) -> String {
             "SELECT user, at n FROM $ UNION SELECT id, flag FROM $",
         ]],
     );
-    match rng.random_range(0..11) {
+    match rng.random_range(0..16) {
         0 | 1 => format!("SELECT {ends} FROM $ WHERE {filter} GROUP BY state ORDER BY state"),
         2 => format!(
             "SELECT {ends} FROM $ WHERE {filter} AND at < {at} GROUP BY state ORDER BY state"
@@ -186,6 +248,25 @@ fn query(rng: &mut StdRng) -> String {
             pick(rng, &[&["TRUE", "id > e.id"]])
         ),
         9 => format!("SELECT id, at IN (SELECT user FROM $ WHERE {filter}) FROM $ ORDER BY 1"),
+        10 => format!(
+            "SELECT user, n FROM ({derived}) d ORDER BY user {direction}, n LIMIT {user}, 2"
+        ),
+        11 => format!(
+            "SELECT id, at IN (SELECT user FROM ({derived}) d WHERE n > {}) FROM $ e WHERE id < {at} ORDER BY 1",
+            pick(rng, &[&["3", "e.user"]])
+        ),
+        12 => format!(
+            "SELECT id, (SELECT COUNT(*) FROM $ f JOIN ({derived}) d ON d.user = f.at WHERE f.user = e.id) \
+             FROM $ e WHERE id < {user} ORDER BY 1"
+        ),
+        13 => format!(
+            "SELECT e.id, COUNT(f.id) n FROM $ e LEFT JOIN $ f ON f.user = e.at WHERE e.user > {user} \
+             GROUP BY e.id HAVING n <> 1 ORDER BY e.user {direction}, e.id {direction} LIMIT 4"
+        ),
+        14 => format!(
+            "SELECT COUNT({}e.id) FROM $ e LEFT JOIN $ f ON f.user = e.at",
+            pick(rng, &[&["", "DISTINCT "]])
+        ),
         _ => format!("SELECT COUNT(*) FROM $ GROUP BY state HAVING {filter} ORDER BY state"),
     }
 }
@@ -217,6 +298,61 @@ fn the_plans_for_large_tables_give_the_same_rows_on_any_data() {
             assert_eq!(plain, keyed, "seed {seed}: {statement}");
         }
     }
+}
+
+#[test]
+fn a_loose_scan_passes_over_an_entry_that_a_newer_own_row_has_replaced() {
+    let mut events = Events::new(1);
+    execute(&mut events.session, "BEGIN; SELECT 1 FROM keyed WHERE id = 0").unwrap();
+    let newer = "UPDATE keyed SET at = 77 WHERE state = 'done' AND at IN (1, 1999)";
+    execute(&mut events.stores.connect(), newer).unwrap();
+    let script = "UPDATE $ SET name = '' WHERE state = 'done' AND at = 77; \
+                  SELECT MIN(at), MAX(at) FROM $ WHERE state = 'done' GROUP BY state";
+    assert_eq!(events.measure(script, "keyed").0, "2 | 1998");
+}
+
+#[test]
+fn a_timestamp_keeps_its_index_in_any_time_zone() {
+    let stores = Stores::new(1000);
+    let mut session = stores.connect();
+    let rows: Vec<_> = (1..=60).map(|id| format!("({id}, FROM_UNIXTIME({id}))")).collect();
+    let script = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, at TIMESTAMP, KEY (at)); INSERT INTO t VALUES (0, NULL), {}; \
+         SET time_zone = '+08:00', tinysql_pushdown = OFF",
+        rows.join(",")
+    );
+    execute(&mut session, &script).unwrap();
+    for (query, expected) in [
+        ("SELECT * FROM t ORDER BY at DESC LIMIT 1", "60 | 1970-01-01 08:01:00"),
+        ("SELECT MAX(at) FROM t", "1970-01-01 08:01:00"),
+        ("SELECT id FROM t WHERE at IS NULL", "0"),
+        ("SELECT id FROM t WHERE at > (SELECT at FROM t WHERE id = 59)", "60"),
+    ] {
+        stores.take_scanned();
+        assert_eq!((&*run(&mut session, query), stores.take_scanned()), (expected, 1), "{query}");
+    }
+}
+
+#[test]
+fn any_and_all_agree_with_a_comparison_of_each_row() {
+    let mut session = Stores::new(100).connect();
+    let script = "CREATE TABLE t (id INT, n INT, d DECIMAL(3, 1)); \
+                  INSERT INTO t VALUES (1, 3, 3), (2, 1, 2.5), (3, 5, 1), (4, 3, 4), (5, NULL, NULL)";
+    execute(&mut session, script).unwrap();
+    for (symbol, last) in
+        ["=", "<>", "<", "<=", ">", ">="].iter().flat_map(|it| (0..6).map(move |last| (it, last)))
+    {
+        let each =
+            format!("(SELECT MAX(COALESCE(2 * (e.n {symbol} d), 1)) FROM t WHERE id <= {last})");
+        let query = format!(
+            "SELECT COUNT(*) FROM t e WHERE NOT (n {symbol} ANY (SELECT d FROM t WHERE id <= {last})) <=> \
+             CASE {each} WHEN 2 THEN 1 WHEN 1 THEN NULL ELSE 0 END"
+        );
+        assert_eq!(run(&mut session, &query), "0", "{query}");
+    }
+    let join = "SELECT GROUP_CONCAT(e.id) FROM t e JOIN t f ON f.d = e.n";
+    assert_eq!(run(&mut session, join), "1,2,4");
+    assert!(run(&mut session, &format!("EXPLAIN {join}")).contains("Hash table"));
 }
 
 #[test]

@@ -165,7 +165,7 @@ impl<'a> KeyColumn<'a> {
             Bounds::Compare(_, value) => !is_given(value) || !self.keeps_order(&value.ty()),
             _ => true,
         };
-        if excluded.has(&is_unknown) || !self.environment.can_reverse {
+        if excluded.has(&is_unknown) || self.environment.is_serializable {
             return None;
         }
         let estimator = Estimator::of(self.environment, self.source)?;

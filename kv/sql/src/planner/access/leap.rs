@@ -32,7 +32,7 @@ impl Representatives {
             (are_known(&scan.bounds) && !scan.is_point_get()).then_some(scan)
         };
         let scans: Vec<Scan> = readable_keys(environment, source).filter_map(candidate).collect();
-        if scans.is_empty() || !environment.can_reverse {
+        if scans.is_empty() || environment.is_serializable {
             return None;
         }
         let estimator = Estimator::of(environment, source)?;

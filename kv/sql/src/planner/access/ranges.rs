@@ -7,10 +7,13 @@ use crate::planner::Environment;
 /// Maximum number of ranges that lists for several columns may multiply to.
 const RANGES_MAX: usize = 4096;
 
+/// Maximum number of conditions that are combined with each alternative of an `OR`.
+const CONDITIONS_MAX: usize = 64;
+
 /// Narrows a scan of a whole key by some conditions.
 pub(super) fn bounded(environment: &Environment<'_>, mut scan: Scan, conditions: &[&Expr]) -> Scan {
     scan.bounds = of_columns(environment, &scan, conditions);
-    if !scan.bounds.is_empty() && are_known(&scan.bounds) {
+    if !scan.bounds.is_empty() && are_known(&scan.bounds) && conditions.len() <= CONDITIONS_MAX {
         let of_condition = |at| branches(environment, &scan, conditions, at);
         scan.branches = (0..conditions.len()).find_map(of_condition).unwrap_or_default();
     }

@@ -120,7 +120,7 @@ fn keyed(
     let keys: Vec<&Expr> = conditions.all.iter().filter(is_key).collect();
     // A serializable transaction never changes to a hash table.
     let mut query =
-        (environment.can_reverse && !keys.is_empty()).then(|| whole.copy(environment))??;
+        (!environment.is_serializable && !keys.is_empty()).then(|| whole.copy(environment))??;
     if keys.into_iter().filter(|it| query.take(Expr::clone(it)).is_none()).count() == 0 {
         return None;
     }
