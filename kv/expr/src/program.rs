@@ -6,6 +6,7 @@
 //!
 //! ```text
 //!  program   03  MessagePack
+//!  narrowed  fe  MessagePack of some ranges, and then a program
 //!  pair      key, or nothing  ->  row  |  ff  MessagePack of a group's first row and its partial results
 //! ```
 //!
@@ -13,6 +14,7 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::ops::Range;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -25,6 +27,9 @@ const VERSION: u8 = 3;
 
 /// First byte of a group. That of a row is its version.
 const GROUP: u8 = 0xff;
+
+/// First byte of a program that is [narrowed].
+const NARROWED: u8 = 0xfe;
 
 /// Maximum size of a program in bytes.
 pub const BYTES_MAX: usize = 256 << 10;
@@ -156,6 +161,26 @@ impl Program {
         };
         self.conditions.iter().chain(others)
     }
+}
+
+/// Returns a program that sees only the keys in some sorted ranges of an ascending scan, so that one request serves many
+/// lookups. A store that ignores it returns the keys between them, too.
+#[must_use]
+pub fn narrowed(program: &[u8], ranges: &[Range<Bytes>]) -> Bytes {
+    let mut bytes = vec![NARROWED];
+    rmp_serde::encode::write(&mut bytes, ranges).expect("memory takes all bytes");
+    bytes.extend_from_slice(program);
+    bytes.into()
+}
+
+/// Removes the ranges from a client's program if it is [narrowed]. Returns `None` if they are invalid.
+pub(crate) fn take_ranges(program: &mut &[u8]) -> Option<Option<Vec<Range<Bytes>>>> {
+    let Some(rest) = program.strip_prefix(&[NARROWED]) else { return Some(None) };
+    *program = Some(rest).filter(|it| it.len() < 2 * BYTES_MAX)?;
+    let mut deserializer = rmp_serde::Deserializer::new(program);
+    deserializer.set_max_depth(4);
+    let ranges = Vec::<Range<Bytes>>::deserialize(&mut deserializer).ok()?;
+    ranges.iter().flat_map(|it| [&it.start, &it.end]).is_sorted().then_some(Some(ranges))
 }
 
 /// Whether a store evaluates an expression in a program with a number of inputs.

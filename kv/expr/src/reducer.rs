@@ -4,6 +4,7 @@ mod groups;
 mod inputs;
 mod top;
 
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use bytes::{Bytes, BytesMut};
@@ -11,7 +12,7 @@ use proto::txn::keys::decode_key;
 use proto::txn::pushdown::Reducer;
 
 use crate::evaluator::Evaluator;
-use crate::program::{Program, Reduction, is_sampled};
+use crate::program::{Program, Reduction, is_sampled, take_ranges};
 use crate::row;
 use groups::Groups;
 use inputs::{Inputs, Undecided};
@@ -33,7 +34,7 @@ type Numbered = (usize, (Bytes, Bytes));
 /// Passes the reducer for a client's program to `scan`. It takes up to `rows_max` rows one by one, and does little work if
 /// it must be `quick`. Returns `None` if the program cannot be run; plain pairs answer the scan then.
 pub fn reduce<T>(
-    program: &[u8],
+    mut program: &[u8],
     rows_max: usize,
     is_quick: bool,
     scan: impl FnOnce(&mut dyn Reducer) -> Option<T>,
@@ -41,8 +42,10 @@ pub fn reduce<T>(
     if is_quick && program.len() > QUICK_BYTES_MAX {
         return None;
     }
+    let ranges = take_ranges(&mut program)?;
     let program = Program::decode(program)?;
     let mut piece = Piece {
+        ranges,
         program: &program,
         inputs: Inputs::new(&program, if is_quick { QUICK_FUEL } else { FUEL }),
         state: match &program.reduction {
@@ -62,6 +65,7 @@ pub fn reduce<T>(
 
 struct Piece<'a> {
     program: &'a Program,
+    ranges: Option<Vec<Range<Bytes>>>,
     inputs: Inputs<'a>,
     state: State<'a>,
     /// Rows that are returned one by one.
@@ -124,6 +128,10 @@ impl Reducer for Piece<'_> {
         rows.sort_by_key(|(number, _)| *number);
         rows.into_iter().map(|(_, pair)| pair).collect()
     }
+
+    fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
+        self.ranges.clone()
+    }
 }
 
 /// The memory of returned rows, which share their allocations.
@@ -160,7 +168,7 @@ mod tests {
     use crate::datum::{Length, Type, Value};
     use crate::function::Function;
     use crate::operator::Arithmetic;
-    use crate::program::{Expr, Position};
+    use crate::program::{Expr, Position, narrowed};
 
     /// Returns how many of the rows 0, 1 and 2 a program returns.
     fn returned(program: &[u8]) -> Option<usize> {
@@ -210,6 +218,13 @@ mod tests {
             assert_eq!(returned(&filter(condition.clone())), None, "{condition}");
         }
         let valid = filter(field(0));
-        assert!((0..valid.len()).all(|len| returned(&valid[..len]).is_none()));
+        let ranges = |keys: [&'static str; 4]| {
+            [keys[0].into()..keys[1].into(), keys[2].into()..keys[3].into()]
+        };
+        assert_eq!(returned(&narrowed(&valid, &ranges(["a", "c", "b", "d"]))), None);
+        for valid in [narrowed(&valid, &ranges(["a", "b", "c", "d"])), valid] {
+            assert_eq!(returned(&valid), Some(2));
+            assert!((0..valid.len()).all(|len| returned(&valid[..len]).is_none()));
+        }
     }
 }

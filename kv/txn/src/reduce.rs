@@ -19,6 +19,9 @@ use crate::visibility::{Meeting, meet};
 /// Maximum number of locks that one response reports.
 const LOCKS_MAX: usize = 1024;
 
+/// The number of records that cost as much as the seek to another range.
+const RECORDS_PER_RANGE: usize = 4;
+
 /// The state of a pass over records.
 struct Pass<'a> {
     view: &'a dyn View,
@@ -53,52 +56,93 @@ pub fn reduce(
         return Ok(None);
     };
     let direction = if *reverse { Direction::Backward } else { Direction::Forward };
-    let mut pass = Pass {
-        view,
-        reducer,
-        ts: point.ts,
-        records_left: records_max,
-        run: Run::default(),
-        pending: Vec::new(),
-        is_settled: false,
-        seeks: false,
-        last: None,
+    let parts = match reducer.ranges() {
+        None => vec![(start.clone(), end.clone())],
+        Some(_) if *reverse => return Ok(None),
+        Some(wanted) => {
+            wanted.into_iter().filter_map(|it| clipped(it, start, end.as_ref())).collect()
+        }
     };
-    pass.run(range_of(start, end.as_deref()), direction)?;
-    let last = pass.last.as_deref().map(user_key).transpose()?;
-    let next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
-    let covered = match &next {
-        Some(next) if *reverse => range_of(next, end.as_deref()),
-        Some(next) => range_of(start, Some(next)),
-        None => range_of(start, end.as_deref()),
-    };
-    Ok(blocking_locks(view, covered, point)?.map(|locks| match locks.is_empty() {
+    let (mut records_left, mut locks, mut next) = (records_max, Vec::new(), None);
+    for (at, (start, end)) in parts.iter().enumerate() {
+        if at > 0 && records_left == 0 {
+            next = Some(start.clone());
+            break;
+        }
+        let mut pass = Pass::new(view, reducer, point.ts, records_left);
+        pass.run(range_of(start, end.as_deref()), direction)?;
+        records_left = pass.records_left.saturating_sub(RECORDS_PER_RANGE);
+        let last = pass.last.as_deref().map(user_key).transpose()?;
+        next = last.map(|key| if *reverse { key } else { [&key, &[0][..]].concat().into() });
+        let covered = match &next {
+            Some(next) if *reverse => range_of(next, end.as_deref()),
+            Some(next) => range_of(start, Some(next)),
+            None => range_of(start, end.as_deref()),
+        };
+        if !add_blocking_locks(view, covered, point, &mut locks)? {
+            return Ok(None);
+        }
+        if next.is_some() {
+            break;
+        }
+    }
+    Ok(Some(match locks.is_empty() {
         true => Response::Pairs { pairs: reducer.finish(), next },
         false => Response::Failed(locks),
     }))
 }
 
-/// Returns the locks that stop a read; `None` if it has to read through one.
-fn blocking_locks(
+/// Returns the part of a range that lies within a scan, if there is one.
+fn clipped(
+    range: std::ops::Range<Bytes>,
+    start: &Bytes,
+    end: Option<&Bytes>,
+) -> Option<(Bytes, Option<Bytes>)> {
+    let (start, end) = (start.max(&range.start), end.map_or(&range.end, |it| it.min(&range.end)));
+    (start < end).then(|| (start.clone(), Some(end.clone())))
+}
+
+/// Collects the locks that stop a read. Returns `false` if it has to read through one.
+fn add_blocking_locks(
     view: &dyn View,
     range: Range,
     point: &ReadPoint,
-) -> engine::Result<Option<Vec<KeyError>>> {
-    let mut locks = Vec::new();
+    locks: &mut Vec<KeyError>,
+) -> engine::Result<bool> {
     for pair in view.iter(Cf::Lock, range, Direction::Forward) {
         let (key, bytes) = pair?;
         let (key, lock) = (user_key(&key)?, Lock::decode(&bytes).ok_or_else(|| invalid("a lock"))?);
         match meet(&key, &lock, point) {
             Meeting::Past => {}
-            Meeting::Through => return Ok(None),
+            Meeting::Through => return Ok(false),
             Meeting::Stop if locks.len() == LOCKS_MAX => break,
             Meeting::Stop => locks.push(KeyError::Locked(lock.info(&key))),
         }
     }
-    Ok(Some(locks))
+    Ok(true)
 }
 
-impl Pass<'_> {
+impl<'a> Pass<'a> {
+    fn new(
+        view: &'a dyn View,
+        reducer: &'a mut dyn Reducer,
+        ts: Timestamp,
+        records_left: usize,
+    ) -> Self {
+        let (run, pending) = (Run::default(), Vec::new());
+        Pass {
+            view,
+            reducer,
+            ts,
+            records_left,
+            run,
+            pending,
+            is_settled: false,
+            seeks: false,
+            last: None,
+        }
+    }
+
     fn run(&mut self, range: Range, direction: Direction) -> engine::Result<()> {
         self.walk(range.clone(), direction)?;
         while take(&mut self.seeks) {

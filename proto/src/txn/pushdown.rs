@@ -3,6 +3,8 @@
 //! The program is a further field of [`Read::Scan`], and its bytes mean nothing to this crate. A store may ignore it:
 //! one of an earlier release does, and so does one that forwards the scan. So the sender must accept plain pairs too.
 
+use std::ops::Range;
+
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
@@ -17,6 +19,11 @@ pub trait Reducer {
 
     /// Returns the pairs of the response.
     fn finish(&mut self) -> Vec<(Bytes, Bytes)>;
+
+    /// Returns the only ranges of keys that it wants from an ascending scan, sorted and without overlaps. `None` means all.
+    fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
+        None
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -19,7 +19,6 @@ use crate::codec::range::{self, KeyRange};
 use crate::datum::Value;
 use crate::error::{Error, Kind, Result};
 use crate::plan::{Expr, Lookup, Plan, Scan, Slot};
-use crate::store::Cursor;
 use crate::store::rows::checked;
 
 /// Rows of the first batch, unless the query has a limit. Each further batch is four times as large.
@@ -179,9 +178,12 @@ impl<'a> Executor<'a> {
             if rows.len() > 1 && self.is_worth_fetching(*lookup) {
                 self.ahead.remove(&ptr::from_ref(lookup.scan));
                 let ranges = self.ranges_for(lookup.scan, &batch.slots, &rows);
+                let before = self.txn()?.requests;
                 let ahead = self.fetch(lookup.scan, ranges, rows.len())?;
+                let requests = (self.txn()?.requests - before) as usize;
                 if let (Some(input), Ahead::Fetched(fetched)) = (lookup.hashed, &ahead) {
-                    self.count_fetched(input, fetched.pairs.len(), fetched.values.len());
+                    let keys = fetched.values.len() + fetched.ranges.len();
+                    self.count_fetched(input, fetched.pairs.len(), keys, requests);
                 }
                 self.ahead.insert(lookup.scan, ahead);
             }
@@ -231,8 +233,7 @@ impl<'a> Executor<'a> {
             fetched.values.values().flatten().cloned().collect()
         } else {
             fetched.ranges = joined(ranges);
-            let mut cursor = Cursor::over(fetched.ranges.clone(), false, None);
-            self.plain_program().into_iter().for_each(|it| cursor.push_down(it));
+            let mut cursor = self.plain_cursor(fetched.ranges.clone())?;
             while let Some(pairs) = cursor.next_page(self.txn()?)? {
                 let bytes = pairs
                     .iter()

@@ -12,7 +12,6 @@ use super::foreign_keys::{cells, child_key, has_null};
 use crate::catalog::{Action, Link, Table};
 use crate::codec::range::KeyRange;
 use crate::error::Result;
-use crate::store::Cursor;
 use crate::store::rows::Row;
 
 /// Maximum number of children that are fetched for one foreign key.
@@ -65,8 +64,7 @@ impl Executor<'_> {
         let prefixes = rows.iter().filter_map(prefix).filter(|it| !self.children.contains_key(it));
         let mut lists: Children = prefixes.map(|it| (it, Vec::new())).collect();
         let ranges = lists.keys().map(|it| KeyRange::with_prefix(it.to_vec()));
-        let (mut cursor, mut keys) =
-            (Cursor::over(joined(ranges.collect()), false, None), Vec::new());
+        let (mut cursor, mut keys) = (self.plain_cursor(joined(ranges.collect()))?, Vec::new());
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
             if keys.len() + pairs.len() > CHILDREN_MAX {
                 return Ok(Vec::new());

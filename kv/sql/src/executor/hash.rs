@@ -92,11 +92,14 @@ impl<'a> Executor<'a> {
 
     /// Runs the lookup of a hash operator. That of a derived table may read far more rows than it produces.
     fn look_up(&mut self, input: &Plan, lookup: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
-        let before = self.scanned;
-        let wants_more = self.run(lookup, consume)?;
-        if !matches!(lookup, Plan::Scan(_)) {
-            self.lookups.entry(input).or_default().now += self.scanned - before;
+        if let Plan::Scan(_) = lookup {
+            return self.run(lookup, consume);
         }
+        let requests = |it: &Self| it.txn.as_ref().map_or(0, |it| it.requests as usize);
+        let work = |it: &Self| it.scanned + ROWS_PER_LOOKUP * requests(it);
+        let before = work(self);
+        let wants_more = self.run(lookup, consume)?;
+        self.lookups.entry(input).or_default().now += work(self) - before;
         Ok(wants_more)
     }
 
@@ -107,9 +110,16 @@ impl<'a> Executor<'a> {
         spent.now / ROWS_PER_LOOKUP
     }
 
-    /// Adds the pairs and the keys that were fetched for an operator to the cost of its lookups.
-    pub(super) fn count_fetched(&mut self, input: &Plan, pairs: usize, keys: usize) {
-        self.lookups.entry(input).or_default().now += pairs / 2 + ROWS_PER_KEY * keys;
+    /// Adds what was fetched for an operator to the cost of its lookups: pairs, keys or ranges, and requests.
+    pub(super) fn count_fetched(
+        &mut self,
+        input: &Plan,
+        pairs: usize,
+        keys: usize,
+        requests: usize,
+    ) {
+        self.lookups.entry(input).or_default().now +=
+            pairs + ROWS_PER_KEY * keys + ROWS_PER_LOOKUP * requests;
     }
 
     /// Tries to read a table for the cost of the lookups so far, once that reaches its expected size and whenever it has

@@ -6,7 +6,10 @@ use bytes::Bytes;
 use expr::program::{self, Program};
 
 use super::{Evaluator, Executor};
+use crate::codec::range::KeyRange;
+use crate::error::Result;
 use crate::plan::{Expr, Reduction, Scan};
+use crate::store::Cursor;
 
 impl Executor<'_> {
     /// Returns a program that passes all pairs unchanged. It makes the store take its faster way.
@@ -14,6 +17,14 @@ impl Executor<'_> {
         let mut program = Program::default();
         program.has_keys = true;
         self.resources.pushes_down.then(|| program.encode())
+    }
+
+    /// Returns a cursor over the pairs of some sorted ranges, which reads them in few requests.
+    pub(super) fn plain_cursor(&mut self, ranges: Vec<KeyRange>) -> Result<Cursor> {
+        let is_merged = self.txn()?.has_written(&span_of(&ranges))?;
+        let mut cursor = Cursor::over(ranges, false, None);
+        self.plain_program().into_iter().for_each(|it| cursor.push_down(it, is_merged));
+        Ok(cursor)
     }
 
     /// Returns the program of a scan; `None` if it is too large. If the pairs are merged with the transaction's own
@@ -62,4 +73,10 @@ impl Executor<'_> {
         });
         Some(program::Expr::Field(Arc::new(at.into())))
     }
+}
+
+/// Returns the keys from the first to the last of some sorted ranges.
+pub(super) fn span_of(ranges: &[KeyRange]) -> KeyRange {
+    let start = ranges.first().map(|it| it.start.clone()).unwrap_or_default();
+    KeyRange { start, end: ranges.last().map(|it| it.end.clone()).unwrap_or_default() }
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use expr::program::decode_group;
 
 use super::ahead::joined;
+use super::program::span_of;
 use super::{Consumer, Evaluator, Executor};
 use crate::catalog::Column;
 use crate::codec::key;
@@ -28,7 +29,9 @@ impl<'a> Executor<'a> {
         self.txn()?.will_read(&scan.source.table)?;
         let (mut ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
         memory.add(ranges.len() * RANGE_BYTES)?;
-        let Some((first, last)) = ranges.first().zip(ranges.last()) else { return Ok(true) };
+        if ranges.is_empty() {
+            return Ok(true);
+        }
         if let Some(mut pairs) = self.fetched_pairs(scan, &ranges) {
             if scan.is_reverse {
                 pairs.reverse();
@@ -38,7 +41,7 @@ impl<'a> Executor<'a> {
         if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
         }
-        let span = KeyRange { start: first.start.clone(), end: last.end.clone() };
+        let span = span_of(&ranges);
         if scan.is_reverse {
             ranges.reverse();
         }
@@ -63,17 +66,23 @@ impl<'a> Executor<'a> {
     fn push_down(&mut self, scan: &Scan, span: &KeyRange, cursor: &mut Cursor) -> Result<()> {
         let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS);
         let takes_program = scan.takes_program() || (is_long && self.is_covered(scan));
-        if !takes_program || !self.resources.pushes_down || self.txn()?.is_serializable() {
+        if !(takes_program || cursor.has_several_ranges())
+            || !self.resources.pushes_down
+            || self.txn()?.is_serializable()
+        {
             return Ok(());
         }
-        let is_merged = match scan.index {
-            Some(_) => self.has_written_rows(&scan.source)?,
-            None => {
-                self.txn()?.has_written(span)?
-                    && !(scan.pushed.reduction.is_some() && cursor.leave_out_writes(self.txn()?)?)
+        let is_reduced = scan.index.is_none() && scan.pushed.reduction.is_some();
+        let is_merged = self.txn()?.has_written(span)?
+            && !(is_reduced && cursor.leave_out_writes(self.txn()?)?);
+        let program = match scan.index {
+            // The entries of rows that the transaction has written have to be checked.
+            Some(_) if !takes_program || is_merged || self.has_written_rows(&scan.source)? => {
+                self.plain_program()
             }
+            _ => self.program(scan, is_merged),
         };
-        self.program(scan, is_merged).into_iter().for_each(|it| cursor.push_down(it));
+        program.into_iter().for_each(|it| cursor.push_down(it, is_merged));
         Ok(())
     }
 

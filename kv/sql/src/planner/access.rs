@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use self::column::KeyColumn;
 use self::ranges::bounded;
 use super::Environment;
-use super::cost::{Estimator, LOOKUP, RETURNED_ROW, SORTED_ROW, UNKNOWN_SHARE};
+use super::cost::{Estimator, LOOKUP, RETURNED_ROW, SENT_ENTRY, SORTED_ROW, UNKNOWN_SHARE};
 use crate::catalog::IndexState;
 use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TOP_ROWS_MAX, TableRef, has_subquery};
@@ -110,9 +110,18 @@ pub(super) fn choose(
         // The stores keep only a short top-n from reaching the server.
         let is_long = !wanted.order.is_empty() && wanted.limit.is_none_or(|it| it > TOP_ROWS_MAX);
         let sorting = if is_long { SORTED_ROW * estimator.rows() * matching() } else { 0.0 };
+        let tested = conditions.iter().map(|it| it.slots().len()).sum::<usize>();
+        let is_counted = source.uses.as_ref().is_some_and(|it| it.iter().sum::<usize>() == tested);
         let cost = |scan, is_ordered| {
-            let is_index_only = index_only(environment, scan, conditions).is_some();
-            estimator.cost(scan, is_index_only, matching)
+            let exact = index_only(environment, scan, conditions);
+            // If no column is read, the stores send as little for an entry as for a row.
+            let saved = match &exact {
+                Some(exact) if exact.len() == conditions.len() && is_counted => {
+                    SENT_ENTRY * estimator.rows_read(scan, matching)
+                }
+                _ => 0.0,
+            };
+            estimator.cost(scan, exact.is_some(), matching) - saved
                 + testing(scan)
                 + if is_ordered { 0.0 } else { sorting }
         };

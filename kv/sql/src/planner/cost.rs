@@ -10,9 +10,9 @@ use crate::datum::Value;
 use crate::plan::{Bounds, Expr, Scan, TableRef, has_subquery};
 use crate::syntax::ast::Comparison;
 
-/// A request that is waited for, and one among many in parallel.
+/// A request that is waited for, and a further range in one.
 pub(super) const REQUEST: f64 = 100.0;
-pub(super) const PARALLEL_REQUEST: f64 = 20.0;
+const FURTHER_RANGE: f64 = 5.0;
 
 /// A row that a store passes over, and one that is fetched by its key.
 pub(super) const SCANNED_ROW: f64 = 0.4;
@@ -23,7 +23,7 @@ pub(super) const LOOKUP: f64 = 2.0 * REQUEST;
 
 /// A row that reaches the server, and an index entry that does.
 pub(super) const RETURNED_ROW: f64 = 1.0;
-const SENT_ENTRY: f64 = 0.5;
+pub(super) const SENT_ENTRY: f64 = 0.5;
 
 /// A row that reaches the server, and is sorted there.
 pub(super) const SORTED_ROW: f64 = 1.5;
@@ -90,11 +90,8 @@ impl<'a> Estimator<'a> {
         matching: impl FnOnce() -> f64,
     ) -> f64 {
         let (rows, ranges) = (self.rows_read(scan, matching), range_count(scan));
-        let ranges = if scan.is_point_get() {
-            FETCHED_ROW * rows
-        } else {
-            PARALLEL_REQUEST * (ranges - 1.0)
-        };
+        let ranges =
+            if scan.is_point_get() { FETCHED_ROW * rows } else { FURTHER_RANGE * (ranges - 1.0) };
         let lookups = match scan.index {
             None => 0.0,
             Some(_) if is_index_only => SENT_ENTRY * rows,
@@ -122,7 +119,7 @@ impl<'a> Estimator<'a> {
     /// Returns the cost of some runs of a scan whose keys are fetched together.
     pub(super) fn cost_of_lookups(&self, scan: &Scan, is_index_only: bool, runs: f64) -> f64 {
         let waits = if scan.index.is_none() || is_index_only { REQUEST } else { LOOKUP };
-        let request = if scan.is_point_get() { 0.0 } else { PARALLEL_REQUEST };
+        let request = if scan.is_point_get() { 0.0 } else { FURTHER_RANGE };
         waits + runs * (self.cost(scan, is_index_only, || 1.0) - waits + request)
     }
 

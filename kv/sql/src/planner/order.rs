@@ -5,7 +5,7 @@
 
 use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::{Estimator, PARALLEL_REQUEST, RETURNED_ROW, SCANNED_ROW};
+use super::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
 use crate::plan::{Bounds, Estimate, Expr, TableRef};
 use crate::syntax::ast::Comparison;
 
@@ -31,7 +31,7 @@ const UNEVENNESS: f64 = 2.0;
 const DERIVED_ROWS: f64 = 100.0;
 
 /// The cost of a derived table for the key of one row.
-const DERIVED_LOOKUP: f64 = 2.0 * PARALLEL_REQUEST;
+const DERIVED_LOOKUP: f64 = 40.0;
 
 /// A relation as the single member of a set.
 pub(super) type Member<'a> = (Set, Source<'a>);

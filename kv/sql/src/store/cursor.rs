@@ -2,6 +2,7 @@
 //!
 //! Ranges are cut at the bounds of regions into lanes. Once a scan has shown that it goes on, the first lanes are read in
 //! parallel, each a little ahead of the consumer. Their requests belong to the cursor, so dropping it cancels them.
+//! One request with a program also takes the following lanes of its region along, since lookups are mostly short.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -11,6 +12,7 @@ use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use client::{Page, Pending, Timestamp};
+use expr::program::narrowed;
 
 use super::Store;
 use super::buffer::ENTRY_BYTES;
@@ -24,6 +26,10 @@ const PAGE_MAX: usize = 1024;
 
 /// Maximum number of lanes that are read at the same time.
 const LANES_MAX: usize = 16;
+
+/// Limits of the further ranges of one request: their number, and the bytes of their keys.
+const BUNDLED_MAX: usize = 255;
+const BUNDLED_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum number of the transaction's own writes at which requests are cut.
 const LEFT_OUT_MAX: usize = 32;
@@ -41,6 +47,8 @@ pub(crate) struct Cursor {
     /// Number of pages until it reads ahead.
     patience: u8,
     program: Option<Bytes>,
+    /// Whether a request may cover several lanes.
+    bundles: bool,
     /// Number of requests so far.
     requests: u64,
 }
@@ -51,6 +59,9 @@ struct Lane {
     /// The part that has not arrived.
     rest: Range<Bytes>,
     request: Option<Pending<'static, client::Result<Page>>>,
+    /// The ranges of the following lanes that the request covers as well.
+    bundled: Vec<Range<Bytes>>,
+    has_begun: bool,
     /// Unread pages, each with the keys that it covers.
     pages: VecDeque<(Range<Bytes>, Pairs)>,
     bytes: usize,
@@ -70,8 +81,13 @@ impl Cursor {
             is_reverse,
             page_size: expected.unwrap_or(BATCH_KEYS).clamp(1, PAGE_MAX),
             program: None,
+            bundles: false,
             requests: 0,
         }
+    }
+
+    pub(crate) fn has_several_ranges(&self) -> bool {
+        self.lanes.len() > 1
     }
 
     /// Cuts the keys that the transaction has written out of the requests of a new cursor, so that no page of a store has
@@ -102,10 +118,10 @@ impl Cursor {
         Ok(true)
     }
 
-    /// Sends a program with all further requests. If the transaction [has written](Txn::has_written) keys that they cover,
-    /// it must return keys, and treat each row by itself.
-    pub(crate) fn push_down(&mut self, program: Bytes) {
-        self.program = Some(program);
+    /// Sends a program with all further requests. If their pages are merged with the transaction's
+    /// [own writes](Txn::has_written), it must return keys, and treat each row by itself.
+    pub(crate) fn push_down(&mut self, program: Bytes, is_merged: bool) {
+        (self.program, self.bundles) = (Some(program), !is_merged && !self.is_reverse);
     }
 
     /// Returns the part of an ascending range that was not read yet.
@@ -171,7 +187,7 @@ impl Cursor {
                 None if has_room && !lane.rest.is_empty() => self.request(at, store, ts),
                 Some(Poll::Ready(page)) => {
                     lane.request = None;
-                    lane.add(page?, self.is_reverse);
+                    self.receive(at, page?);
                 }
                 _ => at += 1,
             }
@@ -187,15 +203,63 @@ impl Cursor {
             true => replace(&mut rest.start, bound.clone())..bound,
             false => bound.clone()..replace(&mut rest.end, bound),
         });
-        let (snapshot, range) =
-            (store.txns.snapshot(ts), (rest.start.clone(), Some(rest.end.clone())));
-        let (limit, program) = (self.page_size as u32, self.program.clone());
+        let (mut range, mut program) =
+            ((rest.start.clone(), Some(rest.end.clone())), self.program.clone());
+        if !replace(&mut self.lanes[at].has_begun, true) && self.bundles && beyond.is_none() {
+            let bundled = self.take_followers(at, store);
+            if let Some(last) = bundled.last() {
+                let all = [std::slice::from_ref(&self.lanes[at].rest), &bundled].concat();
+                (range.1, program) =
+                    (Some(last.end.clone()), program.map(|it| narrowed(&it, &all)));
+            }
+            self.lanes[at].bundled = bundled;
+        }
+        let (snapshot, limit) = (store.txns.snapshot(ts), self.page_size as u32);
         let request =
             async move { snapshot.page_with(range, limit, is_reverse, program.as_ref()).await };
         self.lanes[at].request = Some(Box::pin(request));
         self.requests += 1;
         if let Some(beyond) = beyond {
             self.lanes.insert(at + 1, Lane::new(beyond));
+        }
+    }
+
+    /// Removes the lanes after one that can share its request, and returns their ranges.
+    fn take_followers(&mut self, at: usize, store: &Store) -> Vec<Range<Bytes>> {
+        let mut bytes = 0;
+        let fits = |lane: &&Lane| {
+            bytes += lane.rest.start.len() + lane.rest.end.len();
+            !lane.has_begun && !lane.rest.is_empty() && bytes <= BUNDLED_BYTES_MAX
+        };
+        let followers = self.lanes.range(at + 1..).take(BUNDLED_MAX).take_while(fits);
+        let ends: Vec<&Bytes> = followers.map(|it| &it.rest.end).collect();
+        let Some(end) = ends.last() else { return Vec::new() };
+        let bounds = store.cluster.region_bounds((&self.lanes[at].rest.start, end), false, 1);
+        let bound = bounds.and_then(|mut it| it.pop());
+        let count = ends.partition_point(|end| bound.as_ref().is_none_or(|bound| *end <= bound));
+        self.lanes.drain(at + 1..=at + count).map(|it| it.rest).collect()
+    }
+
+    /// Gives a lane the answer to its request. The bundled ranges that it has not finished become lanes again.
+    fn receive(&mut self, at: usize, mut page: Page) {
+        let lane = &mut self.lanes[at];
+        let (bundled, count) = (std::mem::take(&mut lane.bundled), page.pairs.len());
+        if !bundled.is_empty() {
+            let is_bundled = |key: &Bytes| {
+                bundled
+                    .get(bundled.partition_point(|it| it.end <= key))
+                    .is_some_and(|it| it.contains(key))
+            };
+            // A program may leave keys out. A store that has ignored it returns the pairs between the ranges, too.
+            page.pairs
+                .retain(|(key, _)| key.is_empty() || lane.rest.contains(key) || is_bundled(key));
+            self.bundles &= page.pairs.len() == count;
+        }
+        let next = page.next.clone();
+        lane.add(page, self.is_reverse);
+        let Some(next) = next else { return };
+        for Range { start, end } in bundled.into_iter().rev().take_while(|it| it.end > next) {
+            self.lanes.insert(at + 1, Lane::new(start.max(next.clone())..end));
         }
     }
 

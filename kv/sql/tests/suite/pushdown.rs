@@ -108,3 +108,37 @@ fn the_stores_send_few_rows_and_leave_warnings_to_the_server() {
         );
     }
 }
+
+#[test]
+fn ranges_that_share_a_request_return_their_own_rows_from_any_store() {
+    for (page, region, is_ignored) in
+        [(3, 999, false), (50, 70, false), (7, 999, true), (50, 70, true)]
+    {
+        let stores = Stores::new(page);
+        let mut session = stores.connect();
+        let rows: Vec<String> =
+            (0..300).map(|id| format!("({}, {id}, {})", id / 5, id % 60)).collect();
+        let script = "CREATE TABLE t (g INT, id INT, k INT, PRIMARY KEY (g, id), KEY (k)); INSERT INTO t VALUES";
+        execute(&mut session, &format!("{script} {}", rows.join(","))).unwrap();
+        stores.split(region);
+        if is_ignored {
+            stores.ignore_programs();
+        }
+        for prelude in
+            ["SELECT 1", "BEGIN; UPDATE t SET k = 40 WHERE g = 8; DELETE FROM t WHERE id = 9"]
+        {
+            execute(&mut session, prelude).unwrap();
+            for query in [
+                "SELECT COUNT(*) FROM t WHERE k$ IN (1, 9, 10, 40, 59)",
+                "SELECT id FROM t WHERE k$ IN (1, 9, 10, 40, 59) ORDER BY k, id",
+                "SELECT g, SUM(k) FROM t WHERE g$ IN (1, 8, 30, 31, 59) GROUP BY g",
+                "SELECT id FROM t WHERE g$ IN (1, 8, 30, 31, 59) LIMIT 12",
+            ] {
+                let expected = run(&mut session, &query.replace('$', " + 0"));
+                stores.take_scanned();
+                assert_eq!(run(&mut session, &query.replace('$', "")), expected, "{page}: {query}");
+                assert!(stores.take_scanned() < 200, "{page}: {query}");
+            }
+        }
+    }
+}

@@ -76,6 +76,8 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         2,
         2,
     ),
+    ("SELECT COUNT(*) FROM users u JOIN orders ON user = u.id WHERE org = 3", "300", 3, 400),
+    ("SELECT SUM(total) FROM orders WHERE user IN (3, 30, 300, 900)", "15687", 2, 12),
     ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
     ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
     ("SELECT COUNT(*) FROM orders WHERE user BETWEEN 11 AND 60", "150", 1, 1),

@@ -2,7 +2,7 @@
 //! thread that sends them. Time advances only during sleeps.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock};
 use std::task::{Context, Waker};
 use std::time::Duration;
@@ -35,6 +35,7 @@ pub struct Stores {
     bounds: Mutex<Vec<Bytes>>,
     /// Pairs that scans have returned.
     scanned: AtomicUsize,
+    ignores_programs: AtomicBool,
 }
 
 /// The next action of a server.
@@ -61,6 +62,7 @@ impl Stores {
             changed: Notify::new(),
             bounds: Mutex::default(),
             scanned: AtomicUsize::new(0),
+            ignores_programs: AtomicBool::new(false),
         })
     }
 
@@ -85,6 +87,11 @@ impl Stores {
     /// Starts a server that never blocks, and connects to it.
     pub fn connect(self: &Arc<Stores>) -> Session {
         connect(&self.server(Options::default(), |event| matches!(event, Event::Send(_))))
+    }
+
+    /// Makes the stores answer as those of an earlier release do.
+    pub fn ignore_programs(&self) {
+        self.ignores_programs.store(true, Ordering::Relaxed);
     }
 
     pub fn advance(&self, ms: u64) {
@@ -155,6 +162,8 @@ impl Stores {
                 if let txn::Read::Scan { limit, .. } = &mut read {
                     *limit = self.page.min(*limit);
                     let (rows, records) = (*limit as usize, 4 * self.page as usize);
+                    let program =
+                        program.filter(|_| !self.ignores_programs.load(Ordering::Relaxed));
                     reduced = program.and_then(|program| {
                         expr::reduce(&program, rows, false, |it| {
                             ::txn::reduce(&*view, &read, it, records).expect("a scan")

@@ -1,5 +1,7 @@
 //! A reducer gets the pairs that a scan returns.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use proto::txn::keys::decode_key;
 use proto::txn::pushdown::Reducer;
@@ -66,4 +68,51 @@ fn a_lock_stops_only_the_piece_that_covers_it() {
         assert!(matches!(error, KeyError::Locked(lock) if lock.key == "b"));
         assert_eq!(piece(2, ReadPoint { committed: vec![ts(5)], ..point }), None);
     }
+}
+
+/// Wants only some ranges.
+struct Narrow(Keep, Vec<Range<Bytes>>);
+
+impl Reducer for Narrow {
+    fn add(&mut self, key: &[u8], value: &[u8]) -> bool {
+        self.0.add(key, value)
+    }
+
+    fn finish(&mut self) -> Vec<(Bytes, Bytes)> {
+        self.0.finish()
+    }
+
+    fn ranges(&self) -> Option<Vec<Range<Bytes>>> {
+        Some(self.1.clone())
+    }
+}
+
+#[test]
+fn a_reducer_with_ranges_meets_neither_the_keys_nor_the_locks_between_them() {
+    let mut store = Store::new();
+    for key in ["a", "b", "c", "cc", "d", "f", "g", "h"] {
+        store.write(key, 1, 2, Some("v"));
+    }
+    store.must(prewrite(5, vec![put("e", "v")]));
+    let piece = |start, (pairs_max, records_max), ranges: &[(&'static str, &'static str)]| {
+        let ranges = ranges.iter().map(|it| b(it.0)..b(it.1)).collect();
+        let (read, mut narrow) = (
+            scan(start, Some(b("h")), false, ReadPoint::at(ts(9))),
+            Narrow(Keep(vec![], pairs_max), ranges),
+        );
+        txn::reduce(&*store.view(), &read, &mut narrow, records_max).unwrap().unwrap()
+    };
+    for limits in [(1, 999), (2, 999), (999, 1), (999, 6), (999, 999)] {
+        let (mut keys, mut rest) = (Vec::new(), Some(b("b")));
+        while let Some(start) = rest {
+            let response =
+                piece(start, limits, &[("a", "aa"), ("c", "d"), ("da", "db"), ("f", "z")]);
+            let Response::Pairs { pairs, next } = response else { panic!("{response:?}") };
+            keys.extend(pairs.into_iter().map(|it| it.0));
+            rest = next;
+        }
+        assert_eq!(keys, ["c", "cc", "f", "g"], "{limits:?}");
+    }
+    let error = only_error(piece(b(""), (999, 999), &[("a", "b"), ("e", "f"), ("g", "h")]));
+    assert!(matches!(error, KeyError::Locked(lock) if lock.key == "e"));
 }
