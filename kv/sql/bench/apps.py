@@ -38,6 +38,11 @@ QUERIES = {
     "IN for one row": "SELECT id FROM users WHERE id = 5 AND id IN (SELECT user FROM orders)",
     "one group of a derived table": "SELECT * FROM (SELECT user, SUM(total) FROM orders GROUP BY user) d "
     "WHERE user = 5",
+    "an optional filter": "SELECT id FROM orders WHERE (5 IS NULL OR user = 5) AND (NULL IS NULL OR total = NULL)",
+    "the values of an indexed column": "SELECT DISTINCT status FROM orders",
+    "a page with joined counts": "SELECT id, n FROM users LEFT JOIN (SELECT user, COUNT(*) n FROM orders GROUP BY user) d "
+    "ON user = id WHERE id <= 50",
+    "a page of a computed view": "SELECT * FROM (SELECT id, total * 2 t FROM orders) d ORDER BY id DESC LIMIT 50",
     "NOT EXISTS for all rows": "SELECT COUNT(*) FROM users u WHERE NOT EXISTS (SELECT 1 FROM orders WHERE user = u.id)",
 }
 PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue"]

@@ -207,17 +207,18 @@ impl<'a> Executor<'a> {
             |at| key::index_prefix(table.id, table.indexes[at].id),
         );
         let mut ranges = vec![KeyRange::with_prefix(prefix)];
-        for (at, bounds) in scan.boundable_columns().zip(bounds) {
+        for (depth, (at, bounds)) in scan.boundable_columns().zip(bounds).enumerate() {
             let Column { ty, is_not_null, .. } = &table.columns[at];
             let column = bounds.ranges(ty, &mut |simple| match simple {
                 Bounds::Compare(_, value) => Ok(vec![self.eval(value)?]),
                 Bounds::Among(subquery, at) => self.values_of(subquery, *at, ty),
                 _ => Ok(Vec::new()),
             })?;
-            let under = |point: &KeyRange, own: &KeyRange| match scan.branches.is_empty() {
-                true => own.under(&point.start),
-                false => extended(own, point, *is_not_null),
-            };
+            let under =
+                |point: &KeyRange, own: &KeyRange| match depth == 0 || scan.branches.is_empty() {
+                    true => own.under(&point.start),
+                    false => extended(own, point, *is_not_null),
+                };
             ranges =
                 ranges.iter().flat_map(|point| column.iter().map(|it| under(point, it))).collect();
         }

@@ -3,27 +3,14 @@
 use std::ptr;
 
 use super::Planner;
-use super::join::{Join, Relation};
 use super::source::table_fields;
-use super::{simplify, transitive};
 use crate::plan::{Expr, TableRef};
 
 impl Planner<'_> {
-    /// Gives the conditions of a join the form in which keys apply.
-    pub(super) fn normalize(&mut self, join: &mut Join) {
-        join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
-        join.conditions.extend(transitive::ranges(join));
-        for relation in &mut join.relations {
-            match relation {
-                Relation::Table(table) => {
-                    for (expr, column) in self.indexed_expressions(table) {
-                        join.conditions.iter_mut().for_each(|it| self.replace(it, &expr, &column));
-                    }
-                }
-                // Outer conditions also see its rows of nulls, for which an expression need not be null.
-                Relation::Optional(inner) => self.normalize(inner),
-                Relation::Derived { .. } => {}
-            }
+    /// Makes conditions on the rows of a table read its hidden columns.
+    pub(super) fn use_indexed_expressions(&mut self, source: &TableRef, conditions: &mut [Expr]) {
+        for (expr, column) in self.indexed_expressions(source) {
+            conditions.iter_mut().for_each(|it| self.replace(it, &expr, &column));
         }
     }
 

@@ -7,7 +7,7 @@ use super::comparison::compare;
 use super::join::{Join, Opaque, RELATIONS_MAX, Relation, planned};
 use super::recursion::{add_row, misplaced_table};
 use super::scope::{Scope, find, renamed};
-use super::{Environment, Planner};
+use super::{Environment, Planner, simplify, transitive};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
 use crate::datum::{Value, Zone};
 use crate::error::{Result, bail, error};
@@ -32,6 +32,20 @@ impl Planner<'_> {
             join.conditions.extend(self.conjuncts(filter, &fields)?);
         }
         Ok((join, fields))
+    }
+
+    /// Gives the conditions of a join the form in which keys apply.
+    pub(super) fn normalize(&mut self, join: &mut Join) {
+        join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
+        join.conditions.extend(transitive::ranges(join));
+        for relation in &mut join.relations {
+            match relation {
+                Relation::Table(table) => self.use_indexed_expressions(table, &mut join.conditions),
+                // Outer conditions also see its rows of nulls, for which an expression need not be null.
+                Relation::Optional(inner) => self.normalize(inner),
+                Relation::Derived { .. } => {}
+            }
+        }
     }
 
     fn conjuncts(&mut self, condition: &ast::Expr, fields: &[Arc<Field>]) -> Result<Vec<Expr>> {

@@ -105,6 +105,11 @@ const QUERIES: &[(&str, &str, usize)] = &[
         1,
     ),
     ("SELECT n FROM (SELECT id, at + 1 n FROM $) d ORDER BY id DESC LIMIT 1", "NULL", 1),
+    (
+        "SELECT f.id FROM $ e LEFT JOIN $ f ON f.user = e.id WHERE e.id = 5 AND f.at IS NULL",
+        "3605",
+        10,
+    ),
     ("SELECT MAX(id) FROM (SELECT id, at + 1 n FROM $) d", "5999", 1),
     (
         "SELECT n FROM (SELECT user, COUNT(*) n FROM $ GROUP BY user) d ORDER BY user LIMIT 1",
