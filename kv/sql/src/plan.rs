@@ -22,8 +22,8 @@ use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 pub(crate) use self::bounds::Bounds;
 pub(crate) use self::expr::{Estimate, Expr, Field, Probes, Subquery, Test, has_subquery};
 pub(crate) use self::lookups::{Lookup, lookups_in};
-pub(crate) use self::pushed::{Pushed, Reduction, TOP_ROWS_MAX};
-pub(crate) use self::scan::{Leap, Scan};
+pub(crate) use self::pushed::TOP_ROWS_MAX;
+pub(crate) use self::scan::{Leap, Reduction, Scan};
 pub(crate) use ::expr::Slot;
 pub(crate) use write::{Insert, Selection, Statement, Target};
 

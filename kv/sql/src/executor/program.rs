@@ -1,4 +1,4 @@
-//! Turns the work that a scan [pushes down](crate::plan::Pushed) into a program for the stores.
+//! Turns the work that a scan [pushes down](Scan::pushed) into a program for the stores.
 
 use std::sync::Arc;
 

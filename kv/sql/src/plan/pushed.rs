@@ -1,4 +1,4 @@
-//! The work that the stores begin for the operators above a scan: [`Pushed`].
+//! The work that the stores begin for the operators above a scan: [`push`].
 //!
 //! The operators stay in the plan, and see fewer rows: [`expr::program`] says why that gives the same result.
 
@@ -6,27 +6,11 @@ use std::sync::Arc;
 
 use expr::program::{self, Fold};
 
-use super::{AggregateCall, Expr, Field, Operator, Plan, Scan, Slot, SortKey, TableRef};
+use super::{AggregateCall, Expr, Field, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef};
 use crate::datum::{Type, Value};
 
 /// Maximum number of rows of a top-n in the stores.
 pub(crate) const TOP_ROWS_MAX: usize = 4096;
-
-#[derive(Debug, Default)]
-pub(crate) struct Pushed {
-    /// Conditions that all rows of the result satisfy.
-    pub(crate) conditions: Vec<Expr>,
-    pub(crate) reduction: Option<Reduction>,
-    /// Whether the server has further conditions, so that the stores cannot tell which rows count.
-    is_partial: bool,
-}
-
-#[derive(Debug)]
-pub(crate) enum Reduction {
-    Top(Vec<SortKey>, usize),
-    /// The keys of groups, and each aggregate with its argument. Without aggregates, it only drops repeated rows.
-    Groups(Vec<Expr>, Vec<(Fold, Expr)>),
-}
 
 /// Passes an operator that is put on top of a plan to the scan below, as far as possible.
 pub(super) fn push(plan: &mut Plan, operator: &Operator) {

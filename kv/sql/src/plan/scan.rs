@@ -1,6 +1,8 @@
 //! The reading of one table by one of its keys: [`Scan`].
 
-use super::{Bounds, Pushed, TableRef};
+use expr::program::Fold;
+
+use super::{Bounds, Expr, SortKey, TableRef};
 use crate::codec::entry;
 
 /// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
@@ -19,6 +21,23 @@ pub(crate) struct Scan {
     pub(crate) expected: Option<usize>,
     /// The work of later operators that the stores can begin.
     pub(crate) pushed: Pushed,
+}
+
+/// The work that the stores [begin](super::pushed) for a scan.
+#[derive(Debug, Default)]
+pub(crate) struct Pushed {
+    /// Conditions that all rows of the result satisfy.
+    pub(crate) conditions: Vec<Expr>,
+    pub(crate) reduction: Option<Reduction>,
+    /// Whether the server has further conditions, so that the stores cannot tell which rows count.
+    pub(super) is_partial: bool,
+}
+
+#[derive(Debug)]
+pub(crate) enum Reduction {
+    Top(Vec<SortKey>, usize),
+    /// The keys of groups, and each aggregate with its argument. Without aggregates, it only drops repeated rows.
+    Groups(Vec<Expr>, Vec<(Fold, Expr)>),
 }
 
 /// Groups of keys of which a scan needs only the first row.
