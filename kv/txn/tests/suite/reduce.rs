@@ -109,6 +109,7 @@ fn a_reducer_with_ranges_meets_neither_the_keys_nor_the_locks_between_them() {
                 piece(start, limits, &[("a", "aa"), ("c", "d"), ("da", "db"), ("f", "z")]);
             let Response::Pairs { pairs, next } = response else { panic!("{response:?}") };
             keys.extend(pairs.into_iter().map(|it| it.0));
+            assert!(keys.is_sorted_by(|a, b| a < b), "{limits:?}: {keys:?}");
             rest = next;
         }
         assert_eq!(keys, ["c", "cc", "f", "g"], "{limits:?}");
