@@ -76,13 +76,13 @@ impl Distribution {
 
     /// Returns the share of rows that have the most frequent value.
     pub(crate) fn share_of_most_frequent(&self) -> f64 {
-        let longest = self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len).max().unwrap_or(1);
+        let longest = self.runs().max().unwrap_or(1);
         self.share_of_value().max(self.share_of_quantiles((longest - 1) as f64))
     }
 
     /// Whether some values are far more frequent, or far rarer, than others.
     pub(crate) fn is_skewed(&self) -> bool {
-        let runs = self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len);
+        let runs = self.runs();
         let longest = runs.clone().max().unwrap_or(0);
         // Among few values, each of ordinary frequency is a quantile.
         let has_rare = 4.0 * self.distinct <= self.quantiles.len() as f64
@@ -99,6 +99,11 @@ impl Distribution {
             0 | 1 if is_point => self.share_of_value().min(self.share_of_quantiles(0.5)),
             count => self.share_of_quantiles((count as f64).max(0.25)),
         }
+    }
+
+    /// Returns how many quantiles each value has.
+    fn runs(&self) -> impl Iterator<Item = usize> + Clone {
+        self.quantiles.chunk_by(|a, b| a == b).map(<[Bytes]>::len)
     }
 
     fn share_of_quantiles(&self, count: f64) -> f64 {

@@ -70,7 +70,7 @@ impl Part {
                 // Even a program that keeps everything makes the stores take their faster way.
                 let mut program = Program::default();
                 program.has_keys = true;
-                cursor.push_down(program.encode(), true);
+                cursor.push_down(program.encode());
                 let pairs = cursor.next_page(txn)?.unwrap_or_default();
                 Ok((pairs, Some(cursor.rest()).filter(|it| it.start < it.end)))
             }

@@ -23,7 +23,8 @@ impl Executor<'_> {
     pub(super) fn plain_cursor(&mut self, ranges: Vec<KeyRange>) -> Result<Cursor> {
         let is_merged = self.txn()?.has_written(&span_of(&ranges))?;
         let mut cursor = Cursor::over(ranges, false, None);
-        self.plain_program().into_iter().for_each(|it| cursor.push_down(it, is_merged));
+        self.plain_program().into_iter().for_each(|it| cursor.push_down(it));
+        cursor.share_requests(!is_merged);
         Ok(cursor)
     }
 

@@ -41,17 +41,17 @@ impl<'a> Executor<'a> {
         if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
         }
-        let span = span_of(&ranges);
+        let span = (!scan.is_point_get()).then(|| span_of(&ranges));
         if scan.is_reverse {
             ranges.reverse();
         }
-        if scan.is_point_get() {
+        let Some(span) = span else {
             // A key that is too long was never stored.
             let keys: Vec<Bytes> =
                 ranges.into_iter().filter_map(|it| checked(it.start.into()).ok()).collect();
             return self
                 .each(keys.chunks(FETCH_ROWS), |executor, keys| executor.get(scan, keys, consume));
-        }
+        };
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
         self.push_down(scan, &span, &mut cursor)?;
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
@@ -62,7 +62,7 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Gives a cursor within a span of keys the program of its scan, if that is of any use.
+    /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.
     fn push_down(&mut self, scan: &Scan, span: &KeyRange, cursor: &mut Cursor) -> Result<()> {
         let is_long = scan.expected.is_none_or(|it| it > FETCH_ROWS);
         let takes_program = scan.takes_program() || (is_long && self.is_covered(scan));
@@ -82,7 +82,8 @@ impl<'a> Executor<'a> {
             }
             _ => self.program(scan, is_merged),
         };
-        program.into_iter().for_each(|it| cursor.push_down(it, is_merged));
+        program.into_iter().for_each(|it| cursor.push_down(it));
+        cursor.share_requests(!is_merged);
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Conditions in the form in which keys apply: without constant parts, and with `NOT` only before a single test.
+//! Simplifies conditions so that indexes can serve them: drops constant parts, and moves `NOT` down to single tests.
 //!
 //! Programs build such conditions from optional filters, as in `? IS NULL OR id = ?`, and write `1 = 0` for an empty list.
 //! A row passes only if a condition is true, so null counts as false here.
@@ -9,7 +9,7 @@ use super::zone::stored_timestamp;
 use crate::plan::Expr;
 use crate::syntax::ast::Comparison;
 
-/// Returns conditions that the same rows satisfy. If no row can, the result is a single `FALSE`.
+/// Returns conditions that the same rows satisfy. If a constant rejects all rows, they include `FALSE`.
 pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
     match connected(conditions, false, false) {
         Expr::Boolean(true) => Vec::new(),

@@ -34,7 +34,7 @@ impl Planner<'_> {
         Ok((join, fields))
     }
 
-    /// Gives the conditions of a join the form in which keys apply.
+    /// Rewrites the conditions of a join so that indexes can serve them.
     pub(super) fn normalize(&mut self, join: &mut Join) {
         join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
         join.conditions.extend(transitive::ranges(join));

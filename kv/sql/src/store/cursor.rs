@@ -120,8 +120,14 @@ impl Cursor {
 
     /// Sends a program with all further requests. If their pages are merged with the transaction's
     /// [own writes](Txn::has_written), it must return keys, and treat each row by itself.
-    pub(crate) fn push_down(&mut self, program: Bytes, is_merged: bool) {
-        (self.program, self.bundles) = (Some(program), !is_merged && !self.is_reverse);
+    pub(crate) fn push_down(&mut self, program: Bytes) {
+        self.program = Some(program);
+    }
+
+    /// Lets one request read several ranges, if the cursor ascends and has a program. Pages that are merged with the
+    /// transaction's own writes must not allow that.
+    pub(crate) fn share_requests(&mut self, is_allowed: bool) {
+        self.bundles = is_allowed && self.program.is_some() && !self.is_reverse;
     }
 
     /// Returns the part of an ascending range that was not read yet.
@@ -240,7 +246,7 @@ impl Cursor {
         self.lanes.drain(at + 1..=at + count).map(|it| it.rest).collect()
     }
 
-    /// Gives a lane the answer to its request. The bundled ranges that it has not finished become lanes again.
+    /// Stores a response in its lane, and turns the bundled ranges that it has not finished back into lanes.
     fn receive(&mut self, at: usize, mut page: Page) {
         let lane = &mut self.lanes[at];
         let (bundled, count) = (std::mem::take(&mut lane.bundled), page.pairs.len());

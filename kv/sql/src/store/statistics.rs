@@ -142,7 +142,7 @@ fn sample(txn: &mut Txn, table: &Table) -> Result<Statistics> {
             if rows.len() > rows_max {
                 program.sampling += 1;
                 rows.retain(|(key, _)| is_sampled(key, program.sampling));
-                cursor.push_down(program.encode(), true);
+                cursor.push_down(program.encode());
             }
         }
     }

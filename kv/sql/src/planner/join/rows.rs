@@ -154,10 +154,11 @@ fn table(
         if is_unlimited {
             scan.expected = wanted.limit;
         }
-        if !wanted.order.is_empty() || conditions.hash().build.is_empty() {
+        let hash = conditions.hash();
+        if !wanted.order.is_empty() || hash.build.is_empty() {
             return (Plan::Scan(scan).filter(conditions.all), is_ordered);
         }
-        return (adaptive(environment, scan, conditions, wanted), false);
+        return (adaptive(environment, scan, hash, conditions, wanted), false);
     };
     if !is_repeated {
         return (input.filter(conditions.all), is_ordered);
@@ -174,12 +175,13 @@ fn table(
 fn adaptive(
     environment: &Environment<'_>,
     lookup: Scan,
+    mut hash: Hash,
     conditions: Conditions,
     wanted: Wanted<'_>,
 ) -> Plan {
-    let (source, mut hash) = (&lookup.source, conditions.hash());
+    let source = &lookup.source;
     let mut selected = Selected::all(source);
-    // Without them, only the number of rows that it produces bounds an attempt to read the table.
+    // Without statistics, only a count of the produced rows stops an attempt to read the table, so no filter may hide any.
     if Estimator::of(environment, source).is_some() && !source.is_locking {
         let is_early = |it: &&Expr| conditions.is_local(it) && cannot_fail(it);
         selected.conditions = conditions.all.iter().filter(is_early).cloned().collect();

@@ -95,16 +95,18 @@ impl Stages {
 
     /// Returns the rows that give the same result as all rows, if it ignores repeated values.
     fn representatives(&self) -> Option<Representatives> {
-        let slots = |exprs: &[Expr]| exprs.iter().map(Expr::as_slot).collect::<Option<Vec<_>>>();
-        let mut wanted =
-            Representatives { columns: slots(&self.group)?, extreme: None, needs_greatest: false };
+        let mut wanted = Representatives {
+            columns: as_slots(&self.group)?,
+            extreme: None,
+            needs_greatest: false,
+        };
         if !self.is_grouped {
             let is_plain = self.computed.is_empty() && self.having.is_empty();
             wanted.columns = slots_of(&self.outputs);
             return (self.is_distinct && is_plain && self.windows.is_empty()).then_some(wanted);
         }
         for AggregateCall { function, arguments, is_distinct, .. } in &self.aggregates {
-            match (function, &slots(arguments)?[..]) {
+            match (function, &as_slots(arguments)?[..]) {
                 (Aggregate::Extreme(end), [slot])
                     if wanted.extreme.is_none_or(|it| it == *slot) =>
                 {
@@ -120,9 +122,8 @@ impl Stages {
 
     /// Returns the order of the result if each group is that of one row of a table, by whose columns it is sorted.
     fn order_of_rows(&self, join: &Join) -> Option<Vec<SortKey>> {
-        let groups = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
-        let sorted =
-            self.order.iter().map(|it| it.expr.as_slot()).collect::<Option<Vec<Slot>>>()?;
+        let groups = as_slots(&self.group)?;
+        let sorted = as_slots(self.order.iter().map(|it| &it.expr))?;
         let is_subject = |relation: &Relation| {
             let Relation::Table(source) = relation else { return false };
             source.is_identified_by(&groups)
@@ -135,7 +136,7 @@ impl Stages {
     /// Returns an order of the input in which the first rows make the first groups of the result.
     fn order_of_groups(&self) -> Option<Vec<SortKey>> {
         let is_plain = self.rollup.is_none() && self.having.is_empty() && self.windows.is_empty();
-        let slots = self.group.iter().map(Expr::as_slot).collect::<Option<Vec<Slot>>>()?;
+        let slots = as_slots(&self.group)?;
         let is_key = |it: &SortKey| it.expr.as_slot().is_some_and(|slot| slots.contains(&slot));
         if !is_plain || slots.is_empty() || !self.order.iter().all(is_key) {
             return None;
@@ -181,8 +182,8 @@ fn first_rows(
     let source = join.tables().into_iter().find(|it| it.columns().contains(&slot))?.clone();
     let at = slot - source.first;
     source.table.keys().find(|(_, columns, _)| columns.contains(&at))?;
-    // Nulls come first in an ascending order.
     let estimator = Estimator::of(environment, &source)?;
+    // Nulls come first in an ascending order.
     let ties = estimator.ties(at, !first.is_descending);
     if ties > TIES_SHARE_MAX * estimator.rows() {
         return None;
@@ -231,4 +232,9 @@ fn extreme_row(
     let order = [SortKey { expr: column.clone(), is_descending: *wanted == Ordering::Greater }];
     let (plan, is_ordered) = join.plan(environment, Wanted::first(&order, Some(1)), false);
     is_ordered.then(|| plan.then(Operator::Limit { offset: 0, count: 1 }))
+}
+
+/// Returns the slots of some expressions, if all of them are plain columns.
+fn as_slots<'e>(exprs: impl IntoIterator<Item = &'e Expr>) -> Option<Vec<Slot>> {
+    exprs.into_iter().map(Expr::as_slot).collect()
 }
