@@ -12,6 +12,9 @@
 //! copy of the chunk's page, and where a chunk does, new chunks go into a copy of the root. Readers follow the pointers
 //! and never block. One thread at a time writes, under [`Index::write`].
 //!
+//! A range delete copies only the leaves at its ends. Each leaf in between gets one tombstone for all its keys, which
+//! counts as the last item of its list.
+//!
 //! Every version carries the sequence number of its write. `visible` is the newest one that
 //! readers may see. It is raised after all leaves of a write are in place: this is what makes a
 //! batch appear at once in all column families.
@@ -49,6 +52,7 @@ mod cursor;
 mod horizon;
 mod keys;
 mod leaf;
+mod prefetch;
 mod purge;
 mod recent;
 mod rows;
@@ -160,11 +164,14 @@ impl<V: Clone> Index<V> {
 
     /// Waits for other writers, and starts to write.
     pub(crate) fn write(&self) -> Writer<'_, V> {
-        let (mut purges, horizon) = (self.writer.lock(), self.horizon());
-        for (tree, queue) in self.trees.iter().zip(purges.iter_mut()) {
-            queue.take_due(horizon.oldest()).for_each(|low| tree.purge(&low, &horizon));
+        let (purges, horizon) = (self.writer.lock(), self.horizon());
+        let mut writer = Writer { index: self, horizon, purges };
+        for cf in Cf::ALL {
+            for low in writer.purges[cf.index()].take_due(writer.horizon.oldest()) {
+                self.tree(cf).purge(&low, writer.edit(cf, self.visible()));
+            }
         }
-        Writer { index: self, horizon, purges }
+        writer
     }
 }
 
@@ -245,7 +252,7 @@ impl<V: Clone + PartialEq> Writer<'_, V> {
         moves: &[Move<'_, V>],
         mut moved: impl FnMut(&Move<'_, V>, bool),
     ) {
-        self.index.tree(cf).relocate(moves, &self.horizon, &mut moved);
+        self.index.tree(cf).relocate(moves, self.edit(cf, self.index.visible()), &mut moved);
     }
 }
 

@@ -7,6 +7,8 @@
 
 use std::ops::Range;
 
+use super::prefetch::prefetch;
+
 /// Keys in strictly ascending order.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
@@ -31,6 +33,16 @@ impl Keys {
     /// The bytes of all keys together.
     pub(super) fn bytes(&self) -> usize {
         self.bytes.len()
+    }
+
+    /// Prefetches the table that a search reads.
+    pub(super) fn prefetch_table(&self) {
+        prefetch(&self.table[..]);
+    }
+
+    /// Prefetches the keys, for a copy.
+    pub(super) fn prefetch_bytes(&self) {
+        prefetch(&self.bytes[..]);
     }
 
     fn ends(&self) -> &[u32] {

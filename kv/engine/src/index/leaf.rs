@@ -4,10 +4,11 @@ mod builder;
 
 use std::cmp::Ordering::Equal;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::horizon::Horizon;
 use super::keys::Keys;
+use super::prefetch::prefetch;
 use super::recent::{RECENT_MAX, Recent, Spot};
 pub(super) use builder::LeafBuilder;
 
@@ -96,11 +97,47 @@ pub(super) struct Leaf<V> {
     removed: u32,
     /// Versions that are newer than all of these, in the order of their writes.
     recent: Recent<Appended<V>>,
+    /// A tombstone for all keys, which is newer than any other version.
+    cleared: OnceLock<Box<Version<V>>>,
 }
 
 impl<V: Clone> Leaf<V> {
     pub(super) fn new() -> Leaf<V> {
         LeafBuilder::with_capacity(0, 0).finish()
+    }
+
+    fn of(keys: Arc<Keys>, newest: Vec<Version<V>>, older: Vec<Older<V>>, removed: u32) -> Leaf<V> {
+        Leaf { keys, newest, older, removed, recent: Recent::new(), cleared: OnceLock::new() }
+    }
+
+    /// Prefetches the parts that the leaf points to.
+    pub(super) fn prefetch_parts(&self) {
+        prefetch(&*self.keys);
+        self.recent.prefetch();
+    }
+
+    /// Prefetches the arrays that `count` changes will read. It reads the [parts](Leaf::prefetch_parts).
+    pub(super) fn prefetch_arrays(&self, count: usize) {
+        self.keys.prefetch_table();
+        if !self.has_room(count) {
+            self.keys.prefetch_bytes();
+            self.prefetch_versions();
+            self.recent.spots().for_each(|(number, _)| prefetch(&*self.recent.get(number).new_key));
+        }
+    }
+
+    pub(super) fn prefetch_versions(&self) {
+        prefetch(&self.newest[..]);
+    }
+
+    /// Removes all keys as part of the write `seq`, without a copy.
+    pub(super) fn clear(&self, seq: u64) {
+        self.cleared.get_or_init(|| Box::new(Version { seq, value: None }));
+    }
+
+    /// Whether a reader at `seq` sees it [cleared](Leaf::clear).
+    pub(super) fn is_cleared_at(&self, seq: u64) -> bool {
+        self.cleared.get().is_some_and(|tombstone| tombstone.seq <= seq)
     }
 
     /// Returns the number of sorted keys.
@@ -133,11 +170,6 @@ impl<V: Clone> Leaf<V> {
         start..start + more
     }
 
-    /// The newest sorted version of the key at `i`.
-    pub(super) fn newest(&self, i: usize) -> &Version<V> {
-        &self.newest[i]
-    }
-
     /// The sorted versions of the key at `i`, newest first.
     fn versions(&self, i: usize) -> impl Iterator<Item = &Version<V>> {
         let older = std::iter::once(i).flat_map(|i| &self.older[self.older_range(i)]);
@@ -154,14 +186,20 @@ impl<V: Clone> Leaf<V> {
 
     /// All versions that a key has at the time of the call, newest first.
     pub(super) fn history(&self, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
+        self.keys.prefetch_table();
         self.history_at(Spot::of(self.search(key)), key)
     }
 
     fn history_at(&self, spot: Spot, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
+        // Loaded before the list, which is complete once this is set.
+        let cleared = self.cleared.get().map(|tombstone| &**tombstone);
         let there = self.recent.spots().rev().filter(move |(_, other)| *other == spot);
         let recent = there.map(|(number, _)| self.recent.get(number));
         let recent = recent.filter(move |change| spot.is_key() || *change.new_key == *key);
-        recent.map(|change| &change.version).chain(self.versions_at(spot))
+        cleared
+            .into_iter()
+            .chain(recent.map(|change| &change.version))
+            .chain(self.versions_at(spot))
     }
 
     fn versions_at(&self, spot: Spot) -> impl Iterator<Item = &Version<V>> {
@@ -173,7 +211,10 @@ impl<V: Clone> Leaf<V> {
     pub(super) fn has_room(&self, count: usize) -> bool {
         let recent = self.recent.len() + count;
         let is_dense = (self.removed as usize + recent) * 2 <= self.len();
-        !std::mem::needs_drop::<V>() && recent <= RECENT_MAX && is_dense
+        !std::mem::needs_drop::<V>()
+            && recent <= RECENT_MAX
+            && is_dense
+            && self.cleared.get().is_none()
     }
 
     /// Adds changes for which it [has room](Leaf::has_room), with the effects of [`Leaf::rewrite`].
@@ -217,8 +258,21 @@ impl<V: Clone> Leaf<V> {
         horizon: &Horizon,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) -> Leaf<V> {
+        if self.is_cleared_at(horizon.oldest()) {
+            return Leaf::new().rewrite(changes, seq, horizon, effect);
+        }
         let mut updates = Vec::with_capacity(changes.len() + self.recent.len());
         updates.extend(changes.iter().map(|change| self.update(change, seq, effect)));
+        if let Some(tombstone) = self.cleared.get() {
+            let sorted = (0..self.len()).map(|at| (Spot::of(Ok(at)), self.key(at)));
+            let recent =
+                self.recent.spots().map(|(number, spot)| (spot, self.recent_key(number, spot)));
+            updates.extend(sorted.chain(recent).map(|(spot, key)| Update {
+                spot,
+                key,
+                version: (**tombstone).clone(),
+            }));
+        }
         updates.extend(self.recent.spots().rev().map(|(number, spot)| Update {
             spot,
             key: self.recent_key(number, spot),
@@ -271,7 +325,7 @@ impl<V: Clone> Leaf<V> {
             push_older(&mut older, at, versions);
         }
         self.copy_older(next..self.older.len(), horizon, &mut older);
-        Leaf { keys: Arc::clone(&self.keys), newest, older, removed: 0, recent: Recent::new() }
+        Leaf::of(Arc::clone(&self.keys), newest, older, 0)
     }
 
     /// Appends the versions in a range of `self.older` that a reader may still see.
@@ -319,7 +373,7 @@ impl<V: Clone> Leaf<V> {
 
     /// Whether most of its keys are removed.
     pub(super) fn is_sparse(&self) -> bool {
-        self.removed as usize * 2 > self.len()
+        self.removed as usize * 2 > self.len() || self.cleared.get().is_some()
     }
 
     /// Whether the leaf should be split.

@@ -30,12 +30,12 @@ impl PurgeQueue {
     }
 
     /// Takes some leaves whose removed keys no reader at or after `oldest` sees.
-    pub(super) fn take_due(&mut self, oldest: u64) -> impl Iterator<Item = Vec<u8>> {
+    pub(super) fn take_due(&mut self, oldest: u64) -> Vec<Vec<u8>> {
         if self.closed.lows.is_empty() {
             std::mem::swap(&mut self.closed, &mut self.open);
         }
         let backlog = self.closed.lows.len() + self.open.lows.len();
         let count = if self.closed.seq <= oldest { STEP + backlog / STEP } else { 0 };
-        std::iter::from_fn(|| self.closed.lows.pop_first()).take(count)
+        std::iter::from_fn(|| self.closed.lows.pop_first()).take(count).collect()
     }
 }

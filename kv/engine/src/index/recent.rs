@@ -3,6 +3,8 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use super::prefetch::prefetch;
+
 /// Maximum number of changes. Each has one byte of a word.
 pub(super) const RECENT_MAX: usize = size_of::<u64>();
 
@@ -53,6 +55,12 @@ impl<T> Recent<T> {
         let items = self.items.get_or_init(Box::default);
         assert!(items[count(spots)].set(item).is_ok(), "only one thread appends");
         self.spots.store(spots | u64::from(byte) << (8 * count(spots)), Ordering::Release);
+    }
+
+    pub(super) fn prefetch(&self) {
+        if let Some(items) = self.items.get() {
+            prefetch(&items[..RECENT_MAX.min(self.len() + 1)]);
+        }
     }
 
     pub(super) fn get(&self, number: usize) -> &T {

@@ -24,6 +24,9 @@ impl<V: Clone> Rows<V> {
     pub(super) fn new(leaf: Arc<Leaf<V>>, seq: u64) -> Rows<V> {
         let (order, spots) = (std::array::from_fn(|at| at as u8), [Spot::of(Err(0)); RECENT_MAX]);
         let mut rows = Rows { len: leaf.len(), leaf, seq, order, spots };
+        if rows.leaf.is_cleared_at(seq) {
+            return Rows { len: 0, ..rows };
+        }
         for (number, spot) in rows.leaf.recent().spots() {
             let change = rows.leaf.recent().get(number);
             if change.version.seq > seq {

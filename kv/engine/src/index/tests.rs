@@ -316,3 +316,72 @@ fn views_of_every_age_see_recent_changes_in_their_place() {
     }
     assert!(appended > 2500, "{appended} reads began in a leaf with recent changes");
 }
+
+fn leaves(index: &Index<u64>) -> Vec<Arc<leaf::Leaf<u64>>> {
+    let root = index.tree(Cf::Default).root();
+    let pages = (0..root.len()).map(|at| root.child(at).page.load_full());
+    pages.flat_map(|page| (0..page.len()).map(move |at| page.child(at).load_full())).collect()
+}
+
+#[test]
+fn a_range_delete_copies_only_the_leaves_at_its_ends() {
+    let index = Index::new();
+    put(&index, &(0..2000).map(key).collect::<Vec<_>>(), Some(1));
+    let (before, mut writer) = (leaves(&index), index.write());
+    writer.delete_range(Cf::Default, &Range::new(key(5), key(1995)), 2, |_, _, _| {});
+    assert_eq!(index.get(Cf::Default, &key(1000)), Some((1, 1)), "it is not published yet");
+    writer.publish(2);
+    assert_eq!(index.get(Cf::Default, &key(1000)), None);
+    let copied = before.iter().zip(leaves(&index)).filter(|(old, new)| !Arc::ptr_eq(old, new));
+    assert_eq!(copied.count(), 2);
+    (0..3).for_each(|_| put(&index, &[], None));
+    assert_eq!(leaves(&index).len(), 2, "the others are purged");
+}
+
+/// A leaf with recent keys may be split by the very write that removes them all.
+#[test]
+fn both_halves_of_a_leaf_of_tombstones_are_purged() {
+    let (index, mut state) = (Index::new(), 3);
+    let keys: Vec<_> = (0..3000).map(|_| key(random(&mut state) % 100_000)).collect();
+    keys.chunks(1).for_each(|key| put(&index, key, Some(1)));
+    put(&index, &keys, None);
+    (0..10).for_each(|_| put(&index, &[], None));
+    assert_eq!(leaves(&index).iter().map(|leaf| leaf.len()).sum::<usize>(), 0);
+}
+
+#[test]
+fn views_agree_with_a_map_through_long_range_deletes() {
+    let (index, mut state, mut model) = (Arc::new(Index::new()), 5, BTreeMap::<Vec<u8>, _>::new());
+    let mut views = std::collections::VecDeque::new();
+    for round in 0..600 {
+        let (seq, mut writer) = (index.visible() + 1, index.write());
+        for _ in 0..(random(&mut state) % 8).saturating_sub(5) {
+            let first = random(&mut state) % 2000;
+            let range = Range::new(key(first), key(first + 1 + random(&mut state) % 500));
+            writer.delete_range(Cf::Default, &range, seq, |key, before, _| {
+                assert_eq!(model.remove(key).as_ref(), before);
+            });
+            assert!(!model.keys().any(|key| range.contains(key)), "round {round}");
+        }
+        let spread = 10 + random(&mut state) % 100;
+        let keys: Vec<_> =
+            (0..2000).filter(|_| random(&mut state).is_multiple_of(spread)).map(key).collect();
+        let changes: Vec<_> = keys.iter().map(|key| Change { key, value: Some(seq) }).collect();
+        writer.apply(Cf::Default, &changes, seq, |key, before, _| {
+            assert_eq!(model.insert(key.to_vec(), seq).as_ref(), before, "round {round}");
+        });
+        writer.publish(seq);
+        views.push_front((index.view(), model.clone()));
+        views.truncate(1 + round % 7);
+        for (view, model) in [&views[0], &views[views.len() - 1]] {
+            assert!(
+                all(&index, view.seq, Direction::Forward) == Vec::from_iter(model.clone()),
+                "round {round}"
+            );
+            for key in (0..40).map(|_| key(random(&mut state) % 2000)) {
+                let found = index.get_at(Cf::Default, &key, view.seq).map(|(_, value)| value);
+                assert_eq!(found.as_ref(), model.get(&key), "round {round}");
+            }
+        }
+    }
+}

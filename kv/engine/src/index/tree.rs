@@ -8,10 +8,15 @@ use arc_swap::ArcSwap;
 use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
 use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
+use super::prefetch::prefetch;
 use super::purge::PurgeQueue;
+use super::rows::Rows;
 
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 128;
+
+/// Maximum number of leaves that a write prefetches together.
+const TARGETS_MAX: usize = 16;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
 /// count: it also holds everything below).
@@ -180,24 +185,48 @@ impl<V: Clone> Tree<V> {
         mut edit: Edit<'_>,
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) {
-        let mut unchanged: Option<Path<V>> = None;
-        while let Some(first) = changes.first() {
-            let path = unchanged.take().and_then(|path| path.onward(first.key));
-            let path = path.unwrap_or_else(|| self.path(first.key));
-            let count = path.count(changes, |change| change.key);
-            let (now, later) = changes.split_at(count);
-            changes = later;
-            let old = path.place().load();
-            if old.has_room(now.len()) {
-                old.append(now, edit.seq, effect);
-                unchanged = Some(path);
-                continue;
+        while !changes.is_empty() {
+            let targets = self.locate(&mut changes);
+            // A leaf is four dependent loads away. Each pass starts one of them for all leaves.
+            if targets.len() > 1 {
+                targets.iter().for_each(|it| prefetch::<Leaf<V>>(&it.place().load()));
+                targets.iter().for_each(|it| it.place().load().prefetch_parts());
+                targets.iter().for_each(|it| it.place().load().prefetch_arrays(it.changes.len()));
             }
-            let new = old.rewrite(now, edit.seq, edit.horizon, effect);
-            edit.note(&path, &new);
-            let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
-            self.store(&path, new, ascending);
+            for target in targets {
+                let (old, now) = (target.place().load(), target.changes);
+                if old.has_room(now.len()) {
+                    old.append(now, edit.seq, effect);
+                    continue;
+                }
+                let new = old.rewrite(now, edit.seq, edit.horizon, effect);
+                if new.len() > 0 && !new.is_large() && !new.is_sparse() {
+                    target.place().store(Arc::new(new));
+                    continue;
+                }
+                // An earlier target may have replaced the pages above this one.
+                let path = self.path(now[0].key);
+                let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
+                self.store(&path, new, ascending, &mut edit);
+            }
         }
+    }
+
+    /// Takes the changes of the next few leaves, and prefetches the places of those.
+    fn locate<'c, 'k>(&self, changes: &mut &'c [Change<'k, V>]) -> Vec<Target<'c, 'k, V>> {
+        let mut targets = Vec::with_capacity(changes.len().min(TARGETS_MAX));
+        let mut last: Option<Path<V>> = None;
+        while targets.len() < TARGETS_MAX
+            && let Some(first) = changes.first()
+        {
+            let path = last.and_then(|path| path.onward(first.key));
+            let path = path.unwrap_or_else(|| self.path(first.key));
+            prefetch(path.place());
+            let (now, later) = changes.split_at(path.count(changes, |change| change.key));
+            targets.push(Target { page: Arc::clone(&path.page), leaf: path.leaf, changes: now });
+            (*changes, last) = (later, Some(path));
+        }
+        targets
     }
 
     /// Removes the live keys of a range, as part of one write.
@@ -214,31 +243,33 @@ impl<V: Clone> Tree<V> {
                 break;
             }
             let path = self.path(&from);
-            let mut leaf = path.place().load_full();
-            if leaf.recent().len() > 0 {
-                leaf = Arc::new(leaf.settled(edit.horizon));
-            }
-            let first = leaf.search(&from).unwrap_or_else(|i| i);
-            let changes: Vec<Change<'_, V>> = (first..leaf.len())
-                .take_while(|&i| end.is_none_or(|end| leaf.key(i) < end))
-                .filter(|&i| leaf.newest(i).value.is_some())
-                .map(|i| Change { key: leaf.key(i), value: None })
-                .collect();
+            path.prefetch_following();
+            let leaf = path.place().load_full();
+            let rows = Rows::new(Arc::clone(&leaf), edit.seq);
+            let inside =
+                rows.count_below(&from)..end.map_or(rows.len(), |end| rows.count_below(end));
+            let live = inside.clone().filter_map(|at| Some((rows.key(at), rows.value(at)?.1)));
             next = path.high();
+            if !inside.is_empty() && inside.len() == rows.len() {
+                live.for_each(|(key, value)| effect(key, Some(value), false));
+                leaf.clear(edit.seq);
+                edit.note(&path, &leaf);
+                continue;
+            }
+            let changes: Vec<_> = live.map(|(key, _)| Change { key, value: None }).collect();
             if !changes.is_empty() {
                 let new = leaf.rewrite(&changes, edit.seq, edit.horizon, effect);
-                edit.note(&path, &new);
-                self.store(&path, new, false);
+                self.store(&path, new, false, &mut edit);
             }
         }
     }
 
     /// Drops the tombstones that no reader needs from the leaf of a key, and the leaf if nothing else is in it.
-    pub(super) fn purge(&self, key: &[u8], horizon: &Horizon) {
+    pub(super) fn purge(&self, key: &[u8], mut edit: Edit<'_>) {
         let path = self.path(key);
         let old = path.place().load();
         if old.is_sparse() {
-            self.store(&path, old.settled(horizon), false);
+            self.store(&path, old.settled(edit.horizon), false, &mut edit);
         }
     }
 
@@ -250,8 +281,8 @@ impl<V: Clone> Tree<V> {
         Path { root, chunk, page, leaf }
     }
 
-    /// Puts a new leaf in the place of an old one.
-    fn store(&self, path: &Path<V>, new: Leaf<V>, ascending: bool) {
+    /// Puts a new leaf in the place of an old one, and queues it or its parts for a purge where they need one.
+    fn store(&self, path: &Path<V>, new: Leaf<V>, ascending: bool, edit: &mut Edit<'_>) {
         if new.len() == 0 && path.page.len() > 1 {
             self.store_page(path, path.page.without(path.leaf));
         } else if new.len() == 0 && path.chunk > 0 {
@@ -260,10 +291,14 @@ impl<V: Clone> Tree<V> {
             let leaves = new.split(ascending);
             let with = leaves.into_iter().enumerate().map(|(i, leaf)| {
                 let low = if i == 0 { path.page.lows.get(path.leaf) } else { leaf.key(0) };
+                if leaf.is_sparse() {
+                    edit.purges.add(low, edit.seq);
+                }
                 (low.to_vec(), Arc::new(ArcSwap::from_pointee(leaf)))
             });
             self.store_page(path, path.page.replace(path.leaf, with));
         } else {
+            edit.note(path, &new);
             path.place().store(Arc::new(new));
         }
     }
@@ -295,14 +330,14 @@ impl<V: Clone + PartialEq> Tree<V> {
     pub(super) fn relocate(
         &self,
         mut moves: &[Move<'_, V>],
-        horizon: &Horizon,
+        mut edit: Edit<'_>,
         moved: &mut impl FnMut(&Move<'_, V>, bool),
     ) {
         while let Some(first) = moves.first() {
             let path = self.path(first.key);
             let (now, later) = moves.split_at(path.count(moves, |step| step.key));
-            let new = path.place().load().relocate(now, horizon, moved);
-            self.store(&path, new, false);
+            let new = path.place().load().relocate(now, edit.horizon, moved);
+            self.store(&path, new, false, &mut edit);
             moves = later;
         }
     }
@@ -321,6 +356,20 @@ impl<T> Fan<T> {
     }
 }
 
+/// A leaf with its changes. Its place stays valid while other leaves are split or removed: new pages share it, and its
+/// range can only grow.
+struct Target<'c, 'k, V> {
+    page: Arc<Fan<Place<V>>>,
+    leaf: usize,
+    changes: &'c [Change<'k, V>],
+}
+
+impl<V> Target<'_, '_, V> {
+    fn place(&self) -> &Place<V> {
+        self.page.child(self.leaf)
+    }
+}
+
 /// The way from the root to a leaf, as the writer found it.
 struct Path<V> {
     root: Arc<Root<V>>,
@@ -332,6 +381,19 @@ struct Path<V> {
 impl<V> Path<V> {
     fn place(&self) -> &Place<V> {
         self.page.child(self.leaf)
+    }
+
+    /// Prefetches the next leaves of the chunk, each one load further than the one after it.
+    fn prefetch_following(&self)
+    where
+        V: Clone,
+    {
+        if let [first, second, third, ..] = &self.page.children[self.leaf + 1..] {
+            first.load().prefetch_parts();
+            first.load().prefetch_versions();
+            prefetch::<Leaf<V>>(&second.load());
+            prefetch::<Place<V>>(third);
+        }
     }
 
     /// Returns the path of a later key, if that is in the same chunk.
@@ -351,8 +413,11 @@ impl<V> Path<V> {
 
     /// Returns the number of items (ascending by key) that belong in this leaf.
     fn count<I>(&self, items: &[I], key: impl Fn(&I) -> &[u8]) -> usize {
+        // Scattered keys have a leaf each. The page's table tells that without a read of its keys.
+        if items.get(1).is_none_or(|second| self.page.find(key(second)) != self.leaf) {
+            return 1;
+        }
         match self.high_ref() {
-            _ if items.len() == 1 => 1,
             Some(high) => items.partition_point(|item| key(item) < high),
             None => items.len(),
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use super::{LEAF_BYTES_MAX, Leaf, Older, Version, push_older};
 use crate::index::horizon::Horizon;
 use crate::index::keys::KeysBuilder;
-use crate::index::recent::Recent;
 
 /// Puts a [`Leaf`] together.
 #[derive(Debug)]
@@ -42,7 +41,7 @@ impl<V: Clone> LeafBuilder<V> {
 
     pub(in crate::index) fn finish(self) -> Leaf<V> {
         let LeafBuilder { keys, newest, older, removed } = self;
-        Leaf { keys: Arc::new(keys.finish()), newest, older, removed, recent: Recent::new() }
+        Leaf::of(Arc::new(keys.finish()), newest, older, removed)
     }
 
     /// Appends a key with one version; the key must be above the last one.
