@@ -485,6 +485,12 @@ impl BitcaskView {
     }
 }
 
+fn sizes_of(mut cursor: Cursor<Location>) -> Sizes<'static> {
+    Box::new(std::iter::from_fn(move || {
+        cursor.next(|key, _, location| Ok((Bytes::copy_from_slice(key), location.value_len.into())))
+    }))
+}
+
 impl View for BitcaskView {
     /// Reads a key as of the view's sequence number.
     ///
@@ -550,11 +556,11 @@ impl View for BitcaskView {
     }
 
     fn sizes(&self, cf: Cf, range: Range) -> Sizes<'_> {
-        let mut cursor = self.cursor(cf, range, Direction::Forward);
-        Box::new(std::iter::from_fn(move || {
-            let size = |location: &Location| u64::from(location.value_len);
-            cursor.next(|key, _, location| Ok((Bytes::copy_from_slice(key), size(location))))
-        }))
+        sizes_of(self.cursor(cf, range, Direction::Forward))
+    }
+
+    fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
+        Some(sizes_of(self.cursor(cf, range, direction)))
     }
 
     fn has_keys_in_memory(&self) -> bool {

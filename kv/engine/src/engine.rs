@@ -179,6 +179,12 @@ pub trait View: Debug + Send + Sync + 'static {
         Box::new(pairs.map(|pair| pair.map(|(key, value)| (key, value.len() as u64))))
     }
 
+    /// The same in either direction and without the disk, if the engine's index holds the sizes but not the values.
+    fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
+        let _ = (cf, range, direction);
+        None
+    }
+
     /// Whether [`View::keys`] never needs the disk.
     fn has_keys_in_memory(&self) -> bool {
         false

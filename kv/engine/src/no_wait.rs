@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use bytes::Bytes;
 
 use crate::engine::walk::{Visitor, Walk};
-use crate::{Cf, Direction, Entries, Error, Lookup, Pairs, Range, Result, View};
+use crate::{Cf, Direction, Entries, Error, Lookup, Pairs, Range, Result, Sizes, View};
 
 /// A view whose reads fail instead of waiting for the disk.
 #[derive(Debug)]
@@ -54,6 +54,10 @@ impl View for NoWait {
 
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         self.view.keys(cf, range, direction)
+    }
+
+    fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
+        self.view.indexed_sizes(cf, range, direction)
     }
 
     fn has_keys_in_memory(&self) -> bool {
