@@ -345,7 +345,7 @@ async fn read(
     reader: &mut (impl AsyncReadExt + Unpin + ?Sized),
     input: &mut BytesMut,
 ) -> Result<(), Cause> {
-    input.reserve(READ_BYTES);
+    net::reserve_for_read(input, READ_BYTES);
     match reader.read_buf(input).await {
         Ok(0) => Err(Cause::disconnected(io::ErrorKind::UnexpectedEof.into())),
         Ok(_) => Ok(()),

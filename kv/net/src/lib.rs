@@ -42,6 +42,7 @@
 
 mod backoff;
 mod bounded;
+mod buffer;
 mod contact;
 mod context;
 mod endpoint;
@@ -60,6 +61,7 @@ pub mod transport;
 
 pub use backoff::Backoff;
 pub use bounded::{Bounded, Timed};
+pub use buffer::reserve_for_read;
 pub use context::{Context, Counters};
 pub use endpoint::Endpoint;
 pub use error::{Error, Result};

@@ -7,6 +7,7 @@ use bytes::{Bytes, BytesMut};
 use proto::peer_frame::{PEER_FRAME_BYTES_MAX, PeerFrame, PeerFrameError};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 
+use crate::buffer::reserve_for_read;
 use crate::stream::Stream;
 
 /// Maximum size of a greeting in bytes.
@@ -15,7 +16,7 @@ const GREETING_BYTES_MAX: usize = 64 << 10;
 /// Maximum size of a stranger's request in bytes.
 pub(super) const CALL_BYTES_MAX: usize = 1 << 20;
 
-/// Minimum free space of the buffer for a read, in bytes.
+/// Wanted free space of the buffer for a read, in bytes.
 const READ_BYTES: usize = 64 << 10;
 
 /// Capacity in bytes beyond which a buffer is released.
@@ -68,7 +69,7 @@ impl Reader {
             if let Some(frame) = PeerFrame::decode(&mut self.input, self.frame_bytes_max)? {
                 return Ok(frame);
             }
-            self.input.reserve(READ_BYTES);
+            reserve_for_read(&mut self.input, READ_BYTES);
             let read = self.socket.read_buf(&mut self.input);
             match tokio::time::timeout(patience, read).await {
                 Err(_) => return Err(WireError::Silent),

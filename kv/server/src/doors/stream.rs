@@ -16,7 +16,7 @@ use crate::doors::connection::Connection;
 use crate::doors::context::Context;
 use crate::service::{IntakeShare, NO_ROOM};
 
-/// Minimum free space of the buffer for a read, in bytes.
+/// Wanted free space of the buffer for a read, in bytes.
 const READ_BYTES: usize = 16 << 10;
 
 /// Capacity in bytes beyond which an empty buffer is released.
@@ -71,7 +71,7 @@ impl Stream {
         // The buffer of a large request grows as it arrives, never ahead of it.
         let room = READ_BYTES.max(input.len().min(1 << 20));
         self.share.resize(input.len() + self.kept_bytes + room).await;
-        input.reserve(room);
+        net::reserve_for_read(input, room);
         let _silence = self.share.is_held().then(|| {
             self.connection.set_stalled(Some(self.context.now()));
             Silence(&self.connection)
