@@ -178,12 +178,12 @@ impl Mailbox {
             };
         let busy = || RequestError::Busy("too many reads wait for the disk, try again".to_owned());
         if let Some(reply) = task.client_mut() {
-            reply.if_dropped(busy());
+            reply.if_dropped(Some(busy()));
         }
         let service = Arc::clone(&self.service);
         let job = Box::new(move || {
             if let Some(reply) = task.client_mut() {
-                reply.if_dropped(RequestError::lost());
+                reply.if_dropped(None);
             }
             let done = reduce(task, true).unwrap_or_else(|task| task.run(service.clock.now()));
             service.read_done(done);

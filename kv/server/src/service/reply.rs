@@ -20,8 +20,8 @@ pub(crate) struct Reply {
     is_read: bool,
     /// Channel to the worker of the connection.
     worker: mpsc::UnboundedSender<WorkerMessage>,
-    /// Error with which it answers if it is dropped.
-    if_dropped: RequestError,
+    /// Error with which it answers if it is dropped; `None` means [`RequestError::lost`].
+    if_dropped: Option<Box<RequestError>>,
     _permit: Permit,
 }
 
@@ -116,13 +116,12 @@ impl Reply {
         worker: mpsc::UnboundedSender<WorkerMessage>,
         permit: Permit,
     ) -> Reply {
-        let if_dropped = RequestError::lost();
-        Reply { to: Some(to), is_read, worker, if_dropped, _permit: permit }
+        Reply { to: Some(to), is_read, worker, if_dropped: None, _permit: permit }
     }
 
     /// Sets the error with which it answers if it is dropped.
-    pub(super) fn if_dropped(&mut self, error: RequestError) {
-        self.if_dropped = error;
+    pub(super) fn if_dropped(&mut self, error: Option<RequestError>) {
+        self.if_dropped = error.map(Box::new);
     }
 
     /// Returns the program of the request, if it is a scan with one.
@@ -155,7 +154,7 @@ impl Reply {
 impl Drop for Reply {
     fn drop(&mut self) {
         if self.to.is_some() {
-            let error = std::mem::replace(&mut self.if_dropped, RequestError::NoLeader);
+            let error = self.if_dropped.take().map_or_else(RequestError::lost, |error| *error);
             self.send(Err(error));
         }
     }

@@ -175,14 +175,11 @@ const NUMBER_BYTES: usize = 16;
 /// Encodes the beginning of a name as a number, padded with zeros: numbers order as the names do, and are compared with
 /// one instruction.
 const fn name_number(name: &[u8]) -> u128 {
-    let mut number = 0;
-    let mut index = 0;
-    while index < NUMBER_BYTES {
-        let byte = if index < name.len() { name[index] } else { 0 };
-        number = number << 8 | byte.to_ascii_lowercase() as u128;
-        index += 1;
-    }
-    number
+    let len = if name.len() < NUMBER_BYTES { name.len() } else { NUMBER_BYTES };
+    let mut bytes = [0; NUMBER_BYTES];
+    bytes.split_at_mut(len).0.copy_from_slice(name.split_at(len).0);
+    bytes.make_ascii_lowercase();
+    u128::from_be_bytes(bytes)
 }
 
 /// Names of all commands, as numbers; sorted.

@@ -131,13 +131,17 @@ impl RaftThread {
 
     /// Runs rounds until it is stopped.
     pub(super) async fn run(mut self) {
+        // Setting a timer makes a system call, so it is set once per tick, not in every round.
+        let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
         while !self.is_stopping {
-            let next_tick = self.next_tick.saturating_sub(running());
+            if timer.is_elapsed() {
+                timer.set(tokio::time::sleep(self.next_tick.saturating_sub(running())));
+            }
             tokio::select! {
                 biased;
                 () = std::future::ready(()), if self.has_more => {}
                 () = self.parts.inbox.filled() => {}
-                () = tokio::time::sleep(next_tick) => {}
+                () = &mut timer => {}
             }
             // If the connections to other stores are tasks of this thread, their messages join this round.
             tokio::task::yield_now().await;
