@@ -171,11 +171,23 @@ impl View for Layered<'_> {
     ) -> Result<Vec<Element>, Unavailable> {
         let bounds = (Bound::Included(&span.start[..]), Bound::Excluded(&span.end[..]));
         let patch = self.patch(key, generation).filter(|_| !span.is_empty());
-        let is_written = |it: &&Patch| it.elements.range::<[u8], _>(bounds).next().is_some();
-        let Some(Patch { elements: written, hidden, .. }) = patch.filter(is_written) else {
+        let is_forward = span.direction == Direction::Forward;
+        let nearest = patch.and_then(|patch| {
+            let mut own = patch.elements.range::<[u8], _>(bounds);
+            if is_forward { own.next() } else { own.next_back() }
+        });
+        let Some((Patch { elements: written, hidden, .. }, nearest)) = patch.zip(nearest) else {
             return self.below.elements(key, generation, span);
         };
-        let is_forward = span.direction == Direction::Forward;
+        if let (1, (own, Some(value))) = (span.limit, nearest) {
+            let below = self.below.elements(key, generation, span)?;
+            let is_nearer = |(it, _): &Element| if is_forward { it < own } else { it > own };
+            return Ok(if below.iter().any(is_nearer) {
+                below
+            } else {
+                vec![(own.clone(), value.clone())]
+            });
+        }
         let from = (is_forward, if is_forward { &span.start } else { &span.end }.clone());
         let (mut found, mut rest, mut is_hidden) = (Vec::new(), span.clone(), true);
         if let Some(subkey) =

@@ -13,6 +13,9 @@
 use bytes::{Buf, Bytes};
 use engine::Cf;
 
+use crate::arena::joined;
+use crate::{list, stream};
+
 /// A raw key with its column family.
 pub type Key = (Cf, Bytes);
 
@@ -180,7 +183,14 @@ pub fn bounds(database: u8) -> (Cf, Bytes, Option<Bytes>) {
 /// Returns the raw key of an element.
 #[must_use]
 pub fn element_key(key: &[u8], generation: u64, subkey: &[u8]) -> Bytes {
-    joined([key, &infix(generation), subkey])
+    [key, &infix(generation), subkey].concat().into()
+}
+
+/// Whether a subkey is that of a list's element or a stream's entry. Those are written in their order, and so are
+/// neighbours in an engine's log, too.
+#[must_use]
+pub fn is_appended(subkey: &[u8]) -> bool {
+    subkey.starts_with(list::ELEMENTS) || subkey.starts_with(stream::ENTRIES)
 }
 
 /// Returns the separator and the generation, which stand before the subkey in the raw key of an element.
@@ -190,16 +200,6 @@ pub fn infix(generation: u64) -> [u8; SEPARATOR.len() + 8] {
     infix[..SEPARATOR.len()].copy_from_slice(SEPARATOR);
     infix[SEPARATOR.len()..].copy_from_slice(&generation.to_be_bytes());
     infix
-}
-
-/// Concatenates the parts of a key. Unlike `concat` it is inlined, so that parts of a fixed length are copied without a call.
-#[inline(always)]
-pub(crate) fn joined<const N: usize>(parts: [&[u8]; N]) -> Bytes {
-    let mut key = Vec::with_capacity(parts.iter().map(|part| part.len()).sum());
-    for part in parts {
-        key.extend_from_slice(part);
-    }
-    key.into()
 }
 
 /// Returns the first raw key that an element of a collection can have, and one after the last.

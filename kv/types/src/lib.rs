@@ -11,6 +11,7 @@
 //! It reads no clock, and takes random numbers from the seed of its call, so every replica comes to the same result. A
 //! command that fails changes nothing. [`layout`] describes how a collection lies in raw keys.
 
+mod arena;
 mod args;
 mod bits;
 mod call;

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proto::resp::parse_integer;
 
+use crate::arena::joined;
 use crate::args::{self, Args, check_picks, is};
 use crate::glob;
-use crate::layout::{Kind, joined};
+use crate::layout::Kind;
 use crate::reply::{Reply, Result, SYNTAX, refused};
 use crate::view::{Element, Span};
 use crate::workspace::{Collection, Workspace, hash};

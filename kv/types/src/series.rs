@@ -3,6 +3,8 @@
 //! They share a workspace, so the header of their collection is read and written once, and so is each count of a sorted
 //! set. The replies and the stored data are the same as if the calls had been executed one by one.
 
+mod read_ahead;
+
 use bytes::{Bytes, BytesMut};
 
 use crate::call::Call;
@@ -10,6 +12,7 @@ use crate::changes::Changes;
 use crate::view::View;
 use crate::workspace::Workspace;
 use crate::zset;
+use read_ahead::ReadAhead;
 
 /// Maximum size of the replies of a series in bytes.
 const REPLY_BYTES_MAX: usize = 4 << 20;
@@ -42,9 +45,12 @@ impl Series {
         view: &dyn View,
         value_bytes_max: usize,
     ) -> Option<Series> {
-        let mut space = Workspace::new(view, 0, 0, value_bytes_max);
-        let (mut out, mut ends) = (BytesMut::new(), Vec::new());
-        for call in calls {
+        let (calls, view) = (Vec::from_iter(calls), ReadAhead::new(view));
+        let mut space = Workspace::new(&view, 0, 0, value_bytes_max);
+        let (mut out, mut ends) = (BytesMut::new(), Vec::with_capacity(calls.len()));
+        let runs = calls.chunk_by(|one, next| std::ptr::eq(one.spec, next.spec));
+        for (call, following) in runs.flat_map(|run| run.iter().zip((0..run.len()).rev())) {
+            view.announce(call.spec.name, following);
             let revision = space.changes.revision();
             space.begin(call.database, call.seed);
             (call.spec.run)(&mut space, &call.words).ok()?.write(&mut out, call.version);

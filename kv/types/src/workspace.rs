@@ -188,30 +188,29 @@ impl<'a> Workspace<'a> {
     }
 
     pub(crate) fn range(&self, of: &Collection, span: Span) -> Result<Vec<Element>> {
-        let (view, limit, mut rest) = (self.changes.over(self.below), span.limit, span);
-        let mut found = Vec::new();
-        while found.len() < limit && !rest.is_empty() {
-            rest.limit = PAGE_ELEMENTS.min(limit - found.len());
-            let page = view.elements(&of.key, of.header.generation, &rest)?;
-            page.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
-            let is_last = page.len() < rest.limit;
-            found.extend(page);
-            match found.last() {
-                Some((last, _)) if !is_last && found.len() < limit => rest = rest.divided(last).1,
-                _ => break,
-            }
+        let (limit, mut rest) = (span.limit, span);
+        rest.limit = PAGE_ELEMENTS.min(limit);
+        let (mut found, mut asked) = (self.page(of, &rest)?, rest.limit);
+        while found.len() == asked && asked < limit {
+            rest = rest.divided(&found[asked - 1].0).1.take(PAGE_ELEMENTS.min(limit - asked));
+            asked += rest.limit;
+            found.extend(self.page(of, &rest)?);
         }
         Ok(found)
     }
 
     pub(crate) fn first(&self, of: &Collection, span: Span) -> Result<Option<Element>> {
-        let (view, span) = (self.changes.over(self.below), span.take(1));
+        Ok(self.page(of, &span.take(1))?.pop())
+    }
+
+    /// Reads a span whose limit is at most [`PAGE_ELEMENTS`].
+    pub(crate) fn page(&self, of: &Collection, span: &Span) -> Result<Vec<Element>> {
         if span.is_empty() {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        let first = view.elements(&of.key, of.header.generation, &span)?.pop();
-        first.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
-        Ok(first)
+        let page = self.changes.over(self.below).elements(&of.key, of.header.generation, span)?;
+        page.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
+        Ok(page)
     }
 
     pub(crate) fn put(&mut self, of: &Collection, subkey: Bytes, value: Bytes) -> Result<()> {
@@ -259,6 +258,16 @@ impl<'a> Workspace<'a> {
             return Err(failed(&Failure::ValueTooLong { bytes, limit }));
         }
         Ok(())
+    }
+
+    /// Checks a value that is to be stored as a string.
+    pub(crate) fn check_new_string(&self, value: &[u8]) -> Result<()> {
+        if Header::decode(value).is_some() {
+            return Err(refused(
+                "ERR this value is the header of a collection, and cannot be a string",
+            ));
+        }
+        self.check_value(value.len())
     }
 
     pub(crate) fn forget_reads(&self) {

@@ -6,7 +6,8 @@
 use bytes::Bytes;
 
 use super::ranks::{self, at_level, level_span};
-use crate::layout::{Kind, joined};
+use crate::arena::joined;
+use crate::layout::Kind;
 use crate::members::subkey;
 use crate::reply::{Reply, Result};
 use crate::view::{Element, Span};

@@ -12,12 +12,13 @@
 //!
 //! A member that is in level 0 alone only changes counts. Such changes are collected, and [`update_ranks`] writes each
 //! count once for all of them. It must be called before ranks are read, and before the changes leave the workspace.
+//! Until then all counts are those of the set without these changes.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
-use crate::layout::joined;
+use crate::arena::joined;
 use crate::reply::{INCOMPLETE, Result};
-use crate::view::{Span, after};
+use crate::view::{Element, Span, after};
 use crate::workspace::{Collection, Workspace, hash};
 
 const FAN_OUT_BITS: u32 = 6;
@@ -26,6 +27,12 @@ const FAN_OUT_BITS: u32 = 6;
 const TOP_LEN_MAX: u64 = 128;
 
 const HEIGHT_MAX: u8 = 8;
+
+/// Maximum number of collected changes, all of which [`link`] looks through.
+const UNCOUNTED_MAX: usize = 1024;
+
+/// Number of entries that a scan reads in the time of one seek, about.
+const SEEK_ENTRIES: u64 = 4;
 
 /// An order key with the number of members that it stands for.
 type Entry = (Bytes, u64);
@@ -49,7 +56,11 @@ fn height(set: &Collection) -> u8 {
 
 fn entries(space: &Workspace<'_>, set: &Collection, span: Span) -> Result<Vec<Entry>> {
     let entries = space.range(set, span)?.into_iter();
-    Ok(entries.map(|(subkey, value)| (subkey.slice(1..), count_of(&value))).collect())
+    let entry = |(mut subkey, value): Element| {
+        subkey.advance(1);
+        (subkey, count_of(&value))
+    };
+    Ok(entries.map(entry).collect())
 }
 
 /// Decodes the value of an entry; one of level 0 counts as 1.
@@ -58,7 +69,7 @@ fn count_of(value: &[u8]) -> u64 {
 }
 
 fn put(space: &mut Workspace<'_>, set: &Collection, subkey: Bytes, count: u64) -> Result<()> {
-    space.put(set, subkey, count.to_be_bytes().to_vec().into())
+    space.put(set, subkey, joined([&count.to_be_bytes()]))
 }
 
 /// Returns the subkey and the count of the last entry of a level before a key.
@@ -77,7 +88,11 @@ fn defer(space: &mut Workspace<'_>, set: &Collection, key: Bytes, change: i64) -
     if height(set) == 0 {
         return Ok(());
     }
-    if space.uncounted.as_ref().is_some_and(|(other, _)| !other.is(set)) {
+    if space
+        .uncounted
+        .as_ref()
+        .is_some_and(|(other, changes)| !other.is(set) || changes.len() >= UNCOUNTED_MAX)
+    {
         update_ranks(space)?;
     }
     space.uncounted.get_or_insert_with(|| (set.clone(), Vec::new())).1.push((key, change));
@@ -88,25 +103,50 @@ fn defer(space: &mut Workspace<'_>, set: &Collection, key: Bytes, change: i64) -
 pub(crate) fn update_ranks(space: &mut Workspace<'_>) -> Result<()> {
     let Some((set, mut changes)) = space.uncounted.take() else { return Ok(()) };
     changes.sort_unstable();
-    for level in 1..=height(&set) {
-        let mut rest = &changes[..];
-        while let Some((last, _)) = rest.last() {
-            let (entry, count) = before(space, &set, level, last)?;
+    (1..=height(&set)).try_for_each(|level| update_level(space, &set, level, &changes))
+}
+
+/// Adds ascending changes to the counts of a level.
+fn update_level(
+    space: &mut Workspace<'_>,
+    set: &Collection,
+    level: u8,
+    mut rest: &[(Bytes, i64)],
+) -> Result<()> {
+    let level_len = set.len().unbounded_shr(FAN_OUT_BITS * u32::from(level));
+    let is_dense = rest.len() as u64 * SEEK_ENTRIES >= level_len;
+    let mut span = level_span(level, b"", b"").reversed(true).take(1);
+    while let Some((last, _)) = rest.last() {
+        span.end = at_level(level, last);
+        let page = space.page(set, &span)?;
+        page.first().ok_or(INCOMPLETE)?;
+        for (entry, count) in page {
             let covered = rest.iter().rev().take_while(|(key, _)| key[..] > entry[1..]).count();
             let (earlier, covered) = rest.split_at(rest.len() - covered);
-            let change = covered.iter().map(|(_, change)| change).sum();
-            put(space, &set, entry, count.saturating_add_signed(change))?;
+            let change: i64 = covered.iter().map(|(_, change)| change).sum();
+            if !covered.is_empty() {
+                put(space, set, entry, count_of(&count).saturating_add_signed(change))?;
+            }
             rest = earlier;
+        }
+        if is_dense {
+            span.limit = rest.len().min(span.limit * 4);
         }
     }
     Ok(())
+}
+
+/// Returns the sum of the collected changes in a range of order keys.
+fn uncounted(space: &Workspace<'_>, set: &Collection, keys: std::ops::Range<&[u8]>) -> i64 {
+    let changes = space.uncounted.iter().filter(|(other, _)| other.is(set)).flat_map(|it| &it.1);
+    changes.filter(|(key, _)| keys.contains(&&key[..])).map(|(_, change)| change).sum()
 }
 
 /// Counts a member that was added to level 0.
 pub(super) fn inserted(space: &mut Workspace<'_>, set: &mut Collection, key: Bytes) -> Result<()> {
     match reach(&key) {
         0 => defer(space, set, key, 1)?,
-        _ => update_ranks(space).and_then(|()| link(space, set, &key))?,
+        _ => link(space, set, &key)?,
     }
     if height(set) < HEIGHT_MAX
         && set.len() > TOP_LEN_MAX << (FAN_OUT_BITS * u32::from(height(set)))
@@ -125,10 +165,13 @@ fn link(space: &mut Workspace<'_>, set: &Collection, key: &[u8]) -> Result<()> {
             put(space, set, previous, count + 1)?;
             continue;
         }
-        let kept = entries(space, set, level_span(level - 1, &previous[1..], key))?
+        let mut kept: u64 = entries(space, set, level_span(level - 1, &previous[1..], key))?
             .iter()
             .map(|it| it.1)
             .sum();
+        if level == 1 {
+            kept = kept.saturating_add_signed(-uncounted(space, set, &previous[1..]..key));
+        }
         put(space, set, previous, kept)?;
         put(space, set, at_level(level, key), (count + 1).saturating_sub(kept))?;
     }
@@ -152,7 +195,7 @@ fn add_level(space: &mut Workspace<'_>, set: &mut Collection) -> Result<()> {
 pub(super) fn removed(space: &mut Workspace<'_>, set: &Collection, key: Bytes) -> Result<()> {
     match reach(&key) {
         0 => defer(space, set, key, -1),
-        _ => update_ranks(space).and_then(|()| unlink(space, set, &key)),
+        _ => unlink(space, set, &key),
     }
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use proto::outcome::Time;
 use proto::resp::Version;
 use types::layout::{self, Header, Key};
-use types::{COMMANDS, Call, Changes, Element, Span, Stored, Unavailable, View, rows};
+use types::{COMMANDS, Call, Changes, Element, Series, Span, Stored, Unavailable, View, rows};
 
 /// A view without keys.
 struct Nothing;
@@ -39,6 +39,8 @@ impl View for Nothing {
 struct Keys {
     changes: Changes,
     reads: Cell<usize>,
+    /// The reads of single elements.
+    lookups: Cell<usize>,
     seed: u64,
 }
 
@@ -58,6 +60,7 @@ impl View for Keys {
         subkey: &[u8],
     ) -> Result<Option<Bytes>, Unavailable> {
         self.reads.update(|it| it + 1);
+        self.lookups.update(|it| it + 1);
         self.changes.over(&Nothing).element(key, generation, subkey)
     }
 
@@ -121,6 +124,38 @@ fn ranks_are_right_and_cost_few_reads_in_a_large_sorted_set() {
         assert!(keys.run(&format!("zrange z {rank} {rank}")).ends_with(&format!(" m{number}")));
     }
     assert!(sorted.len() > 10_000 && keys.reads.get() / 300 < 300, "{} reads", keys.reads.get());
+}
+
+/// Within one command, members join and leave the levels of counts while other changes are still uncounted.
+#[test]
+fn ranks_are_right_after_commands_with_many_members() {
+    let (mut keys, mut scores) = (Keys::default(), std::collections::BTreeMap::new());
+    for count in [9000, 3000, 5, 700, 60] {
+        let mut command = "zadd z".to_owned();
+        for _ in 0..count {
+            let (member, score) = (keys.random(20_000), keys.random(1000));
+            scores.insert(member.to_string(), score);
+            command += &format!(" {score} {member}");
+        }
+        keys.run(&command);
+        let sorted: BTreeSet<_> = scores.iter().map(|(member, score)| (score, member)).collect();
+        for (rank, (_, member)) in sorted.iter().enumerate().step_by(97) {
+            assert_eq!(keys.run(&format!("zrank z {member}")), format!(":{rank}"), "after {count}");
+        }
+    }
+}
+
+#[test]
+fn a_series_of_pops_scans_its_elements_and_no_others() {
+    let mut keys = Keys::default();
+    keys.run(&(100..1000).fold("rpush l".to_owned(), |command, it| format!("{command} {it}")));
+    for (pop, first, step) in [("lpop", 100, 1), ("rpop", 999, -1)] {
+        let call = Call::new(0, Version::V2, 0, vec![pop.into(), "l".into()]).unwrap();
+        let series = Series::execute([&call; 50], &keys, 100).unwrap();
+        let expected = (0..50).map(|it| (format!("$3\r\n{}\r\n", first + it * step).into(), true));
+        assert_eq!(series.replies, expected.collect::<Vec<(Bytes, bool)>>());
+        assert_eq!((keys.lookups.take(), keys.reads.take()), (1, 50), "{pop}");
+    }
 }
 
 /// A pipeline or a script sees its earlier pops as changes on top of the stored set.
