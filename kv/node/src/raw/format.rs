@@ -31,6 +31,9 @@ pub const VALUE_BYTES_MAX: usize = 512 << 20;
 /// Maximum length of a user's value in bytes, in a cluster, where each replica writes it to its log.
 pub const CLUSTER_VALUE_BYTES_MAX: usize = 8 << 20;
 
+/// The engine's value for an empty one that does not expire. All others are longer.
+pub(super) const EMPTY_VALUE: &[u8] = &[0];
+
 /// Bit 0 of a value's header: an expiry follows.
 const EXPIRES: u8 = 1;
 
@@ -59,6 +62,9 @@ pub fn encode_range(start: &[u8], end: Option<&[u8]>) -> Range {
 /// ```
 #[must_use]
 pub fn encode_value(user_value: &[u8], expiry: Option<Time>) -> Bytes {
+    if user_value.is_empty() && expiry.is_none() {
+        return Bytes::from_static(EMPTY_VALUE);
+    }
     // A buffer that is full becomes `Bytes` without another allocation.
     let mut value = Vec::with_capacity(expiry.map_or(1, |_| 9) + user_value.len());
     match expiry {

@@ -7,7 +7,7 @@ use std::cell::{OnceCell, Ref, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Direction, Engine, Entries, Pairs, Range, View, Write};
+use engine::{Batch, Cf, Direction, Engine, Entries, Pairs, Range, Sizes, View, Write};
 use smallvec::SmallVec;
 
 use super::format::encode_range;
@@ -66,6 +66,9 @@ impl Source for Overlay<'_> {
         keys: std::ops::Range<&[u8]>,
         direction: Direction,
     ) -> engine::Result<Option<(Bytes, Bytes)>> {
+        if self.batch.is_empty() {
+            return self.below()?.first(cf, keys, direction);
+        }
         let (index, writes) = (self.index(), self.batch.writes());
         let own = index.alive(writes, cf, (keys.start, Some(keys.end)), direction).next();
         // Only a stored key that comes before the batch's own can be the first.
@@ -223,6 +226,18 @@ impl View for Overlaid {
     fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
         let below = |range| self.below.keys(cf, range, direction);
         self.merge((cf, &range, direction), below, |key| key, |key, _| key.clone())
+    }
+
+    fn indexed_sizes(&self, cf: Cf, range: Range, direction: Direction) -> Option<Sizes<'_>> {
+        let mut is_indexed = false;
+        let below = |range| {
+            let sizes = self.below.indexed_sizes(cf, range, direction);
+            is_indexed = sizes.is_some();
+            sizes.unwrap_or_else(|| Box::new(std::iter::empty()))
+        };
+        let size = |key: &Bytes, value: &Bytes| (key.clone(), value.len() as u64);
+        Some(self.merge((cf, &range, direction), below, |(key, _)| key, size))
+            .filter(|_| is_indexed)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The commands on the collections of Redis, executed where their keys are. The crate `types` has what they do.
 
+mod scan;
 pub(crate) mod step;
 
 use std::borrow::Cow;
@@ -7,7 +8,7 @@ use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use engine::{NoWait, Range, View};
+use engine::{NoWait, View};
 use proto::outcome::{Failure, Response, Time};
 use smallvec::SmallVec;
 use types::events::{self, Event};
@@ -172,33 +173,6 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
         Ok(Response::Values(parts))
     }
 
-    fn scan(
-        &self,
-        view: &dyn View,
-        key: &Key,
-        generation: u64,
-        span: &Span,
-    ) -> Result<Vec<Element>> {
-        let bound = |subkey| self.element_key(key, generation, subkey).to_vec();
-        let range = Range::new(bound(&span.start), bound(&span.end));
-        let prefix_bytes = range.start.len() - span.start.len();
-        let (mut pairs, mut found, mut bytes) =
-            (view.iter(ELEMENTS, range, span.direction), Vec::new(), 0);
-        while found.len() < span.limit
-            && let Some(pair) = pairs.next()
-        {
-            let (mut key, value) = pair?;
-            bytes += value.len();
-            if bytes > ANSWER_BYTES_MAX {
-                return Err(Failure::TooMuch { limit: ANSWER_BYTES_MAX }.into());
-            }
-            key.advance(prefix_bytes);
-            // An element that is held may be an absent one.
-            found.extend(decode_alive(Some(value), self.now)?.map(|it| (key, it.data)));
-        }
-        Ok(found)
-    }
-
     /// Reads a span whose limit is 1. Returns `None` if its first key is a held element that is absent.
     fn seek(&self, key: &Key, generation: u64, span: &Span) -> Result<Option<Vec<Element>>> {
         let bound = |subkey| self.element_key(key, generation, subkey);
@@ -256,7 +230,8 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         {
             return Ok(found);
         }
-        let found = self.source.with_view(|view| self.scan(view, key, generation, span));
+        let prefix = self.element_key(key, generation, b"");
+        let found = self.source.with_view(|view| scan::scan(view, &prefix, span, self.now));
         self.noted(found.unwrap_or_else(|error| Err(error.into())))
     }
 }
@@ -317,8 +292,10 @@ impl Writer<'_> {
             if let Some(old) = old.filter(|_| old != new) {
                 self.drop_elements(&key, old)?;
             }
+            let prefix = element_key(&engine_key, patch.generation, b"");
+            let mut keys = joined_keys(&prefix, patch.elements.keys());
             for (subkey, value) in patch.elements {
-                let element = element_key(&engine_key, patch.generation, &subkey);
+                let element = keys.split_to(prefix.len() + subkey.len());
                 self.bytes += element.len() + value.as_ref().map_or(0, Bytes::len);
                 match value {
                     Some(value) => {
@@ -344,4 +321,14 @@ impl Writer<'_> {
         }
         Ok(())
     }
+}
+
+/// Writes each subkey after the prefix, all into one buffer.
+fn joined_keys<'a>(prefix: &[u8], subkeys: impl Iterator<Item = &'a Bytes> + Clone) -> Bytes {
+    let mut keys = Vec::with_capacity(subkeys.clone().map(|it| prefix.len() + it.len()).sum());
+    for subkey in subkeys {
+        keys.extend_from_slice(prefix);
+        keys.extend_from_slice(subkey);
+    }
+    keys.into()
 }

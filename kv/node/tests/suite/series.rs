@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, Direction, Memory, Range};
+use engine::{Cf, Direction, Memory, Range, bitcask};
 use proto::resp::Version;
 use tinykv_node::{Called, Chunk, Command, Op, Time};
 use types::Call;
@@ -35,6 +35,13 @@ fn store() -> Store {
     Store::new(Arc::new(Memory::new()), Time(1000))
 }
 
+/// Unlike the memory engine, its index tells which values are empty, and those are not read.
+fn bitcask_store() -> Store {
+    let options = bitcask::Options { background: false, ..bitcask::Options::default() };
+    let engine = bitcask::open(Arc::new(wal::MemFs::new()), "/data", options).unwrap();
+    Store::new(Arc::new(engine), Time(1000))
+}
+
 fn alone(command: Command) -> Op {
     Chunk::from(vec![command]).into()
 }
@@ -47,7 +54,7 @@ fn contents(store: &Store) -> Vec<(Bytes, Bytes)> {
 
 /// Runs groups of random chunks on one store, and their commands one by one on another. One command in 200 is `rare`.
 fn agrees(common: &[&str], rare: &[&str], numbers: u64) {
-    let (mut together, mut apart, mut random) = (store(), store(), Random(numbers));
+    let (mut together, mut apart, mut random) = (bitcask_store(), store(), Random(numbers));
     for group in 0..60 {
         let command = |random: &mut Random| {
             let templates = if random.below(200) == 0 { rare } else { common };
@@ -81,6 +88,26 @@ fn collections_that_vanish_and_return_are_stored_as_by_single_commands() {
     agrees(&["sadd k ?", "srem k ?", "spop k"], &["smove k other ?"], 3);
     agrees(&["hset k ? ?", "hincrby k ? 1", "hdel k ?"], &["hincrbyfloat k 1 x"], 3);
     agrees(&["xadd k * f ?", "xadd k maxlen 3 * f ?"], &["xadd k 1-1 f v"], 3);
+}
+
+#[test]
+fn long_runs_of_pops_take_the_same_elements_as_single_ones() {
+    let (left, right) =
+        (format!("lpush k{}", " ?".repeat(300)), format!("rpush k{}", " ?".repeat(300)));
+    for pop in ["lpop k", "rpop k"] {
+        let (mut common, several) = (vec![pop; 100], format!("{pop} 20"));
+        common.extend([several.as_str(), "lpop k", "rpop k"]);
+        agrees(&common, &[&left, &right], 1_000_000);
+    }
+}
+
+#[test]
+fn empty_elements_among_others_are_read_in_their_places() {
+    agrees(
+        &["rpush k ? ", "lpush k  ", "rpop k 3", "lpop k 2", "lrem k -1 ?"],
+        &["ltrim k 1 0"],
+        3,
+    );
 }
 
 #[test]
