@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use proto::outcome::Time;
 use proto::resp::{Version, Writer};
 
+use crate::args::integer;
 use crate::changes::Changes;
 use crate::dump;
 use crate::events::{self, Event};
@@ -17,7 +19,7 @@ use crate::table::by_name;
 use crate::view::{Unavailable, View};
 use crate::words::{put_words, take_words};
 use crate::workspace::Workspace;
-use crate::{stream, zset};
+use crate::{stream, string, zset};
 
 /// A command of the table with a valid number of words.
 #[derive(Clone, Debug)]
@@ -61,7 +63,9 @@ impl Call {
     /// collections are told apart by it.
     #[must_use]
     pub fn new(database: u8, version: Version, seed: u64, words: Vec<Bytes>) -> Option<Call> {
-        let spec = by_name(words.first()?)?;
+        let name = words.first()?;
+        let spec =
+            by_name(name).or_else(|| Some(&string::GETSETXX).filter(|it| it.name == name))?;
         let (len, arity) = (words.len() as u64, spec.arity.unsigned_abs());
         if database >= DATABASES || len < arity || (spec.arity > 0 && len > arity) {
             return None;
@@ -98,8 +102,25 @@ impl Call {
     /// Returns the call for a clock that is ahead of the wall clock by `ms`; `None` unless it names a time of day.
     #[must_use]
     pub fn later(&self, ms: i64) -> Option<Call> {
-        let words = (self.spec.name == "restore").then(|| dump::later(&self.words, ms))??;
-        Some(Call { words, ..self.clone() })
+        let ((at, time), mut call) = (self.time_word()?, self.clone());
+        call.words[at] = time.saturating_add(ms).max(1).to_string().into();
+        Some(call)
+    }
+
+    /// Returns the expiry that it gives as a time of day, if it does.
+    #[must_use]
+    pub fn time_of_day(&self) -> Option<Time> {
+        self.time_word().map(|(_, ms)| Time(ms.unsigned_abs()))
+    }
+
+    /// Returns the position and the value of its time of day.
+    fn time_word(&self) -> Option<(usize, i64)> {
+        let at = match self.spec.name {
+            "restore" => dump::time_position(&self.words)?,
+            "getsetxx" => string::time_position(&self.words)?,
+            _ => return None,
+        };
+        Some((at, integer(&self.words[at]).ok().filter(|ms| *ms > 0)?))
     }
 
     /// Whether it cannot be sent to a region, as when it reads keys that it does not name.

@@ -74,7 +74,7 @@ pub(crate) fn restore(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     match value {
         _ if expiry.is_some_and(|it| it <= space.now()) => {}
         Value::String(string) => {
-            space.check_value(string.len())?;
+            space.check_new_string(&string)?;
             space.changes.set(key, Some(Stored::new(string, expiry)));
         }
         Value::Collection(kind, rows) => {
@@ -98,20 +98,13 @@ fn decode(payload: &[u8]) -> Result<Value> {
         rdb::body(payload).ok_or(refused("ERR DUMP payload version or checksum are wrong"))?;
     let mut input = Input::new(body, READ_BYTES_MAX);
     match Value::decode(&mut input) {
-        Some(Value::String(string)) if Header::decode(&string).is_some() => {
-            Err(refused("ERR this value is the header of a collection, and cannot be a string"))
-        }
         Some(value) => Ok(value),
         None if input.is_exhausted() => Err(failed(&Failure::TooMuch { limit: READ_BYTES_MAX })),
         None => Err(BAD_DATA),
     }
 }
 
-/// Returns the words of a `RESTORE` for a clock that is ahead by `ms`; `None` unless it has a time of day.
-pub(crate) fn later(words: &[Bytes], ms: i64) -> Option<Vec<Bytes>> {
-    Options::parse(words).ok().filter(|it| it.is_absolute)?;
-    let time = integer(&words[2]).ok().filter(|it| *it > 0)?;
-    let mut words = words.to_vec();
-    words[2] = time.saturating_add(ms).max(1).to_string().into();
-    Some(words)
+/// Returns the position of the time of day in a `RESTORE`, if it has one.
+pub(crate) fn time_position(words: &[Bytes]) -> Option<usize> {
+    Options::parse(words).is_ok_and(|it| it.is_absolute).then_some(2)
 }

@@ -35,7 +35,8 @@ pub(crate) fn of(
         let names = [
             (exists && !existed && !name.ends_with("_to")).then_some("new"),
             (exists || !replaces).then_some(name).filter(|it| !it.is_empty()),
-            (existed && !exists && !name.ends_with("_from")).then_some("del"),
+            (existed && !exists && !name.ends_with("_from") && spec.name != "getsetxx")
+                .then_some("del"),
         ];
         events.extend(names.into_iter().flatten().map(|name| (Bytes::from(name), key.clone())));
     }
@@ -82,8 +83,8 @@ fn name_of(command: &'static str, words: &[Bytes]) -> &'static str {
         "xgroup" if is(&words[1], "create") => "xgroup-create",
         "xgroup" if is(&words[1], "destroy") => "xgroup-destroy",
         "xgroup" if is(&words[1], "setid") => "xgroup-setid",
-        "geoadd" | "swapdb" | "xack" | "xautoclaim" | "xclaim" | "xgroup" | "xreadgroup"
-        | "xtrim" | "zadd" | "zincrby" => "",
+        "geoadd" | "getsetxx" | "swapdb" | "xack" | "xautoclaim" | "xclaim" | "xgroup"
+        | "xreadgroup" | "xtrim" | "zadd" | "zincrby" => "",
         _ => command,
     }
 }

@@ -36,6 +36,7 @@ mod set;
 mod sort;
 mod spec;
 mod stream;
+mod string;
 mod table;
 mod view;
 mod words;

@@ -134,6 +134,7 @@ impl Draft {
         {
             self.times_of_day.insert(*time);
         }
+        self.times_of_day.extend(command.call().and_then(types::Call::time_of_day));
         self.bytes += changes.bytes().max(usize::from(!changes.is_empty()));
         self.changes.extend(changes);
         Ok(response)

@@ -88,7 +88,7 @@ impl Writer<'_> {
 fn edited(command: &Command) -> Option<(Cf, &Bytes)> {
     let Command::Write(write) = command else { return None };
     match write {
-        Write::PutIf { condition: Condition::Absent, .. } => None,
+        Write::PutIf { condition: Condition::Absent | Condition::Present, .. } => None,
         Write::PutIf { cf, key, .. }
         | Write::GetDelete { cf, key }
         | Write::Add { cf, key, .. }

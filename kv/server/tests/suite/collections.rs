@@ -37,6 +37,7 @@ fn check_among_strings(client: &mut Resp) {
         "INCR a",
         "APPEND a b",
         "GETSET a b",
+        "SET a b XX GET",
         "GETDEL a",
         "STRLEN a",
         "SADD a b",
@@ -74,6 +75,16 @@ fn check_among_strings(client: &mut Resp) {
             ("DEL b", "1"),
             ("RPUSH b new", "1"),
             ("LRANGE b 0 -1", "[\"new\"]"),
+            ("SET b 1 XX", "OK"),
+            ("SET b 2 XX GET EX 1000", "\"1\""),
+            ("SET b 3 XX GET KEEPTTL", "\"2\""),
+            ("EXPIRE b 940 GT", "0"),
+            ("EXPIRE b 1001 LT", "0"),
+            ("SET b 4 XX GET", "\"3\""),
+            ("TTL b", "-1"),
+            ("SET b 5 XX GET PXAT 1", "\"4\""),
+            ("SET b 6 XX GET", "(nil)"),
+            ("EXISTS b", "0"),
         ],
     );
 }
@@ -99,6 +110,7 @@ fn every_way_of_removing_a_collection_frees_its_elements() {
         for removal in [
             "DEL a",
             "SET a 1 PX 1",
+            "SET a 1 XX PX 1",
             "PEXPIRE a 1",
             "FLUSHDB",
             "ZREMRANGEBYRANK a 0 -1",

@@ -1,13 +1,16 @@
 //! `SET` and related commands, and their times to live.
 
+use bytes::Bytes;
 use node::{Condition, Expiry, Time, Write};
 use proto::resp::{Command, Writer};
+use types::Call;
 
 use super::args::{NOT_INTEGER, SYNTAX, bytes, integer, is};
+use super::collections::check_releases;
 use super::problem::Problem;
 use super::render::Render;
 use super::session::Session;
-use super::spec::{Answer, CF, write};
+use super::spec::{Answer, CF, Step, write};
 
 /// Unit and base of a time argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,11 +161,32 @@ pub(super) fn set(session: &mut Session<'_>, command: &Command, _: &mut Writer<'
     let render = if options.get { Render::Previous } else { Render::OkOrNull };
     match options.condition {
         None if !options.get => write(Write::Put { cf: CF, key, value, expiry }, Render::Ok),
+        Some(Condition::Present) if options.get && has_collections(session) => {
+            Ok(replace_string(session, [key, value], expiry))
+        }
         condition => {
             let condition = condition.unwrap_or(Condition::Always);
             write(Write::PutIf { cf: CF, key, value, expiry, condition }, render)
         }
     }
+}
+
+/// Whether a raw key may hold a collection.
+fn has_collections(session: &Session<'_>) -> bool {
+    !session.context.config.is_leaderless() && check_releases(session).is_ok()
+}
+
+/// Returns the step of `SET ... XX GET`, which fails on a collection.
+fn replace_string(session: &Session<'_>, [key, value]: [Bytes; 2], expiry: Expiry) -> Step {
+    let mut words = vec!["getsetxx".into(), key, value];
+    match expiry {
+        Expiry::Never => {}
+        Expiry::Keep => words.push("keepttl".into()),
+        Expiry::After(ms) => words.extend(["px".into(), ms.to_string().into()]),
+        Expiry::At(Time(ms)) => words.extend(["pxat".into(), ms.to_string().into()]),
+    }
+    let call = Call::new(session.database, session.version, rand::random(), words);
+    Step::Node(call.expect("it has a key and a value").into(), Render::Called)
 }
 
 pub(super) fn setnx(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
