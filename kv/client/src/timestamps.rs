@@ -24,13 +24,16 @@ use crate::error::{Cause, Error, Result};
 /// Maximum number of callers of a request; the scheduler accepts four times as many.
 const BATCH_MAX: u32 = 1 << 16;
 
+/// Number of callers of a request from which the next one lets other tasks run first.
+const CROWD: u32 = 8;
+
 /// The callers of [`Timestamps::next`].
 #[derive(Default)]
 pub(crate) struct Timestamps {
     /// The batch that callers join.
     open: Mutex<Arc<Batch>>,
-    /// Held while a request is in flight.
-    turn: tokio::sync::Mutex<()>,
+    /// Held while a request is in flight. It has the number of callers of the last one.
+    turn: tokio::sync::Mutex<u32>,
 }
 
 /// Callers that share a request.
@@ -60,8 +63,13 @@ impl Timestamps {
         // If the caller that sends the request is dropped, the next one takes over.
         let ask = || async {
             let in_turn = async {
-                let _turn = self.turn.lock().await;
-                request(self.close(&batch)).await
+                let mut callers = self.turn.lock().await;
+                // Those that were just answered may ask again at once. If they missed this request, they would wait for two.
+                if *callers >= CROWD {
+                    tokio::task::yield_now().await;
+                }
+                *callers = self.close(&batch);
+                request(*callers).await
             };
             let expired = |_| Err(Error::Unfinished { cause: Cause::Deadline { timeout } });
             tokio::time::timeout(timeout, in_turn).await.unwrap_or_else(expired)
@@ -140,6 +148,27 @@ mod tests {
         };
         assert_eq!(*scheduler.counts.borrow(), [1, 3]);
         assert_eq!(timestamps, (0, 1, 2, 3));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn callers_that_ask_again_at_once_wait_for_one_request() {
+        let (timestamps, requests) = (Arc::new(Timestamps::default()), Arc::new(AtomicU32::new(0)));
+        let mut callers = tokio::task::JoinSet::new();
+        for _ in 0..32 {
+            let (timestamps, requests) = (Arc::clone(&timestamps), Arc::clone(&requests));
+            callers.spawn(async move {
+                for _ in 0..100 {
+                    let request = |_| async {
+                        requests.fetch_add(1, Ordering::Relaxed);
+                        tokio::time::sleep(Duration::from_millis(1)).await;
+                        Ok(Timestamp(0))
+                    };
+                    timestamps.next(TIMEOUT, request).await.unwrap();
+                }
+            });
+        }
+        callers.join_all().await;
+        assert!(requests.load(Ordering::Relaxed) < 110, "{requests:?} requests for 100 rounds");
     }
 
     #[tokio::test]
