@@ -14,10 +14,15 @@ use bytes::{Buf, Bytes};
 use engine::Cf;
 
 use crate::arena::joined;
-use crate::{list, stream};
 
 /// A raw key with its column family.
 pub type Key = (Cf, Bytes);
+
+/// The prefix of the subkeys of a list's elements.
+pub(crate) const LIST_PREFIX: &[u8] = b"l";
+
+/// The prefix of the subkeys of a stream's entries.
+pub(crate) const STREAM_PREFIX: &[u8] = b"e";
 
 /// Number of databases.
 pub const DATABASES: u8 = 16;
@@ -190,7 +195,7 @@ pub fn element_key(key: &[u8], generation: u64, subkey: &[u8]) -> Bytes {
 /// neighbours in an engine's log, too.
 #[must_use]
 pub fn is_appended(subkey: &[u8]) -> bool {
-    subkey.starts_with(list::ELEMENTS) || subkey.starts_with(stream::ENTRIES)
+    subkey.starts_with(LIST_PREFIX) || subkey.starts_with(STREAM_PREFIX)
 }
 
 /// Returns the separator and the generation, which stand before the subkey in the raw key of an element.

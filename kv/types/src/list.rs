@@ -6,20 +6,17 @@ use bytes::Bytes;
 
 use crate::arena::joined;
 use crate::args::{self, Args, at_least, integer, part};
-use crate::layout::Kind;
+use crate::layout::{Kind, LIST_PREFIX};
 use crate::members;
 use crate::reply::{INCOMPLETE, NO_KEY, Reply, Result, SYNTAX, refused, wrong_arity};
 use crate::view::Span;
 use crate::workspace::{Collection, Workspace};
 
-/// The prefix of all subkeys.
-pub(crate) const ELEMENTS: &[u8] = b"l";
-
 /// Number of elements that a search reads first. It doubles from page to page.
 const FIRST_PAGE: u64 = 16;
 
 fn subkey(list: &Collection, index: u64) -> Bytes {
-    joined([ELEMENTS, &(list.header.counter + index).to_be_bytes()])
+    joined([LIST_PREFIX, &(list.header.counter + index).to_be_bytes()])
 }
 
 /// Reads `len` elements from an index on.

@@ -20,7 +20,7 @@ use crate::words::{put_words, take_words};
 use crate::workspace::{Collection, Workspace};
 use id::{Id, Wanted};
 
-pub(crate) const ENTRIES: &[u8] = b"e";
+const ENTRIES: &[u8] = crate::layout::STREAM_PREFIX;
 
 /// Number of entries that an approximate trim removes at most, by default.
 const TRIM_LIMIT: usize = 10_000;
