@@ -55,6 +55,17 @@ impl Stream {
         }
     }
 
+    /// Returns the socket of a stream without TLS.
+    ///
+    /// # Errors
+    /// The stream itself, if it has TLS.
+    pub fn into_plain(self) -> Result<TcpStream, Stream> {
+        match self.0 {
+            Inner::Plain(socket) => Ok(socket),
+            tls @ Inner::Tls(_) => Err(Stream(tls)),
+        }
+    }
+
     /// Waits for the next byte, and leaves it to be read; `None` at the end of the stream.
     ///
     /// # Errors

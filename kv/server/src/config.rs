@@ -80,6 +80,14 @@ pub struct Config {
     #[arg(long, value_name = "N", default_value = "0", value_parser = values::count(0, 1024))]
     pub threads: usize,
 
+    /// Whether connections without TLS share system calls through io_uring, where the kernel allows it (Linux 5.18).
+    #[arg(long, value_name = "YES", default_value = "true", action = clap::ArgAction::Set)]
+    pub io_uring: bool,
+
+    /// Whether a thread that many clients keep busy lets their requests gather for about 0.1 ms, which saves CPU.
+    #[arg(long, value_name = "YES", default_value = "true", action = clap::ArgAction::Set)]
+    pub coalesce_requests: bool,
+
     /// Number of shards into which a store of a raft cluster divides its regions, at most 64; 0 means a quarter of the
     /// cores, between 1 and 16. Under load, each has a thread for its raft groups and one for applying entries.
     #[arg(long, value_name = "N", default_value = "0", value_parser = values::count(0, 64))]

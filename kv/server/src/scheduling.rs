@@ -266,7 +266,7 @@ impl Drop for Scheduling {
 impl Host {
     /// Runs until the sender of calls is dropped.
     async fn run(mut self, mut calls: mpsc::UnboundedReceiver<Call>) {
-        tokio::spawn(Arc::clone(&self.store).forward());
+        tokio::spawn(Arc::clone(&self.store).forward(|| {}));
         let mut ticks = tokio::time::interval(TICK);
         let mut ticked = Instant::now();
         let mut many = Vec::new();

@@ -2,18 +2,18 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{self, Poll, ready};
+use std::task::Poll;
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::BytesMut;
 use net::tls::Certificate;
-use tokio::io::{AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::task::coop::unconstrained;
 
 use crate::doors::connection::Connection;
 use crate::doors::context::Context;
+use crate::doors::pacer::{Pace, Pacer};
+use crate::doors::socket::{Socket, Turn};
 use crate::service::{IntakeShare, NO_ROOM};
 
 /// Wanted free space of the buffer for a read, in bytes.
@@ -28,10 +28,11 @@ const LINGER_MAX: Duration = Duration::from_secs(10);
 /// A connection's socket.
 #[derive(Debug)]
 pub(crate) struct Stream {
-    socket: net::Stream,
+    socket: Socket,
     pub(crate) connection: Arc<Connection>,
     context: Arc<Context>,
     share: IntakeShare,
+    pace: Option<Pace>,
     /// Bytes of the unfinished request beside the input, such as queued commands.
     pub(crate) kept_bytes: usize,
 }
@@ -47,12 +48,17 @@ impl Drop for Silence<'_> {
 
 impl Stream {
     pub(crate) fn new(
-        socket: net::Stream,
+        socket: Socket,
         connection: Arc<Connection>,
         context: Arc<Context>,
     ) -> Stream {
         let share = context.intake.share();
-        Stream { socket, connection, context, share, kept_bytes: 0 }
+        Stream { socket, connection, context, share, pace: None, kept_bytes: 0 }
+    }
+
+    /// Returns it with its reads reported to a pacer, if there is one.
+    pub(crate) fn paced(self, pacer: Option<&Arc<Pacer>>) -> Stream {
+        Stream { pace: pacer.map(Pacer::connection), ..self }
     }
 
     /// Returns the verified certificate of the client, if it has presented one.
@@ -65,6 +71,11 @@ impl Stream {
     /// # Errors
     /// Those of the socket, and one if too many bytes of large requests have arrived over all connections.
     pub(crate) async fn read(&mut self, input: &mut BytesMut) -> io::Result<bool> {
+        self.read_in(input, Turn::Shared).await
+    }
+
+    /// The same in a given turn.
+    pub(crate) async fn read_in(&mut self, input: &mut BytesMut, turn: Turn) -> io::Result<bool> {
         if input.is_empty() && input.capacity() > KEEP_BYTES {
             *input = BytesMut::new();
         }
@@ -76,8 +87,9 @@ impl Stream {
             self.connection.set_stalled(Some(self.context.now()));
             Silence(&self.connection)
         });
-        let bytes = self.socket.read_buf(input).await?;
+        let bytes = self.socket.read(input, turn).await?;
         self.context.metrics.bytes_in.inc_by(bytes as u64);
+        self.pace.iter_mut().for_each(Pace::count_read);
         Ok(bytes > 0)
     }
 
@@ -101,9 +113,10 @@ impl Stream {
     /// Writes all of `output`, and clears it.
     pub(crate) async fn write(&mut self, output: &mut BytesMut) -> io::Result<()> {
         self.context.metrics.bytes_out.inc_by(output.len() as u64);
+        self.socket.offer(output).await?;
         let (mut held, mut left) = (None, None);
         let write = poll_fn(|cx| {
-            if let Poll::Ready(result) = poll_write_all(&mut self.socket, cx, output) {
+            if let Poll::Ready(result) = self.socket.poll_write_all(cx, output) {
                 self.connection.set_stalled(None);
                 return Poll::Ready(result);
             }
@@ -129,19 +142,4 @@ impl Stream {
         }
         Ok(())
     }
-}
-
-/// Writes and flushes as much of `output` as the socket takes, and advances it.
-fn poll_write_all(
-    socket: &mut net::Stream,
-    cx: &mut task::Context<'_>,
-    output: &mut BytesMut,
-) -> Poll<io::Result<()>> {
-    while !output.is_empty() {
-        match ready!(Pin::new(&mut *socket).poll_write(cx, output))? {
-            0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-            written => output.advance(written),
-        }
-    }
-    Pin::new(socket).poll_flush(cx)
 }

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use crate::doors::connection::{Connection, Door};
 use crate::doors::context::Context;
 use crate::doors::grpc;
+use crate::doors::socket::Socket;
 use crate::doors::stream::Stream;
 
 /// Maximum time for a handshake.
@@ -37,7 +38,8 @@ pub(super) async fn accept(
         if socket.peek(&mut first).await? == 0 || is_handshake(first[0]) {
             return net::Stream::accept(socket, &tls, accept).await;
         }
-        let mut stream = Stream::new(socket.into(), Arc::clone(connection), Arc::clone(context));
+        let socket = Socket::Direct(socket.into());
+        let mut stream = Stream::new(socket, Arc::clone(connection), Arc::clone(context));
         stream.finish(&mut tls_only(connection.door, first[0])).await?;
         Err(io::Error::other(TLS_ONLY))
     };

@@ -12,6 +12,8 @@ use tokio::sync::Notify;
 
 use crate::doors::connection::{Connection, Door, Registration};
 use crate::doors::context::Context;
+use crate::doors::pacer::Pacer;
+use crate::doors::socket::{IoQueue, Socket};
 use crate::doors::stream::Stream;
 use crate::doors::{grpc, native, resp, tls};
 use crate::service::Mailbox;
@@ -45,6 +47,8 @@ pub(crate) struct Shared {
     /// Pages of the status address, which clients of HTTP get at the native one, too.
     pages: axum::Router,
     batches: Arc<resp::Batches>,
+    io: Option<Arc<IoQueue>>,
+    pacer: Option<Arc<Pacer>>,
     stop: Notify,
 }
 
@@ -57,12 +61,26 @@ impl Worker {
         batches: Arc<resp::Batches>,
     ) -> io::Result<Worker> {
         let mailbox = Arc::new(Mailbox::new(Arc::clone(&context.service)));
-        let shared =
-            Arc::new(Shared { index, context, mailbox, pages, batches, stop: Notify::new() });
+        let io = context.config.io_uring.then(IoQueue::new);
+        if let (0, Some(Err(error))) = (index, &io) {
+            log::info!("io_uring is unavailable, so connections share no system calls"; "error" => error.to_string());
+        }
+        let io = io.and_then(Result::ok).map(Arc::new);
         // A round serves all connections with input before it asks for more, so that their writes form
         // one group.
         let mut builder = Builder::new_current_thread();
         builder.enable_all().event_interval(ROUND_TASKS_MAX);
+        let pacer = context.config.coalesce_requests.then(|| pace(&mut builder));
+        let shared = Arc::new(Shared {
+            index,
+            context,
+            mailbox,
+            pages,
+            batches,
+            io,
+            pacer,
+            stop: Notify::new(),
+        });
         let runtime = builder
             .max_blocking_threads(SCRIPTS_MAX)
             .thread_stack_size(resp::SCRIPT_STACK_BYTES)
@@ -101,6 +119,21 @@ impl Worker {
     }
 }
 
+/// Makes a runtime pause as a new pacer decides. tokio's timers are too coarse for that, and events would end the pause.
+fn pace(builder: &mut Builder) -> Arc<Pacer> {
+    let pacer = Arc::new(Pacer::new(Instant::now()));
+    let (woken, idle) = (Arc::clone(&pacer), Arc::clone(&pacer));
+    builder.on_thread_unpark(move || woken.begin_round(Instant::now()));
+    builder.on_thread_park(move || {
+        if let Some(pause) =
+            idle.next_round().and_then(|it| it.checked_duration_since(Instant::now()))
+        {
+            thread::park_timeout(pause);
+        }
+    });
+    pacer
+}
+
 impl Drop for Worker {
     fn drop(&mut self) {
         self.stop();
@@ -113,7 +146,11 @@ impl Drop for Worker {
 impl Shared {
     /// Serves connections until the worker is stopped.
     async fn run(self: Arc<Self>) {
-        tokio::spawn(Arc::clone(&self.mailbox).forward());
+        // Answers that are ready must not wait for the sync of a round.
+        let io = self.io.clone();
+        tokio::spawn(
+            Arc::clone(&self.mailbox).forward(move || io.iter().for_each(|it| it.submit())),
+        );
         tokio::spawn(Arc::clone(&self).sweep());
         if self.index == 0 {
             let context = Arc::clone(&self.context);
@@ -135,7 +172,9 @@ impl Shared {
             let pages = self.pages.clone();
             return grpc::serve(socket, connection, &self.context, &self.mailbox, pages).await;
         }
-        let stream = Stream::new(socket, Arc::clone(connection), Arc::clone(&self.context));
+        let socket = Socket::new(socket, self.io.clone());
+        let stream = Stream::new(socket, Arc::clone(connection), Arc::clone(&self.context))
+            .paced(self.pacer.as_ref());
         match connection.door {
             Door::Resp => resp::serve(stream, &self.context, &self.mailbox, &self.batches).await,
             Door::Native => native::serve(stream, &self.context, &self.mailbox).await,

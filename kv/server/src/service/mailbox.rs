@@ -194,12 +194,16 @@ impl Mailbox {
         }
     }
 
-    /// Submits queued requests and delivers outcomes, for the life of the worker.
-    pub(crate) async fn forward(self: Arc<Self>) {
+    /// Submits queued requests and delivers outcomes, for the life of the worker. Calls `before_round` before each
+    /// submission, which may wait for the disk.
+    pub(crate) async fn forward(self: Arc<Self>, before_round: impl Fn()) {
         let Some(mut arrivals) = self.arrivals.lock().take() else { return };
         loop {
             tokio::select! {
-                () = self.filled.notified() => self.send(),
+                () = self.filled.notified() => {
+                    before_round();
+                    self.send();
+                }
                 Some(back) = arrivals.recv() => match back {
                     WorkerMessage::Answers(answers) => {
                         let before = self.handed_over.load(Ordering::Relaxed);

@@ -17,6 +17,7 @@ use super::exec::is_divided;
 use super::render::Render;
 use super::session::{Session, connected};
 use crate::doors::hub::{Baton, Place, Rivalry, Unblocked, Wake};
+use crate::doors::socket::Turn;
 
 /// Interval at which a blocked client looks at its keys although nobody has woken it.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -130,7 +131,7 @@ async fn wait(
     while !session.is_over {
         let mut baton = tokio::select! {
             biased;
-            read = connected(&mut session.stream).read(&mut session.early), if session.early.len() < EARLY_BYTES_MAX => {
+            read = connected(&mut session.stream).read_in(&mut session.early, Turn::Now), if session.early.len() < EARLY_BYTES_MAX => {
                 session.is_over = !read.unwrap_or(false);
                 continue;
             }
