@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::outcome::Time;
 use proto::resp::{Version, Writer};
+use smallvec::{SmallVec, smallvec};
 
 use crate::args::integer;
 use crate::changes::Changes;
@@ -26,7 +27,7 @@ use crate::{stream, string, zset};
 pub struct Call {
     pub(crate) spec: &'static Spec,
     pub(crate) words: Vec<Bytes>,
-    keys: Vec<Key>,
+    keys: SmallVec<[Key; 1]>,
     pub(crate) database: u8,
     pub(crate) version: Version,
     pub(crate) seed: u64,
@@ -88,7 +89,7 @@ impl Call {
     #[must_use]
     pub fn swap([database, other]: [u8; 2], seed: u64, name: &Bytes) -> Call {
         let words = vec![SWAP.name.into(), name.clone(), other.to_string().into()];
-        let keys = vec![layout::key(database, name), layout::key(other, name)];
+        let keys = smallvec![layout::key(database, name), layout::key(other, name)];
         let (spec, version) = (&SWAP, Version::V2);
         Call { spec, words, keys, database, version, seed, is_resumed: false, has_events: false }
     }
@@ -202,9 +203,9 @@ impl Call {
         space.is_resumed = self.is_resumed;
         space.noted = self.has_events.then(Vec::new);
         let (mut out, mut events) = (BytesMut::new(), Vec::new());
-        let reply = (self.spec.run)(&mut space, &self.words);
-        match reply.and_then(|reply| zset::update_ranks(&mut space).map(|()| reply)) {
+        match (self.spec.run)(&mut space, &self.words) {
             Ok(reply) => {
+                zset::update_ranks(&mut space);
                 reply.write(&mut out, self.version);
                 if self.has_events {
                     let command = (self.spec, &self.words[..], &self.keys[..]);

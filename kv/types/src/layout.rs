@@ -85,7 +85,7 @@ pub struct Header {
     /// Number of fields, members or entries.
     pub len: u64,
     /// Of a hash and a stream, the number of additions so far; of a list, the position of its first element; of a
-    /// sorted set, the number of levels of counts.
+    /// sorted set, whether it has a tree of counts.
     pub(crate) counter: u64,
     pub(crate) last_id: u128,
     pub(crate) deleted_id: u128,

@@ -28,6 +28,7 @@ mod lcs;
 mod list;
 mod members;
 mod memory;
+mod names;
 pub mod rdb;
 mod reply;
 pub mod rows;
@@ -45,6 +46,7 @@ mod zset;
 
 pub use call::{Call, Executed, Waiting};
 pub use changes::{Changes, Layered, Patch};
+pub use names::Names;
 pub use series::Series;
 pub use sort::has_pattern as sort_has_pattern;
 pub use spec::{Group, Keys, Spec};

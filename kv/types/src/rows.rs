@@ -104,7 +104,7 @@ pub fn assemble(
 ) -> std::result::Result<Patch, String> {
     let mut space = Workspace::new(&Nothing, database, seed, usize::MAX);
     write(&mut space, name, kind, rows).map_err(text_of)?;
-    zset::update_ranks(&mut space).map_err(text_of)?;
+    zset::update_ranks(&mut space);
     let patch = space.changes.into_patches().next().map(|(_, patch)| patch);
     patch.ok_or_else(|| format!("a {} cannot be empty", kind.name()))
 }

@@ -1,6 +1,6 @@
 //! Short writes of one key that are executed together: [`Series`].
 //!
-//! They share a workspace, so the header of their collection is read and written once, and so is each count of a sorted
+//! They share a workspace, so the header of their collection is read and written once, and so are the counts of a sorted
 //! set. The replies and the stored data are the same as if the calls had been executed one by one.
 
 mod read_ahead;
@@ -59,7 +59,7 @@ impl Series {
                 return None;
             }
         }
-        zset::update_ranks(&mut space).ok()?;
+        zset::update_ranks(&mut space);
         let (out, mut start) = (out.freeze(), 0);
         let reply =
             |(end, is_changed)| (out.slice(std::mem::replace(&mut start, end)..end), is_changed);

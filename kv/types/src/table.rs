@@ -1,5 +1,8 @@
 //! The table of commands.
 
+use std::sync::LazyLock;
+
+use crate::names::Names;
 use crate::set::Operation::{Difference, Intersection, Union};
 use crate::spec::Keys::{Counted, Fixed, Radius, Sorted, Stored, Streams};
 use crate::spec::{Group, Keys, Spec};
@@ -174,6 +177,6 @@ commands! {
 
 /// Returns the command with a name, in any case.
 pub(crate) fn by_name(name: &[u8]) -> Option<&'static Spec> {
-    let lower = || name.iter().map(u8::to_ascii_lowercase);
-    COMMANDS.binary_search_by(|spec| spec.name.bytes().cmp(lower())).ok().map(|at| &COMMANDS[at])
+    static NAMES: LazyLock<Names> = LazyLock::new(|| Names::new(COMMANDS.iter().map(|it| it.name)));
+    NAMES.position(name).map(|at| &COMMANDS[at])
 }

@@ -1,6 +1,7 @@
 //! The state of a running command: [`Workspace`]. It reads its own writes.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use crate::reply::{Error, Reply, Result, WRONG_TYPE, refused};
 use crate::view::{Element, Span, Stored, View};
 
 /// Maximum number of elements that are asked of a view at once.
-const PAGE_ELEMENTS: usize = 4096;
+pub(crate) const PAGE_ELEMENTS: usize = 4096;
 
 /// Maximum bytes that a command reads and repeats.
 pub(crate) const READ_BYTES_MAX: usize = 512 << 20;
@@ -32,15 +33,12 @@ pub(crate) struct Workspace<'a> {
     pub(crate) blocks: Option<(Option<Duration>, Vec<Bytes>)>,
     /// The events that do not follow from the name of the command; `None` if nobody asks for events.
     pub(crate) noted: Option<Vec<(Bytes, Key)>>,
-    /// The members of a sorted set whose arrival or removal its ranks do not show yet.
-    pub(crate) uncounted: Option<Uncounted>,
+    /// A sorted set, with the nodes of its counts that have changed and are not yet in `changes`.
+    pub(crate) unsaved: Option<(Collection, BTreeMap<u32, Vec<u8>>)>,
     value_bytes_max: usize,
     random: u64,
     read_bytes: Cell<usize>,
 }
-
-/// A sorted set, with order keys that were added (1) or removed (-1).
-pub(crate) type Uncounted = (Collection, Vec<(Bytes, i64)>);
 
 /// An open collection. Its changes count once it is [saved](Workspace::save).
 #[derive(Clone, Debug)]
@@ -79,7 +77,7 @@ impl<'a> Workspace<'a> {
             is_resumed: false,
             blocks: None,
             noted: None,
-            uncounted: None,
+            unsaved: None,
             value_bytes_max,
             random: seed,
             read_bytes: Cell::new(0),
@@ -170,7 +168,7 @@ impl<'a> Workspace<'a> {
         let exists = header.len > 0 || header.kind == Kind::Stream;
         let value = exists.then(|| Stored::new(header.encode(), collection.expiry));
         self.changes.set(collection.key.clone(), value);
-        self.uncounted.take_if(|(set, _)| !exists && set.is(collection));
+        self.unsaved.take_if(|(set, _)| !exists && set.is(collection));
     }
 
     /// Saves a new collection in place of any value. An empty one only removes that value.
@@ -204,13 +202,18 @@ impl<'a> Workspace<'a> {
     }
 
     /// Reads a span whose limit is at most [`PAGE_ELEMENTS`].
-    pub(crate) fn page(&self, of: &Collection, span: &Span) -> Result<Vec<Element>> {
+    fn page(&self, of: &Collection, span: &Span) -> Result<Vec<Element>> {
+        let page = self.skim(of, span)?;
+        page.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
+        Ok(page)
+    }
+
+    /// Reads a [page](Workspace::page) that the caller does not keep, and so is not charged.
+    pub(crate) fn skim(&self, of: &Collection, span: &Span) -> Result<Vec<Element>> {
         if span.is_empty() {
             return Ok(Vec::new());
         }
-        let page = self.changes.over(self.below).elements(&of.key, of.header.generation, span)?;
-        page.iter().try_for_each(|(subkey, value)| self.charge(subkey.len() + value.len()))?;
-        Ok(page)
+        Ok(self.changes.over(self.below).elements(&of.key, of.header.generation, span)?)
     }
 
     pub(crate) fn put(&mut self, of: &Collection, subkey: Bytes, value: Bytes) -> Result<()> {
@@ -223,8 +226,13 @@ impl<'a> Workspace<'a> {
             .into());
         }
         self.check_value(value.len())?;
-        self.changes.set_element(&of.key, of.header.generation, subkey, Some(value));
+        self.put_unchecked(of, subkey, value);
         Ok(())
+    }
+
+    /// Writes an element to which the limits of users' data do not apply.
+    pub(crate) fn put_unchecked(&mut self, of: &Collection, subkey: Bytes, value: Bytes) {
+        self.changes.set_element(&of.key, of.header.generation, subkey, Some(value));
     }
 
     pub(crate) fn delete(&mut self, of: &Collection, subkey: Bytes) {

@@ -7,6 +7,7 @@ pub(crate) mod range;
 mod ranks;
 
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::args::{self, Args, double};
 use crate::layout::Kind;
@@ -82,17 +83,14 @@ pub(crate) fn zadd(space: &mut Workspace<'_>, words: &[Bytes], increments: bool)
     options.increments |= increments;
     options.check(args.0.len())?;
     let pairs = args.0.chunks(2).map(|pair| Ok((double(&pair[0])?, &pair[1])));
-    let pairs = pairs.collect::<Result<Vec<_>>>()?;
+    let pairs = pairs.collect::<Result<SmallVec<[_; 2]>>>()?;
     let mut set = space.open_or_create(&words[1], Kind::SortedSet)?;
     let (before, mut changed, mut last) = (set.len(), 0_u64, None);
     for (given, member) in pairs {
         let old = score_of(space, &set, member)?;
         last = options.score(old, given)?;
         let Some(new) = last.filter(|_| last != old) else { continue };
-        if let Some(old) = old {
-            order::remove(space, &mut set, &(member.clone(), old))?;
-        }
-        order::insert(space, &mut set, &(member.clone(), new))?;
+        order::put(space, &mut set, member, old, new)?;
         changed += 1;
     }
     if changed > 0 {

@@ -5,7 +5,8 @@
 
 use bytes::Bytes;
 
-use super::ranks::{self, at_level, level_span};
+use super::ranks::{self, ORDER_PREFIX};
+pub(super) use super::ranks::{END, between};
 use crate::arena::joined;
 use crate::layout::Kind;
 use crate::members::subkey;
@@ -15,9 +16,6 @@ use crate::workspace::{Collection, Workspace};
 
 /// A member with its score.
 pub(super) type Scored = (Bytes, f64);
-
-/// An order key after all others: no score begins with two such bytes.
-pub(super) const END: &[u8] = b"\xff\xff";
 
 const SIGN: u64 = 1 << 63;
 
@@ -31,9 +29,13 @@ pub(super) fn decode_score(bytes: &[u8]) -> f64 {
     f64::from_bits(if number & SIGN == 0 { !number } else { number ^ SIGN })
 }
 
-pub(super) fn order_key(score: f64, member: &[u8]) -> Bytes {
+fn encode_score(score: f64) -> [u8; 8] {
     // Both zeros are equal.
-    joined([&sortable(score + 0.0).to_be_bytes(), member])
+    sortable(score + 0.0).to_be_bytes()
+}
+
+pub(super) fn order_key(score: f64, member: &[u8]) -> Bytes {
+    joined([&encode_score(score), member])
 }
 
 pub(super) fn score_of(
@@ -42,11 +44,6 @@ pub(super) fn score_of(
     member: &[u8],
 ) -> Result<Option<f64>> {
     Ok(space.get(set, &subkey(member))?.map(|it| decode_score(&it)))
-}
-
-/// Returns the span of the members from one order key to before another.
-pub(super) fn between(start: &[u8], end: &[u8]) -> Span {
-    level_span(0, start, end)
 }
 
 pub(super) fn whole() -> Span {
@@ -59,17 +56,27 @@ pub(super) fn read(space: &Workspace<'_>, set: &Collection, span: Span) -> Resul
     Ok(space.range(set, span)?.into_iter().map(scored).collect())
 }
 
-/// Adds a member that is absent.
-pub(super) fn insert(
+/// Returns the subkey of a member's place in the order.
+fn place(score: f64, member: &[u8]) -> Bytes {
+    joined([ORDER_PREFIX, &encode_score(score), member])
+}
+
+/// Gives a member a score in place of its `old` one.
+pub(super) fn put(
     space: &mut Workspace<'_>,
     set: &mut Collection,
-    (member, score): &Scored,
+    member: &[u8],
+    old: Option<f64>,
+    score: f64,
 ) -> Result<()> {
-    let key = order_key(*score, member);
-    space.put(set, subkey(member), key.slice(..8))?;
-    space.put(set, at_level(0, &key), Bytes::new())?;
+    if let Some(old) = old {
+        unlink(space, set, member, old)?;
+    }
+    let place = place(score, member);
+    space.put(set, subkey(member), place.slice(1..9))?;
+    space.put(set, place.clone(), Bytes::new())?;
     set.header.len += 1;
-    ranks::inserted(space, set, key)
+    ranks::count(space, set, &place[1..], 1)
 }
 
 /// Removes a member that has this score.
@@ -78,11 +85,21 @@ pub(super) fn remove(
     set: &mut Collection,
     (member, score): &Scored,
 ) -> Result<()> {
-    let key = order_key(*score, member);
     space.delete(set, subkey(member));
-    space.delete(set, at_level(0, &key));
+    unlink(space, set, member, *score)
+}
+
+/// Takes a member out of the order.
+fn unlink(
+    space: &mut Workspace<'_>,
+    set: &mut Collection,
+    member: &[u8],
+    score: f64,
+) -> Result<()> {
+    let place = place(score, member);
+    space.delete(set, place.clone());
     set.shrink(1);
-    ranks::removed(space, set, key)
+    ranks::count(space, set, &place[1..], -1)
 }
 
 /// Removes members, and saves the set.
@@ -103,6 +120,6 @@ pub(super) fn remove_all(
 /// Replaces the value of a key by a sorted set of different members, and answers with their number.
 pub(super) fn store(space: &mut Workspace<'_>, name: &Bytes, members: &[Scored]) -> Result<Reply> {
     let mut set = space.create(space.key(name), Kind::SortedSet)?;
-    members.iter().try_for_each(|it| insert(space, &mut set, it))?;
+    members.iter().try_for_each(|(member, score)| put(space, &mut set, member, None, *score))?;
     space.replace(&set).map(|()| set.len().into())
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod dump;
+mod ranks;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -98,50 +99,6 @@ impl Keys {
 
     fn run(&mut self, command: &str) -> String {
         self.attempt(command).unwrap()
-    }
-}
-
-#[test]
-fn ranks_are_right_and_cost_few_reads_in_a_large_sorted_set() {
-    let (mut keys, mut model) = (Keys::default(), BTreeSet::new());
-    for _ in 0..14_000 {
-        let number = keys.random(100_000);
-        model.insert(number);
-        keys.run(&format!("zadd z {number} m{number}"));
-        if let Some(&gone) = model.range(keys.random(1_000_000)..).next() {
-            model.remove(&gone);
-            assert_eq!(keys.run(&format!("zrem z m{gone}")), ":1");
-        }
-    }
-    let sorted = Vec::from_iter(model);
-    keys.reads.set(0);
-    for (rank, number) in sorted.iter().enumerate().step_by(sorted.len() / 100) {
-        assert_eq!(keys.run(&format!("zrank z m{number}")), format!(":{rank}"));
-        assert_eq!(
-            keys.run(&format!("zcount z {number} inf")),
-            format!(":{}", sorted.len() - rank)
-        );
-        assert!(keys.run(&format!("zrange z {rank} {rank}")).ends_with(&format!(" m{number}")));
-    }
-    assert!(sorted.len() > 10_000 && keys.reads.get() / 300 < 300, "{} reads", keys.reads.get());
-}
-
-/// Within one command, members join and leave the levels of counts while other changes are still uncounted.
-#[test]
-fn ranks_are_right_after_commands_with_many_members() {
-    let (mut keys, mut scores) = (Keys::default(), std::collections::BTreeMap::new());
-    for count in [9000, 3000, 5, 700, 60] {
-        let mut command = "zadd z".to_owned();
-        for _ in 0..count {
-            let (member, score) = (keys.random(20_000), keys.random(1000));
-            scores.insert(member.to_string(), score);
-            command += &format!(" {score} {member}");
-        }
-        keys.run(&command);
-        let sorted: BTreeSet<_> = scores.iter().map(|(member, score)| (score, member)).collect();
-        for (rank, (_, member)) in sorted.iter().enumerate().step_by(97) {
-            assert_eq!(keys.run(&format!("zrank z {member}")), format!(":{rank}"), "after {count}");
-        }
     }
 }
 
