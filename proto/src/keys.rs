@@ -6,7 +6,7 @@ use crate::peer::Region;
 
 /// First byte of every raw key. No key begins with the next byte, so that the two bound the raw
 /// keys of a column family.
-const RAW: u8 = b'r';
+pub const RAW: u8 = b'r';
 
 /// Encodes a user's key as the engine's key.
 ///

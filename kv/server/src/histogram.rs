@@ -21,9 +21,14 @@ impl Default for Histogram {
 impl Histogram {
     /// Counts a value.
     pub(crate) fn observe(&self, value: u64) {
+        self.observe_many(value, 1);
+    }
+
+    /// Counts a value several times.
+    pub(crate) fn observe_many(&self, value: u64, times: u64) {
         let bits = (u64::BITS - value.leading_zeros()) as usize;
-        self.counts[bits.min(BUCKETS - 1)].fetch_add(1, Ordering::Relaxed);
-        self.sum.fetch_add(value, Ordering::Relaxed);
+        self.counts[bits.min(BUCKETS - 1)].fetch_add(times, Ordering::Relaxed);
+        self.sum.fetch_add(value.wrapping_mul(times), Ordering::Relaxed);
     }
 
     /// The sum of all values, their number, and for each bucket its upper bound (inclusive) and

@@ -181,13 +181,15 @@ impl Metrics {
 impl RespMetrics {
     /// Counts a command.
     pub(crate) fn count(&self, index: usize, is_ok: bool, took: Duration) {
+        self.count_many((index, is_ok), took, 1);
+    }
+
+    /// The same for several equal ones.
+    pub(crate) fn count_many(&self, (index, is_ok): (usize, bool), took: Duration, times: u64) {
         let metrics = &self.commands[index];
-        if is_ok {
-            metrics.ok.inc();
-        } else {
-            metrics.failed.inc();
-        }
-        metrics.latency_us.observe(u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
+        let results = if is_ok { &metrics.ok } else { &metrics.failed };
+        results.inc_by(times);
+        metrics.latency_us.observe_many(u64::try_from(took.as_micros()).unwrap_or(u64::MAX), times);
     }
 
     /// All commands.

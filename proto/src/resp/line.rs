@@ -4,6 +4,9 @@ use memchr::memchr;
 
 use super::ProtocolError;
 
+/// Most lines are a short number, and end before `memchr` would have started.
+const SHORT_BYTES: usize = 8;
+
 /// State of the search for the end of a line.
 ///
 /// All positions count from the front of the buffer. Invariant: no byte before `scanned` ends
@@ -27,6 +30,7 @@ impl LineScan {
 
     /// Continues the search for `end` in `buffer`. Returns its position, or `None` if it has not
     /// arrived. `too_big` is the error when more than `limit` bytes come before it.
+    #[inline]
     pub(super) fn find(
         &mut self,
         buffer: &[u8],
@@ -37,7 +41,8 @@ impl LineScan {
         // One byte more than the limit: the end of the longest line.
         let bound = buffer.len().min(self.start.saturating_add(limit).saturating_add(1));
         let unseen = &buffer[self.scanned..bound];
-        match memchr(end, unseen) {
+        let near = unseen.iter().take(SHORT_BYTES).position(|byte| *byte == end);
+        match near.or_else(|| Some(SHORT_BYTES + memchr(end, unseen.get(SHORT_BYTES..)?)?)) {
             Some(offset) => {
                 self.examined += offset as u64 + 1;
                 let position = self.scanned + offset;
@@ -56,6 +61,7 @@ impl LineScan {
     }
 
     /// Finds a line that ends in CRLF. Returns its bytes and the position after the CRLF.
+    #[inline]
     pub(super) fn find_crlf<'a>(
         &mut self,
         buffer: &'a [u8],

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use engine::{Cf, Direction, Engine, Lookup, NoWait, Range, View};
 use proto::outcome::{Failure, Response, Time, Ttl};
 use proto::txn::{KeyError, Read as TxnRead, Response as TxnResponse, Timestamp};
+use smallvec::SmallVec;
 
 use super::command::Read;
 use super::error::{Error, Result};
@@ -106,7 +107,7 @@ pub(crate) fn run_nowait<S: Source + ?Sized>(
         | Read::Walk(_)
         | Read::Txn(_) => return None,
     };
-    let value = match key_of(key).and_then(|key| Ok(source.get_nowait(cf, &key)?)) {
+    let value = match lookup_key(key).and_then(|key| Ok(source.get_nowait(cf, &key)?)) {
         Ok(Lookup::MayBlock) => return None,
         Ok(Lookup::Ready(stored)) => decode_alive(stored, now),
         // The read that may wait for the disk decides what follows.
@@ -247,8 +248,20 @@ pub(crate) fn decode_alive(stored: Option<Bytes>, now: Time) -> Result<Option<Va
 
 /// Encodes a user's key after checking its length.
 pub(crate) fn key_of(user_key: &[u8]) -> Result<Bytes> {
+    check_key(user_key).map(|()| encode_key(user_key))
+}
+
+/// The same without an allocation, for a key of usual length.
+fn lookup_key(user_key: &[u8]) -> Result<SmallVec<[u8; 64]>> {
+    check_key(user_key)?;
+    let mut key = SmallVec::from_slice(&[proto::keys::RAW]);
+    key.extend_from_slice(user_key);
+    Ok(key)
+}
+
+fn check_key(user_key: &[u8]) -> Result<()> {
     if user_key.len() > KEY_BYTES_MAX {
         return Err(Failure::KeyTooLong { bytes: user_key.len(), limit: KEY_BYTES_MAX }.into());
     }
-    Ok(encode_key(user_key))
+    Ok(())
 }

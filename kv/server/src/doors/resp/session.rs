@@ -24,6 +24,9 @@ use crate::service::Mailbox;
 /// Maximum number of commands in a chunk; a longer pipeline is executed as several chunks.
 const CHUNK_COMMANDS_MAX: usize = 1024;
 
+/// Number of commands up to which the memory of a chunk serves the next.
+const KEPT_COMMANDS: usize = 16;
+
 /// Size of a chunk in bytes at which it is executed.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
@@ -202,9 +205,10 @@ impl<'a> Session<'a> {
     /// Updates the metrics of the commands whose answers were written.
     pub(crate) fn count(&mut self) {
         let took = self.begun.elapsed();
-        for (index, is_ok) in self.counts.drain(..) {
-            self.context.metrics.resp.count(index, is_ok, took);
+        for equal in self.counts.chunk_by(|one, next| one == next) {
+            self.context.metrics.resp.count_many(equal[0], took, equal.len() as u64);
         }
+        self.counts.clear();
         self.connection.names.lock().command = self.last;
         self.count_lookups();
     }
@@ -457,6 +461,11 @@ impl<'a> Session<'a> {
                     self.chunk.clear();
                     self.renders.clear();
                 }
+            } else if len <= KEPT_COMMANDS
+                && let Some(done) = Arc::into_inner(chunk)
+            {
+                self.chunk = done.commands;
+                self.chunk.clear();
             }
         }
     }

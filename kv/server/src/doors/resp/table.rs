@@ -1,7 +1,10 @@
 //! Command table: lookup, arity check and description of all commands.
 
+use std::sync::LazyLock;
+
 use proto::resp::{Command, Writer};
 use types::Keys::{self, Counted, Fixed};
+use types::Names;
 
 use super::problem::{Problem, unknown, wrong_arity};
 use super::session::Session;
@@ -172,33 +175,18 @@ commands! {
 /// Number of bytes of a name that its number holds.
 const NUMBER_BYTES: usize = 16;
 
-/// Encodes the beginning of a name as a number, padded with zeros: numbers order as the names do, and are compared with
-/// one instruction.
+/// Encodes the beginning of a name as a number, padded with zeros: numbers order as the names do, and constants can compare them.
 const fn name_number(name: &[u8]) -> u128 {
     let len = if name.len() < NUMBER_BYTES { name.len() } else { NUMBER_BYTES };
     let mut bytes = [0; NUMBER_BYTES];
     bytes.split_at_mut(len).0.copy_from_slice(name.split_at(len).0);
-    bytes.make_ascii_lowercase();
     u128::from_be_bytes(bytes)
 }
 
-/// Names of all commands, as numbers; sorted.
-static NAMES: [u128; COMMANDS.len()] = {
-    let mut names = [0; COMMANDS.len()];
-    let mut index = 0;
-    while index < names.len() {
-        names[index] = name_number(COMMANDS[index].name.as_bytes());
-        index += 1;
-    }
-    names
-};
-
 /// Returns the command with a name, case-insensitively.
 pub(crate) fn by_name(name: &[u8]) -> Option<&'static Spec> {
-    let number = name_number(name);
-    let first = NAMES.partition_point(|it| *it < number);
-    let mut alike = COMMANDS[first..].iter().take_while(|spec| NAMES[spec.index] == number);
-    alike.find(|spec| name.eq_ignore_ascii_case(spec.name.as_bytes()))
+    static NAMES: LazyLock<Names> = LazyLock::new(|| Names::new(COMMANDS.iter().map(|it| it.name)));
+    NAMES.position(name).map(|at| &COMMANDS[at])
 }
 
 /// Finds a command, and checks its subcommand and the number of its arguments.
