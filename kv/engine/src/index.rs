@@ -3,7 +3,7 @@
 //! ```text
 //!   root            one page per column family: low keys -> chunks
 //!     chunk         up to 128 low keys -> places of leaves
-//!       leaf        up to 40 keys with their versions, in three flat arrays that never change,
+//!       leaf        up to 40 keys with their versions, in two flat arrays that never change,
 //!                   and a list of up to 8 recent changes that only grows
 //! ```
 //!

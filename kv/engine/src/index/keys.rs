@@ -1,81 +1,81 @@
-//! A sorted list of keys, packed into two pieces of memory.
+//! A sorted list of keys, packed into one piece of memory.
 //!
 //! A search looks at the *heads* first: the four bytes that follow the part that all keys have in
 //! common. They lie close together, so that few cache lines are touched; a whole key is compared
-//! only among those of one head. The beginning of the common part stands in [`Keys`] itself, so that
-//! the keys are not touched for it.
+//! only among those of one head.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::prefetch::prefetch;
 
-/// Keys in strictly ascending order.
+/// A u32 in the processor's byte order.
+type Word = [u8; 4];
+
+/// Keys in strictly ascending order. Clones share their memory.
 #[derive(Clone, Debug)]
 pub(super) struct Keys {
-    /// The keys, one after the other.
-    bytes: Vec<u8>,
-    /// The heads of all keys, and then where each key ends in `bytes`; both ascending.
-    table: Vec<u32>,
+    /// The keys, one after the other. Then the *table*: the heads of all keys, and where each key ends; both ascending.
+    data: Arc<[u8]>,
+    len: u32,
     /// Length in bytes of the prefix common to all keys.
     prefix: u32,
-    /// The first of these bytes.
-    begin: [u8; BEGIN],
 }
-
-/// Number of prefix bytes stored inline.
-const BEGIN: usize = 44;
 
 impl Keys {
     pub(super) fn len(&self) -> usize {
-        self.table.len() / 2
+        self.len as usize
     }
 
     /// The bytes of all keys together.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes.len()
+        self.data.len() - table_bytes(self.len())
     }
 
-    /// Prefetches the table that a search reads.
+    /// Prefetches what every search reads.
     pub(super) fn prefetch_table(&self) {
-        prefetch(&self.table[..]);
+        prefetch(&self.data[..self.prefix as usize]);
+        prefetch(&self.data[self.bytes()..]);
     }
 
     /// Prefetches the keys, for a copy.
     pub(super) fn prefetch_bytes(&self) {
-        prefetch(&self.bytes[..]);
+        prefetch(&self.data[..self.bytes()]);
     }
 
-    fn ends(&self) -> &[u32] {
-        &self.table[self.len()..]
+    /// Returns the heads and the ends.
+    fn table(&self) -> (&[Word], &[Word]) {
+        self.data[self.bytes()..].as_chunks().0.split_at(self.len())
     }
 
     pub(super) fn get(&self, i: usize) -> &[u8] {
-        let ends = self.ends();
-        &self.bytes[start(ends, i)..ends[i] as usize]
+        &self.data[span(self.table().1, i..i + 1)]
     }
 
     /// The position of a key, or the one where it would be inserted.
     pub(super) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let (heads, ends) = self.table.split_at(self.len());
+        let (heads, ends) = self.table();
         let prefix = self.prefix as usize;
         let common = prefix.min(key.len());
-        match self.compare_prefix(&key[..common]) {
+        match key[..common].cmp(&self.data[..common]) {
             std::cmp::Ordering::Less => return Err(0),
             std::cmp::Ordering::Greater => return Err(heads.len()),
             std::cmp::Ordering::Equal if common < prefix => return Err(0),
             std::cmp::Ordering::Equal => {}
         }
         let head = head(key, common);
-        let first = heads.partition_point(|&other| other < head);
+        let first = heads.partition_point(|&other| number(other) < number(head));
         let mut low = first;
         // Keys of one table or one index may all have the same head.
         let mut high = match heads.get(first + 1) {
-            Some(&next) if next == head => heads.partition_point(|&other| other <= head),
+            Some(&next) if next == head => {
+                heads.partition_point(|&other| number(other) <= number(head))
+            }
             _ => first + usize::from(heads.get(first) == Some(&head)),
         };
         while low < high {
             let middle = low.midpoint(high);
-            let other = &self.bytes[start(ends, middle)..ends[middle] as usize];
+            let other = &self.data[span(ends, middle..middle + 1)];
             match other[common..].cmp(&key[common..]) {
                 std::cmp::Ordering::Less => low = middle + 1,
                 std::cmp::Ordering::Greater => high = middle,
@@ -83,16 +83,6 @@ impl Keys {
             }
         }
         Err(low)
-    }
-
-    /// Compares the beginning of a key, no longer than the common part, with as much of that.
-    fn compare_prefix(&self, key: &[u8]) -> std::cmp::Ordering {
-        let begin = key.len().min(BEGIN);
-        let order = key[..begin].cmp(&self.begin[..begin]);
-        if key.len() <= BEGIN {
-            return order;
-        }
-        order.then_with(|| key[begin..].cmp(&self.bytes[begin..key.len()]))
     }
 
     /// The position of the last key that is not above `key`; 0 if there is none.
@@ -104,38 +94,48 @@ impl Keys {
     }
 }
 
-fn start(ends: &[u32], i: usize) -> usize {
-    if i == 0 { 0 } else { ends[i - 1] as usize }
+fn number(word: Word) -> u32 {
+    u32::from_ne_bytes(word)
+}
+
+fn table_bytes(keys: usize) -> usize {
+    2 * keys * size_of::<Word>()
+}
+
+/// Returns where some keys are, given the ends of all.
+fn span(ends: &[Word], keys: Range<usize>) -> Range<usize> {
+    let start = |i: usize| i.checked_sub(1).map_or(0, |before| number(ends[before]) as usize);
+    start(keys.start)..start(keys.end)
 }
 
 /// The four bytes of a key from `at` on, as a number that sorts as they do; zeros stand for bytes
 /// after its end.
-fn head(key: &[u8], at: usize) -> u32 {
+fn head(key: &[u8], at: usize) -> Word {
     if let Some(bytes) = key.get(at..at + 4) {
-        return u32::from_be_bytes(bytes.try_into().expect("four bytes"));
+        return u32::from_be_bytes(bytes.try_into().expect("four bytes")).to_ne_bytes();
     }
     let mut bytes = [0; 4];
     let rest = &key[at.min(key.len())..];
     bytes[..rest.len()].copy_from_slice(rest);
-    u32::from_be_bytes(bytes)
+    u32::from_be_bytes(bytes).to_ne_bytes()
 }
 
 /// Puts [`Keys`] together.
 #[derive(Debug, Default)]
 pub(super) struct KeysBuilder {
     bytes: Vec<u8>,
-    ends: Vec<u32>,
-    /// The heads, if the common part has `expected` bytes. There is room for the ends too.
-    heads: Vec<u32>,
+    ends: Vec<Word>,
+    /// The heads, if the common part has `expected` bytes.
+    heads: Vec<Word>,
     expected: u32,
 }
 
 impl KeysBuilder {
     pub(super) fn with_capacity(keys: usize, bytes: usize) -> KeysBuilder {
         KeysBuilder {
-            bytes: Vec::with_capacity(bytes),
+            bytes: Vec::with_capacity(bytes + table_bytes(keys)),
             ends: Vec::with_capacity(keys),
-            heads: Vec::with_capacity(2 * keys),
+            heads: Vec::with_capacity(keys),
             expected: 0,
         }
     }
@@ -155,14 +155,15 @@ impl KeysBuilder {
     }
 
     fn get(&self, i: usize) -> &[u8] {
-        &self.bytes[start(&self.ends, i)..self.ends[i] as usize]
+        &self.bytes[span(&self.ends, i..i + 1)]
     }
 
     /// Appends a key, which must be above the last one.
     pub(super) fn push(&mut self, key: &[u8]) {
         debug_assert!(self.len() == 0 || self.get(self.len() - 1) < key, "keys out of order");
         self.bytes.extend_from_slice(key);
-        self.ends.push(u32::try_from(self.bytes.len()).expect("a page of keys is below 4 GiB"));
+        let end = u32::try_from(self.bytes.len()).expect("a page of keys is below 4 GiB");
+        self.ends.push(end.to_ne_bytes());
         self.heads.push(head(key, self.expected as usize));
     }
 
@@ -171,11 +172,12 @@ impl KeysBuilder {
         if range.is_empty() {
             return;
         }
-        let (heads, ends) = from.table.split_at(from.len());
-        let (start, end) = (start(ends, range.start), ends[range.end - 1] as usize);
-        let shift = (self.bytes.len() as u32).wrapping_sub(start as u32);
-        self.bytes.extend_from_slice(&from.bytes[start..end]);
-        self.ends.extend(ends[range.clone()].iter().map(|&end| end.wrapping_add(shift)));
+        let (heads, ends) = from.table();
+        let span = span(ends, range.clone());
+        let shift = (self.bytes.len() as u32).wrapping_sub(span.start as u32);
+        self.bytes.extend_from_slice(&from.data[span]);
+        let shifted = |&end| number(end).wrapping_add(shift).to_ne_bytes();
+        self.ends.extend(ends[range.clone()].iter().map(shifted));
         if from.prefix == self.expected {
             self.heads.extend_from_slice(&heads[range]);
         } else {
@@ -184,25 +186,17 @@ impl KeysBuilder {
         }
     }
 
-    pub(super) fn finish(self) -> Keys {
-        let KeysBuilder { bytes, ends, mut heads, expected } = self;
-        let (Some(&first), Some(last)) = (ends.first(), ends.len().checked_sub(1)) else {
-            return Keys { bytes, table: heads, prefix: 0, begin: [0; BEGIN] };
-        };
-        let first = &bytes[..first as usize];
-        let last = &bytes[start(&ends, last)..];
-        let prefix = first.iter().zip(last).take_while(|(a, b)| a == b).count();
-        if prefix != expected as usize {
-            let mut from = 0;
-            for (head_of, &end) in heads.iter_mut().zip(&ends) {
-                *head_of = head(&bytes[from..end as usize], prefix);
-                from = end as usize;
+    pub(super) fn finish(mut self) -> Keys {
+        let shared = |last| self.get(0).iter().zip(self.get(last)).take_while(|(a, b)| a == b);
+        let prefix = self.len().checked_sub(1).map_or(0, |last| shared(last).count());
+        if prefix != self.expected as usize {
+            for i in 0..self.len() {
+                self.heads[i] = head(self.get(i), prefix);
             }
         }
-        heads.extend_from_slice(&ends);
-        let mut begin = [0; BEGIN];
-        let kept = prefix.min(BEGIN);
-        begin[..kept].copy_from_slice(&bytes[..kept]);
-        Keys { bytes, table: heads, prefix: prefix as u32, begin }
+        let KeysBuilder { mut bytes, ends, heads, .. } = self;
+        bytes.extend_from_slice(heads.as_flattened());
+        bytes.extend_from_slice(ends.as_flattened());
+        Keys { data: bytes.into(), len: ends.len() as u32, prefix: prefix as u32 }
     }
 }

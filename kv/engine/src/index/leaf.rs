@@ -4,7 +4,7 @@ mod builder;
 
 use std::cmp::Ordering::Equal;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::OnceLock;
 
 use super::horizon::Horizon;
 use super::keys::Keys;
@@ -88,7 +88,7 @@ struct Older<V> {
 #[derive(Debug)]
 pub(super) struct Leaf<V> {
     /// The keys; leaves that differ only in versions share them.
-    keys: Arc<Keys>,
+    keys: Keys,
     /// The newest version of each key.
     newest: Vec<Version<V>>,
     /// The others: ascending by key, newest first. Most leaves have one or none.
@@ -106,23 +106,22 @@ impl<V: Clone> Leaf<V> {
         LeafBuilder::with_capacity(0, 0).finish()
     }
 
-    fn of(keys: Arc<Keys>, newest: Vec<Version<V>>, older: Vec<Older<V>>, removed: u32) -> Leaf<V> {
+    fn of(keys: Keys, newest: Vec<Version<V>>, older: Vec<Older<V>>, removed: u32) -> Leaf<V> {
         Leaf { keys, newest, older, removed, recent: Recent::new(), cleared: OnceLock::new() }
     }
 
-    /// Prefetches the parts that the leaf points to.
+    /// Prefetches the parts that every lookup reads.
     pub(super) fn prefetch_parts(&self) {
-        prefetch(&*self.keys);
+        self.keys.prefetch_table();
         self.recent.prefetch();
     }
 
-    /// Prefetches the arrays that `count` changes will read. It reads the [parts](Leaf::prefetch_parts).
-    pub(super) fn prefetch_arrays(&self, count: usize) {
-        self.keys.prefetch_table();
+    /// Prefetches what `count` changes will read.
+    pub(super) fn prefetch_for(&self, count: usize) {
+        self.prefetch_parts();
         if !self.has_room(count) {
             self.keys.prefetch_bytes();
             self.prefetch_versions();
-            self.recent.spots().for_each(|(number, _)| prefetch(&*self.recent.get(number).new_key));
         }
     }
 
@@ -261,6 +260,7 @@ impl<V: Clone> Leaf<V> {
         if self.is_cleared_at(horizon.oldest()) {
             return Leaf::new().rewrite(changes, seq, horizon, effect);
         }
+        self.recent.spots().for_each(|(number, _)| prefetch(&*self.recent.get(number).new_key));
         let mut updates = Vec::with_capacity(changes.len() + self.recent.len());
         updates.extend(changes.iter().map(|change| self.update(change, seq, effect)));
         if let Some(tombstone) = self.cleared.get() {
@@ -325,7 +325,7 @@ impl<V: Clone> Leaf<V> {
             push_older(&mut older, at, versions);
         }
         self.copy_older(next..self.older.len(), horizon, &mut older);
-        Leaf::of(Arc::clone(&self.keys), newest, older, 0)
+        Leaf::of(self.keys.clone(), newest, older, 0)
     }
 
     /// Appends the versions in a range of `self.older` that a reader may still see.

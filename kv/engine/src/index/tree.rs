@@ -15,8 +15,8 @@ use super::rows::Rows;
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 128;
 
-/// Maximum number of leaves that a write prefetches together.
-const TARGETS_MAX: usize = 16;
+/// Number of leaves from which a write prefetches and changes them, before it locates those of further chunks.
+const TARGETS: usize = 16;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
 /// count: it also holds everything below).
@@ -52,6 +52,8 @@ impl<T> FanBuilder<T> {
 
     fn extend(&mut self, from: &Fan<T>, range: std::ops::Range<usize>) {
         self.lows.extend(&from.lows, range.clone());
+        // Each clone changes a reference count, and the cache misses of such instructions do not overlap.
+        from.children[range.clone()].iter().for_each(|child| prefetch::<T>(child));
         self.children.extend_from_slice(&from.children[range]);
     }
 
@@ -187,11 +189,10 @@ impl<V: Clone> Tree<V> {
     ) {
         while !changes.is_empty() {
             let targets = self.locate(&mut changes);
-            // A leaf is four dependent loads away. Each pass starts one of them for all leaves.
+            // A leaf's keys are three dependent loads away. Each pass starts one of them for all leaves.
             if targets.len() > 1 {
                 targets.iter().for_each(|it| prefetch::<Leaf<V>>(&it.place().load()));
-                targets.iter().for_each(|it| it.place().load().prefetch_parts());
-                targets.iter().for_each(|it| it.place().load().prefetch_arrays(it.changes.len()));
+                targets.iter().for_each(|it| it.place().load().prefetch_for(it.changes.len()));
             }
             for target in targets {
                 let (old, now) = (target.place().load(), target.changes);
@@ -212,19 +213,17 @@ impl<V: Clone> Tree<V> {
         }
     }
 
-    /// Takes the changes of the next few leaves, and prefetches the places of those.
+    /// Takes the changes of the next few chunks.
     fn locate<'c, 'k>(&self, changes: &mut &'c [Change<'k, V>]) -> Vec<Target<'c, 'k, V>> {
-        let mut targets = Vec::with_capacity(changes.len().min(TARGETS_MAX));
-        let mut last: Option<Path<V>> = None;
-        while targets.len() < TARGETS_MAX
+        let mut targets = Vec::with_capacity(changes.len().min(TARGETS));
+        let (root, mut last) = (self.root.load(), None);
+        while targets.len() < TARGETS
             && let Some(first) = changes.first()
         {
-            let path = last.and_then(|path| path.onward(first.key));
-            let path = path.unwrap_or_else(|| self.path(first.key));
-            prefetch(path.place());
-            let (now, later) = changes.split_at(path.count(changes, |change| change.key));
-            targets.push(Target { page: Arc::clone(&path.page), leaf: path.leaf, changes: now });
-            (*changes, last) = (later, Some(path));
+            let next = last.map(|it| it + 1).filter(|it| is_below(first.key, root.high(*it)));
+            let chunk = *last.insert(next.unwrap_or_else(|| root.find(first.key)));
+            let inside = take_below(changes, root.high(chunk), |it| it.key);
+            locate_in(&root.child(chunk).page.load(), inside, &mut targets);
         }
         targets
     }
@@ -335,10 +334,9 @@ impl<V: Clone + PartialEq> Tree<V> {
     ) {
         while let Some(first) = moves.first() {
             let path = self.path(first.key);
-            let (now, later) = moves.split_at(path.count(moves, |step| step.key));
+            let now = take_below(&mut moves, path.high_ref(), |step| step.key);
             let new = path.place().load().relocate(now, edit.horizon, moved);
             self.store(&path, new, false, &mut edit);
-            moves = later;
         }
     }
 }
@@ -353,6 +351,46 @@ impl<T> Fan<T> {
             out.push(low, Arc::clone(child));
         }
         out.finish()
+    }
+}
+
+fn is_below(key: &[u8], high: Option<&[u8]>) -> bool {
+    high.is_none_or(|high| key < high)
+}
+
+/// Takes the first of some ascending items, and those after it that are below a key. The fewer they are, the fewer it compares.
+fn take_below<'a, I>(
+    items: &mut &'a [I],
+    high: Option<&[u8]>,
+    key: impl Fn(&I) -> &[u8],
+) -> &'a [I] {
+    let (is_inside, mut beyond) = (|item: &I| is_below(key(item), high), 1);
+    while items.get(beyond).is_some_and(is_inside) {
+        beyond *= 2;
+    }
+    let unknown = beyond / 2 + 1..beyond.min(items.len());
+    let count = unknown.start + items[unknown].partition_point(is_inside);
+    items.split_off(..count).unwrap_or_default()
+}
+
+/// Divides the changes of one chunk among its leaves, and prefetches the places of those.
+fn locate_in<'c, 'k, V>(
+    page: &Arc<Fan<Place<V>>>,
+    mut rest: &'c [Change<'k, V>],
+    targets: &mut Vec<Target<'c, 'k, V>>,
+) {
+    page.lows.prefetch_table();
+    let mut next = None;
+    while let Some(first) = rest.first() {
+        let leaf = next.unwrap_or_else(|| page.find(first.key));
+        prefetch(page.child(leaf));
+        // Scattered keys have a leaf each. The page's table tells that without a read of its keys.
+        next = rest.get(1).map(|second| page.find(second.key));
+        let changes = match next.take_if(|it| *it == leaf) {
+            Some(_) => take_below(&mut rest, page.high(leaf), |it| it.key),
+            None => rest.split_off(..1).unwrap_or_default(),
+        };
+        targets.push(Target { page: Arc::clone(page), leaf, changes });
     }
 }
 
@@ -396,12 +434,6 @@ impl<V> Path<V> {
         }
     }
 
-    /// Returns the path of a later key, if that is in the same chunk.
-    fn onward(self, key: &[u8]) -> Option<Path<V>> {
-        let is_inside = self.root.high(self.chunk).is_none_or(|high| key < high);
-        is_inside.then(|| Path { leaf: self.page.find(key), ..self })
-    }
-
     fn high_ref(&self) -> Option<&[u8]> {
         self.page.high(self.leaf).or_else(|| self.root.high(self.chunk))
     }
@@ -409,18 +441,6 @@ impl<V> Path<V> {
     /// The first key after this leaf's range; `None` if it goes to the last key.
     fn high(&self) -> Option<Vec<u8>> {
         self.high_ref().map(<[u8]>::to_vec)
-    }
-
-    /// Returns the number of items (ascending by key) that belong in this leaf.
-    fn count<I>(&self, items: &[I], key: impl Fn(&I) -> &[u8]) -> usize {
-        // Scattered keys have a leaf each. The page's table tells that without a read of its keys.
-        if items.get(1).is_none_or(|second| self.page.find(key(second)) != self.leaf) {
-            return 1;
-        }
-        match self.high_ref() {
-            Some(high) => items.partition_point(|item| key(item) < high),
-            None => items.len(),
-        }
     }
 }
 

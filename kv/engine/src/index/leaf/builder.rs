@@ -1,7 +1,6 @@
 //! The making of a leaf, from new keys and from those of another: [`LeafBuilder`].
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::{LEAF_BYTES_MAX, Leaf, Older, Version, push_older};
 use crate::index::horizon::Horizon;
@@ -41,7 +40,7 @@ impl<V: Clone> LeafBuilder<V> {
 
     pub(in crate::index) fn finish(self) -> Leaf<V> {
         let LeafBuilder { keys, newest, older, removed } = self;
-        Leaf::of(Arc::new(keys.finish()), newest, older, removed)
+        Leaf::of(keys.finish(), newest, older, removed)
     }
 
     /// Appends a key with one version; the key must be above the last one.
