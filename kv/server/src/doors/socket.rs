@@ -24,6 +24,9 @@ pub(crate) use queue::IoQueue;
 use queue::Ticket;
 use transfer::{Kind, Transfer};
 
+/// Maximum size of queued output in bytes. Larger output is sent at once, while it is in the processor's cache.
+const QUEUED_BYTES_MAX: usize = 8 << 10;
+
 /// A client's socket.
 #[derive(Debug)]
 pub(crate) enum Socket {
@@ -82,12 +85,12 @@ impl Socket {
         }
     }
 
-    /// Sends what it can of `output` through the queue, without waiting for the client, and advances it. It is not cancel safe.
+    /// Sends what it can of a small `output` through the queue, without waiting for the client, and advances it. It is not cancel safe.
     pub(crate) async fn offer(&mut self, output: &mut BytesMut) -> io::Result<()> {
         let Socket::Queued(Queued { socket, queue, is_bulk: false, .. }) = self else {
             return Ok(());
         };
-        if output.is_empty() {
+        if output.is_empty() || output.len() > QUEUED_BYTES_MAX {
             return Ok(());
         }
         let ticket = queue.push(Transfer::new(socket, Kind::Write, std::mem::take(output)));

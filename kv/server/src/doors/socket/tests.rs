@@ -118,8 +118,10 @@ async fn a_client_that_is_stalled_or_gone_affects_no_other() {
         socket2::SockRef::from(&reset).set_linger(Some(Duration::ZERO)).unwrap();
         drop(reset);
         readable(&gone).await;
-        let mut large = BytesMut::zeroed(64 << 20);
-        for _ in 0..5 {
+        let (mut rounds, mut large) = (0, BytesMut::new());
+        while large.is_empty() {
+            rounds += 1;
+            large.resize(QUEUED_BYTES_MAX, 0);
             let (mut lost, mut small) = ("x".into(), "y".into());
             let (a, b, c) = tokio::join!(
                 stalled.offer(&mut large),
@@ -129,9 +131,17 @@ async fn a_client_that_is_stalled_or_gone_affects_no_other() {
             assert_eq!((a.is_ok(), b.is_ok(), c.is_ok()), (true, false, true));
         }
         drop((stalled, well));
-        assert_eq!(rest_of(reader), b"yyyyy");
-        assert!(!large.is_empty());
-        assert_eq!(rest_of(slow).len() + large.len(), 64 << 20);
+        assert_eq!(rest_of(reader), b"y".repeat(rounds));
+        assert_eq!(rest_of(slow).len() + large.len(), rounds * QUEUED_BYTES_MAX);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_large_answer_does_not_wait_for_others() {
+    with_each_queue(async |queue| {
+        let (mut socket, _client) = connect(&queue);
+        assert!(socket.offer(&mut BytesMut::zeroed(100_000)).now_or_never().is_some());
     })
     .await;
 }
