@@ -4,7 +4,7 @@
 //! the mode of the store.
 //!
 //! - [`listener`], [`worker`], [`connection`], [`tls`], [`stream`]: connections and their limits.
-//! - [`socket`], [`pacer`]: how many connections share system calls and wake-ups.
+//! - [`socket`] batches the system calls of connections, and [`pacer`] their wake-ups.
 //! - [`gate`], [`demands`]: the user of a connection, and the permissions that requests need. [`slow_log`].
 //! - [`console`]: the activity that the console shows, and who may see it.
 //! - [`hub`]: how the Redis clients of all stores reach each other.

@@ -184,7 +184,7 @@ impl RespMetrics {
         self.count_many((index, is_ok), took, 1);
     }
 
-    /// The same for several equal ones.
+    /// Counts `times` executions of a command with the same result and latency.
     pub(crate) fn count_many(&self, (index, is_ok): (usize, bool), took: Duration, times: u64) {
         let metrics = &self.commands[index];
         let results = if is_ok { &metrics.ok } else { &metrics.failed };

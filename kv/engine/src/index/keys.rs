@@ -102,7 +102,7 @@ fn table_bytes(keys: usize) -> usize {
     2 * keys * size_of::<Word>()
 }
 
-/// Returns where some keys are, given the ends of all.
+/// Returns the byte range of the keys at the positions `keys`.
 fn span(ends: &[Word], keys: Range<usize>) -> Range<usize> {
     let start = |i: usize| i.checked_sub(1).map_or(0, |before| number(ends[before]) as usize);
     start(keys.start)..start(keys.end)

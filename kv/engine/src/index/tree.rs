@@ -15,7 +15,7 @@ use super::rows::Rows;
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 128;
 
-/// Number of leaves from which a write prefetches and changes them, before it locates those of further chunks.
+/// A write locates leaves chunk by chunk until it has at least this many, and then prefetches them together.
 const TARGETS: usize = 16;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
@@ -358,7 +358,7 @@ fn is_below(key: &[u8], high: Option<&[u8]>) -> bool {
     high.is_none_or(|high| key < high)
 }
 
-/// Takes the first of some ascending items, and those after it that are below a key. The fewer they are, the fewer it compares.
+/// Splits off the first of the sorted `items` and all others below `high`, using an exponential search.
 fn take_below<'a, I>(
     items: &mut &'a [I],
     high: Option<&[u8]>,

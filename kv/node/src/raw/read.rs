@@ -251,7 +251,7 @@ pub(crate) fn key_of(user_key: &[u8]) -> Result<Bytes> {
     check_key(user_key).map(|()| encode_key(user_key))
 }
 
-/// The same without an allocation, for a key of usual length.
+/// Encodes a key like [`key_of`], but keeps a short key on the stack.
 fn lookup_key(user_key: &[u8]) -> Result<SmallVec<[u8; 64]>> {
     check_key(user_key)?;
     let mut key = SmallVec::from_slice(&[proto::keys::RAW]);

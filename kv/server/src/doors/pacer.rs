@@ -18,7 +18,7 @@ const QUICK: Duration = Duration::from_micros(500);
 /// Rounds are paced while at most one read in this many is of a quick client.
 const QUICK_PART: u32 = 16;
 
-/// Number of reads in [`ROUND`] from which they are worth gathering.
+/// Pacing starts when this many reads arrive per [`ROUND`], on average.
 const READS_MIN: u32 = 2;
 
 /// Time over which reads are counted.
@@ -36,7 +36,7 @@ struct State {
     window_start: Instant,
     reads: u32,
     quick_reads: u32,
-    /// What the last window has shown.
+    /// Whether the worker pauses between rounds. The reads of the previous window decide this.
     is_pacing: bool,
 }
 
@@ -44,7 +44,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Pace {
     pacer: Arc<Pacer>,
-    /// The start of the round of its last read.
+    /// Start time of the round that last read from this connection.
     last: Option<Instant>,
 }
 
@@ -98,7 +98,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Runs 1,000 rounds of one read each, whose client follows from their number. Returns the start of the last.
+    /// Runs 1,000 rounds, each with one read from `client(round)`. Returns the start time of the last round.
     fn run(
         pacer: &Arc<Pacer>,
         mut now: Instant,

@@ -42,12 +42,12 @@ pub(crate) struct Queued {
     queue: Arc<IoQueue>,
     /// The queued read. If its future is dropped, the next read returns its bytes.
     reading: Option<Ticket>,
-    /// Whether the last read filled its buffer. Such a client bypasses the queue: each yield would renew its task's budget,
-    /// which is what lets other clients in.
+    /// Whether the last read filled its buffer. If so, transfers do not yield: a yield resets the cooperative budget
+    /// of the task, and a client that never stops sending could then starve the others.
     is_bulk: bool,
 }
 
-/// When a socket that is ready is read.
+/// Chooses when to read from a ready socket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     /// After the other tasks that are ready have run.

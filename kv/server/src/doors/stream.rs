@@ -56,7 +56,7 @@ impl Stream {
         Stream { socket, connection, context, share, pace: None, kept_bytes: 0 }
     }
 
-    /// Returns it with its reads reported to a pacer, if there is one.
+    /// Makes the stream report each read to `pacer`, if one is given.
     pub(crate) fn paced(self, pacer: Option<&Arc<Pacer>>) -> Stream {
         Stream { pace: pacer.map(Pacer::connection), ..self }
     }
@@ -74,7 +74,7 @@ impl Stream {
         self.read_in(input, Turn::Shared).await
     }
 
-    /// The same in a given turn.
+    /// Reads like [`Stream::read`]. `turn` decides whether other tasks run first.
     pub(crate) async fn read_in(&mut self, input: &mut BytesMut, turn: Turn) -> io::Result<bool> {
         if input.is_empty() && input.capacity() > KEEP_BYTES {
             *input = BytesMut::new();

@@ -119,7 +119,7 @@ impl Worker {
     }
 }
 
-/// Makes a runtime pause as a new pacer decides. tokio's timers are too coarse for that, and events would end the pause.
+/// Creates a pacer and hooks it into the runtime. It parks the thread, because tokio's timers are too coarse and IO would wake it.
 fn pace(builder: &mut Builder) -> Arc<Pacer> {
     let pacer = Arc::new(Pacer::new(Instant::now()));
     let (woken, idle) = (Arc::clone(&pacer), Arc::clone(&pacer));

@@ -61,7 +61,7 @@ fn place(score: f64, member: &[u8]) -> Bytes {
     joined([ORDER_PREFIX, &encode_score(score), member])
 }
 
-/// Gives a member a score in place of its `old` one.
+/// Adds a member or updates its score. `old` must be its current score, or `None` for a new member.
 pub(super) fn put(
     space: &mut Workspace<'_>,
     set: &mut Collection,

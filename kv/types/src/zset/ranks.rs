@@ -23,13 +23,13 @@ pub(super) use edit::count;
 pub(crate) use edit::update_ranks;
 use node::{Node, ROOT};
 
-/// What precedes an order key in its subkey.
+/// Prefix that turns an order key into a subkey.
 pub(super) const ORDER_PREFIX: &[u8] = &[0];
 
 /// An order key after all others: no score begins with two such bytes.
 pub(super) const END: &[u8] = b"\xff\xff";
 
-/// The counter in the header of a set that has a tree.
+/// This value of the header's counter marks a set that has a tree.
 const HAS_TREE: u64 = 15;
 
 /// A range of members.
@@ -42,8 +42,8 @@ struct Bucket {
 }
 
 impl Bucket {
-    /// Guesses whether fewer members follow an order key than precede it. Of the outer buckets, the outer members are
-    /// asked for most.
+    /// Estimates whether `key` lies in the upper half of the bucket. In the first and the last bucket it assumes the
+    /// outer half, because clients mostly ask for the lowest and highest ranks.
     fn is_near_end(&self, key: &[u8]) -> bool {
         let (is_first, is_last) = (self.start.is_empty(), self.end == END);
         if is_first != is_last {

@@ -24,7 +24,7 @@ use crate::service::Mailbox;
 /// Maximum number of commands in a chunk; a longer pipeline is executed as several chunks.
 const CHUNK_COMMANDS_MAX: usize = 1024;
 
-/// Number of commands up to which the memory of a chunk serves the next.
+/// The buffer of a chunk is reused if it held at most this many commands.
 const KEPT_COMMANDS: usize = 16;
 
 /// Size of a chunk in bytes at which it is executed.

@@ -175,7 +175,7 @@ commands! {
 /// Number of bytes of a name that its number holds.
 const NUMBER_BYTES: usize = 16;
 
-/// Encodes the beginning of a name as a number, padded with zeros: numbers order as the names do, and constants can compare them.
+/// Encodes the beginning of a name as a number that sorts like it, so that names can be compared at compile time.
 const fn name_number(name: &[u8]) -> u128 {
     let len = if name.len() < NUMBER_BYTES { name.len() } else { NUMBER_BYTES };
     let mut bytes = [0; NUMBER_BYTES];

@@ -1,4 +1,4 @@
-//! The ring of systems without io_uring, which cannot be created.
+//! Replaces the ring on systems without io_uring. Creating it always fails.
 
 use std::io;
 

@@ -75,8 +75,8 @@ impl Edit<'_, '_> {
         self.store_root(entries)
     }
 
-    /// Counts the members of a set without a tree. Its counter may give a number of levels of counts in another form,
-    /// whose subkeys begin with their level: those are removed.
+    /// Builds the tree for a set that has none. A nonzero counter is the height of a stored skip list of counts,
+    /// whose subkeys begin with their level. That skip list is deleted.
     fn build(&mut self) -> Result<()> {
         let levels = Span::new(vec![1], vec![1 + self.set.header.counter as u8]);
         for (subkey, _) in self.space.range(self.set, levels)? {

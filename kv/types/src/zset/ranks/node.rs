@@ -25,7 +25,7 @@ const BODY_BYTES_MAX: usize = 512;
 /// Number of entries that a node takes however long their bounds are.
 const ENTRIES_MIN: usize = 3;
 
-/// Above the level of any root.
+/// Limits the height of a tree: a root at this level or above is damaged.
 const LEVELS: u8 = 64;
 
 pub(super) const ROOT: Link = Link { id: 0, level: None };
