@@ -18,6 +18,7 @@ mod error;
 mod folder;
 pub mod gaps;
 mod index;
+mod key;
 pub mod lsm;
 mod memory;
 #[cfg(feature = "conformance")]
@@ -40,6 +41,7 @@ pub use engine::{
     CfStats, Direction, Durability, Engine, Entries, Lookup, Pairs, Sizes, Stats, View,
 };
 pub use error::{Error, Result};
+pub use key::shared_len;
 pub use memory::Memory;
 #[cfg(feature = "conformance")]
 pub use mirror::Mirror;

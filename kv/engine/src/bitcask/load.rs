@@ -132,8 +132,7 @@ fn common_prefixes(runs: &[(NonZeroU32, Run)]) -> [usize; Cf::ALL.len()] {
         let mut common: Option<&[u8]> = None;
         for key in ends {
             let prefix = common.unwrap_or(key);
-            let same = prefix.iter().zip(key).take_while(|(a, b)| a == b).count();
-            common = Some(&prefix[..same]);
+            common = Some(&prefix[..crate::shared_len(prefix, key)]);
         }
         common.map_or(0, <[u8]>::len)
     })

@@ -8,6 +8,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::prefetch::prefetch;
+use crate::shared_len;
 
 /// A u32 in the processor's byte order.
 type Word = [u8; 4];
@@ -187,8 +188,8 @@ impl KeysBuilder {
     }
 
     pub(super) fn finish(mut self) -> Keys {
-        let shared = |last| self.get(0).iter().zip(self.get(last)).take_while(|(a, b)| a == b);
-        let prefix = self.len().checked_sub(1).map_or(0, |last| shared(last).count());
+        let prefix =
+            self.len().checked_sub(1).map_or(0, |last| shared_len(self.get(0), self.get(last)));
         if prefix != self.expected as usize {
             for i in 0..self.len() {
                 self.heads[i] = head(self.get(i), prefix);

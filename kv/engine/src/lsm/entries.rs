@@ -15,6 +15,7 @@
 //! Entries ascend by key, and of one key descend by sequence number. Bytes that say anything else
 //! are an error, never a panic.
 
+use crate::shared_len;
 use std::cmp::Ordering;
 
 use bytes::Bytes;
@@ -46,7 +47,7 @@ impl EntriesBuilder {
             self.since_restart = 0;
             self.last_key.clear();
         }
-        let shared = common(&self.last_key, key);
+        let shared = shared_len(&self.last_key, key);
         varint::put(&mut self.bytes, shared as u64);
         varint::put(&mut self.bytes, (key.len() - shared) as u64);
         varint::put(&mut self.bytes, value.map_or(0, |value| (value.len() as u64) << 1 | 1));
@@ -80,20 +81,6 @@ impl EntriesBuilder {
         self.since_restart = 0;
         taken
     }
-}
-
-/// Returns the length of the common prefix of two keys.
-pub(super) fn common(a: &[u8], b: &[u8]) -> usize {
-    let mut len = 0;
-    for (a, b) in a.chunks_exact(8).zip(b.chunks_exact(8)) {
-        let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-        let differ = word(a) ^ word(b);
-        if differ != 0 {
-            return len + differ.trailing_zeros() as usize / 8;
-        }
-        len += 8;
-    }
-    len + a[len..].iter().zip(&b[len..]).take_while(|(a, b)| a == b).count()
 }
 
 /// An entry, but for its key.
@@ -202,7 +189,7 @@ impl Entries {
             if entry.shared == same {
                 let rest = &self.bytes[entry.key_at..entry.value_at];
                 let wanted = &key[same..];
-                let more = common(rest, wanted);
+                let more = shared_len(rest, wanted);
                 match rest.get(more).cmp(&wanted.get(more)) {
                     Ordering::Less => same += more,
                     Ordering::Equal if entry.seq <= seq => {

@@ -11,8 +11,8 @@
 //! It is read as a whole, and kept as flat arrays, in which it is searched.
 
 use super::block::Place;
-use super::entries::common;
 use super::varint;
+use crate::shared_len;
 
 /// Collects an index.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ pub(super) struct IndexBuilder {
 
 impl IndexBuilder {
     pub(super) fn push(&mut self, last_key: &[u8], place: Place) {
-        let shared = common(&self.last_key, last_key);
+        let shared = shared_len(&self.last_key, last_key);
         varint::put(&mut self.bytes, shared as u64);
         varint::put_bytes(&mut self.bytes, &last_key[shared..]);
         varint::put(&mut self.bytes, place.offset);

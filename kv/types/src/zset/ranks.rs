@@ -49,7 +49,7 @@ impl Bucket {
         if is_first != is_last {
             return is_last;
         }
-        let shared = node::shared_len(&self.start, &self.end);
+        let shared = engine::shared_len(&self.start, &self.end);
         let number = |key: &[u8]| {
             u64::from_be_bytes(std::array::from_fn(|at| key.get(shared + at).copied().unwrap_or(0)))
         };

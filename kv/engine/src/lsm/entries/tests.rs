@@ -128,13 +128,3 @@ fn any_bytes_are_an_answer_or_an_error() {
         use_it(&noise);
     }
 }
-
-#[test]
-fn common_starts_are_counted() {
-    for len in 0..40 {
-        let (a, mut b) = (vec![1; 40], vec![1; 40]);
-        b[len] = 2;
-        assert_eq!(common(&a, &b), len);
-        assert_eq!(common(&a[..len], &a), len);
-    }
-}

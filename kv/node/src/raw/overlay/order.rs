@@ -59,7 +59,7 @@ impl Order {
     }
 
     fn shorten_prefix(&mut self, writes: &[Write], key: &[u8]) {
-        let len = self.prefix.iter().zip(key).take_while(|(a, b)| a == b).count();
+        let len = engine::shared_len(&self.prefix, key);
         self.prefix.truncate(len);
         for entry in self.pages.iter_mut().flatten() {
             entry.head = head(key_at(writes, entry.position), len);

@@ -112,7 +112,7 @@ impl Edit<'_, '_> {
         while rest.count > BUCKET_MAX {
             let page = self.space.skim(self.set, &between(&rest.start, END).take(HALF + 1))?;
             let Some([(last, _), (next, _)]) = page.get(HALF - 1..) else { return Err(INCOMPLETE) };
-            let bound = next.slice(1..=node::shared_len(last, next));
+            let bound = next.slice(1..=engine::shared_len(last, next));
             let start = std::mem::replace(&mut rest.start, bound);
             buckets.push(Entry { start, count: HALF as u64, child: None });
             rest.count -= HALF as u64;

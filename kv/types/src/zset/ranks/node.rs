@@ -12,6 +12,7 @@
 //! Elsewhere it has eight, and the child's id follows as u32 BE. The subkey of a node is `c` and its id.
 
 use bytes::{Buf, BufMut, Bytes};
+use engine::shared_len;
 
 use crate::arena::joined;
 use crate::reply::{INCOMPLETE, Result};
@@ -173,11 +174,6 @@ impl Node<&mut [u8]> {
 /// Returns the level of the node of some entries, of which there must be one.
 pub(super) fn level_of(entries: &[Entry]) -> u8 {
     entries[0].child.and_then(|it| it.level).map_or(0, |level| level + 1)
-}
-
-/// Returns the length of the prefix that two keys share.
-pub(super) fn shared_len(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 /// Encodes one entry or more; `None` if they are too many for a node.
