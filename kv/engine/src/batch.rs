@@ -46,6 +46,11 @@ impl Batch {
         Batch::default()
     }
 
+    /// Reserves memory for `count` more writes.
+    pub fn reserve(&mut self, count: usize) {
+        self.writes.reserve(count);
+    }
+
     /// Adds a put.
     pub fn put(&mut self, cf: Cf, key: impl Into<Bytes>, value: impl Into<Bytes>) -> &mut Batch {
         self.writes.push(Write::Put { cf, key: key.into(), value: value.into() });

@@ -60,8 +60,8 @@ use crate::plan::Plan;
 use crate::queue::Queue;
 use crate::usage::Usage;
 use crate::{
-    Batch, Cf, Direction, Durability, Engine, Entries, Error, Lookup, Pairs, Range, Result, Sizes,
-    Stats, View,
+    Batch, Cf, Direction, Durability, Engine, Entries, Error, Lookup, Pairs, Peek, Range, Result,
+    Sizes, Stats, View,
 };
 use background::{Signal, Threads};
 use cache::Cache;
@@ -423,6 +423,13 @@ impl Engine for Bitcask {
 
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
         self.shared.read_nowait(key, self.shared.index.get(cf, key))
+    }
+
+    fn peek(&self, cf: Cf, keys: &[&[u8]], found: &mut [Peek]) {
+        self.shared.index.get_each(cf, keys, |at, location| {
+            found[at] =
+                location.map_or(Peek::Absent, |it| it.prefix.map_or(Peek::Unknown, Peek::Present));
+        });
     }
 
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::engine::walk::{Visitor, Walk};
-use crate::{Batch, Cf, Range, Result};
+use crate::{Batch, Cf, Peek, Range, Result};
 
 /// When a write is safe from a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -101,6 +101,12 @@ pub trait Engine: Debug + Send + Sync + 'static {
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
         let _ = (cf, key);
         Ok(Lookup::MayBlock)
+    }
+
+    /// Looks keys up in memory, and sets the item of `found` for each. It may leave any item [`Peek::Unknown`], as the
+    /// caller passes them. The lookups are faster together than singly, but are not atomic.
+    fn peek(&self, cf: Cf, keys: &[&[u8]], found: &mut [Peek]) {
+        let _ = (cf, keys, found);
     }
 
     /// Reads the newest value of a key from the disk, past the engine's own cache, and checks it.

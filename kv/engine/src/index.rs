@@ -51,6 +51,7 @@
 mod cursor;
 mod horizon;
 mod keys;
+mod lanes;
 mod leaf;
 mod prefetch;
 mod purge;
@@ -109,6 +110,14 @@ impl<V: Clone> Index<V> {
             let versions = leaf.history(key);
             seen_at(versions, self.visible.load(Ordering::Acquire))
         })
+    }
+
+    /// Calls `found` with the position and the newest value of each key. Each lookup is linearizable like [`Index::get`].
+    pub(crate) fn get_each(&self, cf: Cf, keys: &[&[u8]], mut found: impl FnMut(usize, Option<V>)) {
+        self.tree(cf).with_leaves(keys, |at, leaf| {
+            let versions = leaf.history(keys[at]);
+            found(at, seen_at(versions, self.visible.load(Ordering::Acquire)).map(|it| it.1));
+        });
     }
 
     /// The value of a key at `seq`, at which a view must be registered.

@@ -19,11 +19,13 @@ mod folder;
 pub mod gaps;
 mod index;
 mod key;
+mod key_order;
 pub mod lsm;
 mod memory;
 #[cfg(feature = "conformance")]
 mod mirror;
 mod no_wait;
+mod peek;
 mod plan;
 mod queue;
 mod range;
@@ -42,10 +44,12 @@ pub use engine::{
 };
 pub use error::{Error, Result};
 pub use key::shared_len;
+pub use key_order::{KeyList, KeyOrder};
 pub use memory::Memory;
 #[cfg(feature = "conformance")]
 pub use mirror::Mirror;
 pub use no_wait::NoWait;
+pub use peek::{Peek, Prefix};
 pub use plan::{BATCH_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
 pub use range::Range;
 pub use scrub::{Scrub, ScrubPosition, Unreadable, scrub};

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use crate::{Cf, CfStats};
 
-/// Counters of one column family each.
+/// Counters of one column family each. Only the holder of the index's writer may change them.
 #[derive(Debug, Default)]
 pub(crate) struct Usage {
     keys: [AtomicI64; Cf::ALL.len()],
@@ -14,8 +14,9 @@ pub(crate) struct Usage {
 impl Usage {
     /// Adds to the counters of a column family.
     pub(crate) fn add(&self, cf: Cf, keys: i64, bytes: i64) {
-        self.keys[cf.index()].fetch_add(keys, Ordering::Relaxed);
-        self.bytes[cf.index()].fetch_add(bytes, Ordering::Relaxed);
+        for (counter, more) in [(&self.keys[cf.index()], keys), (&self.bytes[cf.index()], bytes)] {
+            counter.store(counter.load(Ordering::Relaxed) + more, Ordering::Relaxed);
+        }
     }
 
     /// Counts one change of a key: the size of its value before and after.

@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use engine::gaps::{GapMap, Span};
-use engine::{Batch, Cf, Direction, Durability, Engine, Lookup, Result, Stats, View, Write};
+use engine::{Batch, Cf, Direction, Durability, Engine, Lookup, Peek, Result, Stats, View, Write};
 use parking_lot::{Mutex, RwLock};
 use proto::txn::keys::split_key;
 use proto::txn::{RecordKind, Timestamp};
@@ -153,6 +153,10 @@ impl Engine for Gaps {
 
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> Result<Lookup> {
         self.engine.get_nowait(cf, key)
+    }
+
+    fn peek(&self, cf: Cf, keys: &[&[u8]], found: &mut [Peek]) {
+        self.engine.peek(cf, keys, found);
     }
 
     fn verify(&self, cf: Cf, key: &[u8]) -> Result<u64> {

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use quick_cache::Weighter;
 
-use super::location::Location;
+use super::location::{Location, RecordId};
 use super::tail::Tail;
 
 /// Bytes that an entry takes beside its value, about.
@@ -55,8 +55,8 @@ impl Clone for Kept {
 #[derive(Clone, Debug)]
 struct Weigh;
 
-impl Weighter<Location, Kept> for Weigh {
-    fn weight(&self, _: &Location, value: &Kept) -> u64 {
+impl Weighter<RecordId, Kept> for Weigh {
+    fn weight(&self, _: &RecordId, value: &Kept) -> u64 {
         value.0.len() as u64 + ENTRY_BYTES
     }
 }
@@ -67,7 +67,7 @@ pub(super) struct Cache {
     /// Created by the first read from disk: an engine that is only written has no use for it.
     tail: OnceLock<Tail>,
     tail_bytes: u64,
-    values: Option<quick_cache::sync::Cache<Location, Kept, Weigh>>,
+    values: Option<quick_cache::sync::Cache<RecordId, Kept, Weigh>>,
     value_bytes_max: u64,
     bytes_max: u64,
     /// Bytes of all values that were ever put in: below `bytes_max` there is room.
@@ -96,8 +96,10 @@ impl Cache {
     }
 
     pub(super) fn get(&self, location: Location) -> Option<Bytes> {
-        let recent = self.tail.get().and_then(|tail| tail.get(location));
-        recent.or_else(|| self.values.as_ref()?.get(&location).map(|kept| kept.0))
+        let values = self.values.as_ref()?;
+        let short = location.short_value().map(Bytes::copy_from_slice);
+        let recent = short.or_else(|| self.tail.get()?.get(location));
+        recent.or_else(|| values.get(&location.id()).map(|kept| kept.0))
     }
 
     /// Keeps the frames that were just written to the log.
@@ -120,9 +122,9 @@ impl Cache {
         }
         let kept = Kept::new(value);
         if !is_full {
-            self.filled.fetch_add(Weigh.weight(&location, &kept), Ordering::Relaxed);
+            self.filled.fetch_add(Weigh.weight(&location.id(), &kept), Ordering::Relaxed);
         }
-        values.insert(location, kept);
+        values.insert(location.id(), kept);
     }
 }
 
@@ -141,7 +143,7 @@ mod tests {
     use super::*;
 
     fn at(offset: u32) -> Location {
-        Location { segment: NonZeroU32::MIN, offset, value_len: 100 }
+        Location::new(NonZeroU32::MIN, offset, 100)
     }
 
     #[test]

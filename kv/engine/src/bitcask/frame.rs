@@ -25,7 +25,7 @@
 use bytes::Bytes;
 
 use crate::plan::Plan;
-use crate::{Cf, Error, Range, Result};
+use crate::{Cf, Error, Prefix, Range, Result};
 
 /// Bytes before the records of a frame.
 pub(super) const FRAME_HEAD: usize = 24;
@@ -97,6 +97,7 @@ pub(super) struct Slot {
     /// Where the record starts in the frame.
     pub(super) offset: u32,
     pub(super) value_len: u32,
+    pub(super) prefix: Prefix,
 }
 
 impl Slot {
@@ -159,6 +160,7 @@ impl Draft {
                 kind,
                 offset,
                 value_len: value.len() as u32,
+                prefix: Prefix::of(value),
             });
         }
         Ok(Draft { bytes, ranges: plan.ranges, range_offsets, slots })
@@ -243,14 +245,19 @@ impl Seal {
         offsets: impl Iterator<Item = u32>,
     ) {
         let mask = self.salt.mask(self.seq);
-        let mut body_crc = 0;
+        // One call for each CRC would cost more than checksumming its four bytes.
+        let (mut body_crc, mut crcs, mut count) = (0, [[0; 4]; 32], 0);
         for at in offsets {
             let crc = &mut frame[at as usize..at as usize + 4];
             let masked = u32_at(crc, 0) ^ mask;
             crc.copy_from_slice(&masked.to_le_bytes());
-            body_crc = crc32c::crc32c_append(body_crc, crc);
+            crcs[count] = masked.to_le_bytes();
+            count = (count + 1) % crcs.len();
+            if count == 0 {
+                body_crc = crc32c::crc32c_append(body_crc, crcs.as_flattened());
+            }
         }
-        self.head(frame, body_len, body_crc);
+        self.head(frame, body_len, crc32c::crc32c_append(body_crc, crcs[..count].as_flattened()));
     }
 
     /// A frame without records; `seq` is that of the last batch.

@@ -175,9 +175,8 @@ fn add_damaged(
         }
         let record = Record::parse_unchecked(bytes).map_err(|_| lost())?;
         let value_len = record.value.len() as u32;
-        let here = |found: &(u64, Location)| {
-            found.1 == Location { segment: segment.id, offset: place as u32, value_len }
-        };
+        let here =
+            |found: &(u64, Location)| found.1 == Location::new(segment.id, place as u32, value_len);
         match index.get(record.cf, record.key).filter(here) {
             Some((seq, _)) => run.add(&record, place, seq),
             None if record.kind == Kind::Put && value_len > 0 => {}

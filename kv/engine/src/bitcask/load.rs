@@ -177,7 +177,7 @@ pub(super) fn load(
         }
         last = Some((item.cf, key));
         if item.kind == Kind::Put && item.seq >= removed.newest(item.cf, key) {
-            let location = Location { segment, offset: item.offset, value_len: item.value_len };
+            let location = Location::new(segment, item.offset, item.value_len);
             loader.push(item.cf, key, item.seq, location);
             usage.change(item.cf, key.len(), None, Some(item.value_len as usize));
             live(segment, item.record_len());

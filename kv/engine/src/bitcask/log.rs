@@ -429,8 +429,8 @@ impl Shared {
     ///
     /// The first frame starts at `log.end` and has the sequence number `log.last_seq + 1`. Take
     /// `Index::write`. For each draft, remove its `ranges` first (`delete_range`), then `apply` its
-    /// `slots`, one column family at a time: a put maps to its `Location`, a tombstone to `None`.
-    /// Call `publish` once, at the end, so that no reader sees part of a batch.
+    /// `slots`, one column family at a time: a put maps to its `Location`, with the slot's `prefix`,
+    /// and a tombstone to `None`. Call `publish` once, at the end, so that no reader sees part of a batch.
     ///
     /// Merges depend on the byte counts. A put adds to the segment's `puts` and `live`; a
     /// tombstone, of a key or a range, adds to its `removals`. Report each replaced or removed
@@ -456,6 +456,10 @@ impl Shared {
                     self.usage.change(*cf, key.len(), before, None);
                 });
             }
+            let puts = draft.slots.iter().filter(|slot| slot.kind == Kind::Put);
+            let bytes = puts.map(|slot| slot.record_len()).sum();
+            log.segment.puts.fetch_add(bytes, Ordering::Relaxed);
+            log.segment.live.fetch_add(bytes, Ordering::Relaxed);
             for slots in draft.slots.chunk_by(|a, b| a.cf == b.cf) {
                 let cf = slots[0].cf;
                 let changes: Vec<Change<'_, Location>> = slots
@@ -465,6 +469,7 @@ impl Shared {
                             segment: log.segment.id,
                             offset: (start + u64::from(slot.offset)) as u32,
                             value_len: slot.value_len,
+                            prefix: Some(slot.prefix),
                         };
                         let value = (slot.kind == Kind::Put).then_some(location);
                         Change { key: &slot.key, value }
@@ -474,10 +479,7 @@ impl Shared {
                 writer.apply(cf, &changes, seq, |key, before, _| {
                     let slot = after.next().expect("one effect a change, in order");
                     let put = slot.kind == Kind::Put;
-                    if put {
-                        log.segment.puts.fetch_add(slot.record_len(), Ordering::Relaxed);
-                        log.segment.live.fetch_add(slot.record_len(), Ordering::Relaxed);
-                    } else {
+                    if !put {
                         log.segment.removals.fetch_add(slot.record_len(), Ordering::Relaxed);
                     }
                     self.superseded(key.len(), before);

@@ -610,7 +610,7 @@ impl Shared {
                     let at = moved.puts.binary_search_by_key(&item.offset, |put| put.to);
                     let put = &moved.puts[at.expect("each put that was copied is in the list")];
                     let (segment, offset) = (put.segment, put.offset);
-                    let from = Location { segment, offset, value_len: item.value_len };
+                    let from = Location::new(segment, offset, item.value_len);
                     let to = Location { segment: output.id, offset: item.offset, ..from };
                     Move { key: moved.run.key(item), seq: item.seq, from, to }
                 })

@@ -116,7 +116,7 @@ mod tests {
 
     fn location(segment: u32, number: u32) -> Location {
         let segment = NonZeroU32::new(segment).expect("it is not 0");
-        Location { segment, offset: number * FRAME + 3, value_len: 20 }
+        Location::new(segment, number * FRAME + 3, 20)
     }
 
     fn value(segment: u32, number: u32) -> Bytes {

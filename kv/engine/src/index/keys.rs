@@ -39,6 +39,17 @@ impl Keys {
         prefetch(&self.data[self.bytes()..]);
     }
 
+    /// Guesses the position of a key from the table alone, and prefetches the key there if it may be equal.
+    pub(super) fn guess(&self, key: &[u8]) -> Result<usize, usize> {
+        let (heads, head) = (self.table().0, head(key, self.prefix as usize));
+        let at = heads.partition_point(|&other| number(other) < number(head));
+        if heads.get(at) != Some(&head) {
+            return Err(at);
+        }
+        prefetch(self.get(at));
+        Ok(at)
+    }
+
     /// Prefetches the keys, for a copy.
     pub(super) fn prefetch_bytes(&self) {
         prefetch(&self.data[..self.bytes()]);

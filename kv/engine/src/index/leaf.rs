@@ -13,8 +13,7 @@ use super::recent::{RECENT_MAX, Recent, Spot};
 pub(super) use builder::LeafBuilder;
 
 /// Maximum number of sorted keys in a leaf. Writes copy leaves, so that a larger one costs writes and memory traffic, and
-/// a smaller one costs memory for pointers. With this many keys of usual length the arrays of a leaf stay below 1 KiB,
-/// the size up to which glibc's malloc caches freed chunks.
+/// a smaller one costs memory for pointers.
 pub(super) const LEAF_KEYS_MAX: usize = 40;
 
 /// Maximum number of bytes of keys in a leaf that has more than one key.
@@ -110,23 +109,31 @@ impl<V: Clone> Leaf<V> {
         Leaf { keys, newest, older, removed, recent: Recent::new(), cleared: OnceLock::new() }
     }
 
-    /// Prefetches the parts that every lookup reads.
-    pub(super) fn prefetch_parts(&self) {
+    /// Prefetches the part that every lookup reads first.
+    pub(super) fn prefetch_table(&self) {
         self.keys.prefetch_table();
-        self.recent.prefetch();
+    }
+
+    /// Prefetches the parts that the lookup of a key reads after the table.
+    pub(super) fn prefetch_key(&self, key: &[u8]) {
+        let spot = Spot::of(self.keys.guess(key).inspect(|at| prefetch(&self.newest[*at])));
+        let there = self.recent.spots().filter(|(_, other)| *other == spot);
+        there.for_each(|(number, _)| self.recent.prefetch_item(number));
     }
 
     /// Prefetches what `count` changes will read.
     pub(super) fn prefetch_for(&self, count: usize) {
-        self.prefetch_parts();
-        if !self.has_room(count) {
-            self.keys.prefetch_bytes();
-            self.prefetch_versions();
+        self.prefetch_table();
+        if self.has_room(count) {
+            return self.recent.prefetch_item(self.recent.len());
         }
+        self.keys.prefetch_bytes();
+        self.prefetch_versions();
     }
 
     pub(super) fn prefetch_versions(&self) {
         prefetch(&self.newest[..]);
+        self.recent.prefetch();
     }
 
     /// Removes all keys as part of the write `seq`, without a copy.
@@ -185,7 +192,6 @@ impl<V: Clone> Leaf<V> {
 
     /// All versions that a key has at the time of the call, newest first.
     pub(super) fn history(&self, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
-        self.keys.prefetch_table();
         self.history_at(Spot::of(self.search(key)), key)
     }
 

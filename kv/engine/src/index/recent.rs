@@ -63,6 +63,11 @@ impl<T> Recent<T> {
         }
     }
 
+    /// Prefetches an item, or its place if it is the next one.
+    pub(super) fn prefetch_item(&self, number: usize) {
+        self.items.get().and_then(|items| items.get(number)).into_iter().for_each(prefetch);
+    }
+
     pub(super) fn get(&self, number: usize) -> &T {
         let item = self.items.get().and_then(|items| items[number].get());
         item.expect("an item is in place before it is counted")

@@ -7,6 +7,7 @@ use arc_swap::ArcSwap;
 
 use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
+use super::lanes::{LANES, Lanes};
 use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
 use super::prefetch::prefetch;
 use super::purge::PurgeQueue;
@@ -15,8 +16,8 @@ use super::rows::Rows;
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 128;
 
-/// A write locates leaves chunk by chunk until it has at least this many, and then prefetches them together.
-const TARGETS: usize = 16;
+/// A write locates leaves chunk by chunk until it has at least this many.
+const TARGETS: usize = 4 * LANES;
 
 /// An inner page: children, and the lowest key that each may hold (that of the first does not
 /// count: it also holds everything below).
@@ -177,7 +178,25 @@ impl<V: Clone> Tree<V> {
         let root = self.root.load();
         let page = root.child(root.find(key)).page.load();
         let leaf = page.child(page.find(key)).load();
+        leaf.prefetch_table();
         read(&leaf)
+    }
+
+    /// Calls `read` with the position of each key, and the leaf that holds it if any does.
+    pub(super) fn with_leaves(&self, keys: &[&[u8]], mut read: impl FnMut(usize, &Leaf<V>)) {
+        if let [key] = keys {
+            return self.with_leaf(key, |leaf| read(0, leaf));
+        }
+        let (root, mut spots) = (self.root(), Vec::with_capacity(LANES));
+        for (keys, first) in keys.chunks(LANES).zip((0..).step_by(LANES)) {
+            spots.clear();
+            spots.extend(keys.iter().map(|key| (root.child(root.find(key)).page.load_full(), 0)));
+            spots.iter_mut().zip(keys).for_each(|((page, leaf), key)| *leaf = page.find(key));
+            let lanes = Lanes::load(spots.iter().map(|(page, leaf)| page.child(*leaf)));
+            lanes.leaves().for_each(Leaf::prefetch_table);
+            lanes.leaves().zip(keys).for_each(|(leaf, key)| leaf.prefetch_key(key));
+            lanes.leaves().zip(first..).for_each(|(leaf, at)| read(at, leaf));
+        }
     }
 
     /// Applies changes, ascending by key, all of one write. Only one thread may write.
@@ -188,29 +207,38 @@ impl<V: Clone> Tree<V> {
         effect: &mut impl FnMut(&[u8], Option<&V>, bool),
     ) {
         while !changes.is_empty() {
-            let targets = self.locate(&mut changes);
-            // A leaf's keys are three dependent loads away. Each pass starts one of them for all leaves.
-            if targets.len() > 1 {
-                targets.iter().for_each(|it| prefetch::<Leaf<V>>(&it.place().load()));
-                targets.iter().for_each(|it| it.place().load().prefetch_for(it.changes.len()));
-            }
-            for target in targets {
-                let (old, now) = (target.place().load(), target.changes);
-                if old.has_room(now.len()) {
-                    old.append(now, edit.seq, effect);
-                    continue;
+            for targets in self.locate(&mut changes).chunks(LANES) {
+                let lanes = Lanes::load(targets.iter().map(Target::place));
+                let leaves = || lanes.leaves().zip(targets);
+                if targets.len() > 1 {
+                    leaves().for_each(|(leaf, it)| leaf.prefetch_for(it.changes.len()));
+                    leaves().for_each(|(leaf, it)| leaf.prefetch_key(it.changes[0].key));
                 }
-                let new = old.rewrite(now, edit.seq, edit.horizon, effect);
-                if new.len() > 0 && !new.is_large() && !new.is_sparse() {
-                    target.place().store(Arc::new(new));
-                    continue;
-                }
-                // An earlier target may have replaced the pages above this one.
-                let path = self.path(now[0].key);
-                let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
-                self.store(&path, new, ascending, &mut edit);
+                leaves().for_each(|(leaf, it)| self.change_leaf(leaf, it, &mut edit, effect));
             }
         }
+    }
+
+    /// Applies the changes of a target to its leaf `old`, or to a copy.
+    fn change_leaf(
+        &self,
+        old: &Leaf<V>,
+        target: &Target<'_, '_, V>,
+        edit: &mut Edit<'_>,
+        effect: &mut impl FnMut(&[u8], Option<&V>, bool),
+    ) {
+        let now = target.changes;
+        if old.has_room(now.len()) {
+            return old.append(now, edit.seq, effect);
+        }
+        let new = old.rewrite(now, edit.seq, edit.horizon, effect);
+        if new.len() > 0 && !new.is_large() && !new.is_sparse() {
+            return target.place().store(Arc::new(new));
+        }
+        // An earlier target may have replaced the pages above this one.
+        let path = self.path(now[0].key);
+        let ascending = old.len() > 0 && now[0].key > old.key(old.len() - 1);
+        self.store(&path, new, ascending, edit);
     }
 
     /// Takes the changes of the next few chunks.
@@ -344,12 +372,13 @@ impl<V: Clone + PartialEq> Tree<V> {
 impl<T> Fan<T> {
     /// A copy without the child at `i`, whose keys go to a neighbour.
     fn without(&self, i: usize) -> Fan<T> {
-        let mut out = FanBuilder::with_capacity(self.len() - 1);
-        for (at, child) in self.children.iter().enumerate().filter(|&(at, _)| at != i) {
+        let mut out = FanBuilder::like(self, self.len() - 1);
+        match i {
             // The first child stands for everything below the second, whatever its low is.
-            let low = if out.children.is_empty() { self.lows.get(0) } else { self.lows.get(at) };
-            out.push(low, Arc::clone(child));
+            0 => out.push(self.lows.get(0), Arc::clone(&self.children[1])),
+            _ => out.extend(self, 0..i),
         }
+        out.extend(self, i.max(1) + 1..self.len());
         out.finish()
     }
 }
@@ -373,7 +402,7 @@ fn take_below<'a, I>(
     items.split_off(..count).unwrap_or_default()
 }
 
-/// Divides the changes of one chunk among its leaves, and prefetches the places of those.
+/// Divides the changes of one chunk among its leaves.
 fn locate_in<'c, 'k, V>(
     page: &Arc<Fan<Place<V>>>,
     mut rest: &'c [Change<'k, V>],
@@ -383,7 +412,6 @@ fn locate_in<'c, 'k, V>(
     let mut next = None;
     while let Some(first) = rest.first() {
         let leaf = next.unwrap_or_else(|| page.find(first.key));
-        prefetch(page.child(leaf));
         // Scattered keys have a leaf each. The page's table tells that without a read of its keys.
         next = rest.get(1).map(|second| page.find(second.key));
         let changes = match next.take_if(|it| *it == leaf) {
@@ -427,7 +455,7 @@ impl<V> Path<V> {
         V: Clone,
     {
         if let [first, second, third, ..] = &self.page.children[self.leaf + 1..] {
-            first.load().prefetch_parts();
+            first.load().prefetch_table();
             first.load().prefetch_versions();
             prefetch::<Leaf<V>>(&second.load());
             prefetch::<Place<V>>(third);

@@ -15,12 +15,12 @@
 //! Entries ascend by key, and of one key descend by sequence number. Bytes that say anything else
 //! are an error, never a panic.
 
-use crate::shared_len;
 use std::cmp::Ordering;
 
 use bytes::Bytes;
 
 use super::varint;
+use crate::shared_len;
 
 /// Entries from one restart to the next.
 const INTERVAL: usize = 16;

@@ -59,8 +59,7 @@ impl Shared {
                     if !self.is_put_needed(segment, u64::from(offset), seq, &record, horizon) {
                         continue;
                     }
-                    let location =
-                        Location { segment: segment.id, offset, value_len: item.value_len };
+                    let location = Location::new(segment.id, offset, item.value_len);
                     value = read_value(segment, location, seq, key, false)?;
                     record.value = &value;
                 } else if !self.keeps_removal(inputs, output, seq) {
