@@ -1,6 +1,9 @@
 //! How the keys of the raw API lie in the one key space of engines and regions.
 
+use std::ops::Deref;
+
 use bytes::{BufMut, Bytes, BytesMut};
+use smallvec::SmallVec;
 
 use crate::peer::Region;
 
@@ -22,6 +25,15 @@ pub fn encode_key(user_key: &[u8]) -> Bytes {
     key.put_u8(RAW);
     key.put_slice(user_key);
     key.freeze()
+}
+
+/// Encodes the concatenated parts like [`encode_key`], but keeps a short key on the stack.
+#[inline]
+#[must_use]
+pub fn lookup_key<const N: usize>(parts: [&[u8]; N]) -> impl Deref<Target = [u8]> + use<N> {
+    let mut key = SmallVec::<[u8; 128]>::from_slice(&[RAW]);
+    parts.into_iter().for_each(|part| key.extend_from_slice(part));
+    key
 }
 
 /// Whether an engine's key is one of the raw API.

@@ -1,7 +1,6 @@
-//! Short subkeys and values that share allocations: [`joined`].
+//! Headers and bounds of spans that share allocations: [`joined`].
 //!
-//! A write of one member builds about ten of them, which live until its batch is formed. As vectors, each would take one
-//! allocation, and another when it is first cloned.
+//! As vectors, each would take one allocation, and another when it is first cloned.
 
 use std::cell::RefCell;
 

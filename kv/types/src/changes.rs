@@ -1,15 +1,18 @@
 //! What commands write: [`Changes`], and a view that has them on top: [`Layered`].
 
+mod element_writes;
+
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::ops::{Bound, RangeBounds};
+use std::slice;
 
 use bytes::Bytes;
-use engine::Direction;
+use engine::{Direction, Peek};
 use proto::outcome::Time;
 
-use crate::layout::{Key, generation};
+use crate::layout::{Header, Key, generation};
 use crate::view::{Element, Span, Stored, Unavailable, View};
+pub use element_writes::ElementWrites;
 
 /// Changes of keys. Whoever applies them also removes the elements of a collection whose key gets another value.
 #[derive(Clone, Debug, Default)]
@@ -28,16 +31,24 @@ pub struct Patch {
     /// The generation of the elements.
     pub generation: u64,
     /// New values by subkey; `None` removes an element.
-    pub elements: BTreeMap<Bytes, Option<Bytes>>,
+    pub elements: ElementWrites,
     has_value: bool,
+    /// A header and its expiry, which replace `value` when the patch leaves its [`Changes`]. Until then it needs no decoding.
+    header: Option<(Header, Option<Time>)>,
     /// By the direction and the first bound of a span, a subkey up to which `elements` hides all that the view below has.
     /// Without it, each pop of a pipeline would read the elements of all earlier ones.
     hidden: RefCell<BTreeMap<(bool, Bytes), Bytes>>,
 }
 
 impl Patch {
+    /// Returns the new value in its encoding.
+    fn stored(&self) -> Option<Stored> {
+        let header = self.header.map(|(header, expiry)| Stored::new(header.encode(), expiry));
+        header.or_else(|| self.value.clone())
+    }
+
     fn clear_elements(&mut self) {
-        self.elements.clear();
+        self.elements = ElementWrites::default();
         self.hidden.get_mut().clear();
     }
 }
@@ -61,16 +72,33 @@ impl Changes {
         if value.as_ref().and_then(|it| generation(&it.data)) != Some(patch.generation) {
             patch.clear_elements();
         }
-        (patch.value, patch.has_value) = (value, true);
+        (patch.value, patch.header, patch.has_value) = (value, None, true);
+    }
+
+    /// Sets a key to the header of a collection.
+    pub(crate) fn set_header(&mut self, key: &Key, header: Header, expiry: Option<Time>) {
+        self.edit(key, header.generation, |patch| {
+            (patch.header, patch.has_value) = (Some((header, expiry)), true);
+        });
+    }
+
+    /// Returns the header and the expiry of a key whose last change was [`Changes::set_header`].
+    pub(crate) fn header(&self, key: &Key) -> Option<&(Header, Option<Time>)> {
+        self.patches.get(key)?.header.as_ref()
     }
 
     pub(crate) fn set_element(
         &mut self,
         key: &Key,
         generation: u64,
-        subkey: Bytes,
+        subkey: &[u8],
         value: Option<Bytes>,
     ) {
+        self.edit(key, generation, |patch| patch.elements.insert(subkey, value));
+    }
+
+    /// Changes the patch of a collection, after dropping the elements of any other generation.
+    fn edit(&mut self, key: &Key, generation: u64, change: impl FnOnce(&mut Patch)) {
         self.revision += 1;
         let patch = match self.patches.get_mut(key) {
             Some(patch) => patch,
@@ -80,15 +108,15 @@ impl Changes {
             patch.generation = generation;
             patch.clear_elements();
         }
-        patch.elements.insert(subkey, value);
+        change(patch);
     }
 
     /// Adds later changes.
     pub fn extend(&mut self, later: Changes) {
         for (key, patch) in later.into_patches() {
-            for (subkey, value) in patch.elements {
-                self.set_element(&key, patch.generation, subkey, value);
-            }
+            patch
+                .elements
+                .drain(|subkey, value| self.set_element(&key, patch.generation, subkey, value));
             self.set(key, patch.value);
         }
     }
@@ -96,15 +124,13 @@ impl Changes {
     /// Returns the size of the keys and values in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let elements = self.patches.values().flat_map(|patch| &patch.elements);
+        let elements = self.patches.values().flat_map(|patch| patch.elements.iter());
         let values = self
             .patches
             .iter()
-            .map(|(key, it)| key.1.len() + it.value.as_ref().map_or(0, |it| it.data.len()));
+            .map(|(key, it)| key.1.len() + it.stored().map_or(0, |it| it.data.len()));
         values
-            .chain(
-                elements.map(|(subkey, value)| subkey.len() + value.as_ref().map_or(0, Bytes::len)),
-            )
+            .chain(elements.map(|(subkey, value)| subkey.len() + value.map_or(0, Bytes::len)))
             .sum()
     }
 
@@ -118,7 +144,7 @@ impl Changes {
         self.patches
             .into_iter()
             .filter(|(_, patch)| patch.has_value)
-            .map(|(key, patch)| (key, *patch))
+            .map(|(key, patch)| (key, Patch { value: patch.stored(), header: None, ..*patch }))
     }
 
     /// Returns a view with these changes on top of another, which must have the same contents at each call.
@@ -146,7 +172,7 @@ impl View for Layered<'_> {
 
     fn value(&self, key: &Key) -> Result<Option<Stored>, Unavailable> {
         match self.changes.patches.get(key).filter(|it| it.has_value) {
-            Some(patch) => Ok(patch.value.clone()),
+            Some(patch) => Ok(patch.stored()),
             None => self.below.value(key),
         }
     }
@@ -163,35 +189,41 @@ impl View for Layered<'_> {
         }
     }
 
+    fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
+        let patch = self.patch(key, generation);
+        for (subkey, found) in subkeys.iter().zip(found) {
+            match patch.and_then(|it| it.elements.get(subkey)) {
+                Some(value) => *found = Peek::of(value.as_deref()),
+                None => self.below.peek(key, generation, &[subkey], slice::from_mut(found)),
+            }
+        }
+    }
+
     fn elements(
         &self,
         key: &Key,
         generation: u64,
         span: &Span,
     ) -> Result<Vec<Element>, Unavailable> {
-        let bounds = (Bound::Included(&span.start[..]), Bound::Excluded(&span.end[..]));
         let patch = self.patch(key, generation).filter(|_| !span.is_empty());
         let is_forward = span.direction == Direction::Forward;
-        let nearest = patch.and_then(|patch| {
-            let mut own = patch.elements.range::<[u8], _>(bounds);
-            if is_forward { own.next() } else { own.next_back() }
-        });
+        let nearest = patch.and_then(|patch| patch.elements.within(span).next());
         let Some((Patch { elements: written, hidden, .. }, nearest)) = patch.zip(nearest) else {
             return self.below.elements(key, generation, span);
         };
         if let (1, (own, Some(value))) = (span.limit, nearest) {
             let below = self.below.elements(key, generation, span)?;
-            let is_nearer = |(it, _): &Element| if is_forward { it < own } else { it > own };
+            let is_nearer = |(it, _): &Element| if is_forward { *it < own } else { *it > own };
             return Ok(if below.iter().any(is_nearer) {
                 below
             } else {
-                vec![(own.clone(), value.clone())]
+                vec![(Bytes::copy_from_slice(own), value.clone())]
             });
         }
         let from = (is_forward, if is_forward { &span.start } else { &span.end }.clone());
         let (mut found, mut rest, mut is_hidden) = (Vec::new(), span.clone(), true);
         if let Some(subkey) =
-            hidden.borrow().get(&from).filter(|it| RangeBounds::<[u8]>::contains(&bounds, &it[..]))
+            hidden.borrow().get(&from).filter(|it| (&span.start..&span.end).contains(it))
         {
             let (own, left) = span.divided(subkey);
             found.extend(merged(Vec::new(), written, &own).take(span.limit));
@@ -200,7 +232,7 @@ impl View for Layered<'_> {
         while found.len() < span.limit && !rest.is_empty() {
             let page = self.below.elements(key, generation, &rest)?;
             if is_hidden {
-                let count = page.iter().take_while(|it| written.contains_key(&it.0)).count();
+                let count = page.iter().take_while(|it| written.get(&it.0).is_some()).count();
                 if let Some((subkey, _)) = page[..count].last() {
                     hidden.borrow_mut().insert(from.clone(), subkey.clone());
                 }
@@ -224,15 +256,14 @@ impl View for Layered<'_> {
 /// Returns the elements of a span, given all that the view below has there.
 fn merged<'a>(
     page: Vec<Element>,
-    written: &'a BTreeMap<Bytes, Option<Bytes>>,
+    written: &'a ElementWrites,
     span: &Span,
 ) -> impl Iterator<Item = Element> + 'a {
     let is_forward = span.direction == Direction::Forward;
-    let mut range = written.range(span.start.clone()..span.end.clone());
-    let own = std::iter::from_fn(move || if is_forward { range.next() } else { range.next_back() });
+    let alive = written.within(span).filter_map(|(subkey, value)| Some((subkey, value?)));
     let mut own =
-        own.filter_map(|(subkey, value)| Some((subkey.clone(), value.clone()?))).peekable();
-    let mut below = page.into_iter().filter(|(subkey, _)| !written.contains_key(subkey)).peekable();
+        alive.map(|(subkey, value)| (Bytes::copy_from_slice(subkey), value.clone())).peekable();
+    let mut below = page.into_iter().filter(|(subkey, _)| written.get(subkey).is_none()).peekable();
     std::iter::from_fn(move || match (own.peek(), below.peek()) {
         (Some(one), Some(other)) if (one.0 < other.0) != is_forward => below.next(),
         (None, _) => below.next(),

@@ -18,23 +18,32 @@ pub(crate) fn value_of(element: Bytes) -> Bytes {
     element.slice(NUMBER_BYTES.min(element.len())..)
 }
 
-/// Gives a field the value that `change` makes of its present one, if any. Returns whether the field is new.
+/// Sets a field, given the beginning of its present element, if any.
+fn put(
+    space: &mut Workspace<'_>,
+    hash: &mut Collection,
+    (subkey, before): (&[u8], Option<&[u8]>),
+    value: &[u8],
+) -> Result<()> {
+    let number = before.and_then(|it| it.first_chunk().copied());
+    let number = number.unwrap_or(hash.header.counter.to_be_bytes());
+    space.put(hash, subkey, [&number[..], value].concat().into())?;
+    hash.header.counter += u64::from(before.is_none());
+    hash.header.len += u64::from(before.is_none());
+    Ok(())
+}
+
+/// Sets a field to the result of `change`, which gets its present value, if any.
 fn update(
     space: &mut Workspace<'_>,
     hash: &mut Collection,
     field: &[u8],
     change: impl FnOnce(Option<Bytes>) -> Result<Bytes>,
-) -> Result<bool> {
+) -> Result<()> {
     let subkey = subkey(field);
     let before = space.get(hash, &subkey)?;
-    let number = before.as_ref().and_then(|it| it.first_chunk().copied());
-    let is_new = before.is_none();
-    let value = change(before.map(value_of))?;
-    let number = number.unwrap_or(hash.header.counter.to_be_bytes());
-    space.put(hash, subkey, [&number[..], &value].concat().into())?;
-    hash.header.counter += u64::from(is_new);
-    hash.header.len += u64::from(is_new);
-    Ok(is_new)
+    let value = change(before.clone().map(value_of))?;
+    put(space, hash, (&subkey, before.as_deref()), &value)
 }
 
 fn get(space: &Workspace<'_>, hash: Option<&Collection>, field: &[u8]) -> Result<Option<Bytes>> {
@@ -63,7 +72,9 @@ pub(crate) fn hset(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
     let before = hash.len();
     for pair in words[2..].chunks(2) {
-        update(space, &mut hash, &pair[0], |_| Ok(pair[1].clone()))?;
+        let subkey = subkey(&pair[0]);
+        let prefix = space.peek(&hash, &subkey)?;
+        put(space, &mut hash, (&subkey, prefix.as_deref()), &pair[1])?;
     }
     space.save(&hash);
     Ok((hash.len() - before).into())

@@ -38,6 +38,7 @@ mod sort;
 mod spec;
 mod stream;
 mod string;
+mod subkey;
 mod table;
 mod view;
 mod words;
@@ -45,7 +46,7 @@ mod workspace;
 mod zset;
 
 pub use call::{Call, Executed, Waiting};
-pub use changes::{Changes, Layered, Patch};
+pub use changes::{Changes, ElementWrites, Layered, Patch};
 pub use names::Names;
 pub use series::Series;
 pub use sort::has_pattern as sort_has_pattern;

@@ -4,19 +4,19 @@
 
 use bytes::Bytes;
 
-use crate::arena::joined;
 use crate::args::{self, Args, at_least, integer, part};
 use crate::layout::{Kind, LIST_PREFIX};
 use crate::members;
 use crate::reply::{INCOMPLETE, NO_KEY, Reply, Result, SYNTAX, refused, wrong_arity};
+use crate::subkey::{Subkey, subkey_of};
 use crate::view::Span;
 use crate::workspace::{Collection, Workspace};
 
 /// Number of elements that a search reads first. It doubles from page to page.
 const FIRST_PAGE: u64 = 16;
 
-fn subkey(list: &Collection, index: u64) -> Bytes {
-    joined([LIST_PREFIX, &(list.header.counter + index).to_be_bytes()])
+fn subkey(list: &Collection, index: u64) -> Subkey {
+    subkey_of([LIST_PREFIX, &(list.header.counter + index).to_be_bytes()])
 }
 
 /// Reads `len` elements from an index on.
@@ -24,7 +24,7 @@ fn read(space: &Workspace<'_>, list: &Collection, (start, len): (u64, u64)) -> R
     let values: Vec<Bytes> = match len {
         1 => space.get(list, &subkey(list, start))?.into_iter().collect(),
         _ => {
-            let span = Span::new(subkey(list, start), subkey(list, start + len));
+            let span = Span::new(subkey(list, start).to_vec(), subkey(list, start + len).to_vec());
             space.range(list, span)?.into_iter().map(|(_, value)| value).collect()
         }
     };

@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use proto::resp::parse_integer;
 
-use crate::arena::joined;
 use crate::args::{self, Args, check_picks, is};
 use crate::glob;
 use crate::layout::Kind;
 use crate::reply::{Reply, Result, SYNTAX, refused};
+use crate::subkey::{Subkey, subkey_of};
 use crate::view::{Element, Span};
 use crate::workspace::{Collection, Workspace, hash};
 
@@ -24,8 +24,8 @@ const WINDOW: usize = 32;
 
 const PREFIX_BYTES: usize = 5;
 
-pub(crate) fn subkey(member: &[u8]) -> Bytes {
-    joined([b"m", &hash(member).to_be_bytes()[..4], member])
+pub(crate) fn subkey(member: &[u8]) -> Subkey {
+    subkey_of([b"m", &hash(member).to_be_bytes()[..4], member])
 }
 
 pub(crate) fn from(position: u32) -> Span {
@@ -189,7 +189,7 @@ pub(crate) fn remove(
     let Some(mut of) = space.open(name, kind)? else { return Ok(0) };
     let mut removed = 0;
     for subkey in members.iter().map(|it| subkey(it)) {
-        if space.get(&of, &subkey)?.is_some() {
+        if space.peek(&of, &subkey)?.is_some() {
             space.delete(&of, subkey);
             of.shrink(1);
             removed += 1;

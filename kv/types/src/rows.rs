@@ -84,7 +84,7 @@ pub fn of_elements(
 ) -> std::result::Result<Vec<Row>, String> {
     let (key, mut changes) = (layout::key(0, &Bytes::new()), Changes::default());
     elements.into_iter().for_each(|(subkey, value)| {
-        changes.set_element(&key, header.generation, subkey, Some(value))
+        changes.set_element(&key, header.generation, &subkey, Some(value))
     });
     changes.set(key.clone(), Some(Stored::new(header.encode(), None)));
     let view = changes.over(&Nothing);

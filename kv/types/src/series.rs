@@ -3,6 +3,7 @@
 //! They share a workspace, so the header of their collection is read and written once, and so are the counts of a sorted
 //! set. The replies and the stored data are the same as if the calls had been executed one by one.
 
+mod peeked;
 mod read_ahead;
 
 use bytes::{Bytes, BytesMut};
@@ -45,12 +46,13 @@ impl Series {
         view: &dyn View,
         value_bytes_max: usize,
     ) -> Option<Series> {
-        let (calls, view) = (Vec::from_iter(calls), ReadAhead::new(view));
+        let calls = Vec::from_iter(calls);
+        let view = ReadAhead::new(view, &calls);
         let mut space = Workspace::new(&view, 0, 0, value_bytes_max);
         let (mut out, mut ends) = (BytesMut::new(), Vec::with_capacity(calls.len()));
         let runs = calls.chunk_by(|one, next| std::ptr::eq(one.spec, next.spec));
         for (call, following) in runs.flat_map(|run| run.iter().zip((0..run.len()).rev())) {
-            view.announce(call.spec.name, following);
+            view.announce(call, following);
             let revision = space.changes.revision();
             space.begin(call.database, call.seed);
             (call.spec.run)(&mut space, &call.words).ok()?.write(&mut out, call.version);

@@ -133,7 +133,7 @@ impl Options {
         };
         let removed = space.range(stream, span)?;
         stream.shrink(removed.len());
-        removed.iter().for_each(|(subkey, _)| space.delete(stream, subkey.clone()));
+        removed.iter().for_each(|(subkey, _)| space.delete(stream, subkey));
         if !removed.is_empty() {
             space.note("xtrim", stream);
         }

@@ -1,7 +1,7 @@
 //! What a command reads: [`View`].
 
 use bytes::Bytes;
-use engine::Direction;
+use engine::{Direction, Peek};
 use proto::outcome::Time;
 
 use crate::layout::Key;
@@ -27,6 +27,11 @@ pub trait View {
         generation: u64,
         subkey: &[u8],
     ) -> Result<Option<Bytes>, Unavailable>;
+
+    /// Looks elements up as [`engine::Engine::peek`] does. A prefix has eight bytes or more, unless its value is shorter.
+    fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
+        let _ = (key, generation, subkeys, found);
+    }
 
     /// Reads elements of a collection: fewer than the span's limit only if it has no more.
     ///

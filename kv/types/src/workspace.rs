@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
+use engine::{Peek, Prefix};
 use proto::outcome::{Failure, Time};
 
 use crate::args;
@@ -33,11 +34,16 @@ pub(crate) struct Workspace<'a> {
     pub(crate) blocks: Option<(Option<Duration>, Vec<Bytes>)>,
     /// The events that do not follow from the name of the command; `None` if nobody asks for events.
     pub(crate) noted: Option<Vec<(Bytes, Key)>>,
-    /// A sorted set, with the nodes of its counts that have changed and are not yet in `changes`.
-    pub(crate) unsaved: Option<(Collection, BTreeMap<u32, Vec<u8>>)>,
+    pub(crate) unsaved: Option<Box<Unsaved>>,
     value_bytes_max: usize,
     random: u64,
     read_bytes: Cell<usize>,
+}
+
+/// A sorted set, with the nodes of its counts that have changed and are not yet among the changes.
+pub(crate) struct Unsaved {
+    pub(crate) set: Collection,
+    pub(crate) nodes: BTreeMap<u32, Vec<u8>>,
 }
 
 /// An open collection. Its changes count once it is [saved](Workspace::save).
@@ -125,6 +131,9 @@ impl<'a> Workspace<'a> {
 
     /// Opens the collection of a key, of any type.
     pub(crate) fn open_any(&self, key: Key) -> Result<Option<Collection>> {
+        if let Some(&(header, expiry)) = self.changes.header(&key) {
+            return Ok(Some(Collection { key, header, expiry }));
+        }
         let Some(Stored { data, expiry }) = self.value(&key)? else { return Ok(None) };
         let header = Header::decode(&data).ok_or(WRONG_TYPE)?;
         Ok(Some(Collection { key, header, expiry }))
@@ -165,10 +174,11 @@ impl<'a> Workspace<'a> {
     /// Writes the header of a collection that has changed. Only a stream exists while it is empty.
     pub(crate) fn save(&mut self, collection: &Collection) {
         let header = Header { stamp: self.random(), ..collection.header };
-        let exists = header.len > 0 || header.kind == Kind::Stream;
-        let value = exists.then(|| Stored::new(header.encode(), collection.expiry));
-        self.changes.set(collection.key.clone(), value);
-        self.unsaved.take_if(|(set, _)| !exists && set.is(collection));
+        if header.len > 0 || header.kind == Kind::Stream {
+            return self.changes.set_header(&collection.key, header, collection.expiry);
+        }
+        self.changes.set(collection.key.clone(), None);
+        self.unsaved.take_if(|it| it.set.is(collection));
     }
 
     /// Saves a new collection in place of any value. An empty one only removes that value.
@@ -183,6 +193,19 @@ impl<'a> Workspace<'a> {
     pub(crate) fn get(&self, of: &Collection, subkey: &[u8]) -> Result<Option<Bytes>> {
         let value = self.changes.over(self.below).element(&of.key, of.header.generation, subkey)?;
         self.charge(value.as_ref().map_or(0, Bytes::len)).map(|()| value)
+    }
+
+    /// Returns the prefix of an element's value. Use no more than eight bytes: the rest depends on the replica.
+    pub(crate) fn peek(&self, of: &Collection, subkey: &[u8]) -> Result<Option<Prefix>> {
+        let (view, generation) = (self.changes.over(self.below), of.header.generation);
+        let mut found = [Peek::Unknown];
+        view.peek(&of.key, generation, &[subkey], &mut found);
+        self.charge(0)?;
+        Ok(match found {
+            [Peek::Absent] => None,
+            [Peek::Present(prefix)] => Some(prefix),
+            _ => self.below.element(&of.key, generation, subkey)?.map(|it| Prefix::of(&it)),
+        })
     }
 
     pub(crate) fn range(&self, of: &Collection, span: Span) -> Result<Vec<Element>> {
@@ -216,7 +239,13 @@ impl<'a> Workspace<'a> {
         Ok(self.changes.over(self.below).elements(&of.key, of.header.generation, span)?)
     }
 
-    pub(crate) fn put(&mut self, of: &Collection, subkey: Bytes, value: Bytes) -> Result<()> {
+    pub(crate) fn put(
+        &mut self,
+        of: &Collection,
+        subkey: impl AsRef<[u8]>,
+        value: Bytes,
+    ) -> Result<()> {
+        let subkey = subkey.as_ref();
         let bytes = of.key.1.len() + SEPARATOR.len() + 8 + subkey.len();
         if bytes > ELEMENT_KEY_BYTES_MAX {
             let limit = ELEMENT_KEY_BYTES_MAX;
@@ -231,12 +260,12 @@ impl<'a> Workspace<'a> {
     }
 
     /// Writes an element to which the limits of users' data do not apply.
-    pub(crate) fn put_unchecked(&mut self, of: &Collection, subkey: Bytes, value: Bytes) {
+    pub(crate) fn put_unchecked(&mut self, of: &Collection, subkey: &[u8], value: Bytes) {
         self.changes.set_element(&of.key, of.header.generation, subkey, Some(value));
     }
 
-    pub(crate) fn delete(&mut self, of: &Collection, subkey: Bytes) {
-        self.changes.set_element(&of.key, of.header.generation, subkey, None);
+    pub(crate) fn delete(&mut self, of: &Collection, subkey: impl AsRef<[u8]>) {
+        self.changes.set_element(&of.key, of.header.generation, subkey.as_ref(), None);
     }
 
     /// Records a keyspace event.

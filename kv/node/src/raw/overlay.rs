@@ -1,19 +1,19 @@
 //! State of the engine after the writes of a group: [`Overlay`].
 
 mod hidden;
-mod order;
 
 use std::cell::{OnceCell, Ref, RefCell};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Batch, Cf, Direction, Engine, Entries, Pairs, Range, Sizes, View, Write};
+use engine::{
+    Batch, Cf, Direction, Engine, Entries, KeyOrder, Pairs, Peek, Range, Sizes, View, Write,
+};
 use smallvec::SmallVec;
 
 use super::format::encode_range;
 use super::read::{Source, count_keys};
 use hidden::Hidden;
-use order::Order;
 
 /// Batch of a group, and reads that see its writes.
 ///
@@ -33,8 +33,8 @@ pub(crate) struct Overlay<'a> {
 struct Index {
     /// Number of writes of the batch that are indexed.
     len: usize,
-    /// By [`Cf::index`].
-    keys: [Order; Cf::ALL.len()],
+    /// The position of each key's last write, by [`Cf::index`].
+    keys: [KeyOrder; Cf::ALL.len()],
     /// Removed ranges in order, each with its position in the batch.
     ranges: Vec<(usize, Cf, Range)>,
     /// The writes as of the last [`Overlaid`], which cannot borrow them.
@@ -57,6 +57,19 @@ impl Source for Overlay<'_> {
         match self.index().get(self.batch.writes(), cf, key) {
             Some(written) => Ok(written.cloned()),
             None => self.engine.get(cf, key),
+        }
+    }
+
+    fn peek(&self, cf: Cf, keys: &[&[u8]], found: &mut [Peek]) {
+        self.engine.peek(cf, keys, found);
+        if self.batch.is_empty() {
+            return;
+        }
+        let index = self.index();
+        for (key, found) in keys.iter().zip(found) {
+            if let Some(written) = index.get(self.batch.writes(), cf, key) {
+                *found = Peek::of(written.map(|it| &it[..]));
+            }
         }
     }
 
@@ -249,8 +262,8 @@ impl Index {
     fn catch_up(&mut self, writes: &[Write]) {
         for (position, write) in writes.iter().enumerate().skip(self.len) {
             match write {
-                Write::Put { cf, .. } | Write::Delete { cf, .. } => {
-                    self.keys[cf.index()].insert(writes, position);
+                Write::Put { cf, key, .. } | Write::Delete { cf, key } => {
+                    *self.keys[cf.index()].entry(writes, key, position) = position;
                 }
                 Write::DeleteRange { cf, range } => {
                     self.ranges.push((position, *cf, range.clone()));

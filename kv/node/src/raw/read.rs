@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, Direction, Engine, Lookup, NoWait, Range, View};
+use engine::{Cf, Direction, Engine, Lookup, NoWait, Peek, Range, View};
+use proto::keys::lookup_key;
 use proto::outcome::{Failure, Response, Time, Ttl};
 use proto::txn::{KeyError, Read as TxnRead, Response as TxnResponse, Timestamp};
-use smallvec::SmallVec;
 
 use super::command::Read;
 use super::error::{Error, Result};
@@ -29,6 +29,11 @@ pub(crate) trait Source {
     fn get_nowait(&self, cf: Cf, key: &[u8]) -> engine::Result<Lookup> {
         let _ = (cf, key);
         Ok(Lookup::MayBlock)
+    }
+
+    /// Looks engine keys up as [`Engine::peek`] does.
+    fn peek(&self, cf: Cf, keys: &[&[u8]], found: &mut [Peek]) {
+        let _ = (cf, keys, found);
     }
 
     /// Returns the first pair of a range, as [`View::first`] does.
@@ -107,7 +112,7 @@ pub(crate) fn run_nowait<S: Source + ?Sized>(
         | Read::Walk(_)
         | Read::Txn(_) => return None,
     };
-    let value = match lookup_key(key).and_then(|key| Ok(source.get_nowait(cf, &key)?)) {
+    let value = match check_key(key).and_then(|()| Ok(source.get_nowait(cf, &lookup_key([key]))?)) {
         Ok(Lookup::MayBlock) => return None,
         Ok(Lookup::Ready(stored)) => decode_alive(stored, now),
         // The read that may wait for the disk decides what follows.
@@ -249,14 +254,6 @@ pub(crate) fn decode_alive(stored: Option<Bytes>, now: Time) -> Result<Option<Va
 /// Encodes a user's key after checking its length.
 pub(crate) fn key_of(user_key: &[u8]) -> Result<Bytes> {
     check_key(user_key).map(|()| encode_key(user_key))
-}
-
-/// Encodes a key like [`key_of`], but keeps a short key on the stack.
-fn lookup_key(user_key: &[u8]) -> Result<SmallVec<[u8; 64]>> {
-    check_key(user_key)?;
-    let mut key = SmallVec::from_slice(&[proto::keys::RAW]);
-    key.extend_from_slice(user_key);
-    Ok(key)
 }
 
 fn check_key(user_key: &[u8]) -> Result<()> {

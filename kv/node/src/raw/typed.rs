@@ -5,12 +5,13 @@ pub(crate) mod step;
 
 use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
+use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
-use engine::{NoWait, View};
+use engine::{NoWait, Peek, Prefix, View};
+use proto::keys::lookup_key;
 use proto::outcome::{Failure, Response, Time};
-use smallvec::SmallVec;
 use types::events::{self, Event};
 use types::layout::{self, ELEMENTS, Key, element_key, generation};
 use types::{
@@ -19,10 +20,15 @@ use types::{
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
-use super::format::{KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_key, encode_value, into_value};
+use super::format::{
+    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, decode_prefix, encode_value, into_value,
+};
 use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
 use step::{Typed, digest_of};
+
+/// Maximum number of elements whose keys are built at once for a lookup. A key may take 64 KiB.
+const PEEKED_MAX: usize = 128;
 
 /// The result of a [`Call`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -107,17 +113,6 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
         })
     }
 
-    /// Returns the engine's key of an element, for a lookup.
-    fn element_key(&self, key: &Key, generation: u64, subkey: &[u8]) -> SmallVec<[u8; 128]> {
-        let mut element = match self.first.get().filter(|it| it.0 == *key) {
-            Some((_, engine_key, _)) => SmallVec::from_slice(engine_key),
-            None => SmallVec::from_slice(&encode_key(&key.1)),
-        };
-        element.extend_from_slice(&layout::infix(generation));
-        element.extend_from_slice(subkey);
-        element
-    }
-
     fn noted<T>(&self, result: Result<T>) -> std::result::Result<T, Unavailable> {
         result.map_err(|error| {
             self.error.replace(Some(error));
@@ -175,7 +170,7 @@ impl<'a, S: Source + ?Sized> Collections<'a, S> {
 
     /// Reads a span whose limit is 1. Returns `None` if its first key is a held element that is absent.
     fn seek(&self, key: &Key, generation: u64, span: &Span) -> Result<Option<Vec<Element>>> {
-        let bound = |subkey| self.element_key(key, generation, subkey);
+        let bound = |subkey| lookup_element(key, generation, subkey);
         let (start, end) = (bound(&span.start), bound(&span.end));
         let Some((mut key, value)) =
             self.source.first(ELEMENTS, &start[..]..&end, span.direction)?
@@ -207,13 +202,37 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         generation: u64,
         subkey: &[u8],
     ) -> std::result::Result<Option<Bytes>, Unavailable> {
-        let key = self.element_key(key, generation, subkey);
+        let key = lookup_element(key, generation, subkey);
         // The engine's key has one more byte.
         if key.len() > KEY_BYTES_MAX + 1 {
             return Ok(None);
         }
         let stored = self.source.get(ELEMENTS, &key).map_err(Error::from);
         Ok(self.noted(stored.and_then(|it| decode_alive(it, self.now)))?.map(|it| it.data))
+    }
+
+    fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
+        if let [subkey] = subkeys {
+            self.source.peek(ELEMENTS, &[&lookup_element(key, generation, subkey)], found);
+        } else {
+            let prefix = lookup_element(key, generation, b"");
+            for (subkeys, found) in subkeys.chunks(PEEKED_MAX).zip(found.chunks_mut(PEEKED_MAX)) {
+                let mut rest = &joined_keys(&prefix, subkeys.iter().copied())[..];
+                let keys = subkeys
+                    .iter()
+                    .map(|it| rest.split_off(..prefix.len() + it.len()).unwrap_or_default());
+                self.source.peek(ELEMENTS, &Vec::from_iter(keys), found);
+            }
+        }
+        for peek in found {
+            if let Peek::Present(prefix) = peek {
+                *peek = match decode_prefix(prefix) {
+                    Some((None, data)) => Peek::Present(Prefix::of(data)),
+                    // An element that is held may be an absent one.
+                    _ => Peek::Unknown,
+                };
+            }
+        }
     }
 
     fn elements(
@@ -230,10 +249,15 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         {
             return Ok(found);
         }
-        let prefix = self.element_key(key, generation, b"");
+        let prefix = lookup_element(key, generation, b"");
         let found = self.source.with_view(|view| scan::scan(view, &prefix, span, self.now));
         self.noted(found.unwrap_or_else(|error| Err(error.into())))
     }
+}
+
+/// Returns the engine's key of an element, for a lookup.
+fn lookup_element(key: &Key, generation: u64, subkey: &[u8]) -> impl Deref<Target = [u8]> + use<> {
+    lookup_key([&key.1, &layout::infix(generation), subkey])
 }
 
 /// Executes a step that only reads.
@@ -293,18 +317,8 @@ impl Writer<'_> {
                 self.drop_elements(&key, old)?;
             }
             let prefix = element_key(&engine_key, patch.generation, b"");
-            let mut keys = joined_keys(&prefix, patch.elements.keys());
-            for (subkey, value) in patch.elements {
-                let element = keys.split_to(prefix.len() + subkey.len());
-                self.bytes += element.len() + value.as_ref().map_or(0, Bytes::len);
-                match value {
-                    Some(value) => {
-                        self.overlay.batch.put(ELEMENTS, element, encode_value(&value, None))
-                    }
-                    None => self.overlay.batch.delete(ELEMENTS, element),
-                };
-                self.may_expire[ELEMENTS.index()] = true;
-            }
+            self.overlay.batch.reserve(1 + patch.elements.len());
+            // With the header first, the writes are sorted as the engine needs them.
             match (patch.value, &before) {
                 (Some(Stored { data, expiry, .. }), _) => {
                     self.replace(
@@ -318,13 +332,25 @@ impl Writer<'_> {
                 (None, Some(before)) => self.remove(cf, engine_key, before),
                 (None, None) => {}
             }
+            let mut keys = joined_keys(&prefix, patch.elements.iter().map(|it| it.0));
+            for (subkey, value) in patch.elements.iter() {
+                let element = keys.split_to(prefix.len() + subkey.len());
+                self.bytes += element.len() + value.map_or(0, Bytes::len);
+                match value {
+                    Some(value) => {
+                        self.overlay.batch.put(ELEMENTS, element, encode_value(value, None))
+                    }
+                    None => self.overlay.batch.delete(ELEMENTS, element),
+                };
+                self.may_expire[ELEMENTS.index()] = true;
+            }
         }
         Ok(())
     }
 }
 
 /// Writes each subkey after the prefix, all into one buffer.
-fn joined_keys<'a>(prefix: &[u8], subkeys: impl Iterator<Item = &'a Bytes> + Clone) -> Bytes {
+fn joined_keys<'a>(prefix: &[u8], subkeys: impl Iterator<Item = &'a [u8]> + Clone) -> Bytes {
     let mut keys = Vec::with_capacity(subkeys.clone().map(|it| prefix.len() + it.len()).sum());
     for subkey in subkeys {
         keys.extend_from_slice(prefix);

@@ -1,11 +1,13 @@
-//! The elements that a series of pops takes from a list, read with one scan: [`ReadAhead`].
+//! The view of a series, which reads elements before the calls ask for them: [`ReadAhead`].
 
 use std::cell::{Cell, RefCell};
 
 use bytes::Bytes;
-use engine::Direction;
+use engine::{Direction, Peek};
 use proto::outcome::Time;
 
+use super::peeked::Peeked;
+use crate::call::Call;
 use crate::layout::Key;
 use crate::view::{Element, Span, Stored, Unavailable, View, after};
 
@@ -15,9 +17,10 @@ const POPS_MIN: usize = 16;
 /// Maximum bytes of a scan, if all elements are as large as the one before it.
 const SCAN_BYTES_MAX: usize = 256 << 10;
 
-/// A view of one key that answers a lookup, and then fetches the elements that the next pops will look up.
+/// A view of one key. Members are looked up together, and the first of many pops fetches the elements of the others with one scan.
 pub(super) struct ReadAhead<'a> {
     below: &'a dyn View,
+    members: Peeked,
     /// The direction and the number of the pops that follow the running call.
     pops: Cell<Option<(Direction, usize)>>,
     /// The fetched elements with their generation. The next one to be popped comes first.
@@ -25,13 +28,15 @@ pub(super) struct ReadAhead<'a> {
 }
 
 impl<'a> ReadAhead<'a> {
-    pub(super) fn new(below: &'a dyn View) -> ReadAhead<'a> {
-        ReadAhead { below, pops: Cell::new(None), fetched: RefCell::default() }
+    pub(super) fn new(below: &'a dyn View, calls: &[&Call]) -> ReadAhead<'a> {
+        let members = Peeked::new(below, calls).unwrap_or_default();
+        ReadAhead { below, members, pops: Cell::new(None), fetched: RefCell::default() }
     }
 
-    /// Announces a call of `command`, after which `count` more of it follow.
-    pub(super) fn announce(&self, command: &str, count: usize) {
-        self.pops.set(match command {
+    /// Announces a call, after which `count` more of the same command follow.
+    pub(super) fn announce(&self, call: &Call, count: usize) {
+        self.members.begin(call);
+        self.pops.set(match call.spec.name {
             "lpop" => Some((Direction::Forward, count)),
             "rpop" => Some((Direction::Backward, count)),
             _ => None,
@@ -77,6 +82,13 @@ impl View for ReadAhead<'_> {
         let found = span.map(|it| self.below.elements(key, generation, &it)).transpose()?;
         (*of, *fetched) = (generation, found.unwrap_or_default().into_iter());
         Ok(value)
+    }
+
+    fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
+        match subkeys {
+            [subkey] if let Some(peek) = self.members.take(generation, subkey) => found[0] = peek,
+            _ => self.below.peek(key, generation, subkeys, found),
+        }
     }
 
     fn elements(

@@ -11,6 +11,7 @@ use crate::arena::joined;
 use crate::layout::Kind;
 use crate::members::subkey;
 use crate::reply::{Reply, Result};
+use crate::subkey::{Subkey, subkey_of};
 use crate::view::{Element, Span};
 use crate::workspace::{Collection, Workspace};
 
@@ -43,7 +44,7 @@ pub(super) fn score_of(
     set: &Collection,
     member: &[u8],
 ) -> Result<Option<f64>> {
-    Ok(space.get(set, &subkey(member))?.map(|it| decode_score(&it)))
+    Ok(space.peek(set, &subkey(member))?.map(|it| decode_score(&it)))
 }
 
 pub(super) fn whole() -> Span {
@@ -57,8 +58,8 @@ pub(super) fn read(space: &Workspace<'_>, set: &Collection, span: Span) -> Resul
 }
 
 /// Returns the subkey of a member's place in the order.
-fn place(score: f64, member: &[u8]) -> Bytes {
-    joined([ORDER_PREFIX, &encode_score(score), member])
+fn place(score: f64, member: &[u8]) -> Subkey {
+    subkey_of([ORDER_PREFIX, &encode_score(score), member])
 }
 
 /// Adds a member or updates its score. `old` must be its current score, or `None` for a new member.
@@ -73,8 +74,8 @@ pub(super) fn put(
         unlink(space, set, member, old)?;
     }
     let place = place(score, member);
-    space.put(set, subkey(member), place.slice(1..9))?;
-    space.put(set, place.clone(), Bytes::new())?;
+    space.put(set, subkey(member), Bytes::copy_from_slice(&encode_score(score)))?;
+    space.put(set, &place, Bytes::new())?;
     set.header.len += 1;
     ranks::count(space, set, &place[1..], 1)
 }
@@ -97,7 +98,7 @@ fn unlink(
     score: f64,
 ) -> Result<()> {
     let place = place(score, member);
-    space.delete(set, place.clone());
+    space.delete(set, &place);
     set.shrink(1);
     ranks::count(space, set, &place[1..], -1)
 }

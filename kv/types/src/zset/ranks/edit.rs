@@ -12,7 +12,7 @@ use super::node::{self, Entry, Link, Node, ROOT};
 use super::{END, HAS_TREE, between};
 use crate::reply::{INCOMPLETE, Result};
 use crate::view::Span;
-use crate::workspace::{Collection, Workspace};
+use crate::workspace::{Collection, Unsaved, Workspace};
 
 /// Maximum number of members in a bucket, which a search for a rank steps over.
 const BUCKET_MAX: u64 = 256;
@@ -30,11 +30,14 @@ pub(in crate::zset) fn count(
     if set.header.counter == 0 && set.len() <= BUCKET_MAX {
         return Ok(());
     }
-    if space.unsaved.as_ref().is_some_and(|(other, _)| !other.is(set)) {
+    if space.unsaved.as_ref().is_some_and(|it| !it.set.is(set)) {
         update_ranks(space);
     }
-    let mut unsaved = space.unsaved.take().unwrap_or_else(|| (set.clone(), BTreeMap::new()));
-    let mut edit = Edit { space, set, nodes: &mut unsaved.1 };
+    let mut unsaved = space
+        .unsaved
+        .take()
+        .unwrap_or_else(|| Box::new(Unsaved { set: set.clone(), nodes: BTreeMap::new() }));
+    let mut edit = Edit { space, set, nodes: &mut unsaved.nodes };
     match edit.set.header.counter {
         HAS_TREE => edit.add(key, change)?,
         _ => edit.build()?,
@@ -45,9 +48,9 @@ pub(in crate::zset) fn count(
 
 /// Writes the changed nodes.
 pub(crate) fn update_ranks(space: &mut Workspace<'_>) {
-    let Some((set, nodes)) = space.unsaved.take() else { return };
+    let Some(Unsaved { set, nodes }) = space.unsaved.take().map(|it| *it) else { return };
     for (id, bytes) in nodes {
-        space.put_unchecked(&set, node::subkey(id), bytes.into());
+        space.put_unchecked(&set, &node::subkey(id), bytes.into());
     }
 }
 
@@ -144,7 +147,7 @@ impl Edit<'_, '_> {
         }
         if entries.len() < 2 {
             self.remove(ROOT);
-            self.space.delete(self.set, LAST_ID.into());
+            self.space.delete(self.set, LAST_ID);
             self.set.header.counter = 0;
             return Ok(());
         }
@@ -179,7 +182,7 @@ impl Edit<'_, '_> {
     fn next_id(&mut self) -> Result<u32> {
         let last = self.space.get(self.set, LAST_ID)?.and_then(|it| it.first_chunk().copied());
         let id = last.map_or(ROOT.id, u32::from_be_bytes).checked_add(1).ok_or(INCOMPLETE)?;
-        self.space.put_unchecked(self.set, LAST_ID.into(), id.to_be_bytes().to_vec().into());
+        self.space.put_unchecked(self.set, LAST_ID, id.to_be_bytes().to_vec().into());
         Ok(id)
     }
 }
