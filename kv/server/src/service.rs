@@ -41,6 +41,11 @@ pub(crate) trait Driver: Debug + Send + Sync {
     /// answered through the worker's channel; the others have been answered.
     fn submit(&self, round: Round) -> usize;
 
+    /// Returns the number of commands at which a worker submits part of a round, to be executed while it decodes the rest.
+    fn part_commands(&self) -> usize {
+        usize::MAX
+    }
+
     /// Passes the result of a read to the node.
     fn report(&self, result: ReadResult<Reply>);
 
@@ -59,9 +64,15 @@ pub(crate) trait Driver: Debug + Send + Sync {
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) requests: Vec<Request<Reply>>,
-    /// Whether the worker may wait for the disk without delaying others: it serves only writers, and
-    /// none of its earlier requests is in flight.
+    /// Whether the worker may wait for the disk without delaying others: it serves only writers.
     pub(crate) may_wait: bool,
+    /// Whether another thread must execute it: the worker has more input to decode, or earlier requests are in flight.
+    pub(crate) must_queue: bool,
+}
+
+/// Returns the number of commands of an operation.
+pub(crate) fn commands_of(op: &node::Op) -> usize {
+    if let node::Op::Commands(chunk) = op { chunk.commands.len() } else { 1 }
 }
 
 /// Access to the node, shared by all workers.

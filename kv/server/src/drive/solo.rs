@@ -6,8 +6,12 @@
 //! have them, in a burst: after a group of n chunks the thread waits until n have arrived, but no longer
 //! than a fraction of the recent duration of a sync. If fewer arrive, since fewer clients are left, the
 //! next group waits for fewer.
+//!
+//! Under many pipelines a worker hands its requests over even without a sync, so that executing them overlaps with decoding
+//! and answering others. The [`queue`] sizes the groups for that.
 
-use std::collections::VecDeque;
+mod queue;
+
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,12 +29,10 @@ use crate::halt::Halt;
 use crate::metrics::Metrics;
 use crate::pool::ThreadPool;
 use crate::service::{Answers, Driver, Reply, Round};
+use queue::{PART_COMMANDS, Queue};
 
 /// Interval between two sweeps of expired keys.
 const TICK: Duration = Duration::from_millis(100);
-
-/// Maximum number of requests in a group; the rest is left to the next one.
-const GROUP_MAX: usize = 4096;
 
 /// Maximum time to wait for a group to fill.
 const GATHER_MAX: Duration = Duration::from_micros(500);
@@ -58,6 +60,8 @@ pub(crate) struct SoloDrive {
     group_nanos: AtomicU64,
     /// The same without the [work](WORK) of its requests.
     wait_nanos: AtomicU64,
+    /// Whether the write thread can run beside a worker.
+    has_cores: bool,
     queue: Mutex<Queue>,
     changed: Condvar,
     /// Error of the last write; `None` if it succeeded.
@@ -69,16 +73,6 @@ struct Owned {
     node: Node<Reply>,
     /// Whether it panicked, so that it must not be called again.
     is_stopped: bool,
-}
-
-/// Rounds that wait for the write thread, bounded by the admission of requests.
-#[derive(Debug, Default)]
-struct Queue {
-    rounds: VecDeque<Vec<Request<Reply>>>,
-    requests: usize,
-    /// Number of requests at which the thread is woken.
-    wanted: usize,
-    is_stopping: bool,
 }
 
 /// Components of a driver.
@@ -112,6 +106,7 @@ impl SoloDrive {
             data_scrub: Arc::default(),
             group_nanos: AtomicU64::new(0),
             wait_nanos: AtomicU64::new(0),
+            has_cores: thread::available_parallelism().is_ok_and(|cores| cores.get() > 1),
             queue: Mutex::default(),
             changed: Condvar::new(),
             failure: Mutex::default(),
@@ -307,8 +302,9 @@ impl Driver for SoloDrive {
     /// delays nobody else. Otherwise queues it for the write thread, where it can share a sync.
     /// Returns the number of requests queued.
     fn submit(&self, round: Round) -> usize {
-        let Round { requests, may_wait } = round;
+        let Round { requests, may_wait, must_queue } = round;
         let here = match self.durability {
+            _ if must_queue => None,
             Durability::Always if !may_wait || self.wait_time() > QUICK => None,
             Durability::Always => self.owned.try_lock(),
             Durability::Interval | Durability::Never => Some(self.owned.lock()),
@@ -319,12 +315,15 @@ impl Driver for SoloDrive {
         }
         let count = requests.len();
         let mut queue = self.queue.lock();
-        queue.requests += count;
-        queue.rounds.push_back(requests);
-        if queue.requests >= queue.wanted {
+        queue.push(requests);
+        if queue.is_filled() {
             self.changed.notify_one();
         }
         count
+    }
+
+    fn part_commands(&self) -> usize {
+        if self.has_cores { PART_COMMANDS } else { usize::MAX }
     }
 
     fn report(&self, _: ReadResult<Reply>) {
@@ -332,7 +331,7 @@ impl Driver for SoloDrive {
     }
 
     fn queued(&self) -> usize {
-        self.queue.lock().requests
+        self.queue.lock().requests()
     }
 
     fn failure(&self) -> Option<String> {
@@ -373,14 +372,12 @@ impl Drop for WriteThread {
 /// State of the write thread.
 struct Loop<'a> {
     drive: &'a SoloDrive,
-    /// Number of requests in the previous group.
-    last: usize,
     next_tick: Instant,
 }
 
 impl Loop<'_> {
     fn new(drive: &SoloDrive) -> Loop<'_> {
-        Loop { drive, last: 0, next_tick: Instant::now() + TICK }
+        Loop { drive, next_tick: Instant::now() + TICK }
     }
 
     fn run(&mut self) {
@@ -417,25 +414,18 @@ impl Loop<'_> {
         Some(self.fill_group(queue))
     }
 
-    /// Waits a moment for as many requests as the last group had, and takes whole rounds from the queue.
-    fn fill_group(&mut self, mut queue: MutexGuard<'_, Queue>) -> Vec<Request<Reply>> {
-        queue.wanted = self.last;
+    /// Before a sync, waits a moment for as many requests as the last group had. Takes a group from the queue.
+    fn fill_group(&self, mut queue: MutexGuard<'_, Queue>) -> Vec<Request<Reply>> {
+        if self.drive.durability == Durability::Always {
+            queue.await_burst();
+        }
         let deadline = Instant::now() + (self.drive.group_time() / 2).min(GATHER_MAX);
-        while queue.requests < queue.wanted && !queue.is_stopping {
+        while !queue.is_filled() && !queue.is_stopping {
             if self.drive.changed.wait_until(&mut queue, deadline).timed_out() {
                 break;
             }
         }
-        queue.wanted = 1;
-        let mut group = Vec::new();
-        while group.len() < GROUP_MAX
-            && let Some(mut round) = queue.rounds.pop_front()
-        {
-            group.append(&mut round);
-        }
-        queue.requests -= group.len();
-        self.last = group.len();
-        group
+        queue.take_group()
     }
 
     /// Executes a group with `SoloDrive::run`, and sends the outcomes to the workers.

@@ -6,6 +6,8 @@
 //!
 //! Where a sync is quick, the hand-over costs as much as the sync. So a worker waits for the disk
 //! itself if that delays no other client: all its clients wait for the same sync.
+//!
+//! A long round, as of many pipelines, may be submitted [in parts](super::Driver::part_commands).
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,13 +15,13 @@ use std::sync::{Arc, OnceLock};
 use node::{
     Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request, RequestError, Response, Time,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use proto::admin;
 use proto::peer::{Epoch, RegionId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::reply::{Destination, Reply, TaggedReply, WorkerMessage};
-use super::{Round, Service};
+use super::{Round, Service, commands_of};
 
 /// A worker with at least this number of writes per read counts as serving writers.
 const READS_OF_WRITES: u64 = 16;
@@ -27,7 +29,7 @@ const READS_OF_WRITES: u64 = 16;
 /// Mailbox of one worker.
 pub(crate) struct Mailbox {
     service: Arc<Service>,
-    requests: Mutex<Vec<Request<Reply>>>,
+    gathered: Mutex<Gathered>,
     /// Notified when requests are queued.
     filled: Notify,
     back: mpsc::UnboundedSender<WorkerMessage>,
@@ -41,6 +43,13 @@ pub(crate) struct Mailbox {
     skips: AtomicU64,
 }
 
+/// The requests that are not submitted yet.
+#[derive(Default)]
+struct Gathered {
+    requests: Vec<Request<Reply>>,
+    commands: usize,
+}
+
 impl std::fmt::Debug for Mailbox {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Mailbox").finish_non_exhaustive()
@@ -52,7 +61,7 @@ impl Mailbox {
         let (back, arrivals) = mpsc::unbounded_channel();
         Mailbox {
             service,
-            requests: Mutex::default(),
+            gathered: Mutex::default(),
             filled: Notify::new(),
             back,
             arrivals: Mutex::new(Some(arrivals)),
@@ -153,13 +162,21 @@ impl Mailbox {
             return Ok(());
         }
         let deadline_ticks = self.service.deadline_ticks;
-        let request = Request { op, region, may_redirect, deadline_ticks, reply };
-        let mut requests = self.requests.lock();
-        requests.push(request);
-        if requests.len() == 1 {
+        self.gather(Request { op, region, may_redirect, deadline_ticks, reply });
+        Ok(())
+    }
+
+    /// Adds a request to the round. A part is submitted only when more follows, so a lone pipeline stays on its worker.
+    fn gather(&self, request: Request<Reply>) {
+        let mut gathered = self.gathered.lock();
+        if gathered.commands >= self.service.driver.part_commands() {
+            MutexGuard::unlocked(&mut gathered, || self.send(true));
+        }
+        gathered.commands += commands_of(&request.op);
+        gathered.requests.push(request);
+        if gathered.requests.len() == 1 {
             self.filled.notify_one();
         }
-        Ok(())
     }
 
     /// Executes a read on this thread, or on the pool if it may need the disk.
@@ -202,7 +219,7 @@ impl Mailbox {
             tokio::select! {
                 () = self.filled.notified() => {
                     before_round();
-                    self.send();
+                    self.send(false);
                 }
                 Some(back) = arrivals.recv() => match back {
                     WorkerMessage::Answers(answers) => {
@@ -219,20 +236,20 @@ impl Mailbox {
         }
     }
 
-    /// Submits the requests of a round.
-    fn send(&self) {
+    /// Submits the requests of a round, or of a part of it.
+    fn send(&self, is_part: bool) {
         // The next round is likely to be as large, and growing to that size copies all requests several times.
-        let mut waiting = self.requests.lock();
-        let next = Vec::with_capacity(waiting.len());
-        let requests = std::mem::replace(&mut *waiting, next);
-        drop(waiting);
+        let mut gathered = self.gathered.lock();
+        let next = Gathered { requests: Vec::with_capacity(gathered.requests.len()), commands: 0 };
+        let Gathered { requests, .. } = std::mem::replace(&mut *gathered, next);
+        drop(gathered);
         if requests.is_empty() {
             return;
         }
         let reads = self.reads.swap(0, Ordering::Relaxed);
-        let serves_writers = reads.saturating_mul(READS_OF_WRITES) <= requests.len() as u64;
-        let may_wait = serves_writers && self.handed_over.load(Ordering::Relaxed) == 0;
-        let handed_over = self.service.driver.submit(Round { requests, may_wait });
+        let may_wait = reads.saturating_mul(READS_OF_WRITES) <= requests.len() as u64;
+        let must_queue = is_part || self.handed_over.load(Ordering::Relaxed) > 0;
+        let handed_over = self.service.driver.submit(Round { requests, may_wait, must_queue });
         self.handed_over.fetch_add(handed_over, Ordering::Relaxed);
     }
 }

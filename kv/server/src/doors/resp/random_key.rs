@@ -52,7 +52,7 @@ async fn descend(session: &mut Session<'_>) -> Result<Vec<Bytes>, RequestError> 
         let Some(first) = page.first().filter(|_| page.len() == PAGE_KEYS) else { break };
         let last =
             keys(session, first, end.clone(), Direction::Backward).await?.pop().unwrap_or_default();
-        let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
+        let common = engine::shared_len(first, &last);
         // Keys may have been removed meanwhile.
         let Some(&highest) = last.get(common) else { break };
         let lowest = match first.get(common) {
