@@ -15,9 +15,11 @@ pub(super) struct Span {
     pub(super) end: u32,
 }
 
-/// The spans of a command: eight of them need no allocation, which is room for a `SET` with all
-/// its options.
-pub(super) type Spans = SmallVec<[Span; 8]>;
+/// Number of spans that need no allocation, which is room for a `SET` with all its options.
+pub(super) const INLINE_SPANS: usize = 8;
+
+/// The spans of a command.
+pub(super) type Spans = SmallVec<[Span; INLINE_SPANS]>;
 
 /// A command and its arguments: never empty, the name is argument 0.
 ///
@@ -33,6 +35,7 @@ pub struct Command {
 
 impl Command {
     /// Creates a command from `data` and the spans of its arguments.
+    #[inline]
     pub(super) fn new(data: Bytes, spans: Spans) -> Command {
         Command { data, spans }
     }

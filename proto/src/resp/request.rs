@@ -3,19 +3,30 @@
 //! Invariants: every byte of a line is examined once, bytes of a bulk string are skipped unseen;
 //! a command leaves the buffer whole or not at all; all positions count from the front of the
 //! buffer, which therefore must not be touched between calls but at its end.
+//!
+//! Most commands are short and arrive whole. One bounded attempt to [take such a command](short) precedes all that.
+
+mod short;
 
 use bytes::BytesMut;
 
-use super::command::{Command, Span, Spans};
+use super::command::{Command, INLINE_SPANS, Span, Spans};
 use super::line::LineScan;
 use super::number::parse_integer;
 use super::{Limits, ProtocolError, inline};
+use short::Short;
 
 /// Maximum number of words in a command before authentication, as in redis.
 const UNAUTHENTICATED_WORDS_MAX: usize = 10;
 
 /// Maximum bytes of a word before authentication, as in redis.
 const UNAUTHENTICATED_BULK_BYTES_MAX: usize = 16 << 10;
+
+const _: () = assert!(
+    INLINE_SPANS <= UNAUTHENTICATED_WORDS_MAX
+        && short::WORD_BYTES_MAX <= UNAUTHENTICATED_BULK_BYTES_MAX,
+    "any client may send a short command"
+);
 
 /// State of the decoder: the next part of the stream.
 #[derive(Clone, Debug)]
@@ -49,6 +60,8 @@ enum State {
 #[derive(Clone, Debug)]
 pub struct RequestDecoder {
     limits: Limits,
+    /// Whether every short command is within the limits.
+    allows_short: bool,
     is_authenticated: bool,
     state: State,
     /// Search for the end of the current line.
@@ -67,6 +80,7 @@ impl RequestDecoder {
         limits.total_bytes_max = limits.total_bytes_max.min(u32::MAX as usize);
         limits.line_bytes_max = limits.line_bytes_max.min(limits.total_bytes_max);
         RequestDecoder {
+            allows_short: short::is_allowed(&limits),
             limits,
             is_authenticated: true,
             state: State::Start,
@@ -96,7 +110,22 @@ impl RequestDecoder {
     ///
     /// # Errors
     /// The stream is lost: send the error's text and close the connection.
+    #[inline]
     pub fn decode(&mut self, buffer: &mut BytesMut) -> Result<Option<Command>, ProtocolError> {
+        let mut spans = [Span { start: 0, end: 0 }; INLINE_SPANS];
+        if matches!(self.state, State::Start)
+            && self.allows_short
+            && let Some(Short { words, bytes, line_bytes }) = short::parse(buffer, &mut spans)
+        {
+            self.line.examined += line_bytes as u64;
+            let data = buffer.split_to(bytes).freeze();
+            return Ok(Some(Command::new(data, Spans::from_buf_and_len(spans, words))));
+        }
+        self.decode_stepwise(buffer)
+    }
+
+    /// Decodes any request, and resumes where the last call ran out of bytes.
+    fn decode_stepwise(&mut self, buffer: &mut BytesMut) -> Result<Option<Command>, ProtocolError> {
         loop {
             let step = match self.state {
                 State::Start => self.start(buffer),

@@ -213,3 +213,28 @@ fn integers_are_read_as_redis_reads_them() {
         assert_eq!(parse_integer(text.as_bytes()), None, "{text:?}");
     }
 }
+
+/// Short commands that arrive whole take a path of their own.
+#[test]
+fn a_command_with_any_byte_changed_is_the_same_whole_and_in_two_pieces() {
+    let valid = format!("*3\r\n$0\r\n\r\n$10\r\n{:10}\r\n$100\r\n{:100}\r\n", 1, 2).into_bytes();
+    let decode = |(first, second): (&[u8], &[u8])| {
+        let (mut decoder, mut buffer) =
+            (RequestDecoder::new(Limits::default()), BytesMut::from(first));
+        assert_eq!(decoder.decode(&mut buffer), Ok(None));
+        buffer.extend_from_slice(second);
+        (decoder.decode(&mut buffer), buffer, decoder.bytes_examined())
+    };
+    for at in 1..valid.len() {
+        for byte in *b"0129-+:/$*\r\n" {
+            let mut stream = valid.clone();
+            stream[at] = byte;
+            assert_eq!(
+                decode(stream.split_at(0)),
+                decode(stream.split_at(1)),
+                "{}",
+                stream.escape_ascii()
+            );
+        }
+    }
+}
