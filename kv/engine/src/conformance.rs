@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::{Batch, Cf, Direction, Durability, Engine, Range, View};
+use crate::{Batch, Cf, Direction, Durability, Engine, Peek, Range, View};
 
 /// Makes a new, empty engine.
 pub type New<'a> = &'a dyn Fn() -> Arc<dyn Engine>;
@@ -214,6 +214,21 @@ impl Checked {
             for (key, value) in &self.model.cfs[cf.index()] {
                 assert_eq!(self.engine.get(cf, key).unwrap().as_ref(), Some(value), "{cf} {key:?}");
             }
+            self.check_peeks(cf);
+        }
+    }
+
+    /// Peeks at the keys of the model, and at all that [`Random`] may have removed.
+    #[track_caller]
+    fn check_peeks(&self, cf: Cf) {
+        let (model, random) =
+            (&self.model.cfs[cf.index()], Vec::from_iter((0..RANDOM_KEYS).map(random_key)));
+        let keys =
+            Vec::from_iter(model.keys().map(|it| &it[..]).chain(random.iter().map(Vec::as_slice)));
+        let mut found = vec![Peek::Unknown; keys.len()];
+        self.engine.peek(cf, &keys, &mut found);
+        for (key, peek) in keys.into_iter().zip(found).filter(|it| it.1 != Peek::Unknown) {
+            assert_eq!(peek, Peek::of(model.get(key).map(|it| &it[..])), "peek at {cf} {key:?}");
         }
     }
 }
@@ -260,6 +275,13 @@ fn get(engine: &Arc<dyn Engine>, key: &[u8]) -> Option<Bytes> {
     engine.get(Cf::Default, key).unwrap()
 }
 
+/// Number of different keys that [`Random`] writes.
+const RANDOM_KEYS: u64 = 40;
+
+fn random_key(number: u64) -> Vec<u8> {
+    format!("k{number:02}").into_bytes()
+}
+
 /// A deterministic pseudo-random generator (xorshift64*).
 struct Random(u64);
 
@@ -278,7 +300,7 @@ impl Random {
 
     /// One of few keys, so that they are overwritten often.
     fn key(&mut self) -> Vec<u8> {
-        format!("k{:02}", self.below(40)).into_bytes()
+        random_key(self.below(RANDOM_KEYS))
     }
 
     fn batch(&mut self) -> Batch {

@@ -13,7 +13,7 @@
 //! and never block. One thread at a time writes, under [`Index::write`].
 //!
 //! A range delete copies only the leaves at its ends. Each leaf in between gets one tombstone for all its keys, which
-//! counts as the last item of its list.
+//! counts as the last item of its list. So does a leaf whose keys a batch removes one by one.
 //!
 //! Every version carries the sequence number of its write. `visible` is the newest one that
 //! readers may see. It is raised after all leaves of a write are in place: this is what makes a

@@ -1,8 +1,10 @@
 //! A sorted index of the keys in a list that only grows, such as a batch: [`KeyOrder`].
 
+use std::cmp::Ordering;
+
 use crate::{Write, shared_len};
 
-/// Number of entries at which a page is split. Beyond as many pages squared it grows, since a split moves the later pages.
+/// Number of entries at which a page is split. With thousands of pages it rises, because a split moves all later pages.
 const PAGE_ENTRIES: usize = 64;
 
 /// Maximum length of the common prefix in bytes, which bounds how often the heads are computed anew.
@@ -77,9 +79,9 @@ impl KeyOrder {
     }
 
     /// Compares the beginning of a key with the prefix.
-    fn compare_prefix(&self, key: &[u8]) -> std::cmp::Ordering {
+    fn compare_prefix(&self, key: &[u8]) -> Ordering {
         match self.prefix.len() {
-            0 => std::cmp::Ordering::Equal,
+            0 => Ordering::Equal,
             len => key[..key.len().min(len)].cmp(&self.prefix),
         }
     }
@@ -123,8 +125,8 @@ impl KeyOrder {
     /// Returns the place of a key, or the one where it would be inserted.
     fn search(&self, list: &(impl KeyList + ?Sized), key: &[u8]) -> Result<Place, Place> {
         match self.compare_prefix(key) {
-            std::cmp::Ordering::Equal if !self.is_empty() => self.search_within(list, key),
-            std::cmp::Ordering::Greater => Err(self.end()),
+            Ordering::Equal if !self.is_empty() => self.search_within(list, key),
+            Ordering::Greater => Err(self.end()),
             _ => Err((0, 0)),
         }
     }
@@ -132,17 +134,31 @@ impl KeyOrder {
     /// Searches for a key that has the prefix.
     fn search_within(&self, list: &(impl KeyList + ?Sized), key: &[u8]) -> Result<Place, Place> {
         let head = head(key, self.prefix.len());
-        // Ties are rare, so the searches have no branch that is hard to predict.
-        let is_up_to = |it: &Entry| match it.head == head {
-            true => list.key_at(it.position) <= key,
-            false => it.head < head,
-        };
-        let page = self.pages[1..].partition_point(|page| is_up_to(&page[0]));
-        let count = self.pages[page].partition_point(is_up_to);
-        match self.pages[page][..count].last() {
-            Some(it) if it.head == head && list.key_at(it.position) == key => Ok((page, count - 1)),
-            _ => Err((page, count)),
+        // Queues and bulk loads write their keys in order.
+        if self.pages.last().and_then(|page| page.last()).is_none_or(|last| last.head < head) {
+            return Err(self.end());
         }
+        if head < self.pages[0][0].head {
+            return Err((0, 0));
+        }
+        // Ties are rare. A search by heads alone has no branch that is hard to predict.
+        let mut place = self.place_after(|it| it.head <= head);
+        let compare =
+            |it: &Entry| it.head.cmp(&head).then_with(|| list.key_at(it.position).cmp(key));
+        let before =
+            |(page, at): Place| self.pages[page][..at].last().map_or(Ordering::Less, compare);
+        let mut order = before(place);
+        if order.is_gt() {
+            place = self.place_after(|it| compare(it).is_le());
+            order = before(place);
+        }
+        if order.is_eq() { Ok((place.0, place.1 - 1)) } else { Err(place) }
+    }
+
+    /// Returns the place after the leading entries for which `is_passed` holds, in the page of the last of them.
+    fn place_after(&self, is_passed: impl Fn(&Entry) -> bool) -> Place {
+        let page = self.pages[1..].partition_point(|page| is_passed(&page[0]));
+        (page, self.pages[page].partition_point(is_passed))
     }
 }
 
@@ -162,5 +178,55 @@ fn head(key: &[u8], at: usize) -> u64 {
     match key[at..].first_chunk() {
         Some(bytes) => u64::from_be_bytes(*bytes),
         None => (0..8).fold(0, |head, i| head << 8 | u64::from(*key.get(at + i).unwrap_or(&0))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use rand::{RngExt, SeedableRng};
+
+    use super::*;
+
+    impl KeyList for Vec<Vec<u8>> {
+        fn key_at(&self, position: usize) -> &[u8] {
+            &self[position]
+        }
+    }
+
+    /// Adds keys, and compares every answer with that of a map.
+    fn checked(keys: impl Iterator<Item = Vec<u8>>) -> KeyOrder {
+        let (mut order, mut list, mut model) = (KeyOrder::default(), Vec::new(), BTreeMap::new());
+        for key in keys {
+            assert_eq!(order.get(&list, &key), model.get(&key).copied(), "{key:?}");
+            let before = order.range(&list, b"", Some(&key)).next_back();
+            assert_eq!(
+                before,
+                model.range(..key.clone()).next_back().map(|it| *it.1),
+                "before {key:?}"
+            );
+            let expected = *model.entry(key.clone()).or_insert(list.len());
+            assert_eq!(*order.entry(&list, &key, list.len()), expected, "{key:?}");
+            list.push(key);
+        }
+        assert!(order.range(&list, b"", None).eq(model.into_values()));
+        order
+    }
+
+    #[test]
+    fn keys_with_equal_heads_are_told_apart() {
+        let mut rng = rand::rngs::SmallRng::seed_from_u64(1);
+        checked((0..5000).map(|_| {
+            let (first, last) = (rng.random_range(0..3), rng.random::<u8>());
+            [vec![first; rng.random_range(6..12)], vec![last; rng.random_range(0..3)]].concat()
+        }));
+    }
+
+    #[test]
+    fn pages_grow_with_their_number() {
+        let key = |number: u32| number.to_be_bytes().to_vec();
+        let order = checked((0..100_000).rev().chain(100_000..400_000).map(key));
+        assert!(order.pages.len() < 10_000, "{} pages", order.pages.len());
     }
 }

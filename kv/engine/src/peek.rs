@@ -41,9 +41,12 @@ impl Prefix {
     #[inline]
     #[must_use]
     pub fn of(value: &[u8]) -> Prefix {
-        let (len, mut bytes) = (value.len().min(Prefix::BYTES), [0; Prefix::BYTES]);
-        bytes[..len].copy_from_slice(&value[..len]);
-        Prefix { len: len as u8, bytes }
+        // Neither arm calls `memcpy`.
+        let bytes = match value.first_chunk() {
+            Some(bytes) => *bytes,
+            None => std::array::from_fn(|at| value.get(at).copied().unwrap_or(0)),
+        };
+        Prefix { len: value.len().min(Prefix::BYTES) as u8, bytes }
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) struct Keys {
     /// The keys, one after the other. Then the *table*: the heads of all keys, and where each key ends; both ascending.
     data: Arc<[u8]>,
     len: u32,
-    /// Length in bytes of the prefix common to all keys.
+    /// Length in bytes of the prefix common to all keys but the empty one, with which every root page begins.
     prefix: u32,
 }
 
@@ -70,10 +70,10 @@ impl Keys {
         let prefix = self.prefix as usize;
         let common = prefix.min(key.len());
         match key[..common].cmp(&self.data[..common]) {
-            std::cmp::Ordering::Less => return Err(0),
+            std::cmp::Ordering::Equal if common == prefix => {}
             std::cmp::Ordering::Greater => return Err(heads.len()),
-            std::cmp::Ordering::Equal if common < prefix => return Err(0),
-            std::cmp::Ordering::Equal => {}
+            _ if !self.get(0).is_empty() => return Err(0),
+            _ => return if key.is_empty() { Ok(0) } else { Err(1) },
         }
         let head = head(key, common);
         let first = heads.partition_point(|&other| number(other) < number(head));
@@ -88,7 +88,7 @@ impl Keys {
         while low < high {
             let middle = low.midpoint(high);
             let other = &self.data[span(ends, middle..middle + 1)];
-            match other[common..].cmp(&key[common..]) {
+            match other.get(common..).cmp(&Some(&key[common..])) {
                 std::cmp::Ordering::Less => low = middle + 1,
                 std::cmp::Ordering::Greater => high = middle,
                 std::cmp::Ordering::Equal => return Ok(middle),
@@ -199,8 +199,8 @@ impl KeysBuilder {
     }
 
     pub(super) fn finish(mut self) -> Keys {
-        let prefix =
-            self.len().checked_sub(1).map_or(0, |last| shared_len(self.get(0), self.get(last)));
+        let first = (0..self.len()).map(|i| self.get(i)).find(|key| !key.is_empty());
+        let prefix = first.map_or(0, |first| shared_len(first, self.get(self.len() - 1)));
         if prefix != self.expected as usize {
             for i in 0..self.len() {
                 self.heads[i] = head(self.get(i), prefix);

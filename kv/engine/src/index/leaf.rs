@@ -141,6 +141,28 @@ impl<V: Clone> Leaf<V> {
         self.cleared.get_or_init(|| Box::new(Version { seq, value: None }));
     }
 
+    /// [Clears](Leaf::clear) it if the changes remove exactly its keys, as when a queue is drained, with the effects of
+    /// [`Leaf::rewrite`]. Returns whether it did.
+    pub(super) fn try_drain(
+        &self,
+        changes: &[Change<'_, V>],
+        seq: u64,
+        effect: &mut impl FnMut(&[u8], Option<&V>, bool),
+    ) -> bool {
+        let drains = changes.len() == self.len()
+            && self.recent.len() == 0
+            && !self.is_cleared_at(seq)
+            && changes.iter().zip(0..).all(|(it, at)| it.value.is_none() && it.key == self.key(at));
+        if drains {
+            changes
+                .iter()
+                .zip(&self.newest)
+                .for_each(|(it, old)| effect(it.key, old.value.as_ref(), false));
+            self.clear(seq);
+        }
+        drains
+    }
+
     /// Whether a reader at `seq` sees it [cleared](Leaf::clear).
     pub(super) fn is_cleared_at(&self, seq: u64) -> bool {
         self.cleared.get().is_some_and(|tombstone| tombstone.seq <= seq)

@@ -56,6 +56,14 @@ fn agrees_with_a_map_through_splits_removals_and_views() {
                 views.remove((random(&mut state) % 5) as usize);
             }
         }
+        let (keys, mut found) =
+            (Vec::from_iter((0..1000).map(|it| key(it * 7919 % 20_000))), Vec::new());
+        index.get_each(
+            Cf::Default,
+            &Vec::from_iter(keys.iter().map(Vec::as_slice)),
+            |at, value| found.push((at, value)),
+        );
+        assert!(keys.iter().map(|it| model.get(it).copied()).enumerate().eq(found), "seed {seed}");
         views.push((index.view(), model));
         for (view, model) in &views {
             let forward: Vec<_> = model.iter().map(|(k, v)| (k.clone(), *v)).collect();
@@ -200,6 +208,7 @@ fn a_search_agrees_with_a_sorted_list() {
         };
         let mut sorted: Vec<_> =
             (0..random(&mut state) % 60).map(|_| random_key(&mut state)).collect();
+        sorted.extend((round % 3 == 0).then(Vec::new));
         sorted.sort();
         sorted.dedup();
         let mut builder = keys::KeysBuilder::with_capacity(0, 0);
@@ -334,6 +343,23 @@ fn a_range_delete_copies_only_the_leaves_at_its_ends() {
     assert_eq!(index.get(Cf::Default, &key(1000)), None);
     let copied = before.iter().zip(leaves(&index)).filter(|(old, new)| !Arc::ptr_eq(old, new));
     assert_eq!(copied.count(), 2);
+    (0..3).for_each(|_| put(&index, &[], None));
+    assert_eq!(leaves(&index).len(), 2, "the others are purged");
+}
+
+#[test]
+fn a_drained_leaf_is_not_copied_and_no_other_key_is_lost() {
+    let index = Arc::new(Index::new());
+    let mut keys: Vec<_> = (0..2000).map(|it| key(2 * it)).collect();
+    put(&index, &keys, Some(1));
+    put(&index, &[key(1001)], Some(2));
+    let (before, view) = (leaves(&index), index.view());
+    keys[10] = key(21);
+    put(&index, &keys, None);
+    let copied = before.iter().zip(leaves(&index)).filter(|(old, new)| !Arc::ptr_eq(old, new));
+    assert_eq!(all(&index, index.visible(), Direction::Forward), [(key(20), 1), (key(1001), 2)]);
+    assert_eq!((copied.count(), all(&index, view.seq, Direction::Forward).len()), (2, 2001));
+    drop(view);
     (0..3).for_each(|_| put(&index, &[], None));
     assert_eq!(leaves(&index).len(), 2, "the others are purged");
 }

@@ -85,7 +85,7 @@ impl<T> Fan<T> {
 
     /// The child that holds a key if any does.
     pub(super) fn find(&self, key: &[u8]) -> usize {
-        self.lows.floor(key)
+        if self.len() == 1 { 0 } else { self.lows.floor(key) }
     }
 
     /// The first key that the child at `i` cannot hold, as far as this page knows.
@@ -230,6 +230,9 @@ impl<V: Clone> Tree<V> {
         let now = target.changes;
         if old.has_room(now.len()) {
             return old.append(now, edit.seq, effect);
+        }
+        if old.try_drain(now, edit.seq, effect) {
+            return edit.note(&self.path(now[0].key), old);
         }
         let new = old.rewrite(now, edit.seq, edit.horizon, effect);
         if new.len() > 0 && !new.is_large() && !new.is_sparse() {
