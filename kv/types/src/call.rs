@@ -71,8 +71,13 @@ impl Call {
         if database >= DATABASES || len < arity || (spec.arity > 0 && len > arity) {
             return None;
         }
-        let named = spec.keys.positions(&words).map(|at| layout::key(database, &words[at]));
-        let keys = named.chain(other_database(spec.name, &words)).collect();
+        let mut keys = match spec.keys {
+            Keys::Fixed(1, 1, 1) => SmallVec::from_buf([layout::key(database, &words[1])]),
+            keys => keys.positions(&words).map(|at| layout::key(database, &words[at])).collect(),
+        };
+        if let Some(key) = other_database(spec.name, &words) {
+            keys.push(key);
+        }
         Some(Call {
             spec,
             words,

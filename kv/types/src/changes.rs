@@ -114,9 +114,9 @@ impl Changes {
     /// Adds later changes.
     pub fn extend(&mut self, later: Changes) {
         for (key, patch) in later.into_patches() {
-            patch
-                .elements
-                .drain(|subkey, value| self.set_element(&key, patch.generation, subkey, value));
+            for (subkey, value) in patch.elements {
+                self.set_element(&key, patch.generation, &subkey, value);
+            }
             self.set(key, patch.value);
         }
     }

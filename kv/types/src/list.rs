@@ -19,6 +19,11 @@ fn subkey(list: &Collection, index: u64) -> Subkey {
     subkey_of([LIST_PREFIX, &(list.header.counter + index).to_be_bytes()])
 }
 
+/// Returns the subkey of the element at one end.
+fn outermost(list: &Collection, is_right: bool) -> Subkey {
+    subkey(list, if is_right { list.len().saturating_sub(1) } else { 0 })
+}
+
 /// Reads `len` elements from an index on.
 fn read(space: &Workspace<'_>, list: &Collection, (start, len): (u64, u64)) -> Result<Vec<Bytes>> {
     let values: Vec<Bytes> = match len {
@@ -54,7 +59,7 @@ fn push(
 ) -> Result<()> {
     list.header.counter -= u64::from(!is_right);
     list.header.len += 1;
-    space.put(list, subkey(list, if is_right { list.len() - 1 } else { 0 }), value)
+    space.put(list, outermost(list, is_right), value)
 }
 
 /// Removes up to `count` elements at one end, and returns them from the outermost on.
@@ -65,12 +70,14 @@ fn pop(
     count: u64,
 ) -> Result<Vec<Bytes>> {
     let values = read_from(space, list, is_right, (0, count.min(list.len())))?;
-    for _ in &values {
-        space.delete(list, subkey(list, if is_right { list.len() - 1 } else { 0 }));
-        list.header.counter += u64::from(!is_right);
-        list.shrink(1);
-    }
+    values.iter().for_each(|_| remove_outermost(space, list, is_right));
     Ok(values)
+}
+
+fn remove_outermost(space: &mut Workspace<'_>, list: &mut Collection, is_right: bool) {
+    space.delete(list, outermost(list, is_right));
+    list.header.counter += u64::from(!is_right);
+    list.shrink(1);
 }
 
 /// Returns the indexes of up to `count` elements with a value, among the first `looks` from one end.
@@ -135,12 +142,15 @@ pub(crate) fn pop_some(space: &mut Workspace<'_>, words: &[Bytes], is_right: boo
         return Err(wrong_arity(if is_right { "rpop" } else { "lpop" }));
     }
     let count = words.get(2).map(|it| args::count(it)).transpose()?;
-    Ok(match (pop_first(space, &words[1..2], is_right, count.unwrap_or(1))?, count) {
-        (Some((_, values)), Some(_)) => Reply::array(values),
-        (Some((_, mut values)), None) => values.pop().into(),
-        (None, Some(_)) => Reply::NullArray,
-        (None, None) => Reply::Null,
-    })
+    if let Some(count) = count {
+        let popped = pop_first(space, &words[1..2], is_right, count)?;
+        return Ok(popped.map_or(Reply::NullArray, |(_, values)| Reply::array(values)));
+    }
+    let Some(list) = &mut space.open(&words[1], Kind::List)? else { return Ok(Reply::Null) };
+    let value = space.get(list, &outermost(list, is_right))?.ok_or(INCOMPLETE)?;
+    remove_outermost(space, list, is_right);
+    space.save(list);
+    Ok(value.into())
 }
 
 /// Pops from the first list that exists, and returns its name too.

@@ -22,7 +22,8 @@ const SMALL: u64 = 512;
 /// Number of neighbours among which a random member is chosen, which evens out the gaps between hashes.
 const WINDOW: usize = 32;
 
-const PREFIX_BYTES: usize = 5;
+/// Bytes of a subkey before the member.
+pub(crate) const PREFIX_BYTES: usize = 5;
 
 pub(crate) fn subkey(member: &[u8]) -> Subkey {
     subkey_of([b"m", &hash(member).to_be_bytes()[..4], member])

@@ -3,14 +3,12 @@
 /// Number of slots, a few times that of the commands of Redis.
 const SLOTS: usize = 1024;
 
-/// Number of bytes of a name that are hashed.
-const HASHED_BYTES: usize = 16;
-
 /// The positions of the names in a table of commands. Every request looks one up, which takes about one comparison.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Names {
-    names: Vec<&'static str>,
+    /// Each name after its [`ending`].
+    names: Vec<(u64, &'static str)>,
     /// Positions by hash, with linear probing. An empty slot is beyond the names.
     slots: [u16; SLOTS],
 }
@@ -21,10 +19,11 @@ impl Names {
     /// # Panics
     /// If there are more than 512.
     pub fn new(names: impl IntoIterator<Item = &'static str>) -> Names {
-        let (names, mut slots) = (Vec::from_iter(names), [u16::MAX; SLOTS]);
+        let names = Vec::from_iter(names.into_iter().map(|name| (ending(name.as_bytes()), name)));
+        let mut slots = [u16::MAX; SLOTS];
         assert!(names.len() <= SLOTS / 2, "a table has {} commands", names.len());
-        for (name, position) in names.iter().zip(0..) {
-            let free = probes(name.as_bytes()).find(|at| slots[*at] == u16::MAX);
+        for ((ending, _), position) in names.iter().zip(0..) {
+            let free = probes(*ending).find(|at| slots[*at] == u16::MAX);
             slots[free.expect("half of the slots are free")] = position;
         }
         Names { names, slots }
@@ -33,16 +32,28 @@ impl Names {
     /// Returns the position of a name.
     #[must_use]
     pub fn position(&self, name: &[u8]) -> Option<usize> {
-        probes(name)
-            .map(|at| usize::from(self.slots[at]))
-            .take_while(|position| *position < self.names.len())
-            .find(|position| name.eq_ignore_ascii_case(self.names[*position].as_bytes()))
+        let ending = ending(name);
+        for position in probes(ending).map(|at| usize::from(self.slots[at])) {
+            let (its_ending, it) = self.names.get(position)?;
+            let is_same =
+                || name.len() <= size_of::<u64>() || name.eq_ignore_ascii_case(it.as_bytes());
+            if *its_ending == ending && it.len() == name.len() && is_same() {
+                return Some(position);
+            }
+        }
+        None
     }
 }
 
-/// Returns the slots in which a name may be.
-fn probes(name: &[u8]) -> impl Iterator<Item = usize> {
-    let lower = name.iter().take(HASHED_BYTES).map(|byte| usize::from(byte | 0x20));
-    let first = lower.fold(0, |hash, byte| (hash * 31 + byte) % SLOTS);
+/// Returns the last eight bytes of a name in lower case, as a number.
+fn ending(name: &[u8]) -> u64 {
+    let last = name.iter().rev().take(size_of::<u64>());
+    last.fold(0, |number, byte| number << 8 | u64::from(byte.to_ascii_lowercase()))
+}
+
+/// Returns the slots in which a name may be, by Fibonacci hashing.
+fn probes(ending: u64) -> impl Iterator<Item = usize> {
+    let first =
+        (ending.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> (u64::BITS - SLOTS.ilog2())) as usize;
     (first..first + SLOTS).map(|at| at % SLOTS)
 }

@@ -52,13 +52,17 @@ impl Series {
         let (mut out, mut ends) = (BytesMut::new(), Vec::with_capacity(calls.len()));
         let runs = calls.chunk_by(|one, next| std::ptr::eq(one.spec, next.spec));
         for (call, following) in runs.flat_map(|run| run.iter().zip((0..run.len()).rev())) {
-            view.announce(call, following);
+            view.announce(call.spec.name, following);
             let revision = space.changes.revision();
             space.begin(call.database, call.seed);
             (call.spec.run)(&mut space, &call.words).ok()?.write(&mut out, call.version);
             ends.push((out.len(), space.changes.revision() != revision));
             if out.len() > REPLY_BYTES_MAX {
                 return None;
+            }
+            // The others are likely to be as long.
+            if ends.len() == 1 {
+                out.reserve(REPLY_BYTES_MAX.min(out.len() * following));
             }
         }
         zset::update_ranks(&mut space);

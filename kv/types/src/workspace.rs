@@ -1,7 +1,8 @@
 //! The state of a running command: [`Workspace`]. It reads its own writes.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -35,6 +36,8 @@ pub(crate) struct Workspace<'a> {
     /// The events that do not follow from the name of the command; `None` if nobody asks for events.
     pub(crate) noted: Option<Vec<(Bytes, Key)>>,
     pub(crate) unsaved: Option<Box<Unsaved>>,
+    /// The database, the name and the key of the first collection that was opened. A series opens it for each call.
+    first: OnceCell<(u8, Bytes, Rc<Key>)>,
     value_bytes_max: usize,
     random: u64,
     read_bytes: Cell<usize>,
@@ -49,7 +52,7 @@ pub(crate) struct Unsaved {
 /// An open collection. Its changes count once it is [saved](Workspace::save).
 #[derive(Clone, Debug)]
 pub(crate) struct Collection {
-    key: Key,
+    key: Rc<Key>,
     pub(crate) header: Header,
     pub(crate) expiry: Option<Time>,
 }
@@ -84,6 +87,7 @@ impl<'a> Workspace<'a> {
             blocks: None,
             noted: None,
             unsaved: None,
+            first: OnceCell::new(),
             value_bytes_max,
             random: seed,
             read_bytes: Cell::new(0),
@@ -130,7 +134,9 @@ impl<'a> Workspace<'a> {
     }
 
     /// Opens the collection of a key, of any type.
-    pub(crate) fn open_any(&self, key: Key) -> Result<Option<Collection>> {
+    #[inline]
+    pub(crate) fn open_any(&self, key: impl Into<Rc<Key>>) -> Result<Option<Collection>> {
+        let key = key.into();
         if let Some(&(header, expiry)) = self.changes.header(&key) {
             return Ok(Some(Collection { key, header, expiry }));
         }
@@ -140,9 +146,16 @@ impl<'a> Workspace<'a> {
     }
 
     pub(crate) fn open(&self, name: &Bytes, kind: Kind) -> Result<Option<Collection>> {
-        match self.open_any(self.key(name))? {
-            Some(it) if it.header.kind != kind => Err(WRONG_TYPE),
-            found => Ok(found),
+        let key = match self
+            .first
+            .get_or_init(|| (self.database, name.clone(), self.key(name).into()))
+        {
+            (database, first, key) if *database == self.database && first == name => Rc::clone(key),
+            _ => self.key(name).into(),
+        };
+        match self.open_any(key) {
+            Ok(Some(it)) if it.header.kind != kind => Err(WRONG_TYPE),
+            found => found,
         }
     }
 
@@ -168,7 +181,7 @@ impl<'a> Workspace<'a> {
                 "ERR the key of a collection cannot contain the separator of elements",
             ));
         }
-        Ok(Collection { key, header: Header::new(kind, self.random()), expiry: None })
+        Ok(Collection { key: key.into(), header: Header::new(kind, self.random()), expiry: None })
     }
 
     /// Writes the header of a collection that has changed. Only a stream exists while it is empty.
@@ -177,14 +190,14 @@ impl<'a> Workspace<'a> {
         if header.len > 0 || header.kind == Kind::Stream {
             return self.changes.set_header(&collection.key, header, collection.expiry);
         }
-        self.changes.set(collection.key.clone(), None);
+        self.changes.set(Key::clone(&collection.key), None);
         self.unsaved.take_if(|it| it.set.is(collection));
     }
 
     /// Saves a new collection in place of any value. An empty one only removes that value.
     pub(crate) fn replace(&mut self, collection: &Collection) -> Result<()> {
         if collection.len() == 0 {
-            return self.remove(collection.key.clone());
+            return self.remove(Key::clone(&collection.key));
         }
         self.save(collection);
         Ok(())
@@ -271,7 +284,7 @@ impl<'a> Workspace<'a> {
     /// Records a keyspace event.
     pub(crate) fn note(&mut self, name: &'static str, of: &Collection) {
         if let Some(noted) = &mut self.noted {
-            noted.push((name.into(), of.key.clone()));
+            noted.push((name.into(), Key::clone(&of.key)));
         }
     }
 

@@ -87,10 +87,11 @@ pub(crate) fn zadd(space: &mut Workspace<'_>, words: &[Bytes], increments: bool)
     let mut set = space.open_or_create(&words[1], Kind::SortedSet)?;
     let (before, mut changed, mut last) = (set.len(), 0_u64, None);
     for (given, member) in pairs {
-        let old = score_of(space, &set, member)?;
+        let subkey = members::subkey(member);
+        let old = order::score_at(space, &set, &subkey)?;
         last = options.score(old, given)?;
         let Some(new) = last.filter(|_| last != old) else { continue };
-        order::put(space, &mut set, member, old, new)?;
+        order::put(space, &mut set, &subkey, old, new)?;
         changed += 1;
     }
     if changed > 0 {

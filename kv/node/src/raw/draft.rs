@@ -173,13 +173,13 @@ impl Draft {
             std::mem::take(&mut self.changes).into_patches()
         {
             let (mut pairs, mut keys) = (Vec::new(), Vec::new());
-            elements.drain(|subkey, value| {
-                let element = element_key(&key, generation, subkey);
+            for (subkey, value) in elements {
+                let element = element_key(&key, generation, &subkey);
                 match value {
                     Some(value) => pairs.push((element, value)),
                     None => keys.push(element),
                 }
-            });
+            }
             commands
                 .extend((!keys.is_empty()).then(|| Write::Delete { cf: ELEMENTS, keys }.into()));
             commands.extend(

@@ -1,5 +1,6 @@
 //! The commands on the collections of Redis, executed where their keys are. The crate `types` has what they do.
 
+mod called;
 mod scan;
 pub(crate) mod step;
 
@@ -12,11 +13,8 @@ use bytes::{Buf, Bytes};
 use engine::{NoWait, Peek, Prefix, View};
 use proto::keys::lookup_key;
 use proto::outcome::{Failure, Response, Time};
-use types::events::{self, Event};
 use types::layout::{self, ELEMENTS, Key, element_key, generation};
-use types::{
-    Call, Changes, Element, Executed, Series, Span, Stored, Unavailable, View as _, Waiting,
-};
+use types::{Call, Changes, Element, Series, Span, Stored, Unavailable, View as _};
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
@@ -25,62 +23,12 @@ use super::format::{
 };
 use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
+pub use called::Called;
+pub(super) use called::respond;
 use step::{Typed, digest_of};
 
 /// Maximum number of elements whose keys are built at once for a lookup. A key may take 64 KiB.
 const PEEKED_MAX: usize = 128;
-
-/// The result of a [`Call`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Called {
-    /// The reply in RESP.
-    pub reply: Bytes,
-    /// Present if it is a blocking command that found nothing.
-    pub waiting: Option<Waiting>,
-    /// The call's keyspace events, if it requested them.
-    pub events: Vec<Event>,
-    /// For each key of the call, 1 if it has changed.
-    changed: Bytes,
-}
-
-impl Called {
-    /// Decodes the response to a call; `None` if that has failed.
-    #[must_use]
-    pub fn of(response: &Response) -> Option<Called> {
-        let Response::Values(parts) = response else { return None };
-        let [Some(reply), waiting, Some(changed), rest @ ..] = &parts[..] else { return None };
-        Some(Called {
-            reply: reply.clone(),
-            waiting: waiting.clone().and_then(Waiting::decode),
-            events: rest.first().cloned().flatten().and_then(events::decode).unwrap_or_default(),
-            changed: changed.clone(),
-        })
-    }
-
-    /// Returns the keys that the call has changed.
-    pub fn changed<'a>(&'a self, call: &'a Call) -> impl Iterator<Item = &'a Key> {
-        call.keys().iter().zip(&self.changed).filter(|(_, flag)| **flag == 1).map(|(key, _)| key)
-    }
-}
-
-/// Returns the response to a call, and its changes.
-pub(super) fn respond(call: &Call, executed: Executed) -> (Response, Changes) {
-    let Executed { reply, changes, waiting, events, .. } = executed;
-    let changed = match call.keys() {
-        _ if changes.is_empty() => Bytes::new(),
-        [_] => Bytes::from_static(&[1]),
-        keys => keys.iter().map(|key| u8::from(changes.keys().any(|it| it == key))).collect(),
-    };
-    (response(reply, waiting, changed, &events), changes)
-}
-
-/// Encodes a [`Called`].
-fn response(reply: Bytes, waiting: Option<Waiting>, changed: Bytes, events: &[Event]) -> Response {
-    let mut parts = vec![Some(reply), waiting.map(|it| it.encode()), Some(changed)];
-    parts.extend((!events.is_empty()).then(|| Some(events::encode(events))));
-    Response::Values(parts)
-}
 
 /// The collections of a source, with the error that made them unavailable.
 pub(super) struct Collections<'a, S: ?Sized> {
@@ -286,20 +234,16 @@ impl Writer<'_> {
 
     /// Executes calls as a [`Series`], writes their changes, and returns their responses. If it returns `None`, nothing
     /// was written, and they must be executed one by one.
-    pub(crate) fn run_series<'c>(
+    pub(crate) fn run_series(
         &mut self,
-        calls: impl Iterator<Item = &'c Call>,
-    ) -> Option<std::vec::IntoIter<Response>> {
+        calls: Vec<&Call>,
+    ) -> Option<impl Iterator<Item = Response> + use<>> {
         let collections = Collections::new(&self.overlay, self.now);
         let Series { replies, changes, .. } =
             Series::execute(calls, &collections, self.value_bytes_max)?;
         self.write_changes(changes, collections.first.into_inner()).ok()?;
         self.bytes += replies.iter().map(|(reply, _)| reply.len()).sum::<usize>();
-        let respond = |(reply, is_changed): (Bytes, bool)| {
-            let changed = Bytes::from_static(if is_changed { &[1] } else { &[] });
-            response(reply, None, changed, &[])
-        };
-        Some(replies.into_iter().map(respond).collect::<Vec<_>>().into_iter())
+        Some(replies.into_iter().map(called::respond_in_series))
     }
 
     /// Adds changes to the batch, given the key that was read first.

@@ -41,7 +41,8 @@ impl SeriesFinder {
         if commands.clone().nth(1).is_none() {
             return false;
         }
-        let Some(mut responses) = writer.run_series(commands.filter_map(Command::call)) else {
+        let Some(mut responses) = writer.run_series(commands.filter_map(Command::call).collect())
+        else {
             self.failed = len - 1;
             return false;
         };

@@ -20,6 +20,7 @@ mod lost_leader;
 mod machine;
 mod many_regions;
 mod pages;
+mod peeks;
 mod reports;
 mod room;
 mod series;

@@ -65,8 +65,13 @@ fn agrees(common: &[&str], rare: &[&str], numbers: u64) {
         let chunks: Vec<Vec<Command>> = (0..40).map(chunk).collect();
         let ops = chunks.iter().map(|it| Chunk::from(it.clone()).into()).collect();
         for (chunk, outcome) in chunks.into_iter().zip(together.outcomes(ops)) {
-            let expected = chunk.into_iter().map(|it| apart.run(it)).collect();
-            assert_eq!(outcome, Ok(expected), "group {group}");
+            let called = |response| Called::of(&response).unwrap();
+            let expected = Vec::from_iter(chunk.into_iter().map(|it| called(apart.run(it))));
+            assert_eq!(
+                Vec::from_iter(outcome.unwrap().into_iter().map(called)),
+                expected,
+                "group {group}"
+            );
         }
         assert!(contents(&together) == contents(&apart), "the data differs after group {group}");
     }

@@ -107,7 +107,9 @@ pub(crate) async fn serve(
                         session.begin();
                         session.connection.begin();
                     }
-                    dispatch::run(&mut session, &mut pipeline, command, &mut output).await;
+                    if dispatch::run(&mut session, &mut pipeline, &command, &mut output).await {
+                        session.timed.push(command);
+                    }
                     if output.len() >= FLUSH_BYTES {
                         dispatch::complete(&mut session, &mut pipeline, &mut output).await;
                         slowlog::lap(&mut session);

@@ -74,11 +74,16 @@ impl Mailbox {
     /// Executes a read, if it needs neither disk access nor another store.
     pub(crate) fn read_now(&self, read: &Read, now: Time) -> Option<Response> {
         let direct = self.service.direct.as_ref()?;
-        self.reads.fetch_add(1, Ordering::Relaxed);
+        self.count_read();
         direct.run_nowait(read, now).inspect(|_| {
             self.service.memory.touch_read(read);
             self.service.metrics.keys.offer(&self.skips, || read.clone().into());
         })
+    }
+
+    /// Counts without an atomic addition: a read that a script's thread counts at the same time may be lost.
+    fn count_read(&self) {
+        self.reads.store(self.reads.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 
     /// Submits an operation, and waits for its outcome.
@@ -182,7 +187,7 @@ impl Mailbox {
     /// Executes a read on this thread, or on the pool if it may need the disk.
     #[expect(clippy::result_large_err, reason = "the task is handed back, not reported")]
     fn read(&self, task: ReadTask<Reply>) {
-        self.reads.fetch_add(1, Ordering::Relaxed);
+        self.count_read();
         if let Some(slot) = task.client().and_then(Reply::view_slot)
             && let Some(view) = task.region_view()
         {

@@ -245,3 +245,21 @@ fn a_pipeline_is_answered_by_id() {
         sender.join().unwrap().unwrap();
     }
 }
+
+/// The write thread executes the first part of a long round, and the rest must wait for it.
+#[test]
+fn the_last_write_of_a_long_pipeline_wins() {
+    let server = start::start_memory(&["--sync=interval"]);
+    let mut client = Native::connect(&server);
+    for count in 250..300 {
+        let mut out = BytesMut::new();
+        for id in 0..=count {
+            Message::Request(Request::Raw(put("k", &id.to_string())))
+                .encode(id, 1 << 20, &mut out)
+                .unwrap();
+        }
+        client.socket.write_all(&out).unwrap();
+        (0..=count).for_each(|id| assert_eq!(client.receive().unwrap().0, id));
+        assert_eq!(client.run(get("k")), Ok(Answer::Value(Some(b(&count.to_string())))));
+    }
+}

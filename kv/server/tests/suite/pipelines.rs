@@ -119,3 +119,28 @@ fn publications_in_a_pipeline_arrive_in_order() {
         );
     }
 }
+
+/// Long rounds go to the write thread in parts, and short ones stay on the worker.
+#[test]
+fn pipelines_of_many_connections_get_their_own_answers() {
+    for sync in ["--sync=always", "--sync=interval"] {
+        let server = start::start_memory(&[sync, "--threads=1"]);
+        let mut clients = [(); 12].map(|()| Resp::connect(start::resp(&server)));
+        let mut pushed = std::collections::BTreeMap::new();
+        for depth in [100, 1, 300, 2] {
+            let values = |client| (0..depth).map(move |at| format!("{client}-{depth}-{at}"));
+            for (number, client) in clients.iter_mut().enumerate() {
+                let push = |value: String| encode(&[&b"RPUSH"[..], b"list", value.as_bytes()]);
+                client.send_raw(&values(number).flat_map(push).collect::<Vec<u8>>());
+            }
+            for (number, client) in clients.iter_mut().enumerate() {
+                let lens = (0..depth).map(|_| show(&client.receive().unwrap()).parse().unwrap());
+                let lens: Vec<usize> = lens.collect();
+                assert!(lens.is_sorted(), "{sync}: {lens:?}");
+                pushed.extend(lens.into_iter().zip(values(number)));
+            }
+        }
+        let expected = format!("{:?}", Vec::from_iter(pushed.values()));
+        check_pipeline(&mut clients[0], &[("LLEN list", "4836"), ("LRANGE list 0 -1", &expected)]);
+    }
+}

@@ -50,14 +50,6 @@ impl ElementWrites {
         self.order.range(&self.list, b"", None).map(|position| self.at(position))
     }
 
-    /// Passes the items of [`ElementWrites::iter`] to `take`, with their values owned.
-    pub fn drain(mut self, mut take: impl FnMut(&[u8], Option<Bytes>)) {
-        for position in self.order.range(&self.list, b"", None) {
-            let value = self.list.items[position].1.take();
-            take(self.list.key_at(position), value);
-        }
-    }
-
     pub(super) fn insert(&mut self, subkey: &[u8], value: Option<Bytes>) {
         let position = *self.order.entry(&self.list, subkey, self.list.items.len());
         let List { subkeys, items } = &mut self.list;
@@ -83,5 +75,17 @@ impl ElementWrites {
 
     fn at(&self, position: usize) -> Written<'_> {
         (self.list.key_at(position), self.list.items[position].1.as_ref())
+    }
+}
+
+impl IntoIterator for ElementWrites {
+    type Item = (Bytes, Option<Bytes>);
+    type IntoIter = std::vec::IntoIter<Self::Item>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        let positions = self.order.range(&self.list, b"", None);
+        let (subkeys, mut items) = (Bytes::from(self.list.subkeys), self.list.items);
+        let taken = positions.map(|position| std::mem::take(&mut items[position]));
+        Vec::from_iter(taken.map(|(subkey, value)| (subkeys.slice(subkey), value))).into_iter()
     }
 }

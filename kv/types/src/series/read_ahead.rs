@@ -33,10 +33,10 @@ impl<'a> ReadAhead<'a> {
         ReadAhead { below, members, pops: Cell::new(None), fetched: RefCell::default() }
     }
 
-    /// Announces a call, after which `count` more of the same command follow.
-    pub(super) fn announce(&self, call: &Call, count: usize) {
-        self.members.begin(call);
-        self.pops.set(match call.spec.name {
+    /// Announces the next call, of `command`, after which `count` more of it follow.
+    pub(super) fn announce(&self, command: &str, count: usize) {
+        self.members.advance();
+        self.pops.set(match command {
             "lpop" => Some((Direction::Forward, count)),
             "rpop" => Some((Direction::Backward, count)),
             _ => None,

@@ -9,7 +9,7 @@ use super::ranks::{self, ORDER_PREFIX};
 pub(super) use super::ranks::{END, between};
 use crate::arena::joined;
 use crate::layout::Kind;
-use crate::members::subkey;
+use crate::members::{PREFIX_BYTES, subkey};
 use crate::reply::{Reply, Result};
 use crate::subkey::{Subkey, subkey_of};
 use crate::view::{Element, Span};
@@ -44,7 +44,16 @@ pub(super) fn score_of(
     set: &Collection,
     member: &[u8],
 ) -> Result<Option<f64>> {
-    Ok(space.peek(set, &subkey(member))?.map(|it| decode_score(&it)))
+    score_at(space, set, &subkey(member))
+}
+
+/// Returns the score of the member with a [`subkey`].
+pub(super) fn score_at(
+    space: &Workspace<'_>,
+    set: &Collection,
+    subkey: &[u8],
+) -> Result<Option<f64>> {
+    Ok(space.peek(set, subkey)?.map(|it| decode_score(&it)))
 }
 
 pub(super) fn whole() -> Span {
@@ -62,19 +71,20 @@ fn place(score: f64, member: &[u8]) -> Subkey {
     subkey_of([ORDER_PREFIX, &encode_score(score), member])
 }
 
-/// Adds a member or updates its score. `old` must be its current score, or `None` for a new member.
+/// Adds the member with a [`subkey`], or updates its score. `old` must be its current score, or `None` for a new member.
 pub(super) fn put(
     space: &mut Workspace<'_>,
     set: &mut Collection,
-    member: &[u8],
+    subkey: &[u8],
     old: Option<f64>,
     score: f64,
 ) -> Result<()> {
+    let member = &subkey[PREFIX_BYTES..];
     if let Some(old) = old {
         unlink(space, set, member, old)?;
     }
     let place = place(score, member);
-    space.put(set, subkey(member), Bytes::copy_from_slice(&encode_score(score)))?;
+    space.put(set, subkey, Bytes::copy_from_slice(&encode_score(score)))?;
     space.put(set, &place, Bytes::new())?;
     set.header.len += 1;
     ranks::count(space, set, &place[1..], 1)
@@ -121,6 +131,8 @@ pub(super) fn remove_all(
 /// Replaces the value of a key by a sorted set of different members, and answers with their number.
 pub(super) fn store(space: &mut Workspace<'_>, name: &Bytes, members: &[Scored]) -> Result<Reply> {
     let mut set = space.create(space.key(name), Kind::SortedSet)?;
-    members.iter().try_for_each(|(member, score)| put(space, &mut set, member, None, *score))?;
+    members
+        .iter()
+        .try_for_each(|(member, score)| put(space, &mut set, &subkey(member), None, *score))?;
     space.replace(&set).map(|()| set.len().into())
 }

@@ -29,10 +29,10 @@ pub(super) async fn write(raw: &Raw, key: &[u8], patch: Patch) -> anyhow::Result
     let raw = raw.clone().with_cf(ELEMENTS.name());
     let (mut page, mut bytes) = (Vec::new(), 0);
     let mut elements =
-        patch.elements.iter().filter_map(|(subkey, value)| Some((subkey, value?))).peekable();
+        patch.elements.into_iter().filter_map(|(subkey, value)| Some((subkey, value?))).peekable();
     while let Some((subkey, value)) = elements.next() {
         bytes += key.len() + subkey.len() + value.len();
-        page.push((element_key(key, patch.generation, subkey), value.clone()));
+        page.push((element_key(key, patch.generation, &subkey), value));
         if page.len() == PAGE_ELEMENTS
             || elements.peek().is_none_or(|(_, next)| bytes + next.len() >= PAGE_BYTES)
         {
@@ -40,5 +40,5 @@ pub(super) async fn write(raw: &Raw, key: &[u8], patch: Patch) -> anyhow::Result
             bytes = 0;
         }
     }
-    Ok(patch.value.as_ref().map(|header| header.data.clone()).unwrap_or_default())
+    Ok(patch.value.map(|header| header.data).unwrap_or_default())
 }

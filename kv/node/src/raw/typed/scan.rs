@@ -1,6 +1,6 @@
 //! Reads a span of a collection's elements from an engine, by the cheapest way that suits them.
 
-use bytes::{Buf, Bytes};
+use bytes::{Buf, Bytes, BytesMut};
 use engine::{Next, Range, View, Visitor, Walk};
 use proto::outcome::{Failure, Time};
 use types::layout::{ELEMENTS, is_appended};
@@ -12,6 +12,9 @@ use crate::raw::read::{ANSWER_BYTES_MAX, decode_alive};
 
 /// Number of elements of a list or a stream after which the engine may read ahead, past its cache.
 const SHORT_ELEMENTS: usize = 8;
+
+/// Size in bytes of the allocations that the elements of a walk share.
+const BUFFER_BYTES: usize = 8 << 10;
 
 /// Returns the elements of a span. The engine's key of each is `prefix` and its subkey.
 pub(super) fn scan(view: &dyn View, prefix: &[u8], span: &Span, now: Time) -> Result<Vec<Element>> {
@@ -75,10 +78,17 @@ impl Scan<'_> {
     /// Completes the scan with a walk, in which the engine reads neighbours together.
     fn read_ahead(&mut self) -> Result<()> {
         let (view, walk) = (self.view, Walk::new(ELEMENTS, self.rest(), self.span.direction));
-        let mut pushed = Ok(false);
+        let (mut pushed, mut buffer) = (Ok(false), BytesMut::new());
         let mut visit = |key: &[u8], value: &[u8]| {
-            let subkey = Bytes::copy_from_slice(&key[self.prefix.len()..]);
-            pushed = self.push(subkey, Bytes::copy_from_slice(value));
+            let subkey = &key[self.prefix.len()..];
+            let bytes = subkey.len() + value.len();
+            if buffer.capacity() < bytes {
+                buffer = BytesMut::with_capacity(bytes.max(BUFFER_BYTES));
+            }
+            buffer.extend_from_slice(subkey);
+            buffer.extend_from_slice(value);
+            let mut value = buffer.split().freeze();
+            pushed = self.push(value.split_to(subkey.len()), value);
             if matches!(pushed, Ok(false)) { Next::Pair } else { Next::Stop }
         };
         view.walk(walk, &mut Visitor::new(&mut visit))?;

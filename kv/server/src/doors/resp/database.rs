@@ -22,14 +22,15 @@ pub(super) fn select(session: &mut Session<'_>, command: &Command, out: &mut Wri
 }
 
 /// Runs the function of a command, and moves the keys of its step to the database of the connection.
+#[inline]
 pub(super) fn step(
     session: &mut Session<'_>,
     spec: &Spec,
     command: &Command,
     out: &mut Writer<'_>,
 ) -> Answer {
-    let mut step = (spec.run)(session, command, out)?;
-    if let Step::Node(command, _) = &mut step {
+    let mut step = (spec.run)(session, command, out);
+    if let Ok(Step::Node(command, _)) = &mut step {
         if sets_header(command) {
             return Err(Problem::Text(
                 "ERR this value is the header of a collection, and cannot be a string",
@@ -41,7 +42,7 @@ pub(super) fn step(
             keys.into_iter().for_each(|key| (*cf, *key) = layout::key(session.database, key));
         }
     }
-    Ok(step)
+    step
 }
 
 fn sets_header(command: &NodeCommand) -> bool {

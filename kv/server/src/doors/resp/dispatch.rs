@@ -28,13 +28,14 @@ pub(super) async fn complete(
     session.complete(output).await;
 }
 
-/// Executes a command of a connection, or appends it to the chunk or to the pipeline.
+/// Executes a command of a connection, or appends it to the chunk or to the pipeline. Returns whether the caller must
+/// add it to the session's `timed` commands. It is borrowed because each future that owned it would copy it.
 pub(super) async fn run(
     session: &mut Session<'_>,
     pipeline: &mut Pipeline<'_>,
-    command: Command,
+    command: &Command,
     output: &mut BytesMut,
-) {
+) -> bool {
     let replies = session.replies;
     if replies == Replies::All {
         return run_one(session, pipeline, command, output).await;
@@ -47,7 +48,7 @@ pub(super) async fn run(
     if replies == Replies::SkipNext {
         session.replies = Replies::SkipThis;
     }
-    run_one(session, pipeline, command, output).await;
+    let is_timed = run_one(session, pipeline, command, output).await;
     complete(session, pipeline, output).await;
     // `CLIENT REPLY ON` is answered itself.
     if session.replies != Replies::All && !is_pushed {
@@ -56,36 +57,39 @@ pub(super) async fn run(
     if session.replies == Replies::SkipThis {
         session.replies = Replies::All;
     }
+    is_timed
 }
 
 async fn run_one(
     session: &mut Session<'_>,
     pipeline: &mut Pipeline<'_>,
-    command: Command,
+    command: &Command,
     output: &mut BytesMut,
-) {
-    let spec = match table::find(&command) {
+) -> bool {
+    let spec = match table::find(command) {
         Ok(spec) => spec,
         Err(problem) => {
             complete(session, pipeline, output).await;
             session.context.metrics.resp.unknown.inc();
-            let problem = refused(session, &command, problem);
+            let problem = refused(session, command, problem);
             if is_web_request(command.name()) {
                 session.is_over = true;
-                return;
+                return false;
             }
             problem.write(&mut Writer::new(output, session.version));
-            return session.count_error(output);
+            session.count_error(output);
+            return false;
         }
     };
     session.last = spec.name;
-    if let Err(problem) = admit(session, spec, &command) {
+    if let Err(problem) = admit(session, spec, command) {
         complete(session, pipeline, output).await;
-        refused(session, &command, problem).write(&mut Writer::new(output, session.version));
-        return session.count_rejected(spec.index, output);
+        refused(session, command, problem).write(&mut Writer::new(output, session.version));
+        session.count_rejected(spec.index, output);
+        return false;
     }
     let kind = Kind::of(session, spec);
-    let joins_chunk = spec.joins_chunk(&command);
+    let joins_chunk = spec.joins_chunk(command);
     let joins = pipeline.pending().map_or(joins_chunk, |pending| kind == Some(pending));
     if !joins {
         complete(session, pipeline, output).await;
@@ -97,26 +101,25 @@ async fn run_one(
     if let Some(handover) = session.wakes.take_handover() {
         Box::pin(handover.finish()).await;
     }
-    if session.only_listens() && !is_for_listeners(spec) {
-        let only = "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
-        let problem = Problem::of(format_args!("Can't execute '{}': {only}", spec.name));
+    if let Err(problem) = check_listener(session, spec) {
         problem.write(&mut Writer::new(output, session.version));
-        return session.count_rejected(spec.index, output);
+        session.count_rejected(spec.index, output);
+        return false;
     }
-    monitor::show(session, &session.connection.peer, spec, &command);
+    monitor::show(session, &session.connection.peer, spec, command);
     let classes = session.context.hub.notifier.classes();
     match kind {
         Some(Kind::Scripts) => {
-            Box::pin(pipeline.add_script(session, (spec, &command), output)).await
+            Box::pin(pipeline.add_script(session, (spec, command), output)).await
         }
         Some(Kind::Publications) => {
-            Box::pin(pipeline.add_publication(session, (spec, &command), output)).await
+            Box::pin(pipeline.add_publication(session, (spec, command), output)).await
         }
-        _ if acl::may_change_users(session, spec, &command) => {
+        _ if acl::may_change_users(session, spec, command) => {
             pipeline.complete(session, output).await;
-            Box::pin(execute_and_share(session, pipeline, spec, &command, output)).await;
+            Box::pin(execute_and_share(session, pipeline, spec, command, output)).await;
         }
-        _ => execute(session, pipeline, spec, &command, output).await,
+        _ => execute(session, pipeline, spec, command, output).await,
     }
     // The answer leaves only when all stores publish the new classes.
     let hub = &session.context.hub;
@@ -125,11 +128,13 @@ async fn run_one(
     {
         Box::pin(hub.ask(setting)).await;
     }
-    session.timed.push(command);
-    if !joins_chunk && pipeline.pending().is_none() {
-        session.complete(output).await;
-        slowlog::lap(session);
+    if joins_chunk || pipeline.pending().is_some() {
+        return true;
     }
+    session.timed.push(command.clone());
+    session.complete(output).await;
+    slowlog::lap(session);
+    false
 }
 
 /// Checks that a command may run, or be queued, now.
@@ -290,10 +295,17 @@ async fn run_unbatched(
     session.answer_all(Render::Called, &outcome, output)
 }
 
-/// Whether a subscriber may send a command in RESP2.
-fn is_for_listeners(spec: &Spec) -> bool {
-    (spec.group == Group::PubSub && spec.name.ends_with("subscribe"))
+/// Refuses a command that a subscriber may not send in RESP2.
+fn check_listener(session: &Session<'_>, spec: &Spec) -> Result<(), Problem> {
+    if !session.only_listens()
+        || (spec.group == Group::PubSub && spec.name.ends_with("subscribe"))
         || matches!(spec.name, "ping" | "quit" | "reset")
+    {
+        return Ok(());
+    }
+    let only =
+        "only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context";
+    Err(Problem::of(format_args!("Can't execute '{}': {only}", spec.name)))
 }
 
 /// Records the refusal of a command, after which a transaction is discarded. A refused `EXEC` ends the

@@ -53,7 +53,7 @@ impl Render {
                 write_failure(failure, out);
                 return false;
             }
-            (Render::Called, Response::Values(parts)) if let [Some(reply), ..] = &parts[..] => {
+            (Render::Called, _) if let Some(reply) = node::Called::reply_of(response) => {
                 out.raw(reply);
                 return !reply.starts_with(b"-");
             }

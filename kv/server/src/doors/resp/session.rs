@@ -368,11 +368,12 @@ impl<'a> Session<'a> {
         render: Render,
         output: &mut BytesMut,
     ) {
+        let bytes = command.bytes();
         // One that is refused for its size does not concern the others.
-        if command.bytes() >= CHUNK_BYTES_MAX {
+        if bytes >= CHUNK_BYTES_MAX {
             self.complete(output).await;
         }
-        self.chunk_bytes += command.bytes();
+        self.chunk_bytes += bytes;
         self.chunk.push(command);
         self.renders.push((index, render));
         if self.chunk.len() >= CHUNK_COMMANDS_MAX || self.chunk_bytes >= CHUNK_BYTES_MAX {
