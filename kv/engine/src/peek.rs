@@ -1,6 +1,6 @@
 //! The result of a lookup that reads no value: [`Peek`].
 //!
-//! Many writes need only the beginning of the value that they replace, such as its expiry or a score.
+//! Many writes need only the beginning of the value that they replace, such as a score.
 
 use std::ops::Deref;
 

@@ -151,12 +151,6 @@ pub fn generation(value: &[u8]) -> Option<u64> {
     Header::decode(value).map(|header| header.generation)
 }
 
-/// Whether a raw value that begins with `prefix` may be a header.
-#[must_use]
-pub fn may_be_header(prefix: &[u8]) -> bool {
-    prefix.iter().zip(SIGNATURE).all(|(a, b)| a == b)
-}
-
 /// Returns what `TYPE` says of a raw value.
 #[must_use]
 pub fn type_name(value: &[u8]) -> &'static str {

@@ -96,10 +96,8 @@ impl Cache {
     }
 
     pub(super) fn get(&self, location: Location) -> Option<Bytes> {
-        let values = self.values.as_ref()?;
-        let short = location.short_value().map(Bytes::copy_from_slice);
-        let recent = short.or_else(|| self.tail.get()?.get(location));
-        recent.or_else(|| values.get(&location.id()).map(|kept| kept.0))
+        let recent = self.tail.get().and_then(|tail| tail.get(location));
+        recent.or_else(|| self.values.as_ref()?.get(&location.id()).map(|kept| kept.0))
     }
 
     /// Keeps the frames that were just written to the log.

@@ -23,11 +23,6 @@ impl Location {
         Location { segment, offset, value_len, prefix: None }
     }
 
-    /// Returns the value, if its prefix is all of it.
-    pub(super) fn short_value(&self) -> Option<&[u8]> {
-        self.prefix.as_deref().filter(|prefix| prefix.len() == self.value_len as usize)
-    }
-
     /// Returns the fields that identify the record.
     pub(super) fn id(&self) -> RecordId {
         (self.segment, self.offset, self.value_len)

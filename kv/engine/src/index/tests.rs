@@ -356,7 +356,8 @@ fn a_drained_leaf_is_not_copied_and_no_other_key_is_lost() {
     let (before, view) = (leaves(&index), index.view());
     keys[10] = key(21);
     put(&index, &keys, None);
-    let copied = before.iter().zip(leaves(&index)).filter(|(old, new)| !Arc::ptr_eq(old, new));
+    let after = leaves(&index);
+    let copied = before.iter().filter(|old| !after.iter().any(|new| Arc::ptr_eq(old, new)));
     assert_eq!(all(&index, index.visible(), Direction::Forward), [(key(20), 1), (key(1001), 2)]);
     assert_eq!((copied.count(), all(&index, view.seq, Direction::Forward).len()), (2, 2001));
     drop(view);

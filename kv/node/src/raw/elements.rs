@@ -23,7 +23,7 @@ impl Writer<'_> {
     pub(super) fn collections_of(&mut self, command: &Command) -> Result<Vec<(Key, u64)>> {
         if let Some((cf, key)) = edited(command)
             && self
-                .outline(cf, &key_of(key)?)?
+                .stored(cf, &key_of(key)?)?
                 .is_some_and(|it| it.is_alive(self.now) && generation(&it.data).is_some())
         {
             return Err(Failure::WrongType.into());
@@ -76,7 +76,7 @@ impl Writer<'_> {
     /// Returns the generation of the collection under a key, expired or not. A value that cannot be read may still be
     /// replaced.
     fn generation(&self, cf: Cf, key: &[u8]) -> Result<Option<u64>> {
-        match key_of(key).and_then(|key| self.outline(cf, &key)) {
+        match key_of(key).and_then(|key| self.stored(cf, &key)) {
             Ok(value) => Ok(value.and_then(|it| generation(&it.data))),
             Err(Error::Engine(error)) if !error.is_unreadable() => Err(error.into()),
             Err(_) => Ok(None),

@@ -134,18 +134,6 @@ pub(crate) fn split_held(value: &Bytes) -> Option<(Bytes, Bytes)> {
     (end <= value.len()).then(|| (value.slice(5..end), value.slice(end..)))
 }
 
-/// Decodes the prefix of an engine's value into the expiry and a prefix of the user's value. Returns `None` if that
-/// takes the whole value.
-pub(super) fn decode_prefix(prefix: &[u8]) -> Option<(Option<Time>, &[u8])> {
-    match prefix.split_first()? {
-        (0, data) => Some((None, data)),
-        (&EXPIRES, rest) => {
-            rest.split_first_chunk().map(|(ms, data)| (Some(Time(u64::from_be_bytes(*ms))), data))
-        }
-        _ => None,
-    }
-}
-
 /// Decodes an engine's value without copying bytes.
 ///
 /// # Errors

@@ -18,9 +18,7 @@ use types::{Call, Changes, Element, Series, Span, Stored, Unavailable, View as _
 
 use super::command::{Command, Expiry};
 use super::error::{Error, Result};
-use super::format::{
-    KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, decode_prefix, encode_value, into_value,
-};
+use super::format::{EMPTY_VALUE, KEY_BYTES_MAX, VALUE_BYTES_MAX, Value, encode_value, into_value};
 use super::read::{ANSWER_BYTES_MAX, Source, alive, decode_alive, key_of};
 use super::write::Writer;
 pub use called::Called;
@@ -174,10 +172,10 @@ impl<S: Source + ?Sized> types::View for Collections<'_, S> {
         }
         for peek in found {
             if let Peek::Present(prefix) = peek {
-                *peek = match decode_prefix(prefix) {
-                    Some((None, data)) => Peek::Present(Prefix::of(data)),
-                    // An element that is held may be an absent one.
-                    _ => Peek::Unknown,
+                *peek = match prefix.strip_prefix(EMPTY_VALUE) {
+                    Some(data) => Peek::Present(Prefix::of(data)),
+                    // It is held or expires, and so may be absent.
+                    None => Peek::Unknown,
                 };
             }
         }

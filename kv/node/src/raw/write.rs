@@ -7,18 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use bytes::{Bytes, BytesMut};
-use engine::{Cf, Engine, Memory, Peek};
+use engine::{Cf, Engine, Memory};
 use mark::mark;
 use proto::outcome::{Failure, Response, Time};
 use proto::store::response_bytes;
 use proto::txn::{Timestamp, Write as Step};
-use types::layout::may_be_header;
 
 use super::command::{Chunk, Command, Condition, Expiry, When, Write};
 use super::error::{Error, Result};
-use super::format::{
-    CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_prefix, decode_value, expiry_range_all,
-};
+use super::format::{CLUSTER_VALUE_BYTES_MAX, RAW_CFS, decode_value, expiry_range_all};
 use super::format::{Value, encode_expiry, encode_range, encode_value};
 use super::integer;
 use super::overlay::Overlay;
@@ -241,13 +238,13 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Returns the [outline](Writer::outline) of the value that a put overwrites, if its expiry may matter. A value that cannot be read
+    /// Returns the value that a put overwrites, if its expiry may matter. A value that cannot be read
     /// does not prevent its replacement: at worst the entry of its expiry stays behind as stale.
     fn overwritten(&self, cf: Cf, key: &[u8], expiry: Expiry) -> Result<Option<Value>> {
         if !self.may_expire[cf.index()] && expiry != Expiry::Keep {
             return Ok(None);
         }
-        match self.outline(cf, key) {
+        match self.stored(cf, key) {
             Err(Error::Engine(error)) if error.is_unreadable() && expiry != Expiry::Keep => {
                 mark!("a value that cannot be read is overwritten");
                 Ok(None)
@@ -261,22 +258,6 @@ impl Writer<'_> {
     pub(crate) fn stored(&self, cf: Cf, key: &[u8]) -> Result<Option<Value>> {
         let stored = self.overlay.get(cf, key)?;
         Ok(stored.and_then(|stored| decode_value(&stored).ok()))
-    }
-
-    /// Returns the [stored](Writer::stored) value, but may leave the data of a string empty, which saves reading it.
-    pub(super) fn outline(&self, cf: Cf, key: &[u8]) -> Result<Option<Value>> {
-        let mut found = [Peek::Unknown];
-        self.overlay.peek(cf, &[key], &mut found);
-        match &found {
-            [Peek::Absent] => Ok(None),
-            [Peek::Present(prefix)]
-                if let Some((expiry, data)) = decode_prefix(prefix)
-                    && !may_be_header(data) =>
-            {
-                Ok(Some(Value { data: Bytes::new(), expiry }))
-            }
-            _ => self.stored(cf, key),
-        }
     }
 
     /// Sets many keys, all or none.

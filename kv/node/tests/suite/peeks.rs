@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use engine::{Cf, bitcask};
+use engine::bitcask;
 use proto::resp::Version;
-use tinykv_node::{Called, Chunk, Command, Expiry, Time, Write};
+use tinykv_node::{Called, Chunk, Command, Time};
 use types::Call;
 use wal::{ErrFs, Failure, Fault, FsOp, MemFs};
 
@@ -24,10 +24,6 @@ fn disk() -> Arc<ErrFs> {
 fn call(text: &str) -> Command {
     let words = text.split(' ').map(|it| Bytes::from(it.to_owned())).collect();
     Call::new(0, Version::V2, 1, words).unwrap().into()
-}
-
-fn put(key: &'static str, expiry: Expiry) -> Write {
-    Write::Put { cf: Cf::Default, key: key.into(), value: "longer than a prefix".into(), expiry }
 }
 
 /// Runs calls as one chunk, and returns their replies with spaces for line ends.
@@ -72,21 +68,4 @@ fn members_are_found_after_a_restart_or_a_merge() {
         merged.engine.merge().unwrap();
         assert_eq!([open(&fs), merged].map(|mut it| replies(&mut it, &later)), [expected; 2]);
     }
-}
-
-#[test]
-fn a_put_removes_the_old_expiry_without_a_read_and_still_removes_a_collection() {
-    let fs = disk();
-    let mut store = open(&fs);
-    let keys =
-        |store: &Store| [Cf::Expiry, Cf::Write].map(|cf| store.engine.stats().cfs[cf.index()].keys);
-    store.run(call("sadd s a b"));
-    store.run(put("k", Expiry::After(5000)));
-    assert_eq!(keys(&store), [1, 2]);
-    fs.inject(Fault::sticky(FsOp::Read, Failure::Io));
-    store.run(put("k", Expiry::Never));
-    assert_eq!((keys(&store), fs.fired()), ([0, 2], 0));
-    fs.heal();
-    store.run(put("s", Expiry::Never));
-    assert_eq!(keys(&store), [0, 0]);
 }
