@@ -31,6 +31,16 @@ pub enum Direction {
     Backward,
 }
 
+impl Direction {
+    /// Returns ascending items in this direction.
+    pub fn walk<I: DoubleEndedIterator>(self, mut items: I) -> impl Iterator<Item = I::Item> {
+        std::iter::from_fn(move || match self {
+            Direction::Forward => items.next(),
+            Direction::Backward => items.next_back(),
+        })
+    }
+}
+
 /// Result of [`Engine::get_nowait`] and [`View::get_nowait`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Lookup {

@@ -53,7 +53,6 @@ mod horizon;
 mod keys;
 mod lanes;
 mod leaf;
-mod prefetch;
 mod purge;
 mod recent;
 mod rows;

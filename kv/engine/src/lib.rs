@@ -27,6 +27,7 @@ mod mirror;
 mod no_wait;
 mod peek;
 mod plan;
+mod prefetch;
 mod queue;
 mod range;
 #[cfg(feature = "rocksdb")]
@@ -51,5 +52,6 @@ pub use mirror::Mirror;
 pub use no_wait::NoWait;
 pub use peek::{Peek, Prefix};
 pub use plan::{BATCH_BYTES_MAX, KEY_BYTES_MAX, VALUE_BYTES_MAX};
+pub use prefetch::prefetch;
 pub use range::Range;
 pub use scrub::{Scrub, ScrubPosition, Unreadable, scrub};

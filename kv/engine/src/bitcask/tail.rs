@@ -53,8 +53,9 @@ impl Tail {
         let start = if is_next { self.start.load(Ordering::Relaxed) } else { first };
         self.start.store(start.max(end - self.bytes()), Ordering::Relaxed);
         fence(Ordering::Release);
+        let (words, mask) = (&self.words[..], self.words.len() - 1);
         for (bytes, index) in frames.as_chunks().0.iter().zip(first as usize / WORD..) {
-            self.word(index).store(u64::from_le_bytes(*bytes), Ordering::Relaxed);
+            words[index & mask].store(u64::from_le_bytes(*bytes), Ordering::Relaxed);
         }
         self.end.store(end, Ordering::Release);
     }
@@ -77,23 +78,18 @@ impl Tail {
 
     /// Fills a buffer with the bytes from a position on.
     fn copy(&self, at: u64, buffer: &mut [u8]) {
+        let (mut index, shift) = (at as usize / WORD, at as usize % WORD * 8);
+        let (words, mask) = (&self.words[..], self.words.len() - 1);
+        let mut low = words[index & mask].load(Ordering::Relaxed);
+        let mut next_bytes = || {
+            index += 1;
+            let high = words[index & mask].load(Ordering::Relaxed);
+            let both = u128::from(high) << 64 | u128::from(std::mem::replace(&mut low, high));
+            ((both >> shift) as u64).to_le_bytes()
+        };
         let (whole, rest) = buffer.as_chunks_mut();
-        for (bytes, at) in whole.iter_mut().zip((at..).step_by(WORD)) {
-            *bytes = self.bytes_at(at);
-        }
-        let last = self.bytes_at(at + (whole.len() * WORD) as u64);
-        rest.iter_mut().zip(last).for_each(|(to, byte)| *to = byte);
-    }
-
-    /// Returns the bytes of a word that begins at any position.
-    fn bytes_at(&self, at: u64) -> [u8; WORD] {
-        let index = at as usize / WORD;
-        let load = |index| u128::from(self.word(index).load(Ordering::Relaxed));
-        (((load(index + 1) << 64 | load(index)) >> (at as usize % WORD * 8)) as u64).to_le_bytes()
-    }
-
-    fn word(&self, index: usize) -> &AtomicU64 {
-        &self.words[index & (self.words.len() - 1)]
+        whole.fill_with(&mut next_bytes);
+        rest.iter_mut().zip(next_bytes()).for_each(|(to, byte)| *to = byte);
     }
 }
 

@@ -4,10 +4,11 @@
 //! common. They lie close together, so that few cache lines are touched; a whole key is compared
 //! only among those of one head.
 
+use std::cell::Cell;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::prefetch::prefetch;
+use crate::prefetch;
 use crate::shared_len;
 
 /// A u32 in the processor's byte order.
@@ -37,6 +38,12 @@ impl Keys {
     pub(super) fn prefetch_table(&self) {
         prefetch(&self.data[..self.prefix as usize]);
         prefetch(&self.data[self.bytes()..]);
+    }
+
+    /// Prefetches what a search reads unless it finds an equal head, as is rare in an inner page.
+    pub(super) fn prefetch_heads(&self) {
+        prefetch(&self.data[..self.prefix as usize]);
+        prefetch(self.table().0);
     }
 
     /// Guesses the position of a key from the table alone, and prefetches the key there if it may be equal.
@@ -132,6 +139,14 @@ fn head(key: &[u8], at: usize) -> Word {
     u32::from_be_bytes(bytes).to_ne_bytes()
 }
 
+/// Maximum capacity in bytes of a builder that is kept for reuse.
+const SPARE_BYTES_MAX: usize = 32 << 10;
+
+thread_local! {
+    /// The emptied builder that finished last. Its buffers are still in the processor's cache, unlike new ones.
+    static SPARE: Cell<KeysBuilder> = Cell::default();
+}
+
 /// Puts [`Keys`] together.
 #[derive(Debug, Default)]
 pub(super) struct KeysBuilder {
@@ -144,12 +159,11 @@ pub(super) struct KeysBuilder {
 
 impl KeysBuilder {
     pub(super) fn with_capacity(keys: usize, bytes: usize) -> KeysBuilder {
-        KeysBuilder {
-            bytes: Vec::with_capacity(bytes + table_bytes(keys)),
-            ends: Vec::with_capacity(keys),
-            heads: Vec::with_capacity(keys),
-            expected: 0,
-        }
+        let mut builder = SPARE.take();
+        builder.bytes.reserve(bytes + table_bytes(keys));
+        builder.ends.reserve(keys);
+        builder.heads.reserve(keys);
+        builder
     }
 
     /// The same, for keys that mostly come from a list: their heads stay as they are there, if
@@ -206,9 +220,16 @@ impl KeysBuilder {
                 self.heads[i] = head(self.get(i), prefix);
             }
         }
-        let KeysBuilder { mut bytes, ends, heads, .. } = self;
+        let KeysBuilder { mut bytes, mut ends, mut heads, .. } = self;
         bytes.extend_from_slice(heads.as_flattened());
         bytes.extend_from_slice(ends.as_flattened());
-        Keys { data: bytes.into(), len: ends.len() as u32, prefix: prefix as u32 }
+        let keys = Keys { data: bytes[..].into(), len: ends.len() as u32, prefix: prefix as u32 };
+        if bytes.capacity() <= SPARE_BYTES_MAX {
+            bytes.clear();
+            ends.clear();
+            heads.clear();
+            SPARE.set(KeysBuilder { bytes, ends, heads, expected: 0 });
+        }
+        keys
     }
 }

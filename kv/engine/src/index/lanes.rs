@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arc_swap::{ArcSwap, Guard};
 
 use super::leaf::Leaf;
-use super::prefetch::prefetch;
+use crate::prefetch;
 
 /// Maximum number of leaves. `ArcSwap` has eight cheap guards for a thread, and the caller needs one.
 pub(super) const LANES: usize = 7;

@@ -8,8 +8,8 @@ use std::sync::OnceLock;
 
 use super::horizon::Horizon;
 use super::keys::Keys;
-use super::prefetch::prefetch;
 use super::recent::{RECENT_MAX, Recent, Spot};
+use crate::prefetch;
 pub(super) use builder::LeafBuilder;
 
 /// Maximum number of sorted keys in a leaf. Writes copy leaves, so that a larger one costs writes and memory traffic, and
@@ -117,8 +117,7 @@ impl<V: Clone> Leaf<V> {
     /// Prefetches the parts that the lookup of a key reads after the table.
     pub(super) fn prefetch_key(&self, key: &[u8]) {
         let spot = Spot::of(self.keys.guess(key).inspect(|at| prefetch(&self.newest[*at])));
-        let there = self.recent.spots().filter(|(_, other)| *other == spot);
-        there.for_each(|(number, _)| self.recent.prefetch_item(number));
+        self.recent.at(spot).for_each(|number| self.recent.prefetch_item(number));
     }
 
     /// Prefetches what `count` changes will read.
@@ -200,8 +199,7 @@ impl<V: Clone> Leaf<V> {
 
     /// The sorted versions of the key at `i`, newest first.
     fn versions(&self, i: usize) -> impl Iterator<Item = &Version<V>> {
-        let older = std::iter::once(i).flat_map(|i| &self.older[self.older_range(i)]);
-        std::iter::once(&self.newest[i]).chain(older.map(|older| &older.version))
+        self.versions_at(Spot::of(Ok(i)))
     }
 
     /// The sorted version of the key at `i` that a reader at `seq` sees, unless it is a removal.
@@ -219,18 +217,25 @@ impl<V: Clone> Leaf<V> {
 
     fn history_at(&self, spot: Spot, key: &[u8]) -> impl Iterator<Item = &Version<V>> {
         // Loaded before the list, which is complete once this is set.
-        let cleared = self.cleared.get().map(|tombstone| &**tombstone);
-        let there = self.recent.spots().rev().filter(move |(_, other)| *other == spot);
-        let recent = there.map(|(number, _)| self.recent.get(number));
-        let recent = recent.filter(move |change| spot.is_key() || *change.new_key == *key);
-        cleared
-            .into_iter()
-            .chain(recent.map(|change| &change.version))
-            .chain(self.versions_at(spot))
+        let mut cleared = self.cleared.get().map(|tombstone| &**tombstone);
+        let mut recent = self.recent.at(spot).map(|number| self.recent.get(number));
+        let is_of_key = move |change: &&Appended<V>| spot.is_key() || *change.new_key == *key;
+        let mut sorted = self.versions_at(spot);
+        std::iter::from_fn(move || {
+            cleared
+                .take()
+                .or_else(|| Some(&recent.find(is_of_key)?.version))
+                .or_else(|| sorted.next())
+        })
     }
 
+    /// The sorted versions at a spot, newest first. Most callers need only the first, so the others are searched for lazily.
     fn versions_at(&self, spot: Spot) -> impl Iterator<Item = &Version<V>> {
-        spot.is_key().then_some(spot.index()).into_iter().flat_map(|i| self.versions(i))
+        (0..).map_while(move |age| match age {
+            _ if !spot.is_key() => None,
+            0 => Some(&self.newest[spot.index()]),
+            _ => Some(&self.older[self.older_range(spot.index())].get(age - 1)?.version),
+        })
     }
 
     /// Whether it can take `count` changes without a copy. They must not make it sparse, since only a copy queues a purge.

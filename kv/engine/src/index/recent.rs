@@ -3,7 +3,7 @@
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::prefetch::prefetch;
+use crate::prefetch;
 
 /// Maximum number of changes. Each has one byte of a word.
 pub(super) const RECENT_MAX: usize = size_of::<u64>();
@@ -73,6 +73,22 @@ impl<T> Recent<T> {
         item.expect("an item is in place before it is counted")
     }
 
+    /// Returns the numbers of the items at a spot that were appended before the call, newest first.
+    pub(super) fn at(&self, spot: Spot) -> impl Iterator<Item = usize> + use<T> {
+        const ONES: u64 = u64::from_ne_bytes([1; RECENT_MAX]);
+        const LOW_BITS: u64 = 0x7f * ONES;
+        // Only a leaf that is about to be split has higher spots, and it has no items.
+        let byte = u8::try_from(spot.0).unwrap_or(u8::MAX);
+        let differences = self.spots.load(Ordering::Acquire) ^ (ONES * u64::from(byte));
+        // All bytes are compared at once: this sets the highest bit of each one that is zero.
+        let mut matches = !(((differences & LOW_BITS) + LOW_BITS) | differences | LOW_BITS);
+        std::iter::from_fn(move || {
+            let bit = matches.checked_ilog2()?;
+            matches ^= 1 << bit;
+            Some(bit as usize / 8)
+        })
+    }
+
     /// Returns the numbers and spots of the items that were appended before the call, oldest first.
     pub(super) fn spots(&self) -> impl DoubleEndedIterator<Item = (usize, Spot)> + use<T> {
         let spots = self.spots.load(Ordering::Acquire);
@@ -82,4 +98,21 @@ impl<T> Recent<T> {
 
 fn count(spots: u64) -> usize {
     RECENT_MAX - spots.leading_zeros() as usize / 8
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_items_of_a_spot_are_found_newest_first() {
+        let (recent, spots) = (Recent::new(), [2, 3, 2, 130, 1, 128, 81, 2]);
+        for len in 1..=RECENT_MAX {
+            recent.push(Spot(spots[len - 1]), ());
+            for spot in 1..600 {
+                let expected = Vec::from_iter((0..len).rev().filter(|at| spots[*at] == spot));
+                assert_eq!(Vec::from_iter(recent.at(Spot(spot))), expected, "{spot} among {len}");
+            }
+        }
+    }
 }

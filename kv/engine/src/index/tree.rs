@@ -9,9 +9,9 @@ use super::horizon::Horizon;
 use super::keys::{Keys, KeysBuilder};
 use super::lanes::{LANES, Lanes};
 use super::leaf::{Change, LEAF_KEYS_MAX, Leaf, LeafBuilder, Move};
-use super::prefetch::prefetch;
 use super::purge::PurgeQueue;
 use super::rows::Rows;
+use crate::prefetch;
 
 /// Maximum number of leaves in a chunk.
 const CHUNK_LEAVES_MAX: usize = 128;
@@ -191,6 +191,7 @@ impl<V: Clone> Tree<V> {
         for (keys, first) in keys.chunks(LANES).zip((0..).step_by(LANES)) {
             spots.clear();
             spots.extend(keys.iter().map(|key| (root.child(root.find(key)).page.load_full(), 0)));
+            spots.iter().for_each(|(page, _)| page.lows.prefetch_heads());
             spots.iter_mut().zip(keys).for_each(|((page, leaf), key)| *leaf = page.find(key));
             let lanes = Lanes::load(spots.iter().map(|(page, leaf)| page.child(*leaf)));
             lanes.leaves().for_each(Leaf::prefetch_table);
@@ -411,7 +412,7 @@ fn locate_in<'c, 'k, V>(
     mut rest: &'c [Change<'k, V>],
     targets: &mut Vec<Target<'c, 'k, V>>,
 ) {
-    page.lows.prefetch_table();
+    page.lows.prefetch_heads();
     let mut next = None;
     while let Some(first) = rest.first() {
         let leaf = next.unwrap_or_else(|| page.find(first.key));

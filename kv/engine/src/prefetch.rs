@@ -1,4 +1,4 @@
-//! A hint that lets the cache misses of a lookup, or of several, overlap: [`prefetch`].
+//! A hint that lets the cache misses of a lookup, or of several, overlap: [`prefetch()`].
 
 const LINE_BYTES: usize = 64;
 
@@ -7,7 +7,7 @@ const BYTES_MAX: usize = 16 * LINE_BYTES;
 
 /// Starts to load a value into the processor's cache, without waiting for it. It has no effect except on x86-64.
 #[inline]
-pub(super) fn prefetch<T: ?Sized>(value: &T) {
+pub fn prefetch<T: ?Sized>(value: &T) {
     let start = std::ptr::from_ref(value).cast::<i8>();
     let bytes = start.addr() % LINE_BYTES + size_of_val(value).min(BYTES_MAX);
     for line in 0..bytes.div_ceil(LINE_BYTES) {
