@@ -118,8 +118,8 @@ pub(crate) fn lenient_double(word: &[u8]) -> Option<f64> {
 /// Parses a number that is within the range of a double.
 pub(crate) fn double(word: &[u8]) -> Result<f64> {
     let digits = || word.iter().take_while(|it| !it.eq_ignore_ascii_case(&b'e'));
-    let has_magnitude = digits().any(|it| (b'1'..=b'9').contains(it));
-    let is_exact = |it: &f64| !(has_magnitude && (it.is_infinite() || *it == 0.0));
+    let has_magnitude = || digits().any(|it| (b'1'..=b'9').contains(it));
+    let is_exact = |it: &f64| !((it.is_infinite() || *it == 0.0) && has_magnitude());
     let is_bare = word.first().is_some_and(|it| !it.is_ascii_whitespace());
     lenient_double(word).filter(|it| is_bare && is_exact(it)).ok_or(NOT_FLOAT)
 }

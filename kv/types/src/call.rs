@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use proto::outcome::Time;
-use proto::resp::{Version, Writer};
+use proto::resp::{Command, Version, Writer};
 use smallvec::{SmallVec, smallvec};
 
 use crate::args::integer;
@@ -22,11 +22,14 @@ use crate::words::{put_words, take_words};
 use crate::workspace::Workspace;
 use crate::{stream, string, zset};
 
+/// The words of a call. Those of a write of one element need no allocation.
+type Words = SmallVec<[Bytes; 4]>;
+
 /// A command of the table with a valid number of words.
 #[derive(Clone, Debug)]
 pub struct Call {
     pub(crate) spec: &'static Spec,
-    pub(crate) words: Vec<Bytes>,
+    pub(crate) words: Words,
     keys: SmallVec<[Key; 1]>,
     pub(crate) database: u8,
     pub(crate) version: Version,
@@ -64,6 +67,25 @@ impl Call {
     /// collections are told apart by it.
     #[must_use]
     pub fn new(database: u8, version: Version, seed: u64, words: Vec<Bytes>) -> Option<Call> {
+        Call::of_words(database, version, seed, words.into())
+    }
+
+    /// Creates the call of a client's command, like [`Call::new`].
+    #[inline]
+    #[must_use]
+    pub fn of_command(
+        database: u8,
+        version: Version,
+        seed: u64,
+        command: &Command,
+    ) -> Option<Call> {
+        let mut words = Words::with_capacity(command.len());
+        words.extend((0..).map_while(|at| command.bytes(at)));
+        Call::of_words(database, version, seed, words)
+    }
+
+    #[inline]
+    fn of_words(database: u8, version: Version, seed: u64, words: Words) -> Option<Call> {
         let name = words.first()?;
         let spec =
             by_name(name).or_else(|| Some(&string::GETSETXX).filter(|it| it.name == name))?;
@@ -93,7 +115,7 @@ impl Call {
     /// Creates the call that exchanges the values of a name in two databases. It [needs a draft](Call::needs_draft).
     #[must_use]
     pub fn swap([database, other]: [u8; 2], seed: u64, name: &Bytes) -> Call {
-        let words = vec![SWAP.name.into(), name.clone(), other.to_string().into()];
+        let words = smallvec![SWAP.name.into(), name.clone(), other.to_string().into()];
         let keys = smallvec![layout::key(database, name), layout::key(other, name)];
         let (spec, version) = (&SWAP, Version::V2);
         Call { spec, words, keys, database, version, seed, is_resumed: false, has_events: false }
@@ -191,7 +213,7 @@ impl Call {
     #[must_use]
     pub fn resumed(&self, waiting: &Waiting, seed: u64) -> Call {
         let kept = self.words.len().saturating_sub(waiting.words.len());
-        let words = [&self.words[..kept], &waiting.words].concat();
+        let words = [&self.words[..kept], &waiting.words].concat().into();
         Call { words, seed, is_resumed: true, ..self.clone() }
     }
 

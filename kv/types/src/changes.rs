@@ -87,6 +87,20 @@ impl Changes {
         self.patches.get(key)?.header.as_ref()
     }
 
+    fn patch(&self, key: &Key, generation: u64) -> Option<&Patch> {
+        self.patches.get(key).map(|it| &**it).filter(|it| it.generation == generation)
+    }
+
+    /// Returns the last write of an element, if it has one.
+    pub(crate) fn element(
+        &self,
+        key: &Key,
+        generation: u64,
+        subkey: &[u8],
+    ) -> Option<&Option<Bytes>> {
+        self.patch(key, generation)?.elements.get(subkey)
+    }
+
     pub(crate) fn set_element(
         &mut self,
         key: &Key,
@@ -159,12 +173,6 @@ pub struct Layered<'a> {
     below: &'a dyn View,
 }
 
-impl Layered<'_> {
-    fn patch(&self, key: &Key, generation: u64) -> Option<&Patch> {
-        self.changes.patches.get(key).map(|it| &**it).filter(|it| it.generation == generation)
-    }
-}
-
 impl View for Layered<'_> {
     fn now(&self) -> Time {
         self.below.now()
@@ -183,16 +191,15 @@ impl View for Layered<'_> {
         generation: u64,
         subkey: &[u8],
     ) -> Result<Option<Bytes>, Unavailable> {
-        match self.patch(key, generation).and_then(|it| it.elements.get(subkey)) {
+        match self.changes.element(key, generation, subkey) {
             Some(value) => Ok(value.clone()),
             None => self.below.element(key, generation, subkey),
         }
     }
 
     fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
-        let patch = self.patch(key, generation);
         for (subkey, found) in subkeys.iter().zip(found) {
-            match patch.and_then(|it| it.elements.get(subkey)) {
+            match self.changes.element(key, generation, subkey) {
                 Some(value) => *found = Peek::of(value.as_deref()),
                 None => self.below.peek(key, generation, &[subkey], slice::from_mut(found)),
             }
@@ -205,7 +212,7 @@ impl View for Layered<'_> {
         generation: u64,
         span: &Span,
     ) -> Result<Vec<Element>, Unavailable> {
-        let patch = self.patch(key, generation).filter(|_| !span.is_empty());
+        let patch = self.changes.patch(key, generation).filter(|_| !span.is_empty());
         let is_forward = span.direction == Direction::Forward;
         let nearest = patch.and_then(|patch| patch.elements.within(span).next());
         let Some((Patch { elements: written, hidden, .. }, nearest)) = patch.zip(nearest) else {

@@ -72,8 +72,7 @@ pub(crate) fn hset(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
     let before = hash.len();
     for pair in words[2..].chunks(2) {
-        let subkey = subkey(&pair[0]);
-        let prefix = space.peek(&hash, &subkey)?;
+        let (subkey, prefix) = members::find(space, &hash, &pair[0])?;
         put(space, &mut hash, (&subkey, prefix.as_deref()), &pair[1])?;
     }
     space.save(&hash);

@@ -29,6 +29,7 @@ mod list;
 mod members;
 mod memory;
 mod names;
+mod peeked;
 pub mod rdb;
 mod reply;
 pub mod rows;

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use engine::Prefix;
 use proto::resp::parse_integer;
 
 use crate::args::{self, Args, check_picks, is};
@@ -27,6 +28,20 @@ pub(crate) const PREFIX_BYTES: usize = 5;
 
 pub(crate) fn subkey(member: &[u8]) -> Subkey {
     subkey_of([b"m", &hash(member).to_be_bytes()[..4], member])
+}
+
+/// Looks up a member that is about to be written. Returns its subkey, and the [prefix](Workspace::peek) of its value.
+#[inline]
+pub(crate) fn find(
+    space: &mut Workspace<'_>,
+    of: &Collection,
+    member: &[u8],
+) -> Result<(Subkey, Option<Prefix>)> {
+    let (subkey, stored) = match space.peeked.take(of.header.generation, member) {
+        Some((subkey, stored)) => (subkey, Some(stored)),
+        None => (subkey(member), None),
+    };
+    space.peek(of, &subkey, stored).map(|prefix| (subkey, prefix))
 }
 
 pub(crate) fn from(position: u32) -> Span {
@@ -189,8 +204,8 @@ pub(crate) fn remove(
 ) -> Result<u64> {
     let Some(mut of) = space.open(name, kind)? else { return Ok(0) };
     let mut removed = 0;
-    for subkey in members.iter().map(|it| subkey(it)) {
-        if space.peek(&of, &subkey)?.is_some() {
+    for member in members {
+        if let (subkey, Some(_)) = find(space, &of, member)? {
             space.delete(&of, subkey);
             of.shrink(1);
             removed += 1;

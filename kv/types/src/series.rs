@@ -3,16 +3,18 @@
 //! They share a workspace, so the header of their collection is read and written once, and so are the counts of a sorted
 //! set. The replies and the stored data are the same as if the calls had been executed one by one.
 
-mod peeked;
 mod read_ahead;
+
+use std::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
 use crate::call::Call;
 use crate::changes::Changes;
+use crate::peeked::Peeked;
 use crate::view::View;
 use crate::workspace::Workspace;
-use crate::zset;
+use crate::{members, zset};
 use read_ahead::ReadAhead;
 
 /// Maximum size of the replies of a series in bytes.
@@ -47,12 +49,14 @@ impl Series {
         value_bytes_max: usize,
     ) -> Option<Series> {
         let calls = Vec::from_iter(calls);
-        let view = ReadAhead::new(view, &calls);
+        let view = ReadAhead::new(view);
         let mut space = Workspace::new(&view, 0, 0, value_bytes_max);
+        space.peeked = peek_members(&view, &calls).unwrap_or_default();
         let (mut out, mut ends) = (BytesMut::new(), Vec::with_capacity(calls.len()));
         let runs = calls.chunk_by(|one, next| std::ptr::eq(one.spec, next.spec));
         for (call, following) in runs.flat_map(|run| run.iter().zip((0..run.len()).rev())) {
             view.announce(call.spec.name, following);
+            space.peeked.advance(members_of(call).count());
             let revision = space.changes.revision();
             space.begin(call.database, call.seed);
             (call.spec.run)(&mut space, &call.words).ok()?.write(&mut out, call.version);
@@ -67,8 +71,40 @@ impl Series {
         }
         zset::update_ranks(&mut space);
         let (out, mut start) = (out.freeze(), 0);
-        let reply =
-            |(end, is_changed)| (out.slice(std::mem::replace(&mut start, end)..end), is_changed);
+        let reply = |(end, is_changed)| {
+            (reply_at(&out, std::mem::replace(&mut start, end)..end), is_changed)
+        };
         Some(Series { replies: ends.into_iter().map(reply).collect(), changes: space.changes })
     }
+}
+
+/// Returns a reply of a series. The most common ones are constants, so that two threads need not share a reference count.
+fn reply_at(replies: &Bytes, range: Range<usize>) -> Bytes {
+    match &replies[range.clone()] {
+        b":0\r\n" => Bytes::from_static(b":0\r\n"),
+        b":1\r\n" => Bytes::from_static(b":1\r\n"),
+        _ => replies.slice(range),
+    }
+}
+
+/// Looks up the members of calls that have the same key.
+fn peek_members<'a>(view: &dyn View, calls: &[&'a Call]) -> Option<Peeked<'a>> {
+    let mut members = Vec::with_capacity(calls.len());
+    for call in calls {
+        members.extend(members_of(call).map(|it| (it, members::subkey(it))));
+    }
+    Peeked::new(view, calls.first()?.keys().first()?, members)
+}
+
+/// Returns the words of a call that are members. A wrong guess only costs time.
+fn members_of(call: &Call) -> impl Iterator<Item = &[u8]> {
+    let len = call.words.len();
+    let (first, step) = match call.spec.name {
+        "sadd" | "srem" | "hdel" | "zrem" => (2, 1),
+        "hset" | "hmset" => (2, 2),
+        // Options come first, and the last word is a member.
+        "zadd" | "zincrby" => (3 + len % 2, 2),
+        _ => (len, 1),
+    };
+    (0..).map_while(move |number| Some(&call.words.get(first + number * step)?[..]))
 }

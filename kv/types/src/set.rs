@@ -22,8 +22,8 @@ pub(crate) enum Operation {
 /// Adds members, and returns how many are new.
 fn add(space: &mut Workspace<'_>, set: &mut Collection, members: &[Bytes]) -> Result<u64> {
     let before = set.len();
-    for subkey in members.iter().map(|it| subkey(it)) {
-        if space.peek(set, &subkey)?.is_none() {
+    for member in members {
+        if let (subkey, None) = members::find(space, set, member)? {
             space.put(set, subkey, Bytes::new())?;
             set.header.len += 1;
         }
@@ -35,7 +35,7 @@ fn add(space: &mut Workspace<'_>, set: &mut Collection, members: &[Bytes]) -> Re
 }
 
 fn contains(space: &Workspace<'_>, set: Option<&Collection>, member: &[u8]) -> Result<bool> {
-    set.map_or(Ok(false), |set| Ok(space.peek(set, &subkey(member))?.is_some()))
+    set.map_or(Ok(false), |set| Ok(space.peek(set, &subkey(member), None)?.is_some()))
 }
 
 fn all(space: &Workspace<'_>, set: Option<&Collection>) -> Result<Vec<Bytes>> {

@@ -12,6 +12,7 @@ use proto::outcome::{Failure, Time};
 use crate::args;
 use crate::changes::Changes;
 use crate::layout::{self, ELEMENT_KEY_BYTES_MAX, Header, Key, Kind, SEPARATOR};
+use crate::peeked::Peeked;
 use crate::reply::{Error, Reply, Result, WRONG_TYPE, refused};
 use crate::view::{Element, Span, Stored, View};
 
@@ -36,6 +37,7 @@ pub(crate) struct Workspace<'a> {
     /// The events that do not follow from the name of the command; `None` if nobody asks for events.
     pub(crate) noted: Option<Vec<(Bytes, Key)>>,
     pub(crate) unsaved: Option<Box<Unsaved>>,
+    pub(crate) peeked: Peeked<'a>,
     /// The database, the name and the key of the first collection that was opened. A series opens it for each call.
     first: OnceCell<(u8, Bytes, Rc<Key>)>,
     value_bytes_max: usize,
@@ -87,6 +89,7 @@ impl<'a> Workspace<'a> {
             blocks: None,
             noted: None,
             unsaved: None,
+            peeked: Peeked::default(),
             first: OnceCell::new(),
             value_bytes_max,
             random: seed,
@@ -209,11 +212,23 @@ impl<'a> Workspace<'a> {
     }
 
     /// Returns the prefix of an element's value. Use no more than eight bytes: the rest depends on the replica.
-    pub(crate) fn peek(&self, of: &Collection, subkey: &[u8]) -> Result<Option<Prefix>> {
-        let (view, generation) = (self.changes.over(self.below), of.header.generation);
-        let mut found = [Peek::Unknown];
-        view.peek(&of.key, generation, &[subkey], &mut found);
+    /// `stored` is what the view has answered, if it was asked before.
+    #[inline]
+    pub(crate) fn peek(
+        &self,
+        of: &Collection,
+        subkey: &[u8],
+        stored: Option<Peek>,
+    ) -> Result<Option<Prefix>> {
+        let generation = of.header.generation;
         self.charge(0)?;
+        if let Some(written) = self.changes.element(&of.key, generation, subkey) {
+            return Ok(written.as_deref().map(Prefix::of));
+        }
+        let mut found = [stored.unwrap_or(Peek::Unknown)];
+        if stored.is_none() {
+            self.below.peek(&of.key, generation, &[subkey], &mut found);
+        }
         Ok(match found {
             [Peek::Absent] => None,
             [Peek::Present(prefix)] => Some(prefix),

@@ -87,8 +87,7 @@ pub(crate) fn zadd(space: &mut Workspace<'_>, words: &[Bytes], increments: bool)
     let mut set = space.open_or_create(&words[1], Kind::SortedSet)?;
     let (before, mut changed, mut last) = (set.len(), 0_u64, None);
     for (given, member) in pairs {
-        let subkey = members::subkey(member);
-        let old = order::score_at(space, &set, &subkey)?;
+        let (subkey, old) = order::find(space, &set, member)?;
         last = options.score(old, given)?;
         let Some(new) = last.filter(|_| last != old) else { continue };
         order::put(space, &mut set, &subkey, old, new)?;
@@ -111,7 +110,7 @@ pub(crate) fn zrem(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     };
     let before = set.len();
     for member in &words[2..] {
-        if let Some(score) = score_of(space, &set, member)? {
+        if let (_, Some(score)) = order::find(space, &set, member)? {
             order::remove(space, &mut set, &(member.clone(), score))?;
         }
     }

@@ -521,12 +521,14 @@ impl From<Write> for Command {
 }
 
 impl From<HoldStep> for Command {
+    #[inline]
     fn from(step: HoldStep) -> Command {
         Write::Hold(Box::new(step)).into()
     }
 }
 
 impl From<Typed> for Command {
+    #[inline]
     fn from(typed: Typed) -> Command {
         HoldStep { id: NO_CHUNK, action: HoldAction::Typed(typed) }.into()
     }
@@ -535,6 +537,7 @@ impl From<Typed> for Command {
 /// Answered by what [`Called::of`](crate::Called::of) decodes, or by `SeveralRegions`: then run it in a
 /// [`Draft`](crate::Draft).
 impl From<Call> for Command {
+    #[inline]
     fn from(call: Call) -> Command {
         Typed::Call(call).into()
     }

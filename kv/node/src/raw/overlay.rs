@@ -317,12 +317,9 @@ impl Index {
         keys: Keys<'_>,
         direction: Direction,
     ) -> impl Iterator<Item = (&'a Bytes, &'a Bytes)> + use<'a> {
-        let mut alive =
-            self.written(writes, cf, keys).filter_map(|(key, value)| Some((key, value?)));
-        std::iter::from_fn(move || match direction {
-            Direction::Forward => alive.next(),
-            Direction::Backward => alive.next_back(),
-        })
+        direction
+            .walk(self.written(writes, cf, keys))
+            .filter_map(|(key, value)| Some((key, value?)))
     }
 }
 

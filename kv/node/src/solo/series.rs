@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::outcome::Response;
 use types::{Call, Series};
 
-use crate::raw::command::{Chunk, Command};
+use crate::raw::command::{Chunk, Command, Write};
 use crate::raw::write::Writer;
 
 /// Maximum size of the calls of a series in bytes.
@@ -62,8 +62,20 @@ fn series_len<'a>(chunks: impl Iterator<Item = &'a Chunk>) -> usize {
         Series::admits(first.get_or_insert(call), call) && bytes <= CALL_BYTES_MAX
     };
     let is_whole = |chunk: &&'a Chunk| {
+        prefetch_calls(chunk);
         !chunk.commands.is_empty()
             && chunk.commands.iter().all(|it| it.call().is_some_and(&mut admits))
     };
     chunks.take_while(is_whole).count()
+}
+
+/// Starts to load the leading calls of a chunk, which may be in the cache of the core that decoded them.
+fn prefetch_calls(chunk: &Chunk) {
+    for command in &chunk.commands {
+        let Command::Write(Write::Hold(step)) = command else { break };
+        engine::prefetch(&**step);
+    }
+    for call in chunk.commands.iter().map_while(Command::call) {
+        call.keys().iter().for_each(|(_, key)| engine::prefetch(&key[..]));
+    }
 }

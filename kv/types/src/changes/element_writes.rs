@@ -66,11 +66,8 @@ impl ElementWrites {
 
     /// Returns the writes within a span, in its direction, whatever its limit.
     pub(super) fn within<'a>(&'a self, span: &Span) -> impl Iterator<Item = Written<'a>> + use<'a> {
-        let mut range = self.order.range(&self.list, &span.start, Some(&span.end));
-        let is_forward = span.direction == engine::Direction::Forward;
-        let positions =
-            std::iter::from_fn(move || if is_forward { range.next() } else { range.next_back() });
-        positions.map(|position| self.at(position))
+        let range = self.order.range(&self.list, &span.start, Some(&span.end));
+        span.direction.walk(range).map(|position| self.at(position))
     }
 
     fn at(&self, position: usize) -> Written<'_> {

@@ -6,8 +6,6 @@ use bytes::Bytes;
 use engine::{Direction, Peek};
 use proto::outcome::Time;
 
-use super::peeked::Peeked;
-use crate::call::Call;
 use crate::layout::Key;
 use crate::view::{Element, Span, Stored, Unavailable, View, after};
 
@@ -17,10 +15,9 @@ const POPS_MIN: usize = 16;
 /// Maximum bytes of a scan, if all elements are as large as the one before it.
 const SCAN_BYTES_MAX: usize = 256 << 10;
 
-/// A view of one key. Members are looked up together, and the first of many pops fetches the elements of the others with one scan.
+/// A view of one key. The first of many pops fetches the elements of the others with one scan.
 pub(super) struct ReadAhead<'a> {
     below: &'a dyn View,
-    members: Peeked,
     /// The direction and the number of the pops that follow the running call.
     pops: Cell<Option<(Direction, usize)>>,
     /// The fetched elements with their generation. The next one to be popped comes first.
@@ -28,14 +25,12 @@ pub(super) struct ReadAhead<'a> {
 }
 
 impl<'a> ReadAhead<'a> {
-    pub(super) fn new(below: &'a dyn View, calls: &[&Call]) -> ReadAhead<'a> {
-        let members = Peeked::new(below, calls).unwrap_or_default();
-        ReadAhead { below, members, pops: Cell::new(None), fetched: RefCell::default() }
+    pub(super) fn new(below: &'a dyn View) -> ReadAhead<'a> {
+        ReadAhead { below, pops: Cell::new(None), fetched: RefCell::default() }
     }
 
     /// Announces the next call, of `command`, after which `count` more of it follow.
     pub(super) fn announce(&self, command: &str, count: usize) {
-        self.members.advance();
         self.pops.set(match command {
             "lpop" => Some((Direction::Forward, count)),
             "rpop" => Some((Direction::Backward, count)),
@@ -85,10 +80,7 @@ impl View for ReadAhead<'_> {
     }
 
     fn peek(&self, key: &Key, generation: u64, subkeys: &[&[u8]], found: &mut [Peek]) {
-        match subkeys {
-            [subkey] if let Some(peek) = self.members.take(generation, subkey) => found[0] = peek,
-            _ => self.below.peek(key, generation, subkeys, found),
-        }
+        self.below.peek(key, generation, subkeys, found);
     }
 
     fn elements(

@@ -9,7 +9,7 @@ use super::ranks::{self, ORDER_PREFIX};
 pub(super) use super::ranks::{END, between};
 use crate::arena::joined;
 use crate::layout::Kind;
-use crate::members::{PREFIX_BYTES, subkey};
+use crate::members::{self, PREFIX_BYTES, subkey};
 use crate::reply::{Reply, Result};
 use crate::subkey::{Subkey, subkey_of};
 use crate::view::{Element, Span};
@@ -44,16 +44,17 @@ pub(super) fn score_of(
     set: &Collection,
     member: &[u8],
 ) -> Result<Option<f64>> {
-    score_at(space, set, &subkey(member))
+    Ok(space.peek(set, &subkey(member), None)?.map(|it| decode_score(&it)))
 }
 
-/// Returns the score of the member with a [`subkey`].
-pub(super) fn score_at(
-    space: &Workspace<'_>,
+/// Looks up a member that is about to be written. Returns its [`subkey`] and its score.
+pub(super) fn find(
+    space: &mut Workspace<'_>,
     set: &Collection,
-    subkey: &[u8],
-) -> Result<Option<f64>> {
-    Ok(space.peek(set, subkey)?.map(|it| decode_score(&it)))
+    member: &[u8],
+) -> Result<(Subkey, Option<f64>)> {
+    let (subkey, prefix) = members::find(space, set, member)?;
+    Ok((subkey, prefix.map(|it| decode_score(&it))))
 }
 
 pub(super) fn whole() -> Span {

@@ -3,7 +3,7 @@
 use proto::resp::{Command, Writer};
 use types::Call;
 
-use super::args::{is, rest};
+use super::args::is;
 use super::problem::{Problem, unknown};
 use super::render::Render;
 use super::session::Session;
@@ -13,8 +13,10 @@ use super::{keys, objects};
 
 /// Returns the step of any command of the crate `types`.
 pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
-    let call = Call::new(session.database, session.version, rand::random(), rest(command, 0));
-    let call = call.ok_or_else(|| unknown(command))?;
+    let Some(call) = Call::of_command(session.database, session.version, rand::random(), command)
+    else {
+        return Err(unknown(command));
+    };
     let spec = call.spec();
     if matches!(spec.name, "memory" | "xgroup" | "xinfo") && is(command, 1, "help") {
         help(spec.name, out);
@@ -29,7 +31,7 @@ pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Write
         return keys::of_strings(spec.name, command).unwrap_or(Err(problem));
     }
     Ok(match call.keys().len() > 1 || call.needs_draft() || call.may_block() {
-        true => Step::Call(call),
+        true => Step::Call(call.into()),
         false => Step::Node(call.into(), Render::Called),
     })
 }

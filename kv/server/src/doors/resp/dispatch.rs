@@ -211,10 +211,10 @@ async fn execute(
         Ok(Step::Call(call)) => {
             session.complete(output).await;
             if Kind::of(session, spec) == Some(Kind::Transactions) {
-                let alone = (spec.index, vec![call.into()], None);
+                let alone = (spec.index, vec![(*call).into()], None);
                 return Box::pin(pipeline.transactions.add(session, batches, alone, output)).await;
             }
-            Box::pin(blocking::run(session, batches, call, output)).await
+            Box::pin(blocking::run(session, batches, *call, output)).await
         }
         Ok(Step::Script) => Box::pin(run_unbatched(session, command, output)).await,
         Ok(Step::Swap(databases)) => {

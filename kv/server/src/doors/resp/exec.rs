@@ -211,7 +211,7 @@ async fn plan(
     let step = database::step(session, spec, &command, &mut Writer::new(&mut answer, version))?;
     let (commands, render) = match step {
         Step::Node(command, render) => (vec![command], render),
-        Step::Call(call) => (vec![call.into()], Render::Called),
+        Step::Call(call) => (vec![(*call).into()], Render::Called),
         Step::Flush(commands) => (commands, Render::Ok),
         Step::Size => (vec![Read::Size { cf: CF }.into()], Render::Plain),
         Step::RandomKey => {

@@ -49,7 +49,7 @@ pub(crate) enum Step {
     /// Execute a command on the node, and render its response.
     Node(NodeCommand, Render),
     /// Execute a command on collections that may block, or span regions.
-    Call(Call),
+    Call(Box<Call>),
     /// Execute commands on the node, and answer `OK`.
     Flush(Vec<NodeCommand>),
     /// Exchange the keys of two databases.

@@ -128,17 +128,14 @@ impl<B: AsRef<[u8]>> Node<B> {
         let Some(rest) = key.strip_prefix(self.prefix()) else {
             return if key < self.prefix() { 0 } else { self.len() - 1 };
         };
-        let (bytes, stride) = (self.0.as_ref(), slot_bytes(self.level()));
-        // Where a suffix ends is in the last four bytes of its slot's number.
-        let (ends, suffixes) =
-            (&bytes[HEAD_BYTES + stride.min(8) - 4..], &bytes[self.suffixes_offset()..]);
-        let end = |at: usize| (&ends[at * stride..][..4]).get_u32() as usize % (1 << END_BITS);
-        let (mut found, mut left) = (0, self.len());
-        while left > 1 {
-            let middle = found + left / 2;
-            let is_reached = is_up_to(suffixes, end(middle - 1)..end(middle), rest);
-            found = std::hint::select_unpredictable(is_reached, middle, found);
-            left -= left / 2;
+        let (mut found, mut beyond) = (0, self.len());
+        while found + 1 < beyond {
+            let middle = found.midpoint(beyond);
+            // Suffixes are too short to be worth a call of `memcmp`.
+            match self.suffix(middle).iter().le(rest) {
+                true => found = middle,
+                false => beyond = middle,
+            }
         }
         found
     }
@@ -172,17 +169,6 @@ impl Node<&mut [u8]> {
             0 => self.0[offset..][..4].copy_from_slice(&(slot as u32).to_be_bytes()),
             _ => self.0[offset..][..8].copy_from_slice(&slot.to_be_bytes()),
         }
-    }
-}
-
-/// Whether a range of `bytes` sorts before `key` or equals it. A short one is compared as a number.
-#[inline]
-fn is_up_to(bytes: &[u8], range: std::ops::Range<usize>, key: &[u8]) -> bool {
-    match (range.len(), bytes.get(range.start..).and_then(<[u8]>::first_chunk), key.first_chunk()) {
-        (len @ 1..=8, Some(own), Some(key)) => {
-            u64::from_be_bytes(*own) & u64::MAX << (64 - 8 * len) <= u64::from_be_bytes(*key)
-        }
-        _ => bytes.get(range).unwrap_or_default() <= key,
     }
 }
 

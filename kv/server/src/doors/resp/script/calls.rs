@@ -130,7 +130,7 @@ async fn execute(
     let step = database::step(session, spec, command, &mut Writer::new(output, version));
     let (commands, render) = match step {
         Ok(Step::Node(command, render)) => (vec![command], render),
-        Ok(Step::Call(call)) => (vec![call.into()], Render::Called),
+        Ok(Step::Call(call)) => (vec![(*call).into()], Render::Called),
         Ok(Step::Flush(commands)) => (commands, Render::Ok),
         Ok(Step::Size) => (vec![Read::Size { cf: CF }.into()], Render::Plain),
         Ok(Step::RandomKey) => {
