@@ -35,8 +35,9 @@ impl Clock {
         let running_ms = u64::try_from(running().as_millis()).unwrap_or(u64::MAX);
         let now = steady.read(Reading { wall: wall(), running_ms });
         let ahead = steady.ahead_ms();
+        let before = self.ahead_ms.load(Ordering::Relaxed);
+        self.ahead_ms.store(ahead, Ordering::Relaxed);
         drop(steady);
-        let before = self.ahead_ms.swap(ahead, Ordering::Relaxed);
         if ahead.abs_diff(before) >= LOGGED_FROM_MS {
             let by_ms = before.saturating_sub(ahead);
             self.events.record(
