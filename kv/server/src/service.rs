@@ -64,15 +64,12 @@ pub(crate) trait Driver: Debug + Send + Sync {
 #[derive(Debug)]
 pub(crate) struct Round {
     pub(crate) requests: Vec<Request<Reply>>,
+    /// Number of commands in the requests.
+    pub(crate) commands: usize,
     /// Whether the worker may wait for the disk without delaying others: it serves only writers.
     pub(crate) may_wait: bool,
     /// Whether another thread must execute it: the worker has more input to decode, or earlier requests are in flight.
     pub(crate) must_queue: bool,
-}
-
-/// Returns the number of commands of an operation.
-pub(crate) fn commands_of(op: &node::Op) -> usize {
-    if let node::Op::Commands(chunk) = op { chunk.commands.len() } else { 1 }
 }
 
 /// Access to the node, shared by all workers.

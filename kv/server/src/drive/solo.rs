@@ -29,7 +29,7 @@ use crate::halt::Halt;
 use crate::metrics::Metrics;
 use crate::pool::ThreadPool;
 use crate::service::{Answers, Driver, Reply, Round};
-use queue::{PART_COMMANDS, Queue};
+use queue::Queue;
 
 /// Interval between two sweeps of expired keys.
 const TICK: Duration = Duration::from_millis(100);
@@ -302,7 +302,7 @@ impl Driver for SoloDrive {
     /// delays nobody else. Otherwise queues it for the write thread, where it can share a sync.
     /// Returns the number of requests queued.
     fn submit(&self, round: Round) -> usize {
-        let Round { requests, may_wait, must_queue } = round;
+        let Round { requests, commands, may_wait, must_queue } = round;
         let here = match self.durability {
             _ if must_queue => None,
             Durability::Always if !may_wait || self.wait_time() > QUICK => None,
@@ -315,7 +315,7 @@ impl Driver for SoloDrive {
         }
         let count = requests.len();
         let mut queue = self.queue.lock();
-        queue.push(requests);
+        queue.push(requests, commands);
         if queue.is_filled() {
             self.changed.notify_one();
         }
@@ -323,7 +323,7 @@ impl Driver for SoloDrive {
     }
 
     fn part_commands(&self) -> usize {
-        if self.has_cores { PART_COMMANDS } else { usize::MAX }
+        if self.has_cores { queue::part_commands(self.durability) } else { usize::MAX }
     }
 
     fn report(&self, _: ReadResult<Reply>) {
@@ -425,7 +425,7 @@ impl Loop<'_> {
                 break;
             }
         }
-        queue.take_group()
+        queue.take_group(self.drive.durability)
     }
 
     /// Executes a group with `SoloDrive::run`, and sends the outcomes to the workers.

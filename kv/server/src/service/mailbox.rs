@@ -21,7 +21,7 @@ use proto::peer::{Epoch, RegionId};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use super::reply::{Destination, Reply, TaggedReply, WorkerMessage};
-use super::{Round, Service, commands_of};
+use super::{Round, Service};
 
 /// A worker with at least this number of writes per read counts as serving writers.
 const READS_OF_WRITES: u64 = 16;
@@ -137,13 +137,13 @@ impl Mailbox {
         region: Option<(RegionId, Epoch)>,
         to: Destination,
     ) -> Result<(), RequestError> {
-        let (requests, bytes, is_read) = match &op {
+        let (commands, bytes, is_read) = match &op {
             Op::Commands(chunk) => (chunk.commands.len(), chunk.bytes(), chunk.is_read()),
             Op::Scan(_) | Op::Count(_) | Op::Admin(admin::Request::Backup(_)) => (1, 0, true),
             Op::Ring(request) => (1, request.bytes(), false),
             Op::Admin(_) => (1, 0, false),
         };
-        let permit = self.service.admission.enter(requests, bytes);
+        let permit = self.service.admission.enter(commands, bytes);
         let permit = permit.inspect_err(|_| {
             self.service.metrics.rejected.inflight.inc();
         })?;
@@ -167,17 +167,17 @@ impl Mailbox {
             return Ok(());
         }
         let deadline_ticks = self.service.deadline_ticks;
-        self.gather(Request { op, region, may_redirect, deadline_ticks, reply });
+        self.gather(Request { op, region, may_redirect, deadline_ticks, reply }, commands);
         Ok(())
     }
 
     /// Adds a request to the round. A part is submitted only when more follows, so a lone pipeline stays on its worker.
-    fn gather(&self, request: Request<Reply>) {
+    fn gather(&self, request: Request<Reply>, commands: usize) {
         let mut gathered = self.gathered.lock();
         if gathered.commands >= self.service.driver.part_commands() {
             MutexGuard::unlocked(&mut gathered, || self.send(true));
         }
-        gathered.commands += commands_of(&request.op);
+        gathered.commands += commands;
         gathered.requests.push(request);
         if gathered.requests.len() == 1 {
             self.filled.notify_one();
@@ -246,7 +246,7 @@ impl Mailbox {
         // The next round is likely to be as large, and growing to that size copies all requests several times.
         let mut gathered = self.gathered.lock();
         let next = Gathered { requests: Vec::with_capacity(gathered.requests.len()), commands: 0 };
-        let Gathered { requests, .. } = std::mem::replace(&mut *gathered, next);
+        let Gathered { requests, commands } = std::mem::replace(&mut *gathered, next);
         drop(gathered);
         if requests.is_empty() {
             return;
@@ -254,7 +254,8 @@ impl Mailbox {
         let reads = self.reads.swap(0, Ordering::Relaxed);
         let may_wait = reads.saturating_mul(READS_OF_WRITES) <= requests.len() as u64;
         let must_queue = is_part || self.handed_over.load(Ordering::Relaxed) > 0;
-        let handed_over = self.service.driver.submit(Round { requests, may_wait, must_queue });
+        let handed_over =
+            self.service.driver.submit(Round { requests, commands, may_wait, must_queue });
         self.handed_over.fetch_add(handed_over, Ordering::Relaxed);
     }
 }

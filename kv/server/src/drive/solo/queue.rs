@@ -5,12 +5,16 @@
 
 use std::collections::VecDeque;
 
+use engine::Durability;
 use node::Request;
 
-use crate::service::{Reply, commands_of};
+use crate::service::Reply;
 
-/// Number of commands whose execution takes much longer than handing them to another thread.
-pub(super) const PART_COMMANDS: usize = 256;
+/// Returns the number of commands whose execution takes much longer than the fixed cost of a group: a hand-over to another
+/// thread, and perhaps a sync. Larger parts leave a core idle for longer, and fit its cache less well.
+pub(super) fn part_commands(durability: Durability) -> usize {
+    if durability == Durability::Always { 256 } else { 64 }
+}
 
 /// Number of requests at which a group takes no further round.
 const GROUP_MAX: usize = 4096;
@@ -46,8 +50,7 @@ impl<R> Queue<R> {
         self.queued.requests
     }
 
-    pub(super) fn push(&mut self, round: Vec<Request<R>>) {
-        let commands = round.iter().map(|it| commands_of(&it.op)).sum();
+    pub(super) fn push(&mut self, round: Vec<Request<R>>, commands: usize) {
         self.queued.requests += round.len();
         self.queued.commands += commands;
         self.rounds.push_back((round, commands));
@@ -64,8 +67,8 @@ impl<R> Queue<R> {
     }
 
     /// Takes the oldest rounds.
-    pub(super) fn take_group(&mut self) -> Vec<Request<R>> {
-        let half = self.last.commands.midpoint(self.queued.commands).max(PART_COMMANDS);
+    pub(super) fn take_group(&mut self, durability: Durability) -> Vec<Request<R>> {
+        let half = self.last.commands.midpoint(self.queued.commands).max(part_commands(durability));
         let (mut group, mut commands) = (Vec::new(), 0);
         while group.len() < GROUP_MAX
             && commands < half
@@ -89,7 +92,7 @@ mod tests {
     use super::*;
 
     /// Returns the sizes of the groups of 64 clients, each of which sends again while the next group runs.
-    fn groups(depth: usize, first: usize) -> Vec<usize> {
+    fn groups(depth: usize, first: usize, durability: Durability) -> Vec<usize> {
         let chunk =
             Chunk::from(vec![Write::Delete { cf: Cf::Default, keys: Vec::new() }.into(); depth]);
         let (mut queue, mut sizes) = (Queue::default(), Vec::new());
@@ -97,8 +100,8 @@ mod tests {
             (0..64).map(|it| Request::new(chunk.clone().into(), 1, it)).collect();
         let mut answered = sent.split_off(first);
         for _ in 0..4 {
-            sent.into_iter().for_each(|request| queue.push(vec![request]));
-            let (group, served) = (queue.take_group(), sizes.iter().sum::<usize>());
+            sent.into_iter().for_each(|request| queue.push(vec![request], depth));
+            let (group, served) = (queue.take_group(durability), sizes.iter().sum::<usize>());
             assert!(
                 group.iter().zip(served..).all(|(it, turn)| it.reply == turn % 64),
                 "out of order"
@@ -111,8 +114,14 @@ mod tests {
 
     #[test]
     fn pipelines_settle_into_two_halves_and_small_groups_stay_whole() {
-        assert_eq!(groups(16, 8), [8, 32, 32, 32]);
-        assert_eq!(groups(16, 64), [32, 32, 32, 32]);
-        assert_eq!(groups(1, 8), [8, 56, 8, 56]);
+        assert_eq!(groups(16, 8, Durability::Always), [8, 32, 32, 32]);
+        assert_eq!(groups(16, 64, Durability::Always), [32, 32, 32, 32]);
+        assert_eq!(groups(1, 8, Durability::Always), [8, 56, 8, 56]);
+    }
+
+    #[test]
+    fn groups_without_a_sync_are_halved_sooner() {
+        assert_eq!(groups(4, 8, Durability::Always), [8, 56, 8, 56]);
+        assert_eq!(groups(4, 8, Durability::Interval), [8, 32, 32, 32]);
     }
 }
