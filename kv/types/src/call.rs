@@ -18,7 +18,7 @@ use crate::sort;
 use crate::spec::{Keys, Spec};
 use crate::table::by_name;
 use crate::view::{Unavailable, View};
-use crate::words::{put_words, take_words};
+use crate::words::{collect_words, put_words, take_words};
 use crate::workspace::Workspace;
 use crate::{stream, string, zset};
 
@@ -270,7 +270,8 @@ impl Call {
     pub fn decode(rest: &mut Bytes) -> Option<Call> {
         let (database, flags) = (rest.try_get_u8().ok()?, rest.try_get_u8().ok()?);
         let version = if flags & 1 == 0 { Version::V2 } else { Version::V3 };
-        let call = Call::new(database, version, rest.try_get_u64().ok()?, take_words(rest)?)?;
+        let call =
+            Call::of_words(database, version, rest.try_get_u64().ok()?, collect_words(rest)?)?;
         Some(Call { is_resumed: flags & 2 != 0, has_events: flags & 4 != 0, ..call })
     }
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use engine::Peek;
 
-use crate::layout::{Key, generation};
+use crate::layout::Key;
 use crate::subkey::Subkey;
 use crate::view::View;
 
@@ -20,16 +20,16 @@ pub(crate) struct Peeked<'a> {
 }
 
 impl<'a> Peeked<'a> {
-    /// Looks members up. Returns `None` if the key holds no collection.
+    /// Looks members up.
     pub(crate) fn new(
         view: &dyn View,
         key: &Key,
+        generation: u64,
         members: Vec<(&'a [u8], Subkey)>,
-    ) -> Option<Peeked<'a>> {
-        let generation = generation(&view.value(key).ok()??.data)?;
+    ) -> Peeked<'a> {
         let mut found = vec![Peek::Unknown; members.len()];
         view.peek(key, generation, &Vec::from_iter(members.iter().map(|it| &it.1[..])), &mut found);
-        Some(Peeked { generation, members, found, left: 0..0 })
+        Peeked { generation, members, found, left: 0..0 }
     }
 
     /// Moves on to the next call, which has `count` of the members.

@@ -11,6 +11,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::call::Call;
 use crate::changes::Changes;
+use crate::layout::generation;
 use crate::peeked::Peeked;
 use crate::view::View;
 use crate::workspace::Workspace;
@@ -87,13 +88,15 @@ fn reply_at(replies: &Bytes, range: Range<usize>) -> Bytes {
     }
 }
 
-/// Looks up the members of calls that have the same key.
+/// Looks up the members of calls that have the same key. Returns `None` if it holds no collection.
 fn peek_members<'a>(view: &dyn View, calls: &[&'a Call]) -> Option<Peeked<'a>> {
+    let key = calls.first()?.keys().first()?;
+    let generation = generation(&view.value(key).ok()??.data)?;
     let mut members = Vec::with_capacity(calls.len());
     for call in calls {
         members.extend(members_of(call).map(|it| (it, members::subkey(it))));
     }
-    Peeked::new(view, calls.first()?.keys().first()?, members)
+    Some(Peeked::new(view, key, generation, members))
 }
 
 /// Returns the words of a call that are members. A wrong guess only costs time.

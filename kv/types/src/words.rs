@@ -12,6 +12,11 @@ pub(crate) fn put_words(out: &mut BytesMut, words: &[Bytes]) {
 }
 
 pub(crate) fn take_words(rest: &mut Bytes) -> Option<Vec<Bytes>> {
+    collect_words(rest)
+}
+
+/// Takes the words into a container of the caller's choice.
+pub(crate) fn collect_words<C: FromIterator<Bytes>>(rest: &mut Bytes) -> Option<C> {
     let word = |rest: &mut Bytes| {
         let len = rest.try_get_u32().ok()? as usize;
         (len <= rest.len()).then(|| rest.split_to(len))

@@ -110,8 +110,8 @@ pub(crate) fn zrem(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
     };
     let before = set.len();
     for member in &words[2..] {
-        if let (_, Some(score)) = order::find(space, &set, member)? {
-            order::remove(space, &mut set, &(member.clone(), score))?;
+        if let (subkey, Some(score)) = order::find(space, &set, member)? {
+            order::remove(space, &mut set, &subkey, score)?;
         }
     }
     if set.len() < before {

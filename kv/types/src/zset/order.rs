@@ -91,14 +91,15 @@ pub(super) fn put(
     ranks::count(space, set, &place[1..], 1)
 }
 
-/// Removes a member that has this score.
+/// Removes the member with a [`subkey`], which has this score.
 pub(super) fn remove(
     space: &mut Workspace<'_>,
     set: &mut Collection,
-    (member, score): &Scored,
+    subkey: &[u8],
+    score: f64,
 ) -> Result<()> {
-    space.delete(set, subkey(member));
-    unlink(space, set, member, *score)
+    space.delete(set, subkey);
+    unlink(space, set, &subkey[PREFIX_BYTES..], score)
 }
 
 /// Takes a member out of the order.
@@ -123,7 +124,7 @@ pub(super) fn remove_all(
     match members.len() as u64 {
         0 => return Ok(()),
         all if all == set.len() => set.header.len = 0,
-        _ => members.iter().try_for_each(|it| remove(space, set, it))?,
+        _ => members.iter().try_for_each(|(it, score)| remove(space, set, &subkey(it), *score))?,
     }
     space.save(set);
     Ok(())
