@@ -53,9 +53,9 @@ impl Tail {
         let start = if is_next { self.start.load(Ordering::Relaxed) } else { first };
         self.start.store(start.max(end - self.bytes()), Ordering::Relaxed);
         fence(Ordering::Release);
-        let (words, mask) = (&self.words[..], self.words.len() - 1);
+        let words = &self.words[..];
         for (bytes, index) in frames.as_chunks().0.iter().zip(first as usize / WORD..) {
-            words[index & mask].store(u64::from_le_bytes(*bytes), Ordering::Relaxed);
+            word(words, index).store(u64::from_le_bytes(*bytes), Ordering::Relaxed);
         }
         self.end.store(end, Ordering::Release);
     }
@@ -79,11 +79,11 @@ impl Tail {
     /// Fills a buffer with the bytes from a position on.
     fn copy(&self, at: u64, buffer: &mut [u8]) {
         let (mut index, shift) = (at as usize / WORD, at as usize % WORD * 8);
-        let (words, mask) = (&self.words[..], self.words.len() - 1);
-        let mut low = words[index & mask].load(Ordering::Relaxed);
+        let words = &self.words[..];
+        let mut low = word(words, index).load(Ordering::Relaxed);
         let mut next_bytes = || {
             index += 1;
-            let high = words[index & mask].load(Ordering::Relaxed);
+            let high = word(words, index).load(Ordering::Relaxed);
             let both = u128::from(high) << 64 | u128::from(std::mem::replace(&mut low, high));
             ((both >> shift) as u64).to_le_bytes()
         };
@@ -91,6 +91,10 @@ impl Tail {
         whole.fill_with(&mut next_bytes);
         rest.iter_mut().zip(next_bytes()).for_each(|(to, byte)| *to = byte);
     }
+}
+
+fn word(ring: &[AtomicU64], index: usize) -> &AtomicU64 {
+    &ring[index & (ring.len() - 1)]
 }
 
 fn position(segment: NonZeroU32, offset: u32) -> u64 {

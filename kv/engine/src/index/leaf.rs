@@ -231,10 +231,14 @@ impl<V: Clone> Leaf<V> {
 
     /// The sorted versions at a spot, newest first. Most callers need only the first, so the others are searched for lazily.
     fn versions_at(&self, spot: Spot) -> impl Iterator<Item = &Version<V>> {
+        let mut older = None;
         (0..).map_while(move |age| match age {
             _ if !spot.is_key() => None,
             0 => Some(&self.newest[spot.index()]),
-            _ => Some(&self.older[self.older_range(spot.index())].get(age - 1)?.version),
+            _ => {
+                let at = older.get_or_insert_with(|| self.older_range(spot.index())).next()?;
+                Some(&self.older[at].version)
+            }
         })
     }
 
