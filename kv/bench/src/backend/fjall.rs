@@ -179,14 +179,8 @@ impl Snapshot {
         take: impl Fn(fjall::Guard) -> fjall::Result<T> + Send + 'static,
     ) -> Box<dyn Iterator<Item = engine::Result<T>> + Send> {
         let Some(bounds) = bounds(range) else { return Box::new(std::iter::empty()) };
-        let mut iter = self.snapshot.range::<&[u8], _>(&self.keyspaces[cf.index()], bounds);
-        Box::new(std::iter::from_fn(move || {
-            let guard = match direction {
-                Direction::Forward => iter.next(),
-                Direction::Backward => iter.next_back(),
-            };
-            guard.map(|guard| take(guard).map_err(other))
-        }))
+        let iter = self.snapshot.range::<&[u8], _>(&self.keyspaces[cf.index()], bounds);
+        Box::new(direction.walk(iter).map(move |guard| take(guard).map_err(other)))
     }
 }
 

@@ -203,18 +203,12 @@ impl Snapshot {
         direction: Direction,
         take: impl Fn(&[u8], &[u8]) -> T + Send + 'static,
     ) -> Box<dyn Iterator<Item = engine::Result<T>> + Send> {
-        let mut range = match self.range(cf, range) {
+        let range = match self.range(cf, range) {
             Ok(range) => range,
             Err(error) => return Box::new(std::iter::once(Err(error))),
         };
-        Box::new(std::iter::from_fn(move || {
-            let item = match direction {
-                Direction::Forward => range.next(),
-                Direction::Backward => range.next_back(),
-            };
-            item.map(|item| {
-                item.map(|(key, value)| take(key.value(), value.value())).map_err(other)
-            })
+        Box::new(direction.walk(range).map(move |item| {
+            item.map(|(key, value)| take(key.value(), value.value())).map_err(other)
         }))
     }
 }

@@ -182,14 +182,12 @@ impl Live {
         take: impl Fn(&[u8], &[u8]) -> T + Send + 'static,
     ) -> Box<dyn Iterator<Item = engine::Result<T>> + Send> {
         let Some(bounds) = bounds(range) else { return Box::new(std::iter::empty()) };
-        let mut iter = self.trees[cf.index()].range::<&[u8], _>(bounds);
-        Box::new(std::iter::from_fn(move || {
-            let item = match direction {
-                Direction::Forward => iter.next(),
-                Direction::Backward => iter.next_back(),
-            };
-            item.map(|item| item.map(|(key, value)| take(&key, &value)).map_err(other))
-        }))
+        let iter = self.trees[cf.index()].range::<&[u8], _>(bounds);
+        Box::new(
+            direction
+                .walk(iter)
+                .map(move |item| item.map(|(key, value)| take(&key, &value)).map_err(other)),
+        )
     }
 }
 
