@@ -1,5 +1,7 @@
 //! The keys of one segment, sorted: what a start reads, and what a hint file holds.
 
+mod sort;
+
 use std::cmp::Reverse;
 
 use super::frame::{Kind, Record, record_len};
@@ -120,9 +122,8 @@ impl Run {
 
     /// Sorts by column family and key, newest first.
     pub(super) fn sort(&mut self) {
-        let mut items = std::mem::take(&mut self.items);
-        items.sort_unstable_by(|a, b| self.order(a).cmp(&self.order(b)));
-        self.items = items;
+        let items = std::mem::take(&mut self.items);
+        self.items = sort::sorted(items, |item| self.key(item));
     }
 
     /// The size of all items in a hint file, in bytes.

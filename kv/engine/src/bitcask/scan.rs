@@ -69,12 +69,12 @@ impl Scanner {
         let want_end = self.len.min(at + want as u64);
         if at < self.window_start || want_end > end {
             let size = (want.max(WINDOW) as u64).min(self.len.saturating_sub(at));
-            self.window.clear();
             self.window.resize(size as usize, 0);
             self.window_start = at;
             self.segment
                 .file
                 .read_exact_at(&mut self.window, at)
+                .inspect_err(|_| self.window.clear())
                 .map_err(|e| self.segment.failed("read the segment", e))?;
         }
         Ok(&self.window[(at - self.window_start) as usize..])
