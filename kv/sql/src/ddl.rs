@@ -10,6 +10,7 @@ mod references;
 
 mod account;
 mod alter;
+mod backfill;
 mod batch;
 pub(crate) mod cleanup;
 mod create;

@@ -12,11 +12,11 @@
 
 use std::sync::Arc;
 
+use super::backfill::backfill;
 use super::batch::in_batches;
 use super::cleanup::settle;
 use super::draft::{Draft, is_widening};
 use super::edit::Editor;
-use super::entries::backfill;
 use super::references::{Transition, announce, check_rows};
 use super::{Ddl, check_free};
 use crate::catalog::{self, Column, Index, IndexState, Link, Object, Privilege, Table};

@@ -18,14 +18,14 @@ const BATCH_KEYS: usize = 1024;
 /// Maximum number of batches that are committed while the next one is read.
 const COMMITS_MAX: usize = 2;
 
-type Pairs = Vec<(Bytes, Bytes)>;
+pub(super) type Pairs = Vec<(Bytes, Bytes)>;
 
 /// The keys to work on.
 pub(super) enum Part {
     /// Any number of batches.
     Range(KeyRange),
-    /// One batch. Keys that do not exist are skipped.
-    Keys(Vec<Bytes>),
+    /// One batch. Its pairs are passed on as they are, without a read.
+    Given(Pairs),
 }
 
 /// A pass over some keys.
@@ -74,10 +74,7 @@ impl Part {
                 let pairs = cursor.next_page(txn)?.unwrap_or_default();
                 Ok((pairs, Some(cursor.rest()).filter(|it| it.start < it.end)))
             }
-            Part::Keys(keys) => {
-                let found = keys.iter().zip(txn.get_many(keys)?);
-                Ok((found.filter_map(|(key, it)| Some((key.clone(), it?))).collect(), None))
-            }
+            Part::Given(pairs) => Ok((pairs.clone(), None)),
         }
     }
 
@@ -94,7 +91,7 @@ impl Part {
     fn is_temporary(&self) -> bool {
         match self {
             Part::Range(range) => key::is_temporary(&range.start),
-            Part::Keys(keys) => keys.first().is_some_and(|it| key::is_temporary(it)),
+            Part::Given(pairs) => pairs.first().is_some_and(|it| key::is_temporary(&it.0)),
         }
     }
 }

@@ -149,16 +149,49 @@ fn deleting_a_duplicate_keeps_the_entry_of_its_twin() {
 }
 
 #[test]
+fn rows_that_change_between_the_scan_and_the_write_leave_no_stale_entries() {
+    let changes = [
+        "DELETE FROM t WHERE id IN (0, 3, 4, 7)",
+        "DELETE FROM t",
+        "UPDATE t SET k = k + 10 WHERE id IN (0, 5, 7)",
+        "UPDATE t SET id = id - 10 WHERE id IN (2, 7)",
+        "UPDATE t SET k = NULL WHERE id = 1; UPDATE t SET k = 1 WHERE id = 2",
+        "UPDATE t SET k = k + 10; UPDATE t SET k = id",
+    ];
+    for (change, unique) in changes.into_iter().flat_map(|it| [(it, ""), (it, "UNIQUE")]) {
+        let ((stores, mut writer), mut pending) = (filled(8), Some(format!("USE test; {change}")));
+        let mut builder = backfilling(&stores, move |_| {
+            drop(pending.take().map(|it| execute(&mut writer, &it).unwrap()))
+        });
+        execute(&mut builder, &format!("CREATE {unique} INDEX k ON t (k)")).expect(change);
+        assert_consistent(&mut builder, &format!("{unique} {change}"));
+    }
+}
+
+#[test]
+fn a_row_that_changes_back_during_the_cleanup_keeps_its_entry() {
+    let (stores, mut writer) = filled(8);
+    // Before the first attempt to write the entries, before the second one, and before they are removed.
+    let steps = ["UPDATE t SET k = k + 10", "SELECT 1", "UPDATE t SET k = id WHERE id < 4"];
+    let mut steps = steps.into_iter().map(|it| format!("USE test; {it}"));
+    let mut builder = backfilling(&stores, move |_| {
+        drop(steps.next().map(|it| execute(&mut writer, &it).unwrap()))
+    });
+    execute(&mut builder, "CREATE INDEX k ON t (k)").unwrap();
+    assert_eq!(run(&mut builder, "SELECT COUNT(*) FROM t FORCE INDEX (k) WHERE k < 10"), "4");
+    assert_consistent(&mut builder, "");
+}
+
+#[test]
 fn a_backfill_writes_neighbouring_entries_together() {
     let (stores, mut session) = filled(2500);
-    // About a thousand such rows fill a batch.
-    let change =
-        "ALTER TABLE t ADD pad TEXT; UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', 1000)";
+    // About a thousand such entries fill a batch.
+    let change = "ALTER TABLE t ADD pad VARBINARY(80); UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', 70)";
     execute(&mut session, change).unwrap();
     let batches = Arc::new(Mutex::new(Vec::new()));
     let seen = batches.clone();
     let mut builder = backfilling(&stores, move |keys| seen.lock().push(keys));
-    execute(&mut builder, "CREATE INDEX k ON t (k)").unwrap();
+    execute(&mut builder, "CREATE INDEX k ON t (k, pad)").unwrap();
     let mut batches = batches.lock().clone();
     batches.iter_mut().for_each(|keys| keys.sort());
     batches.sort();

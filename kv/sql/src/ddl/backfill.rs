@@ -1,0 +1,161 @@
+//! Fills a new index while others write its table.
+//!
+//! Entries that arrive in the order of the rows each land in another place of the index, which costs a store several
+//! times as much as sorted ones. So the table is scanned in [runs](Run), whose entries are written in their own order.
+//!
+//! All writers maintain the index by then: they add the entries of their new values, and delete those of the old ones. But a
+//! row may change between the scan and the write of its entry, which is then *stale*.
+//!
+//! - Nobody reads an ordinary index before it is public. Its entries are written as scanned, and a second scan finds the
+//!   stale ones. That costs far less than a lookup of each row.
+//! - Writers check a unique index, where a stale entry would be a false duplicate. So each batch looks its rows up again.
+//!
+//! Those lookups need no locks: a writer that changes whether an entry is stale writes its key, and so conflicts with the batch.
+
+mod run;
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::batch::{Pairs, Part, in_parts};
+use super::edit::Editor;
+use crate::catalog::{Index, Table};
+use crate::codec::key;
+use crate::codec::range::KeyRange;
+use crate::error::Result;
+use crate::store::Txn;
+use crate::store::rows::{Row, checked};
+use run::Run;
+
+/// Bytes of rows after which a batch that looks them up ends.
+const BATCH_ROW_BYTES: usize = 1 << 20;
+
+/// Adds the missing entries of the indexes that are not public yet.
+pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
+    for index in table.indexes.iter().filter(|it| !it.is_public()) {
+        let mut rest = Some(KeyRange::with_prefix(key::row_key(table.id, &[])));
+        while let Some(range) = rest {
+            rest = Backfill { editor, table, index }.fill_run(range)?;
+        }
+    }
+    Ok(())
+}
+
+/// The backfill of one index.
+struct Backfill<'a> {
+    editor: &'a Editor<'a>,
+    table: &'a Arc<Table>,
+    index: &'a Index,
+}
+
+impl Backfill<'_> {
+    /// Adds the entries of one run from the front of a range of rows. Returns the range that is left.
+    fn fill_run(&self, range: KeyRange) -> Result<Option<KeyRange>> {
+        let mut run = Run::new(key::index_prefix(self.table.id, self.index.id));
+        let rest = self.scan(range, |entry, handle, row_bytes| {
+            run.push(entry, handle, row_bytes);
+            if run.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        let Editor { store, options } = self.editor;
+        let (order, run) = store.compute(&options.interrupt, move || (run.by_entry(), run))?;
+        if self.index.is_unique {
+            self.write(run.batches(order, BATCH_ROW_BYTES), |txn, it| self.add_unique(txn, it))?;
+        } else {
+            self.write(run.batches(order, usize::MAX), add_scanned)?;
+            let changed = run.batches(self.find_changed(&run)?, BATCH_ROW_BYTES);
+            self.write(changed, |txn, it| self.remove_stale(txn, it))?;
+        }
+        Ok(rest)
+    }
+
+    /// Passes the entry, the handle and the size of each row in a range to `visit`. Each page is read at a new timestamp.
+    /// After a break it finishes the page, and returns the range that is left.
+    fn scan(
+        &self,
+        range: KeyRange,
+        mut visit: impl FnMut(&[u8], &[u8], usize) -> ControlFlow<()>,
+    ) -> Result<Option<KeyRange>> {
+        let (mut rest, mut is_done) = (Some(range), false);
+        while let Some(range) = rest.take_if(|_| !is_done) {
+            let mut txn = Txn::begin(self.editor.store, self.editor.options.clone())?;
+            let pairs;
+            (pairs, rest) = txn.read(|txn| Part::Range(range).read(txn))?;
+            for pair in pairs {
+                let (row_bytes, row) = (pair.1.len(), Row::decode(self.table, pair)?);
+                is_done |= visit(&row.index_key(self.table, self.index), &row.handle(), row_bytes)
+                    .is_break();
+            }
+        }
+        Ok(rest)
+    }
+
+    /// Returns the positions of the rows of a run that are deleted, or have another entry now.
+    fn find_changed(&self, run: &Run) -> Result<Vec<u32>> {
+        let Some(last) = run.len().checked_sub(1) else { return Ok(Vec::new()) };
+        let row_key = |at| key::row_key(self.table.id, run.handle(at));
+        let range = KeyRange { start: row_key(0), end: [row_key(last), vec![0]].concat() };
+        let (mut changed, mut unseen) = (Vec::new(), (0..run.len()).peekable());
+        self.scan(range, |entry, handle, _| {
+            // An entry ends with its handle, so that of a deleted row differs too.
+            let passed = std::iter::from_fn(|| unseen.next_if(|at| run.handle(*at) <= handle));
+            changed.extend(passed.filter(|at| !run.has_entry(*at, entry)));
+            ControlFlow::Continue(())
+        })?;
+        changed.extend(unseen);
+        Ok(changed)
+    }
+
+    /// Passes batches of entries and their handles to `work`, each in a transaction.
+    fn write(
+        &self,
+        batches: impl Iterator<Item = Pairs>,
+        work: impl Fn(&mut Txn, Pairs) -> Result<()>,
+    ) -> Result<()> {
+        in_parts(self.editor, batches.map(Part::Given), |txn, entries| {
+            txn.depend_on(self.table)?;
+            work(txn, entries)
+        })
+    }
+
+    /// Returns each entry with its row, or with `None` if it is stale.
+    fn look_up(&self, txn: &mut Txn, mut entries: Pairs) -> Result<Vec<(Bytes, Option<Row>)>> {
+        entries.sort_unstable_by(|one, other| one.1.cmp(&other.1));
+        let keys: Vec<Bytes> =
+            entries.iter().map(|(_, handle)| key::row_key(self.table.id, handle).into()).collect();
+        let mut found = Vec::with_capacity(keys.len());
+        for ((stored, key), (entry, _)) in txn.get_many(&keys)?.into_iter().zip(keys).zip(entries) {
+            let row = stored.map(|it| Row::decode(self.table, (key, it))).transpose()?;
+            let row = row.filter(|it| it.index_key(self.table, self.index) == entry);
+            found.push((entry, row));
+        }
+        Ok(found)
+    }
+
+    /// Deletes the entries that are still stale: a writer may have changed a row back.
+    fn remove_stale(&self, txn: &mut Txn, entries: Pairs) -> Result<()> {
+        let mut stale = self.look_up(txn, entries)?.into_iter().filter(|(_, row)| row.is_none());
+        stale.try_for_each(|(entry, _)| txn.set(entry, None))
+    }
+
+    fn add_unique(&self, txn: &mut Txn, entries: Pairs) -> Result<()> {
+        let found = self.look_up(txn, entries)?;
+        let current =
+            Vec::from_iter(found.into_iter().filter_map(|(entry, row)| Some((entry, row?))));
+        txn.prefetch(current.iter().map(|it| checked(it.0.clone())).collect::<Result<_>>()?)?;
+        for (entry, row) in current {
+            match txn.get(&entry)? {
+                None => txn.set(entry, Some(row.handle()))?,
+                Some(handle) if handle == row.handle() => {}
+                Some(_) => return Err(row.duplicate_error(self.table, Some(self.index))),
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Writes entries of an ordinary index. Each contains its handle, so one that is there already is the same.
+fn add_scanned(txn: &mut Txn, entries: Pairs) -> Result<()> {
+    entries.into_iter().try_for_each(|(entry, handle)| txn.set(checked(entry)?, Some(handle)))
+}
