@@ -185,7 +185,7 @@ fn a_row_that_changes_back_during_the_cleanup_keeps_its_entry() {
 #[test]
 fn a_backfill_writes_neighbouring_entries_together() {
     let (stores, mut session) = filled(2500);
-    // About a thousand such entries fill a batch.
+    // About 500 such entries fill a batch.
     let change = "ALTER TABLE t ADD pad VARBINARY(80); UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', 70)";
     execute(&mut session, change).unwrap();
     let batches = Arc::new(Mutex::new(Vec::new()));
@@ -195,7 +195,7 @@ fn a_backfill_writes_neighbouring_entries_together() {
     let mut batches = batches.lock().clone();
     batches.iter_mut().for_each(|keys| keys.sort());
     batches.sort();
-    assert_eq!((batches.len(), batches.concat().len()), (3, 2500));
+    assert_eq!((batches.len(), batches.concat().len()), (5, 2500));
     assert!(batches.concat().is_sorted(), "the batches overlap");
     assert_consistent(&mut session, "");
 }

@@ -7,8 +7,8 @@ use crate::ddl::batch::Pairs;
 /// Memory of a full run in bytes.
 const RUN_BYTES: usize = 32 << 20;
 
-/// Bytes of entries and handles after which a batch ends. A much larger commit takes several requests, and so two phases.
-const BATCH_BYTES: usize = 128 << 10;
+/// Bytes of entries and handles after which a batch ends. Other writers of its region wait while the batches in flight are applied.
+const BATCH_BYTES: usize = 64 << 10;
 
 /// Entries with the handles of their rows, in the order of the rows.
 pub(super) struct Run {
