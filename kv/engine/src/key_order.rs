@@ -174,7 +174,7 @@ impl KeyList for [Write] {
 
 /// Returns the eight bytes of a key from `at` on, filled up with zeros, as a number that sorts as they do.
 #[inline]
-fn head(key: &[u8], at: usize) -> u64 {
+pub(crate) fn head(key: &[u8], at: usize) -> u64 {
     match key[at..].first_chunk() {
         Some(bytes) => u64::from_be_bytes(*bytes),
         None => (0..8).fold(0, |head, i| head << 8 | u64::from(*key.get(at + i).unwrap_or(&0))),

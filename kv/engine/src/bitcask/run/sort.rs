@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 
 use super::Item;
-use crate::shared_len;
+use crate::{key_order, shared_len};
 
 /// Bytes of a key in a head. The eighth byte is the length of the rest of the key, up to eight.
 const HEAD_BYTES: usize = 7;
@@ -48,9 +48,7 @@ fn group(items: &mut [(u64, Item)]) -> impl Iterator<Item = &mut [(u64, Item)]> 
 
 /// Returns a number that sorts as the bytes do. Only bytes that are equal, or longer than a head, have the same.
 fn head(bytes: &[u8]) -> u64 {
-    let byte = |at| u64::from(bytes.get(at).copied().unwrap_or(0));
-    let start = (0..HEAD_BYTES).fold(0, |number, at| number << 8 | byte(at));
-    start << 8 | bytes.len().min(HEAD_BYTES + 1) as u64
+    key_order::head(bytes, 0) & !0xff | bytes.len().min(HEAD_BYTES + 1) as u64
 }
 
 #[cfg(test)]
