@@ -23,7 +23,7 @@ use super::batch::{Pairs, Part, in_parts};
 use super::edit::Editor;
 use crate::catalog::{Index, Table};
 use crate::codec::key;
-use crate::codec::range::KeyRange;
+use crate::codec::range::{KeyRange, successor};
 use crate::error::Result;
 use crate::store::Txn;
 use crate::store::rows::{Row, checked};
@@ -95,7 +95,7 @@ impl Backfill<'_> {
     fn find_changed(&self, run: &Run) -> Result<Vec<u32>> {
         let Some(last) = run.len().checked_sub(1) else { return Ok(Vec::new()) };
         let row_key = |at| key::row_key(self.table.id, run.handle(at));
-        let range = KeyRange { start: row_key(0), end: [row_key(last), vec![0]].concat() };
+        let range = KeyRange { start: row_key(0), end: successor(row_key(last)) };
         let (mut changed, mut unseen) = (Vec::new(), (0..run.len()).peekable());
         self.scan(range, |entry, handle, _| {
             // An entry ends with its handle, so that of a deleted row differs too.

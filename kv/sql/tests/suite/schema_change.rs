@@ -184,18 +184,30 @@ fn a_row_that_changes_back_during_the_cleanup_keeps_its_entry() {
 
 #[test]
 fn a_backfill_writes_neighbouring_entries_together() {
-    let (stores, mut session) = filled(2500);
     // About 500 such entries fill a batch.
-    let change = "ALTER TABLE t ADD pad VARBINARY(80); UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', 70)";
-    execute(&mut session, change).unwrap();
+    assert_sorted_batches(70, "CREATE INDEX k ON t (k, pad)", 5);
+}
+
+#[test]
+fn a_unique_backfill_bounds_the_rows_that_a_batch_reads() {
+    // About a thousand such rows fill a batch.
+    assert_sorted_batches(1000, "CREATE UNIQUE INDEX k ON t (k)", 3);
+}
+
+fn assert_sorted_batches(pad_bytes: usize, create: &str, count: usize) {
+    let (stores, mut session) = filled(2500);
+    let change = format!(
+        "ALTER TABLE t ADD pad VARBINARY({pad_bytes}); UPDATE t SET k = id * 7919 % 2500, pad = REPEAT('x', {pad_bytes})"
+    );
+    execute(&mut session, &change).unwrap();
     let batches = Arc::new(Mutex::new(Vec::new()));
     let seen = batches.clone();
     let mut builder = backfilling(&stores, move |keys| seen.lock().push(keys));
-    execute(&mut builder, "CREATE INDEX k ON t (k, pad)").unwrap();
+    execute(&mut builder, create).unwrap();
     let mut batches = batches.lock().clone();
     batches.iter_mut().for_each(|keys| keys.sort());
     batches.sort();
-    assert_eq!((batches.len(), batches.concat().len()), (5, 2500));
+    assert_eq!((batches.len(), batches.concat().len()), (count, 2500));
     assert!(batches.concat().is_sorted(), "the batches overlap");
     assert_consistent(&mut session, "");
 }
