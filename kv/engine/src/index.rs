@@ -175,9 +175,8 @@ impl<V: Clone> Index<V> {
         let (purges, horizon) = (self.writer.lock(), self.horizon());
         let mut writer = Writer { index: self, horizon, purges };
         for cf in Cf::ALL {
-            for low in writer.purges[cf.index()].take_due(writer.horizon.oldest()) {
-                self.tree(cf).purge(&low, writer.edit(cf, self.visible()));
-            }
+            let lows = writer.purges[cf.index()].take_due(writer.horizon.oldest());
+            self.tree(cf).purge(&lows, writer.edit(cf, self.visible()));
         }
         writer
     }

@@ -365,6 +365,26 @@ fn a_drained_leaf_is_not_copied_and_no_other_key_is_lost() {
     assert_eq!(leaves(&index).len(), 2, "the others are purged");
 }
 
+#[test]
+fn adjacent_cleared_leaves_are_purged_without_their_neighbours() {
+    let keys: Vec<_> = (0..16_000).map(key).collect();
+    for removed in [0..800, 400..1200, 4000..12_000, 15_200..16_000, 0..16_000] {
+        let index = Index::new();
+        keys.chunks(400).for_each(|keys| put(&index, keys, Some(1)));
+        put(&index, &keys[removed.clone()], None);
+        // In a long range, this key is in a leaf that still waits for its purge.
+        let revived = removed.end - 100;
+        put(&index, &keys[revived..=revived], Some(1));
+        (0..20).for_each(|_| put(&index, &[], None));
+        let stays = |at: &usize| !removed.contains(at) || *at == revived;
+        for (at, key) in keys.iter().enumerate() {
+            assert_eq!(index.get(Cf::Default, key).is_some(), stays(&at), "{at} of {removed:?}");
+        }
+        let stored: usize = leaves(&index).iter().map(|it| it.len() + it.recent().len()).sum();
+        assert_eq!(stored, (0..keys.len()).filter(stays).count(), "{removed:?}");
+    }
+}
+
 /// A leaf with recent keys may be split by the very write that removes them all.
 #[test]
 fn both_halves_of_a_leaf_of_tombstones_are_purged() {

@@ -295,12 +295,17 @@ impl<V: Clone> Tree<V> {
         }
     }
 
-    /// Drops the tombstones that no reader needs from the leaf of a key, and the leaf if nothing else is in it.
-    pub(super) fn purge(&self, key: &[u8], mut edit: Edit<'_>) {
-        let path = self.path(key);
-        let old = path.place().load();
-        if old.is_sparse() {
-            self.store(&path, old.settled(edit.horizon), false, &mut edit);
+    /// Drops the tombstones that no reader needs from the leaves of ascending keys, and each leaf that has nothing else.
+    pub(super) fn purge(&self, mut lows: &[Vec<u8>], mut edit: Edit<'_>) {
+        while let Some(low) = lows.first() {
+            let path = self.path(low);
+            let (old, cleared) = (path.place().load(), path.count_cleared(lows, edit.horizon));
+            if cleared > 0 {
+                self.store_page(&path, path.page.without(path.leaf, cleared));
+            } else if old.is_sparse() {
+                self.store(&path, old.settled(edit.horizon), false, &mut edit);
+            }
+            lows = &lows[cleared.max(1)..];
         }
     }
 
@@ -315,9 +320,9 @@ impl<V: Clone> Tree<V> {
     /// Puts a new leaf in the place of an old one, and queues it or its parts for a purge where they need one.
     fn store(&self, path: &Path<V>, new: Leaf<V>, ascending: bool, edit: &mut Edit<'_>) {
         if new.len() == 0 && path.page.len() > 1 {
-            self.store_page(path, path.page.without(path.leaf));
+            self.store_page(path, path.page.without(path.leaf, 1));
         } else if new.len() == 0 && path.chunk > 0 {
-            self.root.store(Arc::new(path.root.without(path.chunk)));
+            self.root.store(Arc::new(path.root.without(path.chunk, 1)));
         } else if new.is_large() {
             let leaves = new.split(ascending);
             let with = leaves.into_iter().enumerate().map(|(i, leaf)| {
@@ -374,15 +379,15 @@ impl<V: Clone + PartialEq> Tree<V> {
 }
 
 impl<T> Fan<T> {
-    /// A copy without the child at `i`, whose keys go to a neighbour.
-    fn without(&self, i: usize) -> Fan<T> {
-        let mut out = FanBuilder::like(self, self.len() - 1);
+    /// A copy without `count` children from `i` on, whose keys go to a neighbour. At least one child must remain.
+    fn without(&self, i: usize, count: usize) -> Fan<T> {
+        let mut out = FanBuilder::like(self, self.len() - count);
         match i {
             // The first child stands for everything below the second, whatever its low is.
-            0 => out.push(self.lows.get(0), Arc::clone(&self.children[1])),
+            0 => out.push(self.lows.get(0), Arc::clone(&self.children[count])),
             _ => out.extend(self, 0..i),
         }
-        out.extend(self, i.max(1) + 1..self.len());
+        out.extend(self, i.max(1) + count..self.len());
         out.finish()
     }
 }
@@ -451,6 +456,21 @@ struct Path<V> {
 impl<V> Path<V> {
     fn place(&self) -> &Place<V> {
         self.page.child(self.leaf)
+    }
+
+    /// Counts the adjacent leaves, from this one on, that one copy of the page can drop: each belongs to the next of `keys`,
+    /// and is cleared for all readers. It leaves the page one leaf.
+    fn count_cleared(&self, keys: &[Vec<u8>], horizon: &Horizon) -> usize
+    where
+        V: Clone,
+    {
+        let Path { root, chunk, page, leaf } = self;
+        let can_go = |(key, at): &(&Vec<u8>, usize)| {
+            is_below(key, root.high(*chunk))
+                && page.find(key) == *at
+                && page.child(*at).load().is_cleared_at(horizon.oldest())
+        };
+        keys.iter().zip(*leaf..).take(page.len() - 1).take_while(can_go).count()
     }
 
     /// Prefetches the next leaves of the chunk, each one load further than the one after it.
