@@ -17,6 +17,7 @@
 mod background;
 mod cache;
 mod check;
+mod draining;
 mod frame;
 mod hint;
 mod load;
@@ -197,7 +198,7 @@ impl Bitcask {
     /// `Corrupt` where a segment to merge is damaged: it stays as it is. `DiskFull`, `Io`: the work
     /// stays to be done.
     pub fn merge_step(&self) -> Result<bool> {
-        self.shared.merge_step()
+        self.shared.merge_step(|_| Vec::new())
     }
 
     /// Syncs if a write at the level `interval` has waited for long enough at the moment `now`.

@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 use parking_lot::{Condvar, Mutex};
 
 use super::Shared;
+use super::draining::Draining;
+use super::segment::Segment;
 use crate::Result;
 use crate::folder::failed;
 
@@ -126,9 +128,13 @@ impl Threads {
 }
 
 fn merge(shared: &Shared) {
+    let mut draining = Draining::default();
+    let mut postpone = |sealed: &[Arc<Segment>]| {
+        draining.observe(sealed.iter().map(|it| (it.id, it.live())), Instant::now())
+    };
     while shared.signal.wait_merge() {
         loop {
-            match shared.merge_step() {
+            match shared.merge_step(&mut postpone) {
                 Ok(true) if !shared.signal.is_stopped() => {}
                 Ok(_) => break,
                 Err(error) => {

@@ -108,20 +108,26 @@ struct MovedPut {
 
 impl Shared {
     /// Does one slice of the work that is due: a hint, or a part of a merge. Returns whether there
-    /// may be more.
-    pub(super) fn merge_step(&self) -> Result<bool> {
+    /// may be more. `postpone` chooses sealed segments that can wait, unless space is short or they are damaged.
+    pub(super) fn merge_step(
+        &self,
+        postpone: impl FnOnce(&[Arc<Segment>]) -> Vec<NonZeroU32>,
+    ) -> Result<bool> {
         let mut merge = self.merge.lock();
         self.check_poison()?;
         if merge.is_none() {
             self.seal_if_damaged()?;
             let is_short = self.is_short();
+            let is_wanted = is_short || self.folder.free_bytes() < self.options.merge_below_bytes;
+            let mut sealed = self.sealed();
+            sealed.retain(|segment| !is_wanted && !segment.is_unreadable.load(Ordering::Relaxed));
+            let postponed = postpone(&sealed);
             // A hint takes space, and is not needed.
-            if self.drop_dead()? || !is_short && self.hint_step()? {
+            if self.drop_dead()? || !is_short && self.hint_step(&postponed)? {
                 return Ok(true);
             }
-            let is_wanted = is_short || self.folder.free_bytes() < self.options.merge_below_bytes;
             let ratio = if is_wanted { SHORT_RATIO } else { self.options.merge_ratio };
-            let inputs = self.pick(ratio.min(self.options.merge_ratio));
+            let inputs = self.pick(ratio.min(self.options.merge_ratio), &postponed);
             if inputs.is_empty() {
                 return Ok(false);
             }
@@ -147,9 +153,9 @@ impl Shared {
                 if self.drop_dead()? {
                     return Ok(true);
                 }
-                let mut inputs = self.pick(ratio);
+                let mut inputs = self.pick(ratio, &[]);
                 if inputs.is_empty() && self.roll_dead(ratio)? {
-                    inputs = self.pick(ratio);
+                    inputs = self.pick(ratio, &[]);
                 }
                 if inputs.is_empty() {
                     return Ok(false);
@@ -258,7 +264,7 @@ impl Shared {
                 }
             }
         }
-        while self.hint_step()? {}
+        while self.hint_step(&[])? {}
         Ok(())
     }
 
@@ -290,8 +296,9 @@ impl Shared {
     }
 
     /// Writes the hint of one sealed segment that lacks it.
-    fn hint_step(&self) -> Result<bool> {
-        let sealed = self.sealed();
+    fn hint_step(&self, postponed: &[NonZeroU32]) -> Result<bool> {
+        let mut sealed = self.sealed();
+        sealed.retain(|segment| !postponed.contains(&segment.id));
         let Some(segment) = sealed.iter().find(|s| !s.hinted.load(Ordering::Relaxed)) else {
             return Ok(false);
         };
@@ -311,13 +318,14 @@ impl Shared {
     }
 
     /// Chooses what to merge: segments of which at least this part is dead, or many small ones.
-    fn pick(&self, ratio_min: f64) -> Vec<Arc<Segment>> {
+    fn pick(&self, ratio_min: f64, postponed: &[NonZeroU32]) -> Vec<Arc<Segment>> {
         let sealed = self.sealed();
         let oldest = self.index.horizon().oldest();
+        let is_due = |s: &Segment| !s.is_left_alone() && !postponed.contains(&s.id);
         // Records that a view pinned in the last merge are not retried until the view is dropped.
         let fresh = |s: &&Arc<Segment>| {
             let again = s.head.listed.origin == Origin::Merged && s.head.clean_seq >= oldest;
-            !s.is_left_alone() && !again
+            is_due(s) && !again
         };
         let removals = |s: &Arc<Segment>| s.removals.load(Ordering::Relaxed);
         let removable = |s: &Arc<Segment>| {
@@ -347,7 +355,7 @@ impl Shared {
         }
         let small = sealed
             .iter()
-            .filter(|s| !s.is_left_alone() && s.len() < self.options.segment_bytes / SMALL_PART);
+            .filter(|s| is_due(s) && s.len() < self.options.segment_bytes / SMALL_PART);
         let small: Vec<_> = small.cloned().collect();
         if small.len() >= SMALL_SEGMENTS { self.fit(small.into_iter()) } else { Vec::new() }
     }

@@ -442,6 +442,27 @@ fn maintain(engine: &Bitcask) {
 }
 
 #[test]
+fn a_postponed_segment_is_not_read_unless_it_is_damaged_or_space_is_short() {
+    for (merge_below_bytes, is_damaged) in [(0, false), (0, true), (u64::MAX, false)] {
+        let (fs, options) = (MemFs::new(), Options { merge_below_bytes, ..options() });
+        fs.set_capacity(Some(1 << 30));
+        let engine = open(Arc::new(fs.clone()), "data", options).unwrap();
+        put(&engine, "kept", "value");
+        (0..100).for_each(|_| put(&engine, "hot", &"x".repeat(1000)));
+        let first = Arc::clone(engine.shared.segments.load().iter().next().unwrap());
+        first.is_unreadable.store(is_damaged, Ordering::Relaxed);
+        let all = |sealed: &[Arc<Segment>]| sealed.iter().map(|it| it.id).collect();
+        while engine.shared.merge_step(all).unwrap() {}
+        let is_merged = || engine.shared.segments.load().get(first.id).is_none();
+        let is_urgent = is_damaged || merge_below_bytes > 0;
+        assert_eq!((first.hinted.load(Ordering::Relaxed), is_merged()), (is_urgent, is_urgent));
+        maintain(&engine);
+        assert!(is_merged());
+        assert_eq!(get(&engine, "kept").as_deref(), Some("value"));
+    }
+}
+
+#[test]
 fn a_scrub_finds_each_damaged_value_in_pieces_of_any_size() {
     let fs = MemFs::new();
     let engine = start(&fs).unwrap();
