@@ -47,6 +47,11 @@ fn start(flags: &Flags) -> Result<()> {
         .map_or(log::Destination::Stderr, |it| log::Destination::File(log::FileOptions::new(it)));
     let _log = log::init(log::Options { filter, destination, ..log::Options::default() })
         .context("cannot start the log")?;
+    // With huge pages, the stack of every session could take megabytes.
+    #[cfg(target_os = "linux")]
+    if let Err(error) = rustix::thread::disable_transparent_huge_pages(true) {
+        log::warn!("transparent huge pages cannot be turned off"; "error" => error.to_string());
+    }
     // It is never shut down: a killed session may still block on it.
     Box::leak(Box::new(Runtime::new()?)).block_on(run(flags))
 }
