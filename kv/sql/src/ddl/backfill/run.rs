@@ -9,7 +9,7 @@ const RUN_BYTES: usize = 32 << 20;
 
 /// Bytes of entries and handles after which a batch ends. Other writers of its region wait while the batches in flight are applied.
 /// A much larger commit would also take several requests, and so two phases.
-const BATCH_BYTES: usize = 64 << 10;
+const BATCH_BYTES: usize = 32 << 10;
 
 /// Entries with the handles of their rows, in the order of the rows.
 pub(super) struct Run {
