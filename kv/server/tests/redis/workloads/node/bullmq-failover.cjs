@@ -44,8 +44,15 @@ run(async () => {
     missing = acknowledged.filter((number) => !ran.has(number) || !recorded.has(number));
     return missing.length === 0 || sleep(1000, false);
   };
-  await waitUntil("all jobs are completed", isDrained, 180).catch(log);
-  assert.deepEqual(missing, [], "acknowledged jobs were lost");
+  // The keys of a command whose store was killed stay locked for ten seconds.
+  const retryIfBusy = (error) => {
+    if (!error.message.startsWith("BUSY")) throw error;
+    console.error(`the check is repeated after ${error.message}`);
+    return false;
+  };
+  await waitUntil("all jobs are completed", () => isDrained().catch(retryIfBusy), 180).catch((error) =>
+    assert.fail(`${error.message}; acknowledged jobs that were not seen completed: ${missing}`),
+  );
   const repeated = worked.length - new Set(worked).size;
   return `all ${acknowledged.length} acknowledged jobs completed, ${repeated} repeated; ${refused} adds refused`;
 });
