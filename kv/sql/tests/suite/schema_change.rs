@@ -184,8 +184,8 @@ fn a_row_that_changes_back_during_the_cleanup_keeps_its_entry() {
 
 #[test]
 fn a_backfill_writes_neighbouring_entries_together() {
-    // About 500 such entries fill a batch.
-    assert_sorted_batches(70, "CREATE INDEX k ON t (k, pad)", 5);
+    // About 250 such entries fill a batch.
+    assert_sorted_batches(70, "CREATE INDEX k ON t (k, pad)", 10);
 }
 
 #[test]
