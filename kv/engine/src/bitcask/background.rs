@@ -16,6 +16,9 @@ use crate::folder::failed;
 /// Interval between the merge thread's checks for work.
 const MERGE_EVERY: Duration = Duration::from_secs(1);
 
+/// Smaller segments are never postponed: their hints and merges cost little.
+const POSTPONED_BYTES_MIN: u64 = 4 << 20;
+
 #[derive(Debug, Default)]
 struct State {
     stop: bool,
@@ -130,7 +133,8 @@ impl Threads {
 fn merge(shared: &Shared) {
     let mut draining = Draining::default();
     let mut postpone = |sealed: &[Arc<Segment>]| {
-        draining.observe(sealed.iter().map(|it| (it.id, it.live())), Instant::now())
+        let large = sealed.iter().filter(|it| it.len() >= POSTPONED_BYTES_MIN);
+        draining.observe(large.map(|it| (it.id, it.live())), Instant::now())
     };
     while shared.signal.wait_merge() {
         loop {
