@@ -452,7 +452,7 @@ fn a_postponed_segment_is_not_read_unless_it_is_damaged_or_space_is_short() {
         let first = Arc::clone(engine.shared.segments.load().iter().next().unwrap());
         first.is_unreadable.store(is_damaged, Ordering::Relaxed);
         let all = |sealed: &[Arc<Segment>]| sealed.iter().map(|it| it.id).collect();
-        while engine.shared.merge_step(all).unwrap() {}
+        testkit::wait_until("no merge work is left", || !engine.shared.merge_step(all).unwrap());
         let is_merged = || engine.shared.segments.load().get(first.id).is_none();
         let is_urgent = is_damaged || merge_below_bytes > 0;
         assert_eq!((first.hinted.load(Ordering::Relaxed), is_merged()), (is_urgent, is_urgent));
