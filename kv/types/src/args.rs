@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::resp::parse_integer;
 
+use crate::float::hexadecimal_double;
 use crate::reply::{Error, NOT_FLOAT, NOT_INTEGER, Result, SYNTAX, refused};
 
 /// Maximum number of elements that a command may pick with repetitions.
@@ -108,16 +109,17 @@ pub(crate) fn check_picks(count: i64) -> Result<()> {
     Ok(())
 }
 
-/// Parses a number as `strtod` does, except for hexadecimal ones.
+/// Parses a number as `strtod` does.
 pub(crate) fn lenient_double(word: &[u8]) -> Option<f64> {
     let text = std::str::from_utf8(word).ok()?;
-    let number = if text.is_empty() { 0.0 } else { text.trim_start().parse().ok()? };
+    let text = if text.is_empty() { "0" } else { text.trim_ascii_start() };
+    let number = text.parse().ok().or_else(|| hexadecimal_double(text))?;
     (!f64::is_nan(number)).then_some(number)
 }
 
 /// Parses a number that is within the range of a double.
 pub(crate) fn double(word: &[u8]) -> Result<f64> {
-    let digits = || word.iter().take_while(|it| !it.eq_ignore_ascii_case(&b'e'));
+    let digits = || word.iter().take_while(|it| !b"eEpP".contains(it));
     let has_magnitude = || digits().any(|it| (b'1'..=b'9').contains(it));
     let is_exact = |it: &f64| !((it.is_infinite() || *it == 0.0) && has_magnitude());
     let is_bare = word.first().is_some_and(|it| !it.is_ascii_whitespace());

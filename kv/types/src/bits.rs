@@ -75,6 +75,16 @@ impl Field {
         if self.is_signed { -(1 << (self.bits - 1)) } else { 0 }
     }
 
+    /// Returns what a number counts as in a signed field. Redis takes one for too large if its distance to the field's
+    /// maximum overflows 64 bits, which happens near -2^63.
+    fn signed(self, number: i64) -> i128 {
+        let distance = -self.min() - 1 - i128::from(number);
+        match self.bits < 64 && distance > i64::MAX.into() {
+            true => number.cast_unsigned().into(),
+            false => number.into(),
+        }
+    }
+
     fn get(self, data: &[u8]) -> i128 {
         self.wrapped(
             (self.offset..self.end()).fold(0, |number, at| number << 1 | i128::from(bit(data, at))),
@@ -144,7 +154,7 @@ pub(crate) fn bitfield(space: &mut Workspace<'_>, words: &[Bytes], may_write: bo
         let result = match access {
             Access::Get => Some(old),
             Access::Set(number, overflow) if field.is_signed => {
-                field.set(&mut data, number.into(), overflow).map(|_| old)
+                field.set(&mut data, field.signed(number), overflow).map(|_| old)
             }
             Access::Set(number, overflow) => {
                 field.set(&mut data, number.cast_unsigned().into(), overflow).map(|_| old)

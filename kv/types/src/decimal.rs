@@ -1,9 +1,7 @@
-//! Decimal fractions as values, as redis reads and writes them.
+//! Sums of decimal fractions, as the raw API computes them. `INCRBYFLOAT` uses them only while a store of 0.1.0 is
+//! connected. Their results must not change, since those stores compute them from the same raft entries.
 //!
-//! redis computes with 80-bit floats and writes 17 digits behind the point. Here a number is counted
-//! in units of 10^-17, which yields the same digits without the error of a binary fraction; beyond
-//! 10^21 a 64-bit float takes over. Both give the same result on every machine, as a replicated log
-//! demands.
+//! A number is counted in units of 10^-17, and beyond 10^21 a 64-bit float takes over.
 
 use bytes::Bytes;
 
@@ -13,7 +11,7 @@ use proto::outcome::Failure;
 const DIGITS: usize = 17;
 
 /// Units in 1.
-const ONE: i128 = 10_i128.pow(DIGITS as u32);
+pub(crate) const ONE: i128 = 10_i128.pow(DIGITS as u32);
 
 /// Maximum number of digits before the point that are computed exactly.
 const WHOLE_DIGITS_MAX: usize = 20;
@@ -84,7 +82,7 @@ fn units(text: &[u8]) -> Option<i128> {
 }
 
 /// Formats a number of units in its shortest form.
-fn format(units: i128) -> String {
+pub(crate) fn format(units: i128) -> String {
     let sign = if units < 0 { "-" } else { "" };
     let units = units.unsigned_abs();
     let (whole, part) = (units / ONE as u128, units % ONE as u128);
@@ -97,7 +95,7 @@ mod tests {
     use super::{Failure, add};
 
     #[test]
-    fn sums_are_those_of_redis() {
+    fn sums_are_exact_in_decimal() {
         let cases = [
             ("0", "1", "1"),
             ("1.5", "0", "1.5"),

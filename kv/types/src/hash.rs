@@ -5,7 +5,7 @@ use proto::outcome::Failure;
 use proto::resp::parse_integer;
 
 use crate::args::{integer, text};
-use crate::decimal;
+use crate::float::LongDouble;
 use crate::layout::Kind;
 use crate::members::{self, subkey};
 use crate::reply::{NOT_FLOAT, Reply, Result, refused, wrong_arity};
@@ -141,18 +141,15 @@ pub(crate) fn hincrby(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
 }
 
 pub(crate) fn hincrbyfloat(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
-    let mut sum = decimal::add(b"0", &words[3]).map_err(|failure| match failure {
-        Failure::NotFinite => refused("ERR value is NaN or Infinity"),
-        _ => NOT_FLOAT,
-    })?;
+    let delta = LongDouble::parse(&words[3]).ok_or(NOT_FLOAT)?;
+    if !delta.is_finite() {
+        return Err(refused("ERR value is NaN or Infinity"));
+    }
     let mut hash = space.open_or_create(&words[1], Kind::Hash)?;
+    let mut sum = Bytes::new();
     update(space, &mut hash, &words[2], |value| {
-        sum = decimal::add(value.as_deref().unwrap_or(b"0"), &words[3]).map_err(|failure| {
-            match failure {
-                Failure::NotFloat => refused("ERR hash value is not a float"),
-                other => failed(&other),
-            }
-        })?;
+        let number = LongDouble::parse(value.as_deref().unwrap_or(b"0"));
+        sum = number.ok_or(refused("ERR hash value is not a float"))?.sum(delta)?;
         Ok(sum.clone())
     })?;
     space.save(&hash);
@@ -164,5 +161,5 @@ pub(crate) fn hrandfield(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
 }
 
 pub(crate) fn hscan(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
-    members::scan(space, words, Kind::Hash, |it| Some(value_of(it)))
+    members::scan(space, words, Kind::Hash, |_, it| Some(value_of(it)))
 }

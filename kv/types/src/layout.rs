@@ -47,6 +47,9 @@ const SIGNATURE: &[u8] = b"\xc1\xfe\x9d\x07\xb3tinykv\x01";
 /// The position of the first element of a new list.
 const LIST_MIDDLE: u64 = 1 << 63;
 
+/// The bit of a sorted set's stored counter that says whether it has been large.
+const WAS_LARGE: u64 = 16;
+
 /// Type of a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -87,6 +90,8 @@ pub struct Header {
     /// Of a hash and a stream, the number of additions so far; of a list, the position of its first element; of a
     /// sorted set, whether it has a tree of counts.
     pub(crate) counter: u64,
+    /// Of a sorted set, whether it has ever outgrown the compact encoding of Redis, which shows in some scores.
+    pub(crate) was_large: bool,
     pub(crate) last_id: u128,
     pub(crate) deleted_id: u128,
 }
@@ -108,7 +113,16 @@ impl Kind {
 impl Header {
     pub(crate) fn new(kind: Kind, generation: u64) -> Header {
         let counter = if kind == Kind::List { LIST_MIDDLE } else { 0 };
-        Header { kind, generation, stamp: 0, len: 0, counter, last_id: 0, deleted_id: 0 }
+        Header {
+            kind,
+            generation,
+            stamp: 0,
+            len: 0,
+            counter,
+            was_large: false,
+            last_id: 0,
+            deleted_id: 0,
+        }
     }
 
     /// Decodes a raw value; `None` if it is a string.
@@ -120,10 +134,12 @@ impl Header {
         let (generation, stamp, len, counter) = (number()?, number()?, number()?, number()?);
         let mut id = || if kind == Kind::Stream { rest.try_get_u128().ok() } else { Some(0) };
         let (last_id, deleted_id) = (id()?, id()?);
+        let was_large = kind == Kind::SortedSet && counter & WAS_LARGE != 0;
+        let counter = if was_large { counter & !WAS_LARGE } else { counter };
         // The native protocol can write any bytes. Within these bounds no arithmetic overflows.
         let is_valid = match kind {
             Kind::List => counter.abs_diff(LIST_MIDDLE) < 1 << 60,
-            Kind::SortedSet => counter < 16,
+            Kind::SortedSet => counter < WAS_LARGE,
             _ => counter <= 1 << 63,
         };
         (is_valid && len < 1 << 60 && rest.is_empty()).then_some(Header {
@@ -132,13 +148,15 @@ impl Header {
             stamp,
             len,
             counter,
+            was_large,
             last_id,
             deleted_id,
         })
     }
 
     pub(crate) fn encode(&self) -> Bytes {
-        let numbers = [self.generation, self.stamp, self.len, self.counter].map(u64::to_be_bytes);
+        let counter = if self.was_large { self.counter | WAS_LARGE } else { self.counter };
+        let numbers = [self.generation, self.stamp, self.len, counter].map(u64::to_be_bytes);
         let ids = [self.last_id, self.deleted_id].map(u128::to_be_bytes);
         let ids = if self.kind == Kind::Stream { ids.as_flattened() } else { &[] };
         joined([SIGNATURE, &[self.kind as u8], numbers.as_flattened(), ids])

@@ -19,6 +19,7 @@ mod changes;
 pub mod decimal;
 mod dump;
 pub mod events;
+mod float;
 pub mod glob;
 mod hash;
 mod hyperloglog;

@@ -138,7 +138,7 @@ pub(crate) fn scan(
     space: &Workspace<'_>,
     words: &[Bytes],
     kind: Kind,
-    show: fn(Bytes) -> Option<Bytes>,
+    show: fn(&Collection, Bytes) -> Option<Bytes>,
 ) -> Result {
     let digits = args::text(&words[2]);
     let cursor = digits.parse::<u64>().or_else(|_| digits.parse().map(i64::cast_unsigned));
@@ -165,7 +165,7 @@ pub(crate) fn scan(
     let matching = members
         .into_iter()
         .filter(|(it, _)| pattern.is_none_or(|pattern| glob::matches(pattern, it)));
-    let items = matching.flat_map(|(member, value)| [Some(member), show(value)]).flatten();
+    let items = matching.flat_map(|(member, value)| [Some(member), show(&of, value)]).flatten();
     Ok(page(next, items.map(Reply::Bulk).collect()))
 }
 

@@ -107,7 +107,7 @@ pub(crate) fn srandmember(space: &mut Workspace<'_>, words: &[Bytes]) -> Result 
 }
 
 pub(crate) fn sscan(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
-    members::scan(space, words, Kind::Set, |_| None)
+    members::scan(space, words, Kind::Set, |_, _| None)
 }
 
 /// Combines sets, and stops at `limit` members.

@@ -1,11 +1,12 @@
-//! `SET ... XX GET`, the one write of a string that the raw API cannot express: unlike `SET ... XX`, it must leave a
-//! collection alone.
+//! The writes of strings that the raw API cannot express: `INCRBYFLOAT`, which rounds as Redis does, and
+//! `SET ... XX GET`, which unlike `SET ... XX` must leave a collection alone.
 
 use bytes::Bytes;
 use proto::outcome::Time;
 
 use crate::args::integer;
-use crate::reply::{Reply, Result, SYNTAX};
+use crate::float::LongDouble;
+use crate::reply::{NOT_FLOAT, Reply, Result, SYNTAX};
 use crate::spec::{Group, Keys, Spec};
 use crate::view::Stored;
 use crate::workspace::Workspace;
@@ -45,4 +46,13 @@ fn getsetxx(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
 /// Returns the position of its time of day, if it has one.
 pub(crate) fn time_position(words: &[Bytes]) -> Option<usize> {
     matches!(words, [_, _, _, word, _] if word == "pxat").then_some(4)
+}
+
+pub(crate) fn incrbyfloat(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
+    let old = space.string(&words[1])?.unwrap_or(Stored::new("0".into(), None));
+    let parse = |word| LongDouble::parse(word).ok_or(NOT_FLOAT);
+    let sum = parse(&old.data)?.sum(parse(&words[2])?)?;
+    space.check_value(sum.len())?;
+    space.changes.set(space.key(&words[1]), Some(Stored::new(sum.clone(), old.expiry)));
+    Ok(sum.into())
 }

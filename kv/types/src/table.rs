@@ -10,7 +10,9 @@ use crate::stream::{claim, groups, info, pending, read};
 use crate::zset::algebra::{self, Output};
 use crate::zset::geo::{self, search, search::Form};
 use crate::zset::range::{self, By, Query};
-use crate::{bits, dump, hash, hyperloglog, keys, lcs, list, memory, set, sort, stream, zset};
+use crate::{
+    bits, dump, hash, hyperloglog, keys, lcs, list, memory, set, sort, stream, string, zset,
+};
 
 const R: &[&str] = &["readonly"];
 const RF: &[&str] = &["readonly", "fast"];
@@ -81,6 +83,7 @@ commands! {
     "hsetnx", 4, WMF, ONE, Hash, "2.0.0", hash::hsetnx, "Sets a field if it does not exist.";
     "hstrlen", 3, RF, ONE, Hash, "3.2.0", hash::hstrlen, "Returns the length of a field's value.";
     "hvals", 2, R, ONE, Hash, "2.0.0", hash::hvals, "Lists the values.";
+    "incrbyfloat", 3, WMF, ONE, String, "2.6.0", string::incrbyfloat, "Adds to a decimal fraction.";
     "lcs", -3, R, TWO, String, "7.0.0", lcs::lcs, "Finds the longest common subsequence of two strings.";
     "lindex", 3, R, ONE, List, "1.0.0", list::lindex, "Reads the element at an index.";
     "linsert", 5, WM, ONE, List, "2.2.0", list::linsert, "Inserts an element beside another.";

@@ -155,7 +155,13 @@ pub(crate) fn zrandmember(space: &mut Workspace<'_>, words: &[Bytes]) -> Result 
 }
 
 pub(crate) fn zscan(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
-    members::scan(space, words, Kind::SortedSet, |it| Some(format_double(decode_score(&it)).into()))
+    members::scan(space, words, Kind::SortedSet, |set, it| {
+        let score = decode_score(&it);
+        // The compact encoding of Redis holds these as integers, which only this command shows.
+        let is_integer =
+            !set.header.was_large && score.fract() == 0.0 && score.abs() <= (1_u64 << 62) as f64;
+        Some(if is_integer { format!("{score:.0}") } else { format_double(score) }.into())
+    })
 }
 
 /// Returns each member with its score, in order.

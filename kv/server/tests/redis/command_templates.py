@@ -15,7 +15,12 @@ STRING = lines("""
     (GET|STRLEN|GETDEL|INCR|DECR) string
     APPEND string value
     INCRBY string integer
+    INCRBYFLOAT string fraction
     GETRANGE string index index
+    SETRANGE string count value
+    GETEX string [EX seconds|PERSIST]
+    (GETSET|SETNX) string value
+    (MSET|MSETNX) {string value}
     MGET {key}
     LCS string string [LEN|IDX [MINMATCHLEN count] [WITHMATCHLEN]]
     SETBIT string offset (0|1)
@@ -36,7 +41,7 @@ HASH = lines("""
     (HMGET|HDEL) hash {member}
     (HLEN|HGETALL|HKEYS|HVALS) hash
     HINCRBY hash member integer
-    HINCRBYFLOAT hash (f1|f2) (0.5|-0.25|1e3|3|+inf)
+    HINCRBYFLOAT hash (f1|member) fraction
     HRANDFIELD hash [picks [WITHVALUES]]
     !HSCAN hash 0 [MATCH pattern] [COUNT (7|1000|0|x)]
 """)

@@ -13,8 +13,6 @@ OPEN_FIELDS = {b"radix-tree-keys", b"radix-tree-nodes", b"seen-time", b"idle"}
 def normal(command: Command, reply: Reply, is_hash_ordered: bool) -> Reply:
     name = command[0].upper()
     reply = in_one_notation(reply)
-    if name == b"ZSCAN":
-        return reply.holding([it.holding([as_number(leaf) for leaf in it.items]) for it in reply.items])
     if name in TIME_STEPS and reply.kind == ":" and int(reply.text) > 0:
         return Reply(":", b"about %d" % (round(int(reply.text) / TIME_STEPS[name]) * TIME_STEPS[name]))
     if name == b"HGETALL" and not is_hash_ordered and len(reply.items) % 2 == 0:
@@ -28,18 +26,11 @@ def normal(command: Command, reply: Reply, is_hash_ordered: bool) -> Reply:
     return reply
 
 
-def as_number(reply: Reply) -> Reply:
-    try:
-        return Reply(reply.kind, repr(float(reply.text) + 0.0).encode())
-    except ValueError:
-        return reply
-
-
 def in_one_notation(reply: Reply) -> Reply:
-    """Evens out the digits of doubles, and the bytes of errors that are not UTF-8."""
+    """Evens out the bytes of errors that are not UTF-8."""
     if reply.is_error:
         return Reply(reply.kind, reply.text.decode(errors="replace").encode())
-    return as_number(reply) if reply.kind == "," else reply.holding([in_one_notation(it) for it in reply.items])
+    return reply.holding([in_one_notation(it) for it in reply.items])
 
 
 def pairs(reply: Reply) -> list[tuple[Reply, Reply]]:

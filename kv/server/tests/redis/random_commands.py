@@ -17,6 +17,8 @@ EXTREMES = ["9223372036854775807", "-9223372036854775808", "2147483648", "-21474
 GARBAGE = [b"", b"x", b"1.5", b"-1", b"0", b"9223372036854775808", b" 1", b"+1", b"01", b"nan", b"\xff\0", b"NX"]
 ODD_MEMBERS = [b"", b"\0", b"a\0", b"a\0b", b"\xff", b"\xff\xff", b"a b\r\n", "é".encode(), b"1", b"-7", b"z" * 300]
 ODD_SCORES = ["inf", "-inf", "+inf", "0.1", "-0.25", "1e3", "1e-7", "1e17", "1.7e308", "9007199254740993", ".5"]
+ODD_SCORES += ["-0", "-0", "0x1f", "-0X1.8p1", "5e-324", "4611686018427387904", "1e19"]
+ODD_FRACTIONS = ["1e400", "-1.1e4932", "1e4933", "1e-4940", "1e-5000", "Infinity", "1e", "0x", "3."]
 FIXED = {
     "picks": "-20 -3 -2 -1 0 1 1 2 3 20",
     "count": "0 1 1 2 2 3 5 10 -1",
@@ -142,6 +144,9 @@ class Generator:
                 return rng.randrange(2 * size)
             case "score":
                 return self._rarely(ODD_SCORES, f"{rng.randint(-size, size) / 2:g}")
+            case "fraction":
+                usual = f"{rng.uniform(-1, 1) * 10 ** rng.randint(-18, 21):.{rng.randint(1, 21)}g}"
+                return self._rarely(ODD_SCORES + ODD_FRACTIONS, usual)
             case "bound":
                 return rng.choice(["-inf", "+inf", *(f"{it}{self._value('score')!s}" for it in ("", "", "("))])
             case "lex":

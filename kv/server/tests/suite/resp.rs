@@ -112,7 +112,7 @@ fn fractions() {
     dialogue(&[
         ("INCRBYFLOAT f 1.5", "\"1.5\""),
         ("INCRBYFLOAT f -1.6", "\"-0.1\""),
-        ("INCRBYFLOAT f 5.0e3", "\"4999.9\""),
+        ("INCRBYFLOAT f 5.0e3", "\"4999.89999999999999991\""),
         ("INCRBYFLOAT f x", "(error) ERR value is not a valid float"),
         ("INCRBYFLOAT f inf", "(error) ERR increment would produce NaN or Infinity"),
         ("SET f x", "OK"),

@@ -158,7 +158,7 @@ pub(crate) fn run(
     members.sort_by_cached_key(|(member, score)| order_key(*score, member));
     match output {
         Output::Members => Ok(listed(members, options.has_scores)),
-        Output::Stored => order::store(space, &words[1], &members),
+        Output::Stored => order::store(space, &words[1], &members, order::is_large(&members)),
         Output::Count => Ok(members.len().into()),
     }
 }

@@ -1,7 +1,8 @@
 //! The members of a sorted set in their order.
 //!
-//! An *order key* is a score in eight bytes that sort as the numbers do, and then the member. Each member has an empty
-//! element under the byte 0 and its order key. A negative zero is stored as zero.
+//! An *order key* is a score in eight bytes that sort as the numbers do, and then the member. Each member has an
+//! element under the byte 0 and its order key. Both zeros have the same order key, so that element is `-` for a negative
+//! zero, and empty otherwise. As in Redis, a set that has never been [large](is_large) drops that sign.
 
 use bytes::Bytes;
 
@@ -19,6 +20,17 @@ use crate::workspace::{Collection, Workspace};
 pub(super) type Scored = (Bytes, f64);
 
 const SIGN: u64 = 1 << 63;
+
+/// Maximum number of members in the compact encoding of Redis.
+pub(super) const SMALL_LEN_MAX: usize = 128;
+
+/// Maximum length of a member in that encoding, in bytes.
+const SMALL_MEMBER_BYTES_MAX: usize = 64;
+
+/// Whether a set of these members does not fit the compact encoding of Redis.
+pub(super) fn is_large(members: &[Scored]) -> bool {
+    members.len() > SMALL_LEN_MAX || members.iter().any(|(it, _)| it.len() > SMALL_MEMBER_BYTES_MAX)
+}
 
 /// Converts a score to a number that sorts the same.
 pub(super) fn sortable(score: f64) -> u64 {
@@ -62,8 +74,10 @@ pub(super) fn whole() -> Span {
 }
 
 pub(super) fn read(space: &Workspace<'_>, set: &Collection, span: Span) -> Result<Vec<Scored>> {
-    let scored =
-        |(subkey, _): Element| (subkey.slice(subkey.len().min(9)..), decode_score(&subkey[1..]));
+    let scored = |(subkey, sign): Element| {
+        let score = if sign.is_empty() { decode_score(&subkey[1..]) } else { -0.0 };
+        (subkey.slice(subkey.len().min(9)..), score)
+    };
     Ok(space.range(set, span)?.into_iter().map(scored).collect())
 }
 
@@ -84,9 +98,12 @@ pub(super) fn put(
     if let Some(old) = old {
         unlink(space, set, member, old)?;
     }
+    set.header.was_large |=
+        set.len() >= SMALL_LEN_MAX as u64 || member.len() > SMALL_MEMBER_BYTES_MAX;
+    let score = if set.header.was_large { score } else { score + 0.0 };
     let place = place(score, member);
-    space.put(set, subkey, Bytes::copy_from_slice(&encode_score(score)))?;
-    space.put(set, &place, Bytes::new())?;
+    space.put(set, subkey, Bytes::copy_from_slice(&sortable(score).to_be_bytes()))?;
+    space.put(set, &place, if score.to_bits() == SIGN { "-" } else { "" }.into())?;
     set.header.len += 1;
     ranks::count(space, set, &place[1..], 1)
 }
@@ -131,8 +148,14 @@ pub(super) fn remove_all(
 }
 
 /// Replaces the value of a key by a sorted set of different members, and answers with their number.
-pub(super) fn store(space: &mut Workspace<'_>, name: &Bytes, members: &[Scored]) -> Result<Reply> {
+pub(super) fn store(
+    space: &mut Workspace<'_>,
+    name: &Bytes,
+    members: &[Scored],
+    starts_large: bool,
+) -> Result<Reply> {
     let mut set = space.create(space.key(name), Kind::SortedSet)?;
+    set.header.was_large = starts_large;
     members
         .iter()
         .try_for_each(|(member, score)| put(space, &mut set, &subkey(member), None, *score))?;

@@ -178,7 +178,9 @@ impl Query {
         let members =
             set.map_or(Ok(Vec::new()), |set| range.read(space, &set, is_reversed, limit))?;
         if self.is_stored {
-            order::store(space, &words[1], &members)
+            // Redis knows the length in advance only for a range of ranks.
+            let starts_large = by == By::Rank && members.len() > order::SMALL_LEN_MAX;
+            order::store(space, &words[1], &members, starts_large)
         } else {
             Ok(listed(members, has_scores))
         }

@@ -3,6 +3,7 @@
 #![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
 mod dump;
+mod numbers;
 mod ranks;
 
 use std::cell::Cell;

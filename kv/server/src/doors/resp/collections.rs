@@ -9,7 +9,7 @@ use super::render::Render;
 use super::session::Session;
 use super::spec::{Answer, Step};
 use super::subcommands::help;
-use super::{keys, objects};
+use super::{integers, keys, objects};
 
 /// Returns the step of any command of the crate `types`.
 pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Writer<'_>) -> Answer {
@@ -28,7 +28,10 @@ pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Write
         return run(session, command, out);
     }
     if let Err(problem) = check_releases(session) {
-        return keys::of_strings(spec.name, command).unwrap_or(Err(problem));
+        return match spec.name {
+            "incrbyfloat" => integers::incrbyfloat(command),
+            name => keys::of_strings(name, command).unwrap_or(Err(problem)),
+        };
     }
     Ok(match call.keys().len() > 1 || call.needs_draft() || call.may_block() {
         true => Step::Call(call.into()),

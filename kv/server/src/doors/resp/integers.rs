@@ -9,8 +9,8 @@ use super::render::Render;
 use super::session::Session;
 use super::spec::{Answer, CF, write};
 
-/// `INCRBYFLOAT key fraction`
-pub(super) fn incrbyfloat(_: &mut Session<'_>, command: &Command, _: &mut Writer<'_>) -> Answer {
+/// `INCRBYFLOAT key fraction`, in the form that stores of 0.1.0 can apply.
+pub(super) fn incrbyfloat(command: &Command) -> Answer {
     let delta = bytes(command, 2);
     if !node::is_float(&delta) {
         return Err(Problem::Text("ERR value is not a valid float"));

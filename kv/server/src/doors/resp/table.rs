@@ -121,7 +121,6 @@ commands! {
     "hello", -1, C, NONE, Connection, "6.0.0", connection::hello, "Chooses the version of the protocol.";
     "incr", 2, WMF, Fixed(1, 1, 1), String, "1.0.0", integers::incr, "Adds one to a number.";
     "incrby", 3, WMF, Fixed(1, 1, 1), String, "1.0.0", integers::incrby, "Adds to a number.";
-    "incrbyfloat", 3, WMF, Fixed(1, 1, 1), String, "2.6.0", integers::incrbyfloat, "Adds to a decimal fraction.";
     "info", -1, L, NONE, Server, "1.0.0", info::info, "Returns information about the server.";
     "keys", 2, R, NONE, Generic, "1.0.0", scan::keys, "Lists the keys that match a pattern.";
     "mget", -2, RF, Fixed(1, -1, 1), String, "1.0.0", strings::mget, "Reads many values from one view.";

@@ -301,7 +301,7 @@ fn write(random: &mut Random) -> Step {
 /// Commands on parts of values, on fractions, and on names of keys.
 fn edit(random: &mut Random) -> Step {
     const OFFSETS: &[&[u8]] = &[b"0", b"1", b"7", b"8", b"100", b"-1", b"-3", b"-100", b"x", b""];
-    // Exact as binary fractions, and for a key without large numbers: redis rounds to 64 bits.
+    // Exact as binary fractions, and for a key without large numbers: how redis rounds depends on the processor.
     const FRACTIONS: &[&[u8]] = &[b"1", b"1.5", b"-0.25", b"5.0e3", b"-25e-2", b"3"];
     const NONE: &[&[u8]] = &[b"0", b"x", b"", b" 1", b"inf", b"nan"];
     let (key, other) = (random.of(KEYS), random.of(KEYS));

@@ -251,5 +251,6 @@ pub(crate) fn run(space: &mut Workspace<'_>, words: &[Bytes], form: Form) -> Res
     let scored = |((member, score), distance)| {
         (member, if search.stores_distance { distance } else { score })
     };
-    order::store(space, destination, &found.into_iter().map(scored).collect::<Vec<_>>())
+    let members: Vec<_> = found.into_iter().map(scored).collect();
+    order::store(space, destination, &members, order::is_large(&members))
 }
