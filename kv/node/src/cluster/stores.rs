@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use proto::admin::StoreInfo;
+use proto::outcome::Time;
 use proto::peer::StoreId;
 
 /// The other stores of a cluster.
@@ -18,6 +19,8 @@ struct Known {
     /// The `HOST:PORT` where clients reach it.
     native: Option<String>,
     is_connected: bool,
+    /// When the latest connection was made.
+    connected_at: Time,
     /// Whether it has announced the messages that release d10279d lacks.
     has_announced: bool,
     /// The tick at which it was heard last.
@@ -33,9 +36,16 @@ impl Stores {
         Stores { known: members.into_iter().map(known).collect() }
     }
 
-    pub(super) fn connected_to(&mut self, store: StoreId, peer: String, native: Option<String>) {
+    pub(super) fn connected_to(
+        &mut self,
+        store: StoreId,
+        peer: String,
+        native: Option<String>,
+        now: Time,
+    ) {
         let known = self.known.entry(store).or_default();
         known.is_connected = true;
+        known.connected_at = now;
         known.native = native;
         if !peer.is_empty() {
             known.peer = Some(peer);
@@ -81,6 +91,11 @@ impl Stores {
     /// Returns the connected stores.
     pub(super) fn connected(&self) -> impl Iterator<Item = StoreId> + '_ {
         self.known.iter().filter(|(_, known)| known.is_connected).map(|(id, _)| *id)
+    }
+
+    /// Returns the connected stores, each with the time at which its connection was made.
+    pub(super) fn connected_since(&self) -> impl Iterator<Item = (StoreId, Time)> + '_ {
+        self.connected().map(|store| (store, self.known[&store].connected_at))
     }
 
     /// Describes the stores for the admin API.

@@ -1,11 +1,12 @@
 //! Search for expired keys, in bounded slices.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Direction, View};
 use proto::outcome::Time;
-use proto::peer::RegionId;
+use proto::peer::{RegionId, StoreId};
 use types::layout::{ELEMENTS, generation};
 
 use super::elements::removal::removal;
@@ -13,6 +14,7 @@ use super::format::{
     RAW_CFS, decode_expiry, decode_key, decode_value, encode_range, entry_cf, expiry_range,
     expiry_range_all, holds_range, index_entry,
 };
+use super::hold::steps::HOLD_MS;
 use super::hold::{Hold, Key, hold_of};
 use super::read::Source;
 
@@ -24,6 +26,9 @@ const LOOKS_MAX: usize = 16 * SWEEP_KEYS_MAX;
 
 /// Bytes of an entry in a command, beside the entry itself; at most.
 const ENTRY_OVERHEAD_BYTES: usize = 16;
+
+/// Age in milliseconds from which a hold is abandoned if contact with its store was lost since it was taken.
+const ORPHAN_MS: u64 = 1000;
 
 /// Range of a region that this store leads: first key, and end, where empty means no bound.
 pub(crate) type LedRange = (Bytes, Bytes, RegionId);
@@ -37,6 +42,8 @@ pub struct SweepTask {
     pub(crate) led: Arc<[LedRange]>,
     /// Limit in bytes of the entries that it finds: they must fit one raft entry.
     pub(crate) bytes_max: usize,
+    /// Milliseconds of unbroken contact with each store, this one included. Silent stores are absent.
+    pub(crate) contact_ms: BTreeMap<StoreId, u64>,
 }
 
 /// Result of a search for expired keys.
@@ -94,18 +101,23 @@ impl SweepTask {
         Ok(due)
     }
 
-    /// Finds holds that were taken too long ago, in the order of their times.
+    /// Finds holds that were taken too long ago, or by a store that seems to have died since, in the order of their
+    /// times. If the store lives after all, its chunk fails without an effect.
     fn find_abandoned(&self, cf: Cf, due: &mut Due) -> engine::Result<()> {
         for entry in self.view.keys(Cf::Expiry, holds_range(cf), Direction::Forward) {
             let entry = entry?;
             let Some((until, key)) = decode_expiry(&entry) else { continue };
-            if until > self.now || due.abandoned.len() == SWEEP_KEYS_MAX {
+            let age_ms = self.now.after_ms(HOLD_MS).0.saturating_sub(until.0);
+            let is_abandoned = |hold: &Hold| {
+                self.contact_ms.get(&hold.id.store).is_none_or(|ms| age_ms >= HOLD_MS.min(*ms))
+            };
+            if age_ms < ORPHAN_MS || due.abandoned.len() == SWEEP_KEYS_MAX {
                 break;
             }
             let hold = self.view.get(cf, &key)?.as_ref().and_then(hold_of);
             // The entry may be left from an earlier hold of the key, if its region has been away meanwhile.
             match hold.filter(|hold| hold.until == until) {
-                Some(hold) if self.region_of(&key).is_some() => {
+                Some(hold) if is_abandoned(&hold) && self.region_of(&key).is_some() => {
                     due.abandoned.push(((cf, decode_key(&key)), hold));
                 }
                 Some(_) => {}

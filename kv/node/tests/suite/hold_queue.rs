@@ -2,8 +2,10 @@
 
 use bytes::Bytes;
 use engine::Cf;
+use proto::outcome::Time;
+use proto::peer::StoreId;
 use raft::ReadMode;
-use tinykv_node::{Chunk, Expiry, Read, Request, Response, Write};
+use tinykv_node::{Chunk, Expiry, Read, Report, Request, Response, Write};
 
 use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, key};
 
@@ -47,4 +49,51 @@ fn a_chunk_visits_each_region_once_whatever_its_column_families() {
     let call = cluster.ask(1, Chunk { commands, is_atomic: true });
     assert_eq!(cluster.answers[&call], Ok(vec![Response::Done; 4]));
     assert_eq!(entries(&cluster).iter().sum::<u64>(), 6, "two takes, a decision, three to settle");
+}
+
+/// Lets a store that leads nothing hold a key and hear no more of it. Returns the ticks of 100 ms for which a read of
+/// the key waits. `befall` gets that store and the key's leader.
+fn ticks_held(befall: fn(&mut Cluster, u64, u64)) -> u64 {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, None);
+    cluster.sweeps = true;
+    cluster.link(&STORES);
+    let mut now = Time(0);
+    let mut tick = |cluster: &mut Cluster| {
+        now = now.after_ms(100);
+        STORES.into_iter().for_each(|store| cluster.node(store).set_time(now));
+        cluster.tick();
+    };
+    (0..50).for_each(|_| tick(&mut cluster));
+    let leaders = [1, 2].map(|region| cluster.leader(region));
+    let coordinator = STORES.into_iter().find(|store| !leaders.contains(store)).unwrap();
+    cluster.loses_outcomes = Some(coordinator);
+    cluster.ask(coordinator, put_both(0));
+    tick(&mut cluster);
+    befall(&mut cluster, coordinator, leaders[0]);
+    let get = Read::Get { cf: Cf::Default, key: key(1).into() };
+    let call = cluster.ask(leaders[0], Chunk::from(vec![get.into()]));
+    let ticks = (1..150).find(|_| {
+        tick(&mut cluster);
+        cluster.answers.contains_key(&call)
+    });
+    assert_eq!(cluster.answers.get(&call), Some(&Ok(vec![Response::Value(None)])));
+    ticks.unwrap()
+}
+
+/// A client waits for five seconds.
+#[test]
+fn the_holds_of_a_silent_or_restarted_store_end_before_requests_time_out() {
+    let silent = ticks_held(|cluster, coordinator, _| cluster.silent = [coordinator].into());
+    let restarted = ticks_held(|cluster, coordinator, leader| {
+        let (store, peer) = (StoreId(coordinator), String::new());
+        cluster.node(leader).report(Report::Disconnected(store));
+        cluster.node(leader).report(Report::Connected { store, native: None, peer });
+    });
+    assert!((9..25).contains(&silent) && (9..25).contains(&restarted), "{silent}, {restarted}");
+}
+
+#[test]
+fn a_slow_store_keeps_its_holds() {
+    let ticks = ticks_held(|_, _, _| ());
+    assert!(ticks >= 95, "{ticks}");
 }

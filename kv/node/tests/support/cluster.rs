@@ -62,6 +62,8 @@ pub struct Cluster {
     pub mute: Option<(u64, u64)>,
     /// Stores to which no entries come.
     pub starved: BTreeSet<u64>,
+    /// A store to which no outcomes of forwarded requests come.
+    pub loses_outcomes: Option<u64>,
     pub answers: BTreeMap<u64, Outcome>,
     asked: u64,
     /// The next timestamp that the scheduler allocates, if it responds.
@@ -76,6 +78,8 @@ pub struct Cluster {
     pub operations: Vec<scheduler::Operation>,
     /// Reads of the log that stores have left to the test.
     pub log_reads: Vec<LogRead>,
+    /// Whether the searches for expired keys and abandoned holds run.
+    pub sweeps: bool,
     /// While it is `Some`, read tasks are left to the test, with their stores, instead of being run.
     pub held_reads: Option<Vec<(u64, ReadTask<u64>)>>,
 }
@@ -156,6 +160,7 @@ impl Cluster {
             silent: BTreeSet::new(),
             mute: None,
             starved: BTreeSet::new(),
+            loses_outcomes: None,
             answers: BTreeMap::new(),
             asked: 0,
             timestamp: None,
@@ -164,6 +169,7 @@ impl Cluster {
             steps: Vec::new(),
             operations: Vec::new(),
             log_reads: Vec::new(),
+            sweeps: false,
             held_reads: None,
         };
         for (store, other) in STORES.iter().flat_map(|one| STORES.map(|other| (*one, other))) {
@@ -272,7 +278,9 @@ impl Cluster {
         let is_append = matches!(message, StoreMessage::Peer(message)
             if matches!(&message.body, PeerBody::Raft(raft)
                 if matches!(raft.body, Body::Append { .. })));
-        self.is_heard(from, to) && !(is_append && self.starved.contains(&to))
+        let is_lost =
+            self.loses_outcomes == Some(to) && matches!(message, StoreMessage::Forwarded { .. });
+        self.is_heard(from, to) && !is_lost && !(is_append && self.starved.contains(&to))
     }
 
     fn is_heard(&self, from: u64, to: u64) -> bool {
@@ -292,8 +300,10 @@ impl Cluster {
             self.link_messages.extend(links.map(|(to, message)| (store, to.0, message)));
             self.log_reads.extend(it.node.log_reads());
             for work in ready.work {
-                if let Work::Measure(task) = work {
-                    it.node.report(Report::Measured(Some(task.run())));
+                match work {
+                    Work::Measure(task) => it.node.report(Report::Measured(Some(task.run()))),
+                    Work::Sweep(task) if self.sweeps => it.node.report(Report::Swept(task.run())),
+                    _ => {}
                 }
             }
             if let Some(log) = ready.log {

@@ -27,6 +27,8 @@ const DEADLINE_TICKS: u32 = 100;
 #[derive(Debug)]
 pub(super) struct Sweeps {
     engine: Arc<dyn Engine>,
+    /// When this store first ticked.
+    started: Option<Time>,
     is_running: bool,
     /// Whether the last search left some expired keys.
     has_more: bool,
@@ -38,7 +40,14 @@ pub(super) struct Sweeps {
 
 impl Sweeps {
     pub(super) fn new(engine: Arc<dyn Engine>) -> Sweeps {
-        Sweeps { engine, is_running: false, has_more: false, led: None, earliest: None }
+        Sweeps {
+            engine,
+            started: None,
+            is_running: false,
+            has_more: false,
+            led: None,
+            earliest: None,
+        }
     }
 
     pub(super) fn forget_ranges(&mut self) {
@@ -48,6 +57,7 @@ impl Sweeps {
     /// Starts a search: periodically, and at once if the last one left some keys. While its removals are not applied,
     /// a search would find the same keys again.
     pub(super) fn tick<R>(&mut self, Parts { router, shards, out, now }: &mut Parts<'_, R>) {
+        let started = *self.started.get_or_insert(now.time);
         let is_due = self.has_more || now.ticks.is_multiple_of(SWEEP_TICKS);
         if !is_due || self.is_running || shards.has_own_writes() || router.is_resolving() {
             return;
@@ -59,8 +69,12 @@ impl Sweeps {
         match self.engine.view() {
             Ok(view) => {
                 (self.is_running, self.has_more) = (true, false);
+                let contacts = router.contacts().chain([(regions.id(), started)]);
+                let contact_ms = contacts
+                    .map(|(store, since)| (store, now.time.0.saturating_sub(since.0)))
+                    .collect();
                 let now = self.earliest_time(regions, &led, *now);
-                out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max }));
+                out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max, contact_ms }));
             }
             Err(error) => out.notices.push(Notice::SweepFailed(error.to_string())),
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::Cf;
 use mark::mark;
-use proto::outcome::{Outcome, RequestError, Response};
+use proto::outcome::{Outcome, RequestError, Response, Time};
 use proto::peer::{RegionError, RegionId, StoreId};
 use proto::store::{Operation, ReadIndex, StoreMessage, outcome_bytes};
 
@@ -83,7 +83,13 @@ impl<R> Router<R> {
         peer: String,
         native: Option<String>,
     ) {
-        self.topology.stores_mut().connected_to(store, peer, native);
+        self.topology.stores_mut().connected_to(store, peer, native, self.now.time);
+    }
+
+    /// Returns the connected stores that are not silent, each with the time at which its connection was made.
+    pub(in crate::cluster) fn contacts(&self) -> impl Iterator<Item = (StoreId, Time)> + '_ {
+        let connected = self.topology.stores().connected_since();
+        connected.filter(|(store, _)| !self.topology.is_silent(*store, self.now.ticks))
     }
 
     /// Records whether a store has announced the messages that release d10279d lacks.

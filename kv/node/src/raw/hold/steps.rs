@@ -17,7 +17,7 @@ use crate::raw::span::for_keys;
 use crate::raw::write::Writer;
 
 /// Time after which a hold is abandoned, in milliseconds: longer than a store tries to execute a chunk.
-const HOLD_MS: u64 = 10_000;
+pub(crate) const HOLD_MS: u64 = 10_000;
 
 impl Writer<'_> {
     /// Executes a step of an atomic chunk.
