@@ -190,8 +190,8 @@ fn a_backfill_writes_neighbouring_entries_together() {
 
 #[test]
 fn a_unique_backfill_bounds_the_rows_that_a_batch_reads() {
-    // About a thousand such rows fill a batch.
-    assert_sorted_batches(1000, "CREATE UNIQUE INDEX k ON t (k)", 3);
+    // About five hundred such rows fill a batch.
+    assert_sorted_batches(2000, "CREATE UNIQUE INDEX k ON t (k)", 5);
 }
 
 fn assert_sorted_batches(pad_bytes: usize, create: &str, count: usize) {
