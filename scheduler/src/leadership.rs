@@ -16,7 +16,7 @@ use bytes::Bytes;
 use proto::monitor::{Query, Report};
 use proto::outcome::Time;
 use proto::peer::StoreId;
-use proto::scheduler::{Request, Response, StoreState};
+use proto::scheduler::{Request, Response, StoreState, Timestamp};
 use rand::rngs::SmallRng;
 
 use crate::deadlocks::Waits;
@@ -150,6 +150,10 @@ impl Leadership {
                 self.saving.answer(tag, result);
             }
         }
+    }
+
+    pub(crate) fn take_timestamps(&mut self, count: u32) -> Option<Timestamp> {
+        (1..=timestamps::COUNT_MAX).contains(&count).then(|| self.timestamps.take(count))?
     }
 
     pub(crate) fn query(&mut self, query: Query) -> Result<Report, Error> {

@@ -109,6 +109,12 @@ impl Scheduler {
         }
     }
 
+    /// Returns the first of `count` timestamps at once, without checking that it still leads. Call it only if no other
+    /// scheduler can lead while this process runs. After `None`, use [`Scheduler::request`].
+    pub fn timestamps_alone(&mut self, count: u32) -> Option<Timestamp> {
+        self.leadership.as_mut()?.take_timestamps(count)
+    }
+
     /// Answers a query of the monitoring API at once, since none depends on a save.
     ///
     /// # Errors

@@ -21,7 +21,8 @@
 //!    or more, and `a` is below it.
 //! 3. *`a` by a later leader than `b`.* It cannot be: the earlier leader answers only after a linearizable read
 //!    that began when it had the request for `b`, and which says that it still leads. But by then the later
-//!    leader had answered `a`, so it had saved its generation, and the read would have seen that.
+//!    leader had answered `a`, so it had saved its generation, and the read would have seen that. A scheduler
+//!    that stands alone needs no such read: the lock of its folder keeps a later leader from starting.
 //!
 //! The clock is in none of these steps. If it jumps back, `next` stays ahead of it, and so it does after a change of
 //! leaders, since the new one begins at `end`. Until the clock has caught up, `next` goes at half its pace: locks of
@@ -121,6 +122,17 @@ impl Timestamps {
 
     pub(crate) fn request(&mut self, tag: u64, count: u32) {
         self.new.push(Wanted { tag, count });
+    }
+
+    /// Gives out timestamps without a leadership check, unless the reserve is due to be extended.
+    pub(crate) fn take(&mut self, count: u32) -> Option<Timestamp> {
+        let first = self.next.max(self.now());
+        let following = first.0 + u64::from(count);
+        if following + Timestamp::of_ms(WINDOW_MS / 2).0 > self.end.0 {
+            return None;
+        }
+        self.next = Timestamp(following);
+        Some(first)
     }
 
     pub(crate) fn has_work(&self) -> bool {

@@ -78,6 +78,8 @@ enum Call {
 pub(crate) struct Scheduling {
     calls: Option<mpsc::UnboundedSender<Call>>,
     thread: Option<JoinHandle<()>>,
+    /// The scheduler, if there is no other that could lead.
+    alone: Option<Arc<Mutex<Scheduler>>>,
     /// Options with which it connects to the other schedulers.
     client: client::Options,
     /// An idle link to the scheduler at this address, which led when it was last used.
@@ -104,7 +106,7 @@ enum Done {
 
 /// The thread of a scheduler.
 struct Host {
-    scheduler: Scheduler,
+    scheduler: Arc<Mutex<Scheduler>>,
     /// The store of this process.
     store: Arc<Mailbox>,
     users: Arc<UserDirectory>,
@@ -134,8 +136,10 @@ impl Scheduling {
     ) -> io::Result<Scheduling> {
         let (calls, incoming) = mpsc::unbounded_channel();
         let store = Arc::new(Mailbox::new(Arc::clone(&service)));
+        let scheduler = Arc::new(Mutex::new(Scheduler::new(options, rand::random())));
+        let alone = cluster.is_none().then(|| Arc::clone(&scheduler));
         let host = Host {
-            scheduler: Scheduler::new(options, rand::random()),
+            scheduler,
             users: Arc::new(UserDirectory::new(Arc::clone(&store))),
             store,
             service,
@@ -154,9 +158,19 @@ impl Scheduling {
         Ok(Scheduling {
             calls: Some(calls),
             thread: Some(thread),
+            alone,
             client,
             to_leader: Mutex::default(),
         })
+    }
+
+    /// Answers a request for timestamps on the caller's thread, if this scheduler stands alone and is not busy. The two
+    /// thread switches of [`Scheduling::call`] cost more than the rest of such a request.
+    pub(crate) fn answer_now(&self, request: &Request) -> Option<proto::scheduler::Response> {
+        let Request::Timestamps { count } = *request else { return None };
+        let mut scheduler = self.alone.as_ref()?.try_lock().filter(|it| it.cluster() != Some(0))?;
+        let first = scheduler.timestamps_alone(count)?;
+        Some(proto::scheduler::Response::Timestamps { first, count })
     }
 
     /// Passes a request to the scheduler, which answers by the reply.
@@ -242,6 +256,9 @@ impl Scheduling {
         service: &Service,
         request: Request,
     ) -> Result<proto::scheduler::Response, RequestError> {
+        if let Some(response) = self.answer_now(&request) {
+            return Ok(response);
+        }
         let (to, outcome) = oneshot::channel();
         // No worker is between the scheduler and this task.
         let (worker, _) = mpsc::unbounded_channel();
@@ -289,8 +306,8 @@ impl Host {
                     self.tick(elapsed);
                 }
             }
-            while self.scheduler.has_ready() {
-                let ready = self.scheduler.ready();
+            while self.scheduler.lock().has_ready() {
+                let ready = self.scheduler.lock().ready();
                 self.process(ready);
             }
         }
@@ -300,7 +317,7 @@ impl Host {
         match call {
             Call::Request(request, reply) => self.request(request, reply),
             Call::Query(query @ (Query::Users { .. } | Query::ChangeUsers { .. }), mut to)
-                if self.scheduler.is_leading() =>
+                if self.scheduler.lock().is_leading() =>
             {
                 let users = Arc::clone(&self.users);
                 tokio::spawn(async move {
@@ -311,7 +328,7 @@ impl Host {
                 });
             }
             Call::Query(query, to) => {
-                let report = self.scheduler.query(query);
+                let report = self.scheduler.lock().query(query);
                 let _ = to.send(report.map_err(|error| self.refusal(&error)));
             }
         }
@@ -329,17 +346,19 @@ impl Host {
     }
 
     fn request(&mut self, request: Request, reply: Reply) {
-        if matches!(request, Request::Timestamps { .. }) && self.scheduler.cluster() == Some(0) {
+        if matches!(request, Request::Timestamps { .. })
+            && self.scheduler.lock().cluster() == Some(0)
+        {
             return reply.answer(Err(RequestError::Busy(NO_CLUSTER.to_owned())));
         }
         self.next_tag += 1;
         self.replies.insert(self.next_tag, reply);
-        self.scheduler.request(self.next_tag, request);
+        self.scheduler.lock().request(self.next_tag, request);
     }
 
     fn tick(&mut self, elapsed: Duration) {
-        self.scheduler.set_time(self.service.clock.now());
-        self.scheduler.tick(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
+        self.scheduler.lock().set_time(self.service.clock.now());
+        self.scheduler.lock().tick(u64::try_from(elapsed.as_millis()).unwrap_or(u64::MAX));
         match &self.cluster {
             None => self.begin(),
             Some(cluster) => {
@@ -351,7 +370,7 @@ impl Host {
 
     /// Begins to lead, unless it does already.
     fn begin(&mut self) {
-        if self.scheduler.is_leading() || std::mem::replace(&mut self.is_beginning, true) {
+        if self.scheduler.lock().is_leading() || std::mem::replace(&mut self.is_beginning, true) {
             return;
         }
         let store = Arc::clone(&self.store);
@@ -363,12 +382,12 @@ impl Host {
             Done::Leader(Ok(())) => self.begin(),
             Done::Leader(Err(leader)) => {
                 self.leader = leader;
-                self.scheduler.resign();
+                self.scheduler.lock().resign();
             }
             Done::Read(stored) => {
                 self.is_beginning = false;
                 self.saved = [stored.clone(), None];
-                if let Err(error) = self.scheduler.lead(stored) {
+                if let Err(error) = self.scheduler.lock().lead(stored) {
                     log::error!("this scheduler cannot lead"; "error" => error.to_string());
                 }
             }
@@ -376,19 +395,19 @@ impl Host {
                 if is_ours && let Some(value) = self.saved[1].take() {
                     self.saved[0] = Some(value);
                 }
-                self.scheduler.saved(number, is_ours);
+                self.scheduler.lock().saved(number, is_ours);
             }
             Done::Collected(Ok(safe_point)) => {
                 log::info!("old versions were removed"; "safe_point" => safe_point.to_string());
-                self.scheduler.collected(Ok(safe_point));
+                self.scheduler.lock().collected(Ok(safe_point));
             }
             Done::Collected(Err(error)) => {
                 log::warn!("old versions were not removed"; "error" => error.to_string());
-                self.scheduler.collected(Err(error.to_string()));
+                self.scheduler.lock().collected(Err(error.to_string()));
             }
             Done::Confirmed { number, value } => {
                 let is_ours = value.is_some() && self.saved.contains(&value);
-                self.scheduler.confirmed(number, is_ours);
+                self.scheduler.lock().confirmed(number, is_ours);
             }
         }
     }

@@ -69,6 +69,25 @@ fn more_than_fit_a_millisecond_carry_into_the_next() {
 }
 
 #[test]
+fn alone_it_gives_out_only_what_a_successor_will_skip() {
+    for step_ms in [0, 100, 10_000] {
+        let mut shell = Shell::new(Options::default(), 1);
+        assert_eq!(shell.scheduler.timestamps_alone(0), None);
+        let mut given = vec![timestamps(&mut shell, 5)];
+        for step in 0..100 {
+            shell.scheduler.set_time(START.after_ms(step * step_ms));
+            given.extend(shell.scheduler.timestamps_alone(5));
+        }
+        assert!(given.len() > 1 && !shell.scheduler.has_ready());
+        shell.scheduler.set_time(START);
+        shell.scheduler.lead(shell.stored.0.clone()).unwrap();
+        assert_eq!(shell.scheduler.timestamps_alone(5), None, "nothing is reserved yet");
+        given.push(timestamps(&mut shell, 5));
+        assert!(given.is_sorted_by(|one, next| one.0 + 5 <= next.0), "{given:?}");
+    }
+}
+
+#[test]
 fn a_question_serves_all_requests_before_it() {
     let mut shell = Shell::new(Options::default(), 1);
     (1..=3).for_each(|tag| shell.scheduler.request(tag, Request::Timestamps { count: 1 }));

@@ -88,7 +88,9 @@ pub(crate) struct Recorder {
     parts: Vec<Mutex<Part>>,
 }
 
+/// Aligned, so that threads share no cache line.
 #[derive(Default)]
+#[repr(align(128))]
 struct Part {
     kinds: BTreeMap<&'static str, Figures>,
     /// Number of answers in each [`INTERVAL`] since the start.

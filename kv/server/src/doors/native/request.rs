@@ -193,6 +193,9 @@ impl<'a> Flight<'a> {
         if let Err(denial) = self.gate.admit_scheduler(&request) {
             return Some(of_denial(&denial));
         }
+        if let Some(response) = scheduling.answer_now(&request) {
+            return Some(Message::Response(Response::Scheduler(response)));
+        }
         let (tag, to) = self.record(InFlight { id, names_region: false, admitted: None });
         match self.mailbox.reply(to) {
             Ok(reply) => {
