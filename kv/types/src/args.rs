@@ -117,13 +117,16 @@ pub(crate) fn lenient_double(word: &[u8]) -> Option<f64> {
     (!f64::is_nan(number)).then_some(number)
 }
 
+/// Whether the number of a word has neither overflowed to infinity nor underflowed to zero.
+pub(crate) fn is_in_range(word: &[u8], number: f64) -> bool {
+    let mut digits = word.iter().take_while(|it| !b"eEpP".contains(it));
+    (number.is_finite() && number != 0.0) || !digits.any(|it| (b'1'..=b'9').contains(it))
+}
+
 /// Parses a number that is within the range of a double.
 pub(crate) fn double(word: &[u8]) -> Result<f64> {
-    let digits = || word.iter().take_while(|it| !b"eEpP".contains(it));
-    let has_magnitude = || digits().any(|it| (b'1'..=b'9').contains(it));
-    let is_exact = |it: &f64| !((it.is_infinite() || *it == 0.0) && has_magnitude());
     let is_bare = word.first().is_some_and(|it| !it.is_ascii_whitespace());
-    lenient_double(word).filter(|it| is_bare && is_exact(it)).ok_or(NOT_FLOAT)
+    lenient_double(word).filter(|it| is_bare && is_in_range(word, *it)).ok_or(NOT_FLOAT)
 }
 
 /// Parses the seconds for which a command blocks; `None` means no limit.

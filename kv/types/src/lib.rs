@@ -50,6 +50,7 @@ mod zset;
 pub use call::{Call, Executed, Waiting};
 pub use changes::{Changes, ElementWrites, Layered, Patch};
 pub use names::Names;
+pub use reply::format_double;
 pub use series::Series;
 pub use sort::has_pattern as sort_has_pattern;
 pub use spec::{Group, Keys, Spec};

@@ -158,7 +158,11 @@ impl<T: Into<Reply>> From<Option<T>> for Reply {
 }
 
 /// Formats a number as `%.17g` does.
-pub(crate) fn format_double(number: f64) -> String {
+#[must_use]
+pub fn format_double(number: f64) -> String {
+    if number.is_nan() {
+        return "nan".to_owned();
+    }
     if number.is_infinite() || (number.fract() == 0.0 && number.abs() < 1e17) {
         return format!("{number:.0}");
     }

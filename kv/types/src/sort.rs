@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 
-use crate::args::{Args, integer, is, lenient_double};
+use crate::args::{Args, integer, is, is_in_range, lenient_double};
 use crate::layout::Kind;
 use crate::reply::{Error, Reply, Result, SYNTAX, WRONG_TYPE, refused};
 use crate::workspace::Workspace;
@@ -76,7 +76,8 @@ fn ordered(space: &Workspace<'_>, options: &Options<'_>, values: Vec<Bytes>) -> 
         space.charge(weight.as_ref().map_or(0, Bytes::len))?;
         weighed.push(match weight {
             Some(weight) if !options.is_alphabetical => {
-                (lenient_double(&weight).ok_or(UNREADABLE)? + 0.0, None, value)
+                let is_readable = |it: &f64| is_in_range(&weight, *it) && !it.is_subnormal();
+                (lenient_double(&weight).filter(is_readable).ok_or(UNREADABLE)? + 0.0, None, value)
             }
             weight => (0.0, weight, value),
         });

@@ -16,12 +16,19 @@ use super::{Value, Version};
 pub struct Writer<'a> {
     out: &'a mut BytesMut,
     version: Version,
+    format_double: fn(f64) -> String,
 }
 
 impl<'a> Writer<'a> {
     /// Makes a writer that appends to `out`.
     pub fn new(out: &'a mut BytesMut, version: Version) -> Writer<'a> {
-        Writer { out, version }
+        Writer { out, version, format_double }
+    }
+
+    /// Returns a writer that takes the digits of floating-point numbers from a function.
+    #[must_use]
+    pub fn with_doubles(self, format_double: fn(f64) -> String) -> Writer<'a> {
+        Writer { format_double, ..self }
     }
 
     /// The version that is written.
@@ -136,9 +143,9 @@ impl<'a> Writer<'a> {
         self.version == Version::V3
     }
 
-    /// Appends a floating-point number, in the shortest form that reads back equal.
+    /// Appends a floating-point number, by default in the shortest form that reads back equal.
     pub fn double(&mut self, number: f64) {
-        let text = format_double(number);
+        let text = (self.format_double)(number);
         match self.version {
             Version::V2 => self.bulk(text.as_bytes()),
             Version::V3 => self.line(b',', text.as_bytes()),

@@ -22,6 +22,7 @@ STRING = lines("""
     (GETSET|SETNX) string value
     (MSET|MSETNX) {string value}
     MGET {key}
+    (PFADD string {member}|PFMERGE string {string}|PFCOUNT string string)
     LCS string string [LEN|IDX [MINMATCHLEN count] [WITHMATCHLEN]]
     SETBIT string offset (0|1)
     GETBIT string offset
@@ -65,6 +66,8 @@ LIST = lines("""
     (LPUSH|RPUSH|LPUSHX|RPUSHX) list {member}
     (LPOP|RPOP) list [count]
     LLEN list
+    (RPUSH sortlist {score}|LTRIM sortlist front back)
+    (SORT|SORT_RO) sortlist [LIMIT index picks] [ASC|DESC] [ALPHA] [[BY NOSORT]] [GET #] [[STORE list]]
     LINDEX list index
     LSET list index member
     LRANGE list index index
@@ -89,6 +92,8 @@ ZSET = lines("""
     (ZSCORE|ZRANK|ZREVRANK) zset member
     (ZRANK|ZREVRANK) zset member
     ZCARD zset
+    SORT lexset BY NOSORT [LIMIT index picks] [DESC]
+    GEOADD zset [NX|XX] [CH] {score score member}
     ZCOUNT zset bound bound
     (ZRANGE|ZREVRANGE) zset index index [WITHSCORES]
     ZRANGE zset (index index|bound bound BYSCORE) [REV] [LIMIT index picks] [WITHSCORES]

@@ -11,6 +11,8 @@ KEYS_OF = {kind: [f"{kind}:{number}" for number in (1, 2)] for kind in FAMILIES}
 KEYS = [key for keys in KEYS_OF.values() for key in keys]
 # Ranges by member are defined only if all scores are equal, so no other command touches this key.
 LEX_KEY = "lexset"
+# SORT has its own key too: it leaves the order of a set open, and changes the encoding of a sorted set in Redis.
+SORT_KEY = "sortlist"
 
 EXTREMES = ["9223372036854775807", "-9223372036854775808", "2147483648", "-2147483649", "4294967296"]
 # None is a short time to live or a large offset of a bit.
@@ -32,6 +34,7 @@ FIXED = {
     "idle": "0 0 0 1000000000",
     "database": "0 1 0 1 16",
     "lexset": LEX_KEY,
+    "sortlist": SORT_KEY,
 }
 CLOSERS = {"(": ")", "[": "]", "{": "}"}
 

@@ -1,5 +1,7 @@
 //! Lua scripts are atomic, get their turn, and keep to the permissions of their user.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
@@ -117,4 +119,14 @@ fn an_error_that_a_script_passes_on_is_counted_once() {
         "# Errorstats\r\nerrorstat_MINE:count=1\r\nerrorstat_WRONGTYPE:count=1\r\n",
     );
     client.expect("INFO stats", "total_error_replies:2\r");
+}
+
+#[test]
+fn a_double_has_the_digits_that_redis_writes() {
+    let running = start::start_memory(&[]);
+    let mut stream = TcpStream::connect(start::resp(&running)).unwrap();
+    stream.write_all(b"HELLO 3\r\nEVAL return{{double=0.1},{double=1e19}} 0\r\nQUIT\r\n").unwrap();
+    let mut replies = String::new();
+    stream.read_to_string(&mut replies).unwrap();
+    assert!(replies.ends_with("*2\r\n,0.10000000000000001\r\n,1e+19\r\n+OK\r\n"), "{replies}");
 }

@@ -69,3 +69,18 @@ fn a_signed_field_saturates_upwards_near_the_lowest_integer() {
         assert!(reply.ends_with(stored), "{number}: {reply}");
     }
 }
+
+#[test]
+fn sort_refuses_numbers_that_are_out_of_range() {
+    for (number, is_refused) in
+        [("1e400", true), ("1e-400", true), ("5e-324", true), ("inf", false)]
+    {
+        let mut keys = Keys::default();
+        keys.run(&format!("rpush l 0 {number}"));
+        assert_eq!(
+            keys.run("sort l").starts_with("-ERR One or more scores"),
+            is_refused,
+            "{number}"
+        );
+    }
+}

@@ -143,7 +143,7 @@ fn run_one(shared: &Rc<RefCell<Host>>, script: &Eval) -> Result<Ran, Halt> {
         Err(text) => Value::Error(text.into()),
     };
     let mut reply = BytesMut::new();
-    Writer::new(&mut reply, version).value(&value);
+    Writer::new(&mut reply, version).with_doubles(types::format_double).value(&value);
     Ok(Ran {
         responses: vec![Response::Values(vec![Some(reply.freeze())])],
         error_code: host.error_code.take(),
