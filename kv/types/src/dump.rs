@@ -6,10 +6,10 @@ use proto::outcome::{Failure, Time};
 use crate::args::{Args, integer};
 use crate::layout::{Header, Kind};
 use crate::rdb::{self, Input, Value};
-use crate::reply::{Error, INCOMPLETE, Reply, Result, SYNTAX, refused};
+use crate::reply::{Error, INCOMPLETE, Reply, Result, SYNTAX, failed, refused};
 use crate::rows;
 use crate::view::Stored;
-use crate::workspace::{READ_BYTES_MAX, Workspace, failed};
+use crate::workspace::{READ_BYTES_MAX, Workspace};
 
 const BAD_DATA: Error = refused("ERR Bad data format");
 

@@ -8,8 +8,7 @@ use rustc_apfloat::ieee::{Double, X87DoubleExtended};
 use rustc_apfloat::{Float, Round, Status};
 
 use crate::decimal;
-use crate::reply::Result;
-use crate::workspace::failed;
+use crate::reply::{Result, failed};
 
 /// Maximum length of a number in bytes, as in Redis. It also bounds the digits of any sum.
 const BYTES_MAX: usize = 5 * 1024 - 1;

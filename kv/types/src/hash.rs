@@ -8,9 +8,9 @@ use crate::args::{integer, text};
 use crate::float::LongDouble;
 use crate::layout::Kind;
 use crate::members::{self, subkey};
-use crate::reply::{NOT_FLOAT, Reply, Result, refused, wrong_arity};
+use crate::reply::{NOT_FLOAT, Reply, Result, failed, refused, wrong_arity};
 use crate::view::Element;
-use crate::workspace::{Collection, Workspace, failed};
+use crate::workspace::{Collection, Workspace};
 
 const NUMBER_BYTES: usize = 8;
 

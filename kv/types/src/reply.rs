@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::{Bytes, BytesMut};
+use proto::outcome::Failure;
 use proto::resp::{Version, Writer};
 
 use crate::view::Unavailable;
@@ -155,6 +156,10 @@ impl<T: Into<Reply>> From<Option<T>> for Reply {
     fn from(value: Option<T>) -> Reply {
         value.map_or(Reply::Null, Into::into)
     }
+}
+
+pub(crate) fn failed(failure: &Failure) -> Error {
+    format!("ERR {failure}").into()
 }
 
 /// Formats a number as `%.17g` does.

@@ -13,7 +13,7 @@ use crate::args;
 use crate::changes::Changes;
 use crate::layout::{self, ELEMENT_KEY_BYTES_MAX, Header, Key, Kind, SEPARATOR};
 use crate::peeked::Peeked;
-use crate::reply::{Error, Reply, Result, WRONG_TYPE, refused};
+use crate::reply::{Reply, Result, WRONG_TYPE, failed, refused};
 use crate::view::{Element, Span, Stored, View};
 
 /// Maximum number of elements that are asked of a view at once.
@@ -347,10 +347,6 @@ impl<'a> Workspace<'a> {
         }
         Ok(())
     }
-}
-
-pub(crate) fn failed(failure: &Failure) -> Error {
-    format!("ERR {failure}").into()
 }
 
 fn mix(mut number: u64) -> u64 {
