@@ -22,7 +22,7 @@ STRING = lines("""
     (GETSET|SETNX) string value
     (MSET|MSETNX) {string value}
     MGET {key}
-    (PFADD string {member}|PFMERGE string {string}|PFCOUNT string string)
+    !(PFADD sketch {member}|PFMERGE sketch {sketch}|PFCOUNT sketch sketch)
     LCS string string [LEN|IDX [MINMATCHLEN count] [WITHMATCHLEN]]
     SETBIT string offset (0|1)
     GETBIT string offset

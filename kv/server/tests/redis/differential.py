@@ -14,14 +14,14 @@ from collections.abc import Iterator, Sequence
 
 import targets
 from command_templates import FAMILIES
-from random_commands import DATABASES, KEYS, LEX_KEY, SORT_KEY, Generator
+from random_commands import DATABASES, KEYS, LEX_KEY, SKETCH_KEYS, SORT_KEY, Generator
 from redis_pair import Difference, Pair, is_nestable, name_of
 from wire import Command, Connection, command
 
 ROUND_COMMANDS = 250
 # A large collection is read back only after this many steps, and a small one after each.
 LARGE_CHECK_STEPS = 25
-KNOWN_KEYS = {key.encode() for key in [*KEYS, LEX_KEY, SORT_KEY]}
+KNOWN_KEYS = {key.encode() for key in [*KEYS, LEX_KEY, SORT_KEY, *SKETCH_KEYS]}
 SCRIPTS = [
     "return redis.call(unpack(ARGV))",
     "return redis.pcall(unpack(ARGV))",

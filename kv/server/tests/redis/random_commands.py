@@ -13,6 +13,8 @@ KEYS = [key for keys in KEYS_OF.values() for key in keys]
 LEX_KEY = "lexset"
 # SORT has its own key too: it leaves the order of a set open, and changes the encoding of a sorted set in Redis.
 SORT_KEY = "sortlist"
+# So do HyperLogLogs: Redis adds to one that APPEND has damaged, unless it happens to notice, and tinykv refuses.
+SKETCH_KEYS = ["sketch:1", "sketch:2"]
 
 EXTREMES = ["9223372036854775807", "-9223372036854775808", "2147483648", "-2147483649", "4294967296"]
 # None is a short time to live or a large offset of a bit.
@@ -35,6 +37,7 @@ FIXED = {
     "database": "0 1 0 1 16",
     "lexset": LEX_KEY,
     "sortlist": SORT_KEY,
+    "sketch": " ".join(SKETCH_KEYS),
 }
 CLOSERS = {"(": ")", "[": "]", "{": "}"}
 
