@@ -102,7 +102,7 @@ impl SweepTask {
     }
 
     /// Finds holds that were taken too long ago, or by a store that seems to have died since, in the order of their
-    /// times. If the store lives after all, its chunk fails without an effect.
+    /// times. If the store lives after all, an undecided chunk fails without an effect.
     fn find_abandoned(&self, cf: Cf, due: &mut Due) -> engine::Result<()> {
         for entry in self.view.keys(Cf::Expiry, holds_range(cf), Direction::Forward) {
             let entry = entry?;
