@@ -124,7 +124,8 @@ impl Timestamps {
         self.new.push(Wanted { tag, count });
     }
 
-    /// Gives out timestamps without a leadership check, unless the reserve is due to be extended.
+    /// Allocates `count` timestamps and returns the first. It does not check the leadership. Returns `None` if less than
+    /// half of [`WINDOW_MS`] would remain before `end`: an ordinary request must then save a new `end`.
     pub(crate) fn take(&mut self, count: u32) -> Option<Timestamp> {
         let first = self.next.max(self.now());
         let following = first.0 + u64::from(count);

@@ -44,7 +44,7 @@ run(async () => {
     missing = acknowledged.filter((number) => !ran.has(number) || !recorded.has(number));
     return missing.length === 0 || sleep(1000, false);
   };
-  // The keys of a command whose store was killed stay locked for ten seconds.
+  // The keys of a command whose store was killed stay locked until the other stores free them.
   const retryIfBusy = (error) => {
     if (!error.message.startsWith("BUSY")) throw error;
     console.error(`the check is repeated after ${error.message}`);
