@@ -460,7 +460,7 @@ impl Drop for MemFile {
             *handles -= 1;
             if *handles == 0 {
                 state.open.remove(&self.inode);
-                state.collect();
+                state.disk.collect_file(self.inode);
             }
         }
     }

@@ -215,18 +215,16 @@ impl Disk {
 
     /// Drops files that are unreachable by name and not open.
     pub(super) fn collect(&mut self, open: &BTreeMap<Inode, usize>) {
-        let folders: Vec<&Folder> = self.folders().collect();
-        let gone: Vec<Inode> = self
-            .inodes
-            .iter()
-            .filter(|(inode, node)| {
-                matches!(***node, Node::File(_))
-                    && !open.contains_key(inode)
-                    && !folders.iter().any(|folder| folder.leads_to(**inode))
-            })
-            .map(|(inode, _)| *inode)
-            .collect();
-        for inode in gone {
+        let closed = self.inodes.keys().filter(|inode| !open.contains_key(inode));
+        for inode in closed.copied().collect::<Vec<Inode>>() {
+            self.collect_file(inode);
+        }
+    }
+
+    /// Drops a file that is not open, if it is unreachable by name.
+    pub(super) fn collect_file(&mut self, inode: Inode) {
+        let is_file = matches!(*self.inodes[&inode], Node::File(_));
+        if is_file && !self.folders().any(|folder| folder.leads_to(inode)) {
             self.inodes.remove(&inode);
         }
     }

@@ -4,8 +4,8 @@
 //! file of 64 MiB that holds a few records, are cheap.
 
 use std::collections::BTreeMap;
-use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Arc, OnceLock};
 
 /// Unit of atomic disk writes, in bytes.
 pub(super) const SECTOR: usize = 512;
@@ -17,11 +17,30 @@ pub(super) const PAGE: usize = 4096;
 pub(super) type Sector = [u8; SECTOR];
 
 /// A sequence of bytes. Those past `len` are zeros.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Pages {
     /// By number; a page that is not here is all zeros.
-    pages: BTreeMap<u64, Arc<[u8; PAGE]>>,
+    pages: BTreeMap<u64, Arc<Page>>,
     len: u64,
+}
+
+#[derive(Clone, Debug)]
+struct Page {
+    bytes: [u8; PAGE],
+    /// The result of [`Page::digest`]. The states after a crash share most of their pages, and all are hashed.
+    digest: OnceLock<Option<u64>>,
+}
+
+impl Page {
+    /// Returns a hash of the bytes; `None` if all are zeros.
+    fn digest(&self) -> Option<u64> {
+        *self.digest.get_or_init(|| {
+            let last = self.bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR])?;
+            let mut hasher = DefaultHasher::new();
+            hasher.write(&self.bytes[..(last + 1) * SECTOR]);
+            Some(hasher.finish())
+        })
+    }
 }
 
 impl Pages {
@@ -38,7 +57,7 @@ impl Pages {
             let (page, at) = split(offset + done as u64);
             let part = (PAGE - at).min(count - done);
             match self.pages.get(&page) {
-                Some(bytes) => buf[done..done + part].copy_from_slice(&bytes[at..at + part]),
+                Some(page) => buf[done..done + part].copy_from_slice(&page.bytes[at..at + part]),
                 None => buf[done..done + part].fill(0),
             }
             done += part;
@@ -98,7 +117,10 @@ impl Pages {
     }
 
     fn page(&mut self, number: u64) -> &mut [u8; PAGE] {
-        Arc::make_mut(self.pages.entry(number).or_insert_with(|| Arc::new([0; PAGE])))
+        let zeros = || Arc::new(Page { bytes: [0; PAGE], digest: OnceLock::new() });
+        let page = Arc::make_mut(self.pages.entry(number).or_insert_with(zeros));
+        page.digest.take();
+        &mut page.bytes
     }
 }
 
@@ -106,8 +128,8 @@ impl Hash for Pages {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.len.hash(state);
         for (number, page) in &self.pages {
-            if page[..] != [0; PAGE] {
-                (number, page).hash(state);
+            if let Some(digest) = page.digest() {
+                (number, digest).hash(state);
             }
         }
     }
@@ -135,6 +157,24 @@ mod tests {
         assert_eq!(pages.sectors_from(4000), [7, 8]);
         pages.set_len(0);
         assert_eq!(pages.sectors_from(0), Vec::<u64>::new());
+    }
+
+    #[test]
+    fn the_hash_follows_each_write() {
+        let hash = |pages: &Pages| {
+            let mut hasher = DefaultHasher::new();
+            pages.hash(&mut hasher);
+            hasher.finish()
+        };
+        let mut pages = Pages::default();
+        pages.set_len(PAGE as u64);
+        let mut hashes = vec![hash(&pages)];
+        for (byte, offset) in [(1, 0), (1, PAGE - 1), (0, PAGE - 1), (0, 0)] {
+            pages.write(&[byte], offset as u64);
+            hashes.push(hash(&pages));
+        }
+        assert!(hashes[0] != hashes[1] && hashes[1] != hashes[2]);
+        assert_eq!((hashes[3], hashes[4]), (hashes[1], hashes[0]));
     }
 
     #[test]
