@@ -15,6 +15,11 @@ const STEP: u64 = 256 << 10;
 
 const PAGE: [u8; 4 << 10] = [0; 4 << 10];
 
+/// Whether all bytes are zeros.
+pub(crate) fn are_zeros(bytes: &[u8]) -> bool {
+    bytes.chunks(PAGE.len()).all(|chunk| PAGE.starts_with(chunk))
+}
+
 /// The end offset of the zeros in one file.
 #[derive(Debug, Default)]
 pub(crate) struct Zeros(u64);

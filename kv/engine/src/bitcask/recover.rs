@@ -291,7 +291,7 @@ fn make_durable(folder: &Folder, logs: &mut Vec<Log>, cut: Option<usize>) -> Res
 fn rewrite(log: &Log, mut at: u64) -> Result<()> {
     let Log { segment, scan, .. } = log;
     let file = &segment.file;
-    let mut bytes = vec![0; REWRITE_BYTES];
+    let mut bytes = vec![0; scan.end.min(REWRITE_BYTES as u64) as usize];
     while at < scan.end {
         let part = &mut bytes[..(scan.end - at).min(REWRITE_BYTES as u64) as usize];
         file.read_exact_at(part, at).map_err(|e| segment.failed("read the segment", e))?;

@@ -6,9 +6,14 @@ use super::frame::{ALIGNMENT, FRAME_HEAD, Head, RECORD_HEAD, Record};
 use super::segment::Segment;
 use super::segment_head::SEGMENT_HEAD;
 use crate::Result;
+use crate::zeros::are_zeros;
 
 /// Bytes that are read at once.
 const WINDOW: usize = 1 << 20;
+
+/// Zeros that the search for frames skips in one step. Most of what follows a torn write is only preallocated.
+const ZERO_RUN: usize = 512;
+const _: () = assert!((ZERO_RUN - FRAME_HEAD).is_multiple_of(ALIGNMENT), "frames are aligned");
 
 /// How a segment ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,7 +74,10 @@ impl Scanner {
         let want_end = self.len.min(at + want as u64);
         if at < self.window_start || want_end > end {
             let size = (want.max(WINDOW) as u64).min(self.len.saturating_sub(at));
-            self.window.resize(size as usize, 0);
+            if self.window.len() < size as usize {
+                self.window = vec![0; size as usize];
+            }
+            self.window.truncate(size as usize);
             self.window_start = at;
             self.segment
                 .file
@@ -88,7 +96,7 @@ impl Scanner {
         let (salt, len) = (self.segment.salt, self.len);
         let bytes = self.bytes(at, FRAME_HEAD)?;
         let Some(head) = Head::parse(bytes, salt, at) else {
-            let zeros = bytes[..bytes.len().min(FRAME_HEAD)].iter().all(|&byte| byte == 0);
+            let zeros = are_zeros(&bytes[..bytes.len().min(FRAME_HEAD)]);
             return Ok(if zeros { Found::Zeros } else { Found::Damage("no frame starts here") });
         };
         let Some(body_len) = head.body_len else { return Ok(Found::Seal(head)) };
@@ -174,7 +182,7 @@ impl Scanner {
         let mut at = self.at;
         while at < self.len {
             let bytes = self.bytes(at, WINDOW)?;
-            if bytes.iter().any(|&byte| byte != 0) {
+            if !are_zeros(bytes) {
                 return Ok(false);
             }
             at += bytes.len() as u64;
@@ -197,11 +205,48 @@ impl Scanner {
     /// The next valid frame or seal at or after a place.
     pub(super) fn find(&mut self, mut at: u64) -> Result<Option<(u64, Head)>> {
         while at < self.len {
-            if let Found::Frame(head) | Found::Seal(head) = self.look(at, |_, _, _| {})? {
-                return Ok(Some((at, head)));
-            }
-            at += ALIGNMENT as u64;
+            at += match self.look(at, |_, _, _| {})? {
+                Found::Frame(head) | Found::Seal(head) => return Ok(Some((at, head))),
+                // A head may begin with zeros, so the search goes on before the end of the run.
+                Found::Zeros
+                    if self.bytes(at, ZERO_RUN)?.get(..ZERO_RUN).is_some_and(are_zeros) =>
+                {
+                    (ZERO_RUN - FRAME_HEAD) as u64
+                }
+                Found::Zeros | Found::Damage(_) => ALIGNMENT as u64,
+            };
         }
         Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use wal::MemFs;
+
+    use super::{ALIGNMENT, SEGMENT_HEAD, Scanner, ZERO_RUN};
+    use crate::bitcask::{Options, open};
+    use crate::{Batch, Cf, Durability, Engine};
+
+    #[test]
+    fn the_search_finds_a_frame_after_any_run_of_zeros() {
+        for len in (0..3 * ZERO_RUN).step_by(ALIGNMENT) {
+            let options =
+                Options { background: false, allocate_bytes: 4 << 10, ..Options::default() };
+            let engine = open(Arc::new(MemFs::new()), "data", options).unwrap();
+            let [second, _] = [len, 1].map(|len| {
+                let mut batch = Batch::new();
+                batch.put(Cf::Default, "key", vec![1; len]);
+                engine.write(batch, Durability::Never).unwrap();
+                engine.shared.log.lock().end
+            });
+            let (segment, first) =
+                (Arc::clone(&engine.shared.log.lock().segment), SEGMENT_HEAD as u64);
+            segment.file.write_all_at(&vec![0; (second - first) as usize], first).unwrap();
+            let found = Scanner::new(segment).unwrap().find(first).unwrap();
+            assert_eq!(found.map(|(at, _)| at), Some(second), "after a value of {len} bytes");
+        }
     }
 }

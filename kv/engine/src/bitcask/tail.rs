@@ -33,8 +33,11 @@ pub(super) struct Tail {
 impl Tail {
     /// Creates a ring of at most `bytes`, which must be a word or more.
     pub(super) fn new(bytes: u64) -> Tail {
-        let words = (0..1_u64 << (bytes / WORD as u64).ilog2()).map(|_| AtomicU64::new(0));
-        Tail { words: words.collect(), start: AtomicU64::new(0), end: AtomicU64::new(0) }
+        // The system provides zeroed pages as they are used. Writing the zeros would stall the first read.
+        let words = Box::<[AtomicU64]>::new_zeroed_slice(1 << (bytes / WORD as u64).ilog2());
+        // SAFETY: `AtomicU64` has the bit validity of `u64`, so zeros are a valid value.
+        let words = unsafe { words.assume_init() };
+        Tail { words, start: AtomicU64::new(0), end: AtomicU64::new(0) }
     }
 
     fn bytes(&self) -> u64 {
