@@ -6,7 +6,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -143,12 +143,19 @@ fn folder_bytes(folder: &Path) -> u64 {
     entries.filter_map(|entry| entry.unwrap().metadata().ok()).map(|file| file.len()).sum()
 }
 
-const ROUND_KEYS: usize = 100;
-const VALUE_BYTES: usize = 200;
+const ROUND_KEYS: usize = 10;
+const VALUE_BYTES: usize = 2000;
+
+/// Returns a number, followed by spaces up to `len` bytes.
+fn padded(number: impl ToString, len: usize) -> String {
+    let text = number.to_string();
+    let spaces = " ".repeat(len - text.len());
+    text + &spaces
+}
 
 fn write_round(engine: &Bitcask, round: usize) {
     for key in 0..ROUND_KEYS {
-        set(engine, &format!("key{key}"), &format!("{round:0>VALUE_BYTES$}"));
+        set(engine, &format!("key{key}"), &padded(round, VALUE_BYTES));
     }
 }
 
@@ -158,7 +165,7 @@ fn check_round(engine: &Bitcask, round: usize) {
         assert_has(
             engine,
             &format!("key{key}"),
-            &format!("{round:0>VALUE_BYTES$}"),
+            &padded(round, VALUE_BYTES),
             "a merge keeps the newest values",
         );
     }
@@ -186,12 +193,12 @@ fn a_merge_bounds_the_folder() {
 #[test]
 fn a_merge_forgets_removed_keys() {
     let (folder, engine) = new();
-    let name = |round: usize, key: usize| format!("{round} {key:0>100}");
+    let name = |round: usize, key: usize| padded(100 * round + key, 4000);
     for round in 0..4 {
-        for key in 0..2500 {
+        for key in 0..64 {
             set(&engine, &name(round, key), "a value, to be removed");
         }
-        for key in 0..2500 {
+        for key in 0..64 {
             remove(&engine, &name(round, key));
         }
     }
@@ -238,8 +245,8 @@ fn a_write_is_appended() {
     let folder = tempfile::tempdir().unwrap();
     let quiet = Options { background: false, ..options() };
     let engine = bitcask::open(RealFs::shared(), folder.path(), quiet).unwrap();
-    for key in 0..5_000 {
-        set(&engine, &format!("key{key}"), "some value");
+    for key in 0..200 {
+        set(&engine, &format!("key{key}"), &padded(key, 1000));
     }
     let before = engine.stats().written_bytes;
     for key in 0..100 {
@@ -414,8 +421,10 @@ fn a_merge_may_be_interrupted() {
         "a merge writes, syncs and deletes files, but this one took {} operations",
         points.len()
     );
+    let mut tried = BTreeSet::new();
     for point in points {
-        for state in point.fs().crash_states(10, 1).states {
+        let states = point.fs().crash_states(10, 1).states.into_iter();
+        for state in states.filter(|it| tried.insert(it.fingerprint())) {
             let rule =
                 format!("a power loss in a merge, after `{}`, must change nothing", point.what);
             let engine = in_memory(Arc::new(state)).expect(&rule);
@@ -524,7 +533,7 @@ fn many_threads_get() {
 /// Readers are never in the way, and never see a key vanish, while it is overwritten and merged.
 #[test]
 fn reads_go_on_during_merges() {
-    let (_folder, engine) = new();
+    let engine = bitcask::open(Arc::new(MemFs::new()), FOLDER, options()).unwrap();
     set(&engine, "key", "0");
     let (stop, reads) = (AtomicBool::new(false), AtomicBool::new(false));
     thread::scope(|scope| {
@@ -533,7 +542,7 @@ fn reads_go_on_during_merges() {
             let mut newest = 0;
             while !stop.load(Ordering::Acquire) {
                 let value = get(&engine, "key").expect("the key is never removed");
-                let value: u32 = value.trim_start_matches('.').parse().unwrap();
+                let value: u32 = value.split(' ').next().unwrap().parse().unwrap();
                 assert!(
                     value >= newest,
                     "reads must not go back in time: {value} came after {newest}"
@@ -545,7 +554,7 @@ fn reads_go_on_during_merges() {
         let mut round = 0;
         while round < 300 || !reads.load(Ordering::Acquire) && !reader.is_finished() {
             round += 1;
-            set(&engine, "key", &format!("{}{round}", ".".repeat(500)));
+            set(&engine, "key", &padded(round, 500));
             if round % 20 == 0 {
                 engine.merge().unwrap();
             }
@@ -637,7 +646,7 @@ impl History {
         // Low keys are written most often, so segments keep some live records for long.
         for key in [draw(2), draw(HISTORY_KEYS)] {
             let cf = Cf::ALL[draw(2) as usize];
-            batch.put(cf, format!("k{key}"), format!("{number:<HISTORY_VALUE_BYTES$}"));
+            batch.put(cf, format!("k{key}"), padded(number, HISTORY_VALUE_BYTES));
             contents.insert((cf, key), number);
         }
         self.0.push(contents);
@@ -654,8 +663,13 @@ impl History {
                 Ok(value) => value,
                 Err(error) => panic!("{when}: k{key} must be readable, but: {error}"),
             };
-            let number =
-                |value: &[u8]| String::from_utf8_lossy(value).trim().parse::<u64>().unwrap();
+            let number = |value: &[u8]| {
+                let digits = value.split(|byte| *byte == b' ').next().unwrap();
+                let number: u64 = String::from_utf8_lossy(digits).parse().unwrap();
+                let is_whole = value == padded(number, HISTORY_VALUE_BYTES).as_bytes();
+                assert!(is_whole, "{when}: k{key} must have a value that was written");
+                number
+            };
             found.extend(value.map(|value| ((cf, key), number(&value))));
         }
         let (newest, expected) = (self.0.len() - 1, self.newest());
@@ -964,6 +978,8 @@ fn merges_and_restarts_change_neither_contents_nor_counts() {
 fn a_power_loss_at_any_moment_leaves_a_prefix_of_the_batches() {
     let (fs, mut history, mut durable) = (MemFs::new(), History::new(), 0);
     let engine = tiny(fs.clone()).unwrap();
+    // Many moments leave the same files.
+    let mut tried = BTreeSet::new();
     for number in 1..=24 {
         let level = if number % 5 == 0 { Durability::Always } else { Durability::Never };
         fs.record();
@@ -971,7 +987,8 @@ fn a_power_loss_at_any_moment_leaves_a_prefix_of_the_batches() {
         run_merges(&engine);
         for point in fs.recorded() {
             let when = format!("a power loss in batch {number}, after `{}`", point.what);
-            for state in point.fs().crash_states(3, number as u64).states {
+            let states = point.fs().crash_states(3, number as u64).states.into_iter();
+            for state in states.filter(|it| tried.insert((it.fingerprint(), durable))) {
                 let engine = tiny(state.clone()).expect(&when);
                 let contents = history.check(&engine, durable, &when);
                 set(&engine, "later", "value");
@@ -1045,6 +1062,18 @@ fn a_merge_works_in_slices_and_counts_what_it_moves() {
         engine.stats().dead_bytes > 0,
         "the output's `puts` must be set, or it never has garbage"
     );
+}
+
+#[test]
+fn a_merge_leaves_a_segment_without_garbage_alone() {
+    let fs = MemFs::new();
+    let engine = tiny(fs.clone()).unwrap();
+    set(&engine, "live", &padded("kept", 3000));
+    let before = find(&files(&fs), "kept");
+    set(&engine, "small", &padded("moved", 1100));
+    (0..2).for_each(|round| set(&engine, "garbage", &padded(round, 2000)));
+    engine.merge().unwrap();
+    assert_eq!(find(&files(&fs), "kept"), before, "only tombstones count as `removals`");
 }
 
 #[test]
