@@ -32,12 +32,10 @@ pub mod error;
 pub mod frame;
 pub mod greeting;
 pub mod keys;
-pub mod link;
 pub mod message;
 pub mod monitor;
 pub mod outcome;
 pub mod packet;
-pub mod peer;
 pub mod peer_frame;
 pub mod raw;
 pub mod refusal;
@@ -52,3 +50,5 @@ pub mod txn;
 pub use credentials::{Credentials, DEFAULT_USER, Password};
 pub use error::{Action, Error, ErrorCode};
 pub use message::{Hello, InRegion, Message, Request, Response};
+#[doc(inline)]
+pub use peerproto::{link, peer};

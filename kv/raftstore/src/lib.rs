@@ -47,6 +47,9 @@
 //! - A peer's id is never reused; a removed peer leaves a tombstone, and messages for it or for older
 //!   ids are ignored.
 
+// The types keep the paths that they have in all other crates.
+extern crate peerproto as proto;
+
 mod applier;
 mod backlog;
 mod change;

@@ -1,7 +1,7 @@
 //! 2b: one replicated region of whole stores, and what clients saw of it
 //!
-//! This half of the suite runs a single store, and plays its peers, its disk and its clients by hand, so that each
-//! test shows one rule. The other half, in `kv/sim`, runs whole clusters.
+//! The first tests run a single store, and play its peers, its disk and its clients by hand, so that each test shows
+//! one rule. Those from `basic` on run clusters, with faults that a seed chooses.
 
 #![expect(clippy::unwrap_used, reason = "a failed step is a failed test")]
 
@@ -10,9 +10,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Engine, Memory};
-use proto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionError, RegionId, StoreId};
+use peerproto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionError, RegionId, StoreId};
 use raft::{Body, Entries, Entry, EntryId, HardState, Index, Message, NodeId, Payload, Term, Vote};
-use raftstore_testkit::open_store;
+use raftstore_testkit::{Cluster, Host, Net, Request, Scenario, open_store};
 use tinykv_raftstore::format::{self, AppliedState, RegionState};
 use tinykv_raftstore::{
     Applier, Config, Done, Executed, KeySpan, LogEntry, Proposal, StateMachine, Store, Task, Timed,
@@ -43,6 +43,7 @@ impl StateMachine for Journal {
         let end = commands.iter().position(|it| it.command == "large").map(|at| at + 1);
         let rest = commands.split_off(end.unwrap_or(commands.len()));
         let (mut text, mut responses) = (journal(engine), Vec::new());
+        assert!(text.len() < 500, "applied entries must be skipped, but they repeat: {text:.60}");
         for Timed { time, command, local, begins_entry } in commands {
             let command = String::from_utf8_lossy(&command).into_owned();
             match &*command {
@@ -728,4 +729,127 @@ fn commands_after_an_entry_of_the_whole_region_wait_for_it() {
     });
     assert_eq!(last.collect::<Vec<_>>(), [7, 8], "stop before an entry that `is_of_region`");
     assert_eq!(driver.journal(), "|a|b");
+}
+
+#[test]
+fn a_kill_at_any_write_applies_no_command_twice() {
+    let mut net = Net::new(1, |_| {});
+    net.host(1).fs.record();
+    net.propose(1, "k+once");
+    for point in net.host(1).fs.recorded() {
+        let mut host = Host::open(point.fs(), net.host(1).config.clone());
+        host.work();
+        host.store.campaign(REGION);
+        host.work();
+        let data = host.data();
+        assert!(
+            data.is_empty() || data == ["k=once"],
+            "data and applied index must be in one batch, but a kill after `{}` leaves {data:?}",
+            point.what
+        );
+    }
+    assert_eq!(net.host(1).data(), ["k=once"]);
+}
+
+#[test]
+fn basic() {
+    Scenario { clients: 1, ..Scenario::default() }.run();
+}
+
+#[test]
+fn concurrent() {
+    Scenario { clients: 5, ..Scenario::default() }.run();
+}
+
+#[test]
+fn unreliable() {
+    Scenario { clients: 5, unreliable: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn many_partitions_one_client() {
+    Scenario { clients: 1, partitions: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn many_partitions_many_clients() {
+    Scenario { clients: 5, partitions: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn persist_one_client() {
+    Scenario { clients: 1, crashes: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn persist_concurrent() {
+    Scenario { clients: 5, crashes: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn persist_concurrent_unreliable() {
+    Scenario { clients: 5, unreliable: true, crashes: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn persist_partition() {
+    Scenario { clients: 5, crashes: true, partitions: true, ..Scenario::default() }.run();
+}
+
+#[test]
+fn persist_partition_unreliable() {
+    Scenario { clients: 5, unreliable: true, crashes: true, partitions: true }.run();
+}
+
+/// Returns the stores, with the leader first.
+#[track_caller]
+fn leader_first(cluster: &mut Cluster) -> Vec<u64> {
+    let (leader, mut stores) = (cluster.elect(), cluster.stores());
+    stores.sort_by_key(|store| *store != leader);
+    stores
+}
+
+/// The leader is first in the majority, and then in the minority.
+#[test]
+fn one_partition() {
+    for seed in testkit::seeds(1) {
+        let mut cluster = Cluster::new(seed, 5);
+        for (minority, majority) in [(3..5, 0..3), (0..2, 2..5)] {
+            let stores = leader_first(&mut cluster);
+            let (minority, majority) = (&stores[minority], &stores[majority]);
+            cluster.partition(minority);
+            let append = cluster.call(majority, Request::Append);
+            cluster.send(minority[0], Request::Read);
+            cluster.call(majority, Request::Read);
+            cluster.heal();
+            cluster.until("the minority must catch up", |cluster| {
+                minority.iter().all(|store| cluster.has_applied(*store, append))
+            });
+        }
+        cluster.finish();
+    }
+}
+
+#[test]
+fn an_entry_of_another_leader_answers_nothing() {
+    for seed in testkit::seeds(1) {
+        let mut cluster = Cluster::new(seed, 3);
+        cluster.call(&[1, 2, 3], Request::Append);
+        let stores = leader_first(&mut cluster);
+        cluster.partition(&stores[..1]);
+        let mut calls = Vec::new();
+        for _ in 0..3 {
+            calls.extend(cluster.send(stores[0], Request::Append));
+            cluster.round();
+        }
+        for _ in 0..3 {
+            cluster.call(&stores[1..], Request::Append);
+        }
+        cluster.heal();
+        for call in calls {
+            cluster.until("each call must be answered", |cluster| !cluster.is_open(call));
+            assert!(!cluster.has_succeeded(call), "append {call} was replaced, so it must fail");
+        }
+        cluster.finish();
+    }
 }

@@ -5,7 +5,7 @@
 use std::sync::atomic::Ordering;
 
 use engine::{Cf, Direction, Range};
-use proto::peer::{PeerBody, PeerMessage, RegionError, SnapshotChunk};
+use peerproto::peer::{PeerBody, PeerMessage, RegionError, SnapshotChunk};
 use raft::{Body, Index, NodeId, Snapshot};
 use raftstore_testkit::{Net, REGION};
 use tinykv_raftstore::{Done, Task, format};

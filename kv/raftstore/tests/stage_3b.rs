@@ -7,7 +7,7 @@
 use std::fmt::Debug;
 
 use engine::Cf;
-use proto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionId};
+use peerproto::peer::{Epoch, Peer, PeerBody, PeerMessage, Region, RegionId};
 use raft::{Body, NodeId};
 use raftstore_testkit::{Net, REGION, region};
 use tinykv_raftstore::format::{self, AppliedState, RegionState};

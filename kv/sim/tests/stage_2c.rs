@@ -1,6 +1,6 @@
 //! 2c: logs are cut off and lagging stores rebuilt by snapshot, and what clients saw of it
 //!
-//! The six scenarios of the course, as in 2b.
+//! The six scenarios of the course, on whole nodes and in virtual time.
 
 use sim_testkit::stages::{SEEDS, Stage, seeds};
 use tinykv_sim::Script;

@@ -28,6 +28,22 @@ pub fn output_folder() -> PathBuf {
     folder
 }
 
+/// Returns the seeds of a test: the one in the variable `SEED`, the first `SEEDS`, or else the first `count`.
+///
+/// # Panics
+/// If one of these variables is set to something other than a number.
+#[must_use]
+pub fn seeds(count: u64) -> std::ops::Range<u64> {
+    let number = |name: &str| {
+        let text = std::env::var(name).ok().filter(|text| !text.is_empty())?;
+        Some(text.parse().unwrap_or_else(|_| panic!("{name} must be a number, not `{text}`")))
+    };
+    match number("SEED") {
+        Some(seed) => seed..seed + 1,
+        None => 0..number("SEEDS").unwrap_or(count),
+    }
+}
+
 /// Polls until `is_so` returns true.
 ///
 /// # Panics

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use engine::{Direction, Engine, Range, bitcask};
-use proto::peer::{PeerBody, PeerMessage, Region, RegionError, RegionId};
+use peerproto::peer::{PeerBody, PeerMessage, Region, RegionError, RegionId};
 use raft::Body;
 use raftstore::{Applier, Config, LogEntry, RegionStatus, StateMachine, Store, Task, format};
 use wal::{Durability, MemFs, Wal};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use engine::{Batch, Cf, Engine};
-use proto::peer::Region;
+use peerproto::peer::Region;
 use raftstore::{Executed, StateMachine, Timed};
 
 /// Executes `key+text`, which appends to a value, and `key`, which deletes it. Keys that end in `!` are in `Cf::Lock`.

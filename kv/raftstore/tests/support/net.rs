@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use proto::peer::{Epoch, Peer, PeerMessage, Region, RegionId, StoreId};
+use peerproto::peer::{Epoch, Peer, PeerMessage, Region, RegionId, StoreId};
 use raftstore::{Config, KeySpan, Proposal};
 use wal::MemFs;
 

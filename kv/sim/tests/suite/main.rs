@@ -20,6 +20,7 @@ mod lease;
 mod linear;
 mod members;
 mod merge;
+mod one_region;
 mod regions;
 mod room;
 mod stage_faults;

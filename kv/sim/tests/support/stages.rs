@@ -15,6 +15,7 @@ use sim::random::stream;
 use sim::run;
 use sim::scenario::{Clients, Scenario};
 use sim::store::Store;
+pub use testkit::seeds;
 
 /// Number of keys above which a region is split, where regions are.
 const REGION_KEYS: u64 = 5;
@@ -46,15 +47,6 @@ pub struct Stage {
 
 /// Number of seeds of a test, unless the environment asks for others.
 pub const SEEDS: u64 = 8;
-
-/// The seeds that the environment asks for, or the first few.
-pub fn seeds(count: u64) -> std::ops::Range<u64> {
-    let number = |name: &str| std::env::var(name).ok().and_then(|it| it.parse::<u64>().ok());
-    match number("SEED") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("SEEDS").unwrap_or(count),
-    }
-}
 
 /// Writes a failure bundle. Returns its summary of the shrunk run, cut to a screen, and where the files are.
 fn write_bundle(scenario: &Scenario, failure: &Failure) -> String {

@@ -1,7 +1,4 @@
-//! 2b: one replicated region of whole stores, and what clients saw of it
-//!
-//! The eleven scenarios of the course in virtual time, with power failures that lose what was not
-//! synced, faults on the way to clients too, and keys that all clients share.
+//! The scenarios of stage 2b on whole nodes, whose routers forward and retry requests.
 
 use engine::Cf;
 use node::{Chunk, Write};

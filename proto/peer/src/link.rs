@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::peer::RegionId;
 
-/// The word in [`PeerHello::agent`](crate::peer_frame::PeerHello::agent) by which a store announces that it reads link
+/// The word in `proto::peer_frame::PeerHello::agent` by which a store announces that it reads link
 /// messages and packed peer messages.
 pub const ANNOUNCEMENT: &str = "+links";
 

@@ -3,7 +3,7 @@
 //! A [`PeerMessage`] goes from a peer of a region to another peer of the same region. It carries the
 //! epoch of the region that the sender knows, so that a store can recognise stale messages.
 //!
-//! [`StoreMessage`](crate::store::StoreMessage) encodes it.
+//! `proto::store::StoreMessage` encodes it.
 
 use std::fmt;
 
