@@ -278,7 +278,7 @@ bench-sql-large: sql-release ## one transaction over all rows, and how soon long
 	BIN=target/release $(SQL_PYTHON) kv/sql/bench/large.py
 
 # What takes long. CI runs short forms.
-.PHONY: mutants mutants-stubs designs mutants-rocksdb book course-docs course-gate fuzz
+.PHONY: mutants mutants-stubs designs mutants-rocksdb book course-cost course-docs course-gate fuzz
 
 KILLS ?= 100
 
@@ -406,6 +406,9 @@ designs: ## try other designs that are right: the suites of the stages must pass
 
 course-gate: ## make the tree of each stage: suites up to it pass, all later tests reach a stub (ARGS='start 2ab', ARGS=--compile)
 	$(CARGO) course gate $(ARGS)
+
+course-cost: ## CPU seconds of a learner's first builds, and of an edit with its tests (EDITS=5)
+	docs/course/cost.sh
 
 book: ## build the book into docs/book/book (needs mdbook: cargo install --locked mdbook)
 	mdbook build docs/book

@@ -45,7 +45,7 @@ package = tinykv-$(notdir $(patsubst %/tests/,%,$(dir $(1))))
 define stage_rule
 .PHONY: project$(1)
 project$(1):
-	$(foreach file,$(filter %/stage_$(1).rs,$(STAGE_FILES)),$(LAUNCH_SUITE) $(CARGO) test --package $(call package,$(file)) --test stage_$(1) $$(ARGS)$(newline)	)
+	$(foreach file,$(filter %/stage_$(1).rs,$(STAGE_FILES)),$(LAUNCH_SUITE) $(CARGO) test --package $(call package,$(file)) --test stage_$(1) $(BUILD_$(1)) $$(ARGS)$(newline)	)
 endef
 $(foreach stage,$(STAGES),$(eval $(call stage_rule,$(stage))))
 

@@ -10,6 +10,7 @@ mod course;
 mod gate;
 mod grade;
 mod hint;
+mod lean;
 mod learner;
 mod manifest;
 mod markers;

@@ -5,6 +5,8 @@ CARGO ?= cargo
 ARGS ?=
 # A suite's failures are cut to a screen; FULL=1 shows all output.
 LAUNCH_SUITE = $(if $(FULL),,$(CARGO) run --quiet --package tinykv-launcher -- suite)
+# 1a needs only half of the engine.
+BUILD_1a = --no-default-features
 
 .DEFAULT_GOAL := help
 .PHONY: help progress watch run cluster book

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
+use super::lean;
 use super::manifest;
 use super::markers::Marked;
 use super::pack;
@@ -18,9 +19,10 @@ use crate::workspace::cargo;
 pub(crate) const OVERLAY: &str = "docs/course/start";
 
 /// Files and folders that no stage needs.
-const LEFT_OUT: [&str; 19] = [
+const LEFT_OUT: [&str; 20] = [
     ".ci",
     "deny.toml",
+    "docs/course/cost.sh",
     "docs/ops",
     "kv/bench/rivals",
     "kv/engine/examples",
@@ -63,6 +65,7 @@ pub(super) fn tree_with(solution: &Solution, solved: &BTreeSet<String>) -> Resul
         }
     }
     let has_stubs = solution.stages.iter().any(|stage| !solved.contains(&stage.name));
+    lean::adapt(&mut tree)?;
     manifest::adapt(&mut tree, has_stubs)?;
     prebuilt::add_id(&mut tree);
     Ok(tree)

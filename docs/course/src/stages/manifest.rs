@@ -15,8 +15,11 @@ use crate::files::Files;
 /// The crate whose dependencies only unify features.
 const TESTKIT: &str = "kv/testkit";
 
-/// Its dependencies that no two suites disagree about, and that 1a need not wait for.
-const TESTKIT_UNNEEDED: [&str; 2] = ["either", "syn2"];
+/// Its dependencies that 1a need not wait for. The later suites agree on their features.
+const TESTKIT_UNNEEDED: [&str; 5] = ["base64", "either", "proc-macro2", "serde", "syn2"];
+
+/// The features of its other dependencies that no suite asks for.
+const TESTKIT_UNNEEDED_FEATURES: [&str; 4] = ["extra_traits", "fold", "libm", "visit"];
 
 /// The crates whose default features no stage needs.
 const WITHOUT_DEFAULTS: [&str; 2] = ["kv/server", "kv/sim"];
@@ -35,8 +38,22 @@ unused_mut = \"allow\"
 unused_variables = \"allow\"
 ";
 
-/// The table that replaces the solution's: a learner needs backtraces.
-const PROFILE: &str = "[profile.dev]\ndebug = \"line-tables-only\"\n\n";
+/// The tables that replace the solution's. Only given crates that no edit affects do without the compiler's caches.
+const PROFILE: &str = "\
+[profile.dev]
+# Panics name their line without it. For lines in backtraces, or for a debugger, set it to true.
+debug = false
+package.tinykv-launcher.incremental = false
+package.tinykv-log.incremental = false
+package.tinykv-grpc.incremental = false
+
+# They are built side by side, so more units would only repeat work.
+[profile.dev.package.\"*\"]
+debug = false
+debug-assertions = false
+codegen-units = 1
+
+";
 
 /// Rewrites the manifests of a learner's tree, whose other files are final.
 pub(super) fn adapt(tree: &mut Files, has_stubs: bool) -> Result<()> {
@@ -58,8 +75,9 @@ pub(super) fn adapt(tree: &mut Files, has_stubs: bool) -> Result<()> {
 fn workspace(text: &str, has_stubs: bool) -> String {
     let tables = tables(text).into_iter().filter_map(|(head, table)| match head {
         "[profile.dev]" => Some(PROFILE),
-        // No suite needs fast ciphers.
-        "[profile.dev.package.graviola]" => None,
+        "[profile.dev.package.\"*\"]" => None,
+        // No suite needs fast ciphers or searches.
+        "[profile.dev.package.graviola]" | "[profile.dev.package.memchr]" => None,
         _ if head.starts_with("[profile.dev.package.tinykv-") => None,
         _ => Some(table),
     });
@@ -90,7 +108,8 @@ fn package(text: &str, folder: &Path, tree: &Files) -> Result<String> {
         match head {
             "[[test]]" | "[[bench]]" => {}
             "[dependencies]" | "[build-dependencies]" if folder == Path::new(TESTKIT) => {
-                kept += &dependencies(head, table, |name| !TESTKIT_UNNEEDED.contains(&name))?;
+                let table = dependencies(head, table, |name| !TESTKIT_UNNEEDED.contains(&name))?;
+                kept += &TESTKIT_UNNEEDED_FEATURES.into_iter().fold(table, without_feature);
             }
             "[features]" if WITHOUT_DEFAULTS.iter().any(|it| folder == Path::new(it)) => {
                 let lines = table.split_inclusive('\n');
@@ -113,6 +132,11 @@ fn dependencies(head: &str, table: &str, is_needed: impl Fn(&str) -> bool) -> Re
         }
     }
     Ok(if kept.is_empty() { kept } else { format!("{head}\n{kept}\n") })
+}
+
+fn without_feature(table: String, feature: &str) -> String {
+    let name = format!("\"{feature}\"");
+    table.replace(&format!(", {name}"), "").replace(&format!("{name}, "), "").replace(&name, "")
 }
 
 /// Whether the code has a path that begins with the crate's name.
@@ -176,6 +200,13 @@ mod tests {
         let kept = "[dependencies]\nclient = \"1\"\n\n[dev-dependencies]\ntestkit = \"1\"\n";
         let text = format!("{kept}client = {{ features = [\"default\"] }}\n");
         assert_eq!(adapted("a/Cargo.toml", &text, "client::Client"), kept);
+    }
+
+    #[test]
+    fn the_test_kit_keeps_the_features_that_suites_ask_for() {
+        let manifest = |list| format!("[dependencies]\nsyn = {{ features = [{list}] }}\n");
+        let text = manifest(r#""fold", "visit-mut", "visit""#);
+        assert_eq!(adapted("kv/testkit/Cargo.toml", &text, ""), manifest(r#""visit-mut""#));
     }
 
     #[test]

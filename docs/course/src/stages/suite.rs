@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 
+use super::lean;
 use super::solution::Stage;
 use crate::programs::Program;
 use crate::workspace::{Metadata, cargo};
@@ -92,6 +93,7 @@ impl<'a> Place<'a> {
     fn cargo(&self, subcommand: &[&str], stages: &[&Stage], arguments: &[&str]) -> Result<Built> {
         let mut command = Command::new(cargo());
         command.args(subcommand).args(["--message-format", "json"]).args(arguments);
+        command.args(lean::argument(stages));
         command.arg("--target-dir").arg(self.built).current_dir(self.root);
         let folders: BTreeSet<&Path> =
             stages.iter().flat_map(|stage| &stage.folders).map(|it| &**it).collect();
