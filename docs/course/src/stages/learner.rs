@@ -19,7 +19,7 @@ use crate::workspace::cargo;
 pub(crate) const OVERLAY: &str = "docs/course/start";
 
 /// Files and folders that no stage needs.
-const LEFT_OUT: [&str; 20] = [
+const LEFT_OUT: [&str; 21] = [
     ".ci",
     "deny.toml",
     "docs/course/cost.sh",
@@ -27,6 +27,7 @@ const LEFT_OUT: [&str; 20] = [
     "kv/bench/rivals",
     "kv/engine/examples",
     "kv/engine/native",
+    "kv/lua",
     "kv/net/examples",
     "kv/server/bench",
     "kv/sim/corpus.txt",
