@@ -18,7 +18,7 @@ pub(crate) use member::Crash;
 use member::{DEADLINE_TICKS, Event, Member};
 use trace::{Topic, Trace};
 
-/// Rounds in a tick. A message on a reliable network takes one.
+/// Rounds in a tick. A message on a reliable network takes one round.
 pub(crate) const TICK: u64 = 4;
 
 /// Rounds within which a majority must get something done.

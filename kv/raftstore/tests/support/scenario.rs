@@ -15,7 +15,7 @@ const PHASES: u64 = 4;
 /// Successful calls for each client in a phase. Without this condition, faults could leave a run with nothing to check.
 const PHASE_CALLS: usize = 3;
 
-/// Rounds after which a phase ends all the same.
+/// Maximum number of rounds in a phase, even if too few calls succeed.
 const PHASE_ROUNDS_MAX: u64 = 40 * TICK;
 
 /// Rounds after which a client tries another store. Its call stays open, and the answer is still checked.
@@ -36,7 +36,7 @@ pub struct Scenario {
 #[derive(Clone)]
 struct Client {
     store: u64,
-    /// Its open call, and the rounds that it still waits for it.
+    /// The open call, and the rounds left until it times out.
     waiting: Option<(u64, u64)>,
 }
 

@@ -49,7 +49,7 @@ struct Open {
     store: u64,
     request: Request,
     round: u64,
-    /// The most that any client had seen when it began.
+    /// The longest value that any client had seen before this call began.
     seen: Seen,
 }
 
@@ -99,7 +99,7 @@ impl Checker {
         self.succeeded.contains(&call)
     }
 
-    /// Gives up the calls of a store that has crashed. They may still take effect.
+    /// Stops expecting answers from a crashed store. Its unanswered appends may still be applied.
     pub(super) fn stopped(&mut self, store: u64) {
         self.open.retain(|_, it| it.store != store);
     }

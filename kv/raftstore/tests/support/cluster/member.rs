@@ -59,15 +59,16 @@ enum State {
     Down { fs: MemFs, until: u64 },
 }
 
-/// All that a crash ends.
+/// The in-memory state of a running store, which a crash discards.
 struct Process {
     host: Host,
-    /// The log's queue, with the number of its newest `Ready`, or 0.
+    /// Batches that wait to be written to the WAL.
     logs: Vec<LogBatch<LogEntry>>,
+    /// The number of the newest `Ready` that is not yet persisted, or 0.
     number: u64,
     must_sync: bool,
     led_term: Option<u64>,
-    /// With the count of the disk's operations at which it happens.
+    /// The disk operation count at which the planned crash happens, and that crash.
     crash: Option<(u64, Crash)>,
 }
 
@@ -106,7 +107,7 @@ impl Member {
 
     /// Returns the value in the engine, which is empty while the store is down.
     pub(super) fn value(&self) -> String {
-        self.process().and_then(|it| it.value().ok()).unwrap_or_default()
+        self.process().map(|it| it.value().expect("the engine is readable")).unwrap_or_default()
     }
 
     /// Plans a crash, or calls it off.
