@@ -149,7 +149,12 @@ mod tests {
     /// A log of one entry that has rotted since.
     fn rotten() -> Wal<LogEntry> {
         let (fs, dir) = (Arc::new(MemFs::new()), Path::new("wal"));
-        let options = Options { compress_bytes_min: None, verify_all: false, ..Options::default() };
+        let options = Options {
+            segment_bytes: 1 << 20,
+            compress_bytes_min: None,
+            verify_all: false,
+            ..Options::default()
+        };
         let mut wal = Wal::<RawEntry>::open(fs.clone(), dir, options.clone()).unwrap().0;
         let mut batch = LogBatch::new();
         let data = vec![7; 9000];

@@ -17,6 +17,7 @@ mod content;
 mod disk;
 mod pages;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
@@ -29,6 +30,7 @@ use parking_lot::Mutex;
 use super::choose::AllBut;
 use super::{DirLock, DiskRoom, File, Fs, OpenMode};
 use crate::{Choose, Enumerate, Seeded};
+use content::Content;
 use disk::{Disk, Inode};
 
 /// A file system in memory. A clone is the same file system; [`MemFs::fork`] copies.
@@ -49,6 +51,8 @@ struct State {
     crash_after: Option<u64>,
     /// Bytes that fit on the disk.
     capacity: Option<u64>,
+    /// The result of [`State::used`], while it is known. Counting visits all files.
+    used: Cell<Option<u64>>,
     /// The disk after each changing operation, while they are recorded.
     points: Option<Vec<CrashPoint>>,
 }
@@ -95,6 +99,7 @@ impl MemFs {
             operations: 0,
             crash_after: None,
             capacity: None,
+            used: Cell::new(None),
             points: None,
         };
         MemFs { state: Arc::new(Mutex::new(state)) }
@@ -264,10 +269,28 @@ impl State {
         what: impl FnOnce() -> String,
     ) -> io::Result<T> {
         self.check_power()?;
+        self.used.set(None);
         let done = operation(&mut self.disk)?;
         self.operations += 1;
         self.note(what);
         Ok(done)
+    }
+
+    /// As [`State::change`], for the content of an open file.
+    fn change_file(
+        &mut self,
+        inode: Inode,
+        edit: impl FnOnce(&mut Content),
+        what: impl FnOnce() -> String,
+    ) -> io::Result<()> {
+        let others = self.used.get().map(|used| used - self.disk.file(inode).live.len());
+        let operation = |disk: &mut Disk| {
+            edit(disk.file_mut(inode));
+            Ok(())
+        };
+        self.change(operation, what)?;
+        self.used.set(others.map(|others| others + self.disk.file(inode).live.len()));
+        Ok(())
     }
 
     fn note(&mut self, what: impl FnOnce() -> String) {
@@ -284,7 +307,9 @@ impl State {
     }
 
     fn used(&self) -> u64 {
-        self.disk.used(&self.open)
+        let used = self.used.get().unwrap_or_else(|| self.disk.used(&self.open));
+        self.used.set(Some(used));
+        used
     }
 
     fn collect(&mut self) {
@@ -368,11 +393,7 @@ impl MemFile {
     /// Fails a sync as the kernel does: no later sync makes the affected bytes durable.
     pub(super) fn fail_sync(&self) -> io::Result<()> {
         let what = || format!("failed sync {}", self.path.display());
-        let fail = |disk: &mut Disk| {
-            disk.file_mut(self.inode).fail_sync();
-            Ok(())
-        };
-        self.fs.state.lock().change(fail, what)
+        self.fs.state.lock().change_file(self.inode, Content::fail_sync, what)
     }
 
     fn check_writable(&self) -> io::Result<()> {
@@ -385,11 +406,8 @@ impl MemFile {
         if len.saturating_sub(old_len) > state.room() {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let grow = |disk: &mut Disk| {
-            disk.file_mut(self.inode).set_len(len.max(old_len));
-            Ok(())
-        };
-        state.change(grow, || format!("{what} {} to {len}", self.path.display()))
+        let grow = |file: &mut Content| file.set_len(len.max(old_len));
+        state.change_file(self.inode, grow, || format!("{what} {} to {len}", self.path.display()))
     }
 }
 
@@ -413,11 +431,9 @@ impl File for MemFile {
             state.check_power()?;
             return Err(io::ErrorKind::StorageFull.into());
         }
-        let write = |disk: &mut Disk| {
-            disk.file_mut(self.inode).write(&buf[..count], offset);
-            Ok(count)
-        };
-        state.change(write, || format!("write {} at {offset}+{count}", self.path.display()))
+        let what = || format!("write {} at {offset}+{count}", self.path.display());
+        state.change_file(self.inode, |file| file.write(&buf[..count], offset), what)?;
+        Ok(count)
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -431,11 +447,8 @@ impl File for MemFile {
         if len >= state.disk.file(self.inode).live.len() {
             return self.grow(&mut state, len, "extend");
         }
-        let cut = |disk: &mut Disk| {
-            disk.file_mut(self.inode).set_len(len);
-            Ok(())
-        };
-        state.change(cut, || format!("cut {} to {len}", self.path.display()))
+        let cut = |file: &mut Content| file.set_len(len);
+        state.change_file(self.inode, cut, || format!("cut {} to {len}", self.path.display()))
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -445,11 +458,8 @@ impl File for MemFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        let sync = |disk: &mut Disk| {
-            disk.file_mut(self.inode).sync();
-            Ok(())
-        };
-        self.fs.state.lock().change(sync, || format!("sync {}", self.path.display()))
+        let what = || format!("sync {}", self.path.display());
+        self.fs.state.lock().change_file(self.inode, Content::sync, what)
     }
 }
 
@@ -460,6 +470,7 @@ impl Drop for MemFile {
             *handles -= 1;
             if *handles == 0 {
                 state.open.remove(&self.inode);
+                state.used.set(None);
                 state.disk.collect_file(self.inode);
             }
         }

@@ -1,10 +1,13 @@
 //! One file of a [`MemFs`](super::MemFs): [`Content`], with its synced and unsynced state.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use super::pages::{PAGE, Pages, SECTOR, Sector};
 use crate::Choose;
+
+/// The version that all sectors of zeros share.
+static ZEROS: LazyLock<Arc<Sector>> = LazyLock::new(|| Arc::new([0; SECTOR]));
 
 /// A file's visible contents, and the states that a crash may leave it in.
 ///
@@ -74,7 +77,7 @@ impl Content {
         let dirty = self.dirty.entry(sector).or_default();
         dirty.lost = false;
         if dirty.versions.last().is_none_or(|last| **last != now) {
-            dirty.versions.push(Arc::new(now));
+            dirty.versions.push(if now == **ZEROS { Arc::clone(&ZEROS) } else { Arc::new(now) });
         }
     }
 
@@ -88,14 +91,14 @@ impl Content {
             self.synced.set_len(self.live.len());
             self.sizes.clear();
         }
-        let (live, synced) = (&self.live, &mut self.synced);
-        self.dirty.retain(|sector, dirty| {
-            if dirty.lost || (sector + 1) * SECTOR as u64 > synced.len() && !self.sizes.is_empty() {
-                return true;
+        for (sector, dirty) in std::mem::take(&mut self.dirty) {
+            let is_outside = (sector + 1) * SECTOR as u64 > self.synced.len();
+            if dirty.lost || is_outside && !self.sizes.is_empty() {
+                self.dirty.insert(sector, dirty);
+            } else {
+                self.synced.put_sector(sector, &self.live.sector(sector));
             }
-            synced.put_sector(*sector, &live.sector(*sector));
-            false
-        });
+        }
     }
 
     /// Fails a sync: the on-disk state of unsynced writes stays undefined.

@@ -52,10 +52,10 @@ impl Folder {
         self.pending.push(change);
     }
 
-    /// Whether this folder links to the inode now, or may after a crash.
-    fn leads_to(&self, wanted: Inode) -> bool {
+    /// Returns the inodes that this folder links to now, or may after a crash.
+    fn links(&self) -> impl Iterator<Item = Inode> {
         let pending = self.pending.iter().filter_map(Change::inode);
-        self.live.values().chain(self.synced.values()).copied().chain(pending).any(|i| i == wanted)
+        self.live.values().chain(self.synced.values()).copied().chain(pending)
     }
 }
 
@@ -208,23 +208,22 @@ impl Disk {
     pub(super) fn sync_dir(&mut self, path: &Path) -> io::Result<()> {
         let inode = self.find(path)?;
         let folder = self.folder_mut(inode)?;
-        folder.synced = folder.live.clone();
-        folder.pending.clear();
+        folder.pending.drain(..).for_each(|change| change.apply(&mut folder.synced));
         Ok(())
     }
 
     /// Drops files that are unreachable by name and not open.
     pub(super) fn collect(&mut self, open: &BTreeMap<Inode, usize>) {
-        let closed = self.inodes.keys().filter(|inode| !open.contains_key(inode));
-        for inode in closed.copied().collect::<Vec<Inode>>() {
-            self.collect_file(inode);
-        }
+        let linked: BTreeSet<Inode> = self.folders().flat_map(Folder::links).collect();
+        self.inodes.retain(|inode, node| {
+            matches!(**node, Node::Folder(_)) || linked.contains(inode) || open.contains_key(inode)
+        });
     }
 
     /// Drops a file that is not open, if it is unreachable by name.
     pub(super) fn collect_file(&mut self, inode: Inode) {
         let is_file = matches!(*self.inodes[&inode], Node::File(_));
-        if is_file && !self.folders().any(|folder| folder.leads_to(inode)) {
+        if is_file && !self.folders().flat_map(Folder::links).any(|it| it == inode) {
             self.inodes.remove(&inode);
         }
     }

@@ -13,6 +13,8 @@ pub(super) const SECTOR: usize = 512;
 /// Unit of copy-on-write, in bytes.
 pub(super) const PAGE: usize = 4096;
 
+static ZEROS: [u8; PAGE] = [0; PAGE];
+
 /// The bytes of one sector.
 pub(super) type Sector = [u8; SECTOR];
 
@@ -71,7 +73,11 @@ impl Pages {
         while done < buf.len() {
             let (page, at) = split(offset + done as u64);
             let part = (PAGE - at).min(buf.len() - done);
-            self.page(page)[at..at + part].copy_from_slice(&buf[done..done + part]);
+            let bytes = &buf[done..done + part];
+            // The log fills each new segment with zeros, which need no page.
+            if bytes != &ZEROS[..part] || self.pages.contains_key(&page) {
+                self.page(page)[at..at + part].copy_from_slice(bytes);
+            }
             done += part;
         }
         if !buf.is_empty() {
