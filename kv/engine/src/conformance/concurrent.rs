@@ -49,12 +49,11 @@ fn while_reading(read: &(dyn Fn(&Progress) + Sync), write: &dyn Fn(u64)) {
             });
         }
         let _stop: Vec<StopOnDrop<'_>> = progress.iter().map(StopOnDrop).collect();
-        let enough = |progress: &Progress| {
-            progress.stop.load(Ordering::Acquire) || progress.reads.load(Ordering::Relaxed) > READS
-        };
+        let has_failed = |progress: &Progress| progress.stop.load(Ordering::Acquire);
+        let enough = |progress: &Progress| progress.reads.load(Ordering::Relaxed) > READS;
         for round in 1.. {
             write(round);
-            if round >= ROUNDS && progress.iter().all(enough) {
+            if progress.iter().any(has_failed) || round >= ROUNDS && progress.iter().all(enough) {
                 break;
             }
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::thread::{self, ThreadId};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
@@ -66,7 +67,8 @@ pub(crate) struct Naive {
     before: RwLock<Arc<Cfs>>,
     deleted: RwLock<Option<(Cf, Bytes)>>,
     batches: RwLock<u64>,
-    /// Number of views taken.
+    creator: ThreadId,
+    /// Number of views that other threads have taken.
     views: AtomicU64,
 }
 
@@ -78,6 +80,7 @@ impl Naive {
             before: RwLock::default(),
             deleted: RwLock::default(),
             batches: RwLock::default(),
+            creator: thread::current().id(),
             views: AtomicU64::new(0),
         }
     }
@@ -90,7 +93,7 @@ impl Naive {
     fn await_view(&self) {
         let before = self.views.load(Ordering::Relaxed);
         let is_taken = || self.views.load(Ordering::Relaxed) != before;
-        (0..100).take_while(|_| !is_taken()).for_each(|_| std::thread::yield_now());
+        (0..100).take_while(|_| before > 0 && !is_taken()).for_each(|_| thread::yield_now());
     }
 
     fn apply(&self, cfs: &mut Cfs, write: Write) {
@@ -155,7 +158,7 @@ impl Engine for Naive {
 
     fn view(&self) -> Result<Arc<dyn View>> {
         let live = self.has(Bug::ViewsAreLive).then(|| Arc::clone(&self.now));
-        self.views.fetch_add(1, Ordering::Relaxed);
+        self.views.fetch_add((thread::current().id() != self.creator).into(), Ordering::Relaxed);
         Ok(Arc::new(NaiveView { bug: self.bug, cfs: Arc::clone(&self.now.read()), live }))
     }
 
