@@ -55,9 +55,13 @@ impl Membership {
 
     /// Returns all members, ascending and without repetition.
     pub fn ids(&self) -> Vec<NodeId> {
-        let mut ids: Vec<NodeId> =
-            self.voters.ids().chain(self.learners.ids().iter().copied()).collect();
-        ids.sort_unstable();
+        let voters = &self.voters;
+        let mut ids = [voters.incoming.ids(), voters.outgoing.ids(), self.learners.ids()].concat();
+        // Each of the three is sorted, and most groups have only the first.
+        if ids.len() > voters.incoming.ids().len() {
+            ids.sort_unstable();
+            ids.dedup();
+        }
         ids
     }
 

@@ -75,6 +75,11 @@ impl<L> Peers<L> {
         self.ids.iter().filter_map(|region| self.get(region))
     }
 
+    /// Returns all peers in no particular order, which spares a look-up for each.
+    pub(crate) fn unordered(&self) -> impl Iterator<Item = &Peer<L>> {
+        self.shards.iter().flat_map(HashMap::values).map(|peer| &**peer)
+    }
+
     /// Returns all peers, by region. This sorts them.
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut Peer<L>> {
         let mut all: Vec<_> = self.shards.iter_mut().flatten().collect();

@@ -440,7 +440,7 @@ impl<M: StateMachine> Store<M> {
     /// # Panics
     /// If one does not hold: a bug of this crate.
     pub fn assert_invariants(&self) {
-        for peer in self.peers.values() {
+        for peer in self.peers.unordered() {
             let id = &peer.region.id;
             peer.node.assert_invariants();
             let truncated = peer.node.storage().truncated.index;

@@ -11,6 +11,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::outcome::Report;
+use crate::scenario::Scenario;
+use crate::store::Store;
+
 /// A seed, and the marks that it is there for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Kept {
@@ -18,6 +22,14 @@ pub struct Kept {
     pub seed: u64,
     /// The marks that its run hits.
     pub marks: Vec<String>,
+}
+
+impl Kept {
+    /// Runs the seed's scenario on real stores.
+    #[must_use]
+    pub fn run(&self) -> Report {
+        crate::run::<Store>(&Scenario::draw::<Store>(self.seed), false)
+    }
 }
 
 /// A candidate seed for the corpus.

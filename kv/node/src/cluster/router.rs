@@ -329,7 +329,10 @@ impl<R> Router<R> {
 
     /// Asks all stores for the regions of keys, if there are any.
     fn locate(&mut self, keys: &[Bytes]) {
-        for store in self.topology.stores().connected().filter(|_| !keys.is_empty()) {
+        if keys.is_empty() {
+            return;
+        }
+        for store in self.topology.stores().connected() {
             self.out.messages.push((store, StoreMessage::Locate { keys: keys.to_vec() }));
         }
     }

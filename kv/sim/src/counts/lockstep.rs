@@ -37,6 +37,9 @@ const DEADLINE_TICKS: u32 = 100;
 /// A client, and its number for a request.
 pub(super) type Call = (u64, u64);
 
+/// The number by which a node knows a call. The world's stores use the same type, so the node is compiled once.
+type Ticket = u64;
+
 /// The work of all stores.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -71,9 +74,9 @@ pub(super) enum Answer {
 /// Something that arrives at a later step.
 #[derive(Debug)]
 enum Arrival {
-    Request(usize, Request<Call>),
+    Request(usize, Request<Ticket>),
     Frame { from: StoreId, to: usize, packets: Vec<Packet> },
-    Report(usize, Report<Call>),
+    Report(usize, Report<Ticket>),
     Answer(Call, Answer),
 }
 
@@ -88,13 +91,15 @@ pub(super) struct Lockstep {
     disk_steps: usize,
     /// Arrivals by the number of steps from now.
     arrivals: VecDeque<Vec<Arrival>>,
+    calls: BTreeMap<Ticket, Call>,
+    last_ticket: Ticket,
     last_timestamp: u64,
     totals: Totals,
 }
 
 #[derive(Debug)]
 struct Member {
-    node: Node<Call>,
+    node: Node<Ticket>,
     wal: Wal<LogEntry>,
     applier: Applier<RawMachine>,
 }
@@ -109,6 +114,8 @@ impl Lockstep {
             step: 0,
             disk_steps: 1,
             arrivals: VecDeque::new(),
+            calls: BTreeMap::new(),
+            last_ticket: 0,
             last_timestamp: 0,
             totals: Totals::default(),
         };
@@ -134,7 +141,10 @@ impl Lockstep {
     pub(super) fn request(&mut self, key: &Bytes, chunk: Chunk, call: Call) {
         self.totals.requests += 1;
         let leader = self.bounds.partition_point(|bound| bound <= key) % STORES as usize;
-        self.after(0, Arrival::Request(leader, Request::new(chunk.into(), DEADLINE_TICKS, call)));
+        self.last_ticket += 1;
+        self.calls.insert(self.last_ticket, call);
+        let request = Request::new(chunk.into(), DEADLINE_TICKS, self.last_ticket);
+        self.after(0, Arrival::Request(leader, request));
     }
 
     pub(super) fn request_timestamp(&mut self, call: Call) {
@@ -209,7 +219,7 @@ impl Lockstep {
         }
     }
 
-    fn work(&mut self, store: usize, ready: Ready<Call>) {
+    fn work(&mut self, store: usize, ready: Ready<Ticket>) {
         assert_eq!(ready.stop, None, "a store stops");
         let Member { node, wal, applier } = &mut self.stores[store];
         let mut later = Vec::new();
@@ -225,7 +235,7 @@ impl Lockstep {
         let mut answers = ready.answers;
         for read in ready.reads {
             match read.run(Time(0)) {
-                ReadDone::Answer(call, outcome) => answers.push((call, outcome)),
+                ReadDone::Answer(ticket, outcome) => answers.push((ticket, outcome)),
                 ReadDone::Report(result) => node.report(Report::Read(result)),
             }
         }
@@ -242,11 +252,10 @@ impl Lockstep {
                 Work::Purge | Work::MeasureRoom => {}
             }
         }
-        later.extend(
-            answers
-                .into_iter()
-                .map(|(call, outcome)| Arrival::Answer(call, Answer::Store(outcome))),
-        );
+        for (ticket, outcome) in answers {
+            let call = self.calls.remove(&ticket).expect("a call is answered once");
+            later.push(Arrival::Answer(call, Answer::Store(outcome)));
+        }
         later.into_iter().for_each(|arrival| self.after(0, arrival));
         if let Some(request) = ready.scheduler {
             let response = match request {

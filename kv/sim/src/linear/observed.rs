@@ -49,10 +49,12 @@ impl<'a> Observed<'a> {
         }
     }
 
-    /// The state, with unobserved values replaced by placeholders.
-    pub(super) fn fold(&self, mut state: State) -> State {
-        for value in &mut state {
-            *value = self.known(*value);
+    /// The state, with unobserved values replaced by placeholders. Those of the state `before` have been replaced already.
+    pub(super) fn fold(&self, mut state: State, before: &State) -> State {
+        for (value, before) in state.iter_mut().zip(before) {
+            if value != before {
+                *value = self.known(*value);
+            }
         }
         state
     }

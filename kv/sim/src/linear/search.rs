@@ -285,7 +285,7 @@ impl Search<'_> {
 
     /// Takes a step, if it could have been taken.
     fn apply(&self, step: &Step, state: &State) -> Option<State> {
-        step.apply(state).map(|next| self.observed.fold(next))
+        step.apply(state).map(|next| self.observed.fold(next, state))
     }
 
     /// Whether the open call taken last made no difference to this step, so that the way without

@@ -48,13 +48,6 @@ impl Watch {
 
     /// Tells what changed in the regions of a store.
     pub(super) fn looks(&mut self, store: &Store<RawMachine>, facts: &mut Vec<Fact>) {
-        self.regions.retain(|region, _| {
-            let stays = store.region(*region).is_some();
-            if !stays {
-                facts.push(fact(*region, Deed::Gone));
-            }
-            stays
-        });
         for region in store.regions() {
             let Some(status) = store.status(region) else { continue };
             let told = self.regions.entry(region).or_default();
@@ -75,6 +68,15 @@ impl Watch {
                 }
                 told.truncated = truncated;
             }
+        }
+        if self.regions.len() > store.regions().len() {
+            self.regions.retain(|region, _| {
+                let stays = store.region(*region).is_some();
+                if !stays {
+                    facts.push(fact(*region, Deed::Gone));
+                }
+                stays
+            });
         }
     }
 

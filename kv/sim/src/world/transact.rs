@@ -102,6 +102,32 @@ impl Transactions {
         Program { place, cluster: remote.clone(), host: remote, log: self.log.clone(), isolation }
     }
 
+    /// Starts a client's workload.
+    fn begin(&mut self, place: Place, stores: u64, is_first: bool) {
+        let program = self.start(place, stores);
+        let (cluster, remote) = (program.cluster.clone(), self.clients[&place].remote.clone());
+        if self.has_sql {
+            self.add_session(place, Box::pin(SqlProgram::run(program, is_first)));
+        } else if self.has_collections {
+            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.run(is_first)));
+        } else {
+            cluster.spawn(Box::pin(program.run(is_first)));
+        }
+    }
+
+    /// Starts the client that resolves the locks of all `places`, and reads everything once more.
+    fn finish(&mut self, place: Place, stores: u64, places: Vec<Place>) {
+        let program = self.start(place, stores);
+        let (cluster, remote) = (program.cluster.clone(), self.clients[&place].remote.clone());
+        if self.has_sql {
+            self.add_session(place, Box::pin(SqlProgram::finish(program, places)));
+        } else if self.has_collections {
+            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.finish()));
+        } else {
+            cluster.spawn(Box::pin(program.finish(places)));
+        }
+    }
+
     /// Returns the number of transactions that were committed.
     pub(super) fn committed(&self) -> u64 {
         let log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
@@ -125,16 +151,7 @@ impl<P: Process> World<'_, P> {
     }
 
     fn begin(&mut self, place: Place, is_first: bool) {
-        let program = self.transactions.start(place, self.scenario.stores);
-        let (cluster, remote) =
-            (program.cluster.clone(), self.transactions.clients[&place].remote.clone());
-        if self.transactions.has_sql {
-            self.transactions.add_session(place, Box::pin(SqlProgram::run(program, is_first)));
-        } else if self.transactions.has_collections {
-            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.run(is_first)));
-        } else {
-            cluster.spawn(Box::pin(program.run(is_first)));
-        }
+        self.transactions.begin(place, self.scenario.stores, is_first);
         self.poll(place);
     }
 
@@ -197,16 +214,7 @@ impl<P: Process> World<'_, P> {
         clients.values().for_each(|it| it.remote.close());
         let end = end.max(self.queue.now() + self.scenario.patience);
         self.run_tasks(end, "transactions end")?;
-        let program = self.transactions.start(first, self.scenario.stores);
-        let (cluster, remote) =
-            (program.cluster.clone(), self.transactions.clients[&first].remote.clone());
-        if self.transactions.has_sql {
-            self.transactions.add_session(first, Box::pin(SqlProgram::finish(program, places)));
-        } else if self.transactions.has_collections {
-            cluster.spawn(Box::pin(CollectionsProgram { program, remote }.finish()));
-        } else {
-            cluster.spawn(Box::pin(program.finish(places)));
-        }
+        self.transactions.finish(first, self.scenario.stores, places);
         self.poll(first);
         self.run_tasks(end, "all locks are resolved")
     }

@@ -40,7 +40,7 @@ fn the_corpus_leaves_every_mark() {
     let mut left = BTreeSet::new();
     for kept in &corpus {
         let seed = kept.seed;
-        let report = run::<Store>(&Scenario::draw::<Store>(seed), false);
+        let report = kept.run();
         assert_eq!(report.failure, None, "cargo run -p tinykv-sim -- --seed {seed}");
         left.extend(report.marks);
     }
