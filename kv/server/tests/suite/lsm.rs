@@ -10,6 +10,9 @@ use crate::support::resp::Resp;
 /// The counter of the engine that tells how many tables it wrote.
 const FLUSHES: &str = "tinykv_engine_extra{name=\"flushes\"}";
 
+/// Writes between two looks at the metrics, which cost more than a write.
+const STEP: u64 = 20;
+
 /// Values of which a few hundred fill a memtable of 1 MiB.
 fn value(n: u64) -> Vec<u8> {
     format!("{n:08}").repeat(500).into_bytes()
@@ -37,8 +40,8 @@ fn tables_are_written_and_read_after_a_restart() {
     let mut client = Resp::connect(server.resp());
     let mut count = 0;
     while http::metric(status, FLUSHES) < 2.0 {
-        set(&mut client, count);
-        count += 1;
+        (count..count + STEP).for_each(|n| set(&mut client, n));
+        count += STEP;
     }
     assert!(http::metric(status, "tinykv_engine_disk_bytes") > 0.0);
     assert!(server.end("TERM").0.success());
@@ -94,8 +97,8 @@ fn a_store_of_a_cluster_comes_back_from_its_tables() {
     let mut client = cluster.client(1);
     let mut count = 0;
     while (1..=3).any(|id| cluster.metric(id, FLUSHES) < 1.0) {
-        set(&mut client, count);
-        count += 1;
+        (count..count + STEP).for_each(|n| set(&mut client, n));
+        count += STEP;
     }
     cluster.kill(2);
     // It may have led, and a write on its way to a dead leader is undetermined.

@@ -184,12 +184,13 @@ async fn a_cancelled_stream_leaves_the_others_of_its_connection_alone() {
 async fn a_scheduler_tells_the_cluster_id_and_growing_timestamps() {
     let server = Server::start_scheduler(config(&[]), scheduler::Options::default()).unwrap();
     let client = Client::connect(address(&server)).await;
+    let mut wait = testkit::Wait::new("the scheduler leads");
     let members: GetMembersResponse = loop {
-        // A new scheduler has to become the leader first.
         match client.call("pdpb.PD/GetMembers", &GetMembersRequest::default()).await {
             Ok(members) => break members,
             Err(status) => assert_eq!(status, Code::Unavailable),
         }
+        wait.pause();
     };
     assert_eq!(members.header.unwrap().cluster_id, 0);
     // The first store creates the cluster. The connection must not have cached that there was none.

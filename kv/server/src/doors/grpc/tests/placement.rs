@@ -36,11 +36,13 @@ pub(super) fn with_cluster(test: impl AsyncFnOnce(Client, Client)) {
 /// Returns the id and the first key of the region of a raw key, once it is reported.
 pub(super) async fn region(pd: &Client, key: &'static str) -> (u64, Bytes) {
     let request = pdpb::GetRegionRequest { header: None, region_key: key.into() };
+    let mut wait = testkit::Wait::new("the region is reported");
     loop {
         let found: pdpb::GetRegionResponse = pd.call("pdpb.PD/GetRegion", &request).await.unwrap();
         if let Some(region) = found.region {
             return (region.id, region.start_key);
         }
+        wait.pause();
     }
 }
 

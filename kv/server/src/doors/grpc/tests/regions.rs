@@ -15,6 +15,7 @@ fn encoded(key: &str) -> Bytes {
 async fn split(store: &Client, keys: &[&'static str], is_raw_kv: bool) -> Vec<metapb::Region> {
     let split_keys = keys.iter().map(|key| Bytes::from(*key)).collect();
     let request = kvrpcpb::SplitRegionRequest { split_keys, is_raw_kv, ..Default::default() };
+    let mut wait = testkit::Wait::new("the region is split");
     loop {
         let response: kvrpcpb::SplitRegionResponse =
             store.call("tikvpb.Tikv/SplitRegion", &request).await.unwrap();
@@ -22,6 +23,7 @@ async fn split(store: &Client, keys: &[&'static str], is_raw_kv: bool) -> Vec<me
             None => return response.regions,
             Some(error) => assert!(error.stale_command.is_some(), "{error:?}"),
         }
+        wait.pause();
     }
 }
 
