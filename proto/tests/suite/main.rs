@@ -9,6 +9,7 @@ pub mod bodies;
 
 mod frames;
 mod messages;
+mod packets;
 mod peer_frames;
 mod peer_messages;
 mod regions;
