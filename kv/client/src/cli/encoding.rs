@@ -65,7 +65,7 @@ pub(crate) fn escape(bytes: &[u8]) -> String {
                 '\r' => text.push_str(r"\r"),
                 '\t' => text.push_str(r"\t"),
                 '\0' => text.push_str(r"\0"),
-                '\'' | '"' => text.push(char),
+                ' '..='~' => text.push(char),
                 // The standard library knows which characters are printable.
                 _ if char.escape_debug().len() == 1 => text.push(char),
                 _ => escape_bytes(char.encode_utf8(&mut [0; 4]).as_bytes(), &mut text),
