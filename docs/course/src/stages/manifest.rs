@@ -76,9 +76,10 @@ fn workspace(text: &str, has_stubs: bool) -> String {
     let tables = tables(text).into_iter().filter_map(|(head, table)| match head {
         "[profile.dev]" => Some(PROFILE),
         "[profile.dev.package.\"*\"]" => None,
-        // No suite needs fast ciphers, searches or scripts.
+        // No suite needs fast ciphers, searches, wake-ups or scripts.
         "[profile.dev.package.graviola]"
         | "[profile.dev.package.memchr]"
+        | "[profile.dev.package.tokio]"
         | "[profile.dev.package.rilua]" => None,
         _ if head.starts_with("[profile.dev.package.tinykv-") => None,
         _ => Some(table),
