@@ -91,8 +91,10 @@ test-rocksdb: ## the suites of engines, of the server and of the bench on RocksD
 	  --package tinykv-engine --package tinykv-server --package tinykv-bench \
 	  --test conformance --test run --test stage_1c --test suite $(ARGS) -- $(addprefix --skip ,rot:: $(SKIP))
 
+# RocksDB does the work here, so optimising our engines would take longer than it saves.
 test-rocksdb-conformance: ## the suite that every engine must pass, on RocksDB
-	$(WITH_ANY_ROCKSDB) .ci/test --package tinykv-engine --features rocksdb --test suite rocksdb $(ARGS)
+	$(WITH_ANY_ROCKSDB) .ci/test --config profile.dev.package.tinykv-engine.opt-level=0 \
+	  --package tinykv-engine --features rocksdb --test suite rocksdb $(ARGS)
 
 test-lsm: ## the suites of the server on lsm (SKIP='cluster::' and the like)
 	TEST_ENGINE=lsm $(CARGO) test --package tinykv-server --test stage_1c --test suite $(ARGS) -- $(addprefix --skip ,$(SKIP))

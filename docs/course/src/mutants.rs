@@ -133,7 +133,7 @@ pub(crate) fn run(metadata: &Metadata, options: &Options) -> Result<bool> {
     }
     let woven = Woven::write(metadata, tree, &lists)?;
     if options.weave {
-        woven.build(woven.cargo("check").arg("--tests"))?;
+        woven.check(metadata)?;
         println!("{}", woven.root().display());
         return Ok(true);
     }

@@ -4,6 +4,7 @@
 //! there once.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -155,6 +156,18 @@ impl Woven {
         command.arg(task).arg("--target-dir").arg(&self.built).current_dir(&self.root);
         command.env("RUSTFLAGS", "--cap-lints allow");
         command
+    }
+
+    /// Checks that the copy compiles. This makes no programs, so it can share the checkout's build folder, and the
+    /// third-party crates in it. A wrapper silences the lints, and gives the copy's artefacts names of their own.
+    pub(crate) fn check(&self, metadata: &Metadata) -> Result<()> {
+        let wrapper = self.built.with_file_name("without-lints");
+        std::fs::write(&wrapper, "#!/bin/sh\nexec \"$@\" --cap-lints allow\n")?;
+        std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755))?;
+        let mut command = Command::new(cargo());
+        command.args(["check", "--tests", "--target-dir"]).arg(&metadata.target_directory);
+        command.env("RUSTC_WORKSPACE_WRAPPER", wrapper).current_dir(&self.root);
+        self.build(&mut command).map(drop)
     }
 
     /// Builds programs, and returns cargo's JSON messages.
