@@ -162,7 +162,8 @@ impl Woven {
     /// third-party crates in it. A wrapper silences the lints, and gives the copy's artefacts names of their own.
     pub(crate) fn check(&self, metadata: &Metadata) -> Result<()> {
         let wrapper = self.built.with_file_name("without-lints");
-        std::fs::write(&wrapper, "#!/bin/sh\nexec \"$@\" --cap-lints allow\n")?;
+        // Dash would drop variables with a hyphen in their name, such as the paths of our programs.
+        std::fs::write(&wrapper, "#!/usr/bin/env bash\nexec \"$@\" --cap-lints allow\n")?;
         std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755))?;
         let mut command = Command::new(cargo());
         command.args(["check", "--tests", "--target-dir"]).arg(&metadata.target_directory);
