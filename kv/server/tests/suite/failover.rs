@@ -39,8 +39,7 @@ fn writes_go_on_after_the_leader_has_died() {
 fn timestamps_grow_while_schedulers_die() {
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let mut cluster = Cluster::start_scheduled(3, 1, &[]);
-    let timestamps =
-        runtime.block_on(Timestamps::start(&cluster.natives(), Duration::from_millis(20)));
+    let timestamps = runtime.block_on(Timestamps::start(&cluster.natives()));
     let schedulers = cluster.schedulers.as_mut().unwrap();
     let mut gaps = Vec::new();
     for _ in 0..rounds() {

@@ -115,9 +115,7 @@ fn run(cluster: Cluster, phases: &[(Side, Phase)]) {
         let mut transactions = None;
         if let Some(schedulers) = &run.cluster.schedulers {
             wait_copies(&schedulers.natives()).await;
-            // The short form shares the machine with other tests.
-            let period = Duration::from_millis(if minutes == 0 { 100 } else { 20 });
-            run.timestamps = Some(Timestamps::start(&run.cluster.natives(), period).await);
+            run.timestamps = Some(Timestamps::start(&run.cluster.natives()).await);
             transactions = Some(Transactions::start(&run.cluster.natives(), seed).await);
         }
         let doors = run.cluster.doors.values();

@@ -61,10 +61,8 @@ fn an_entry_wakes_few_consumers_of_each_group_and_all_readers() {
         || (1..=3).map(|it| cluster.metric(it, "tinykv_raft_entries_proposed_total")).sum::<f64>();
     let entry = |id| format!("[[\"s\", [[\"{id}-0\", [\"f\", \"v\"]]]]]");
     let before = entries();
-    // A writer waits only briefly for those that it wakes, so a slow reader could see a second entry too.
-    writer.expect("XADD s 1 f v", "1-0");
+    (1..=CONSUMERS).for_each(|id| writer.expect(&format!("XADD s {id} f v"), "-0"));
     assert_eq!(others.each_mut().map(next), [1; 3].map(entry));
-    (2..=CONSUMERS).for_each(|id| writer.expect(&format!("XADD s {id} f v"), "-0"));
     let taken = BTreeSet::from_iter(consumers.iter_mut().map(next));
     assert_eq!(taken, (1..=CONSUMERS).map(entry).collect());
     wait_until("the metrics count the entries", || entries() >= before + CONSUMERS as f64);

@@ -26,8 +26,8 @@ struct Shared {
 }
 
 impl Timestamps {
-    /// Starts two clients of the stores at these addresses. Each caller asks once in `period`.
-    pub(crate) async fn start(stores: &str, period: Duration) -> Timestamps {
+    /// Starts two clients of the stores at these addresses.
+    pub(crate) async fn start(stores: &str) -> Timestamps {
         let answered = watch::channel(Instant::now()).0;
         let (latest, all) = (AtomicU64::new(0), Mutex::default());
         let shared = Arc::new(Shared { latest, all, answered });
@@ -35,7 +35,7 @@ impl Timestamps {
         for _ in 0..2 {
             let client = Client::connect(stores, Options::default()).await.unwrap();
             for _ in 0..CALLERS {
-                callers.spawn(call(client.clone(), Arc::clone(&shared), period));
+                callers.spawn(call(client.clone(), Arc::clone(&shared)));
             }
         }
         Timestamps { shared, callers }
@@ -64,9 +64,9 @@ impl Timestamps {
 }
 
 /// Asks again and again. A timestamp must be later than all that were answered before it was asked for.
-async fn call(client: Client, shared: Arc<Shared>, period: Duration) {
+async fn call(client: Client, shared: Arc<Shared>) {
     // A steady rate, since the servers need the cores.
-    let mut pace = tokio::time::interval(period);
+    let mut pace = tokio::time::interval(std::time::Duration::from_millis(20));
     pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
         pace.tick().await;
