@@ -4,7 +4,6 @@
 //! there once.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -163,8 +162,7 @@ impl Woven {
     pub(crate) fn check(&self, metadata: &Metadata) -> Result<()> {
         let wrapper = self.built.with_file_name("without-lints");
         // Dash would drop variables with a hyphen in their name, such as the paths of our programs.
-        std::fs::write(&wrapper, "#!/usr/bin/env bash\nexec \"$@\" --cap-lints allow\n")?;
-        std::fs::set_permissions(&wrapper, PermissionsExt::from_mode(0o755))?;
+        files::write_file(&wrapper, b"#!/usr/bin/env bash\nexec \"$@\" --cap-lints allow\n")?;
         let mut command = Command::new(cargo());
         command.args(["check", "--tests", "--target-dir"]).arg(&metadata.target_directory);
         command.env("RUSTC_WORKSPACE_WRAPPER", wrapper).current_dir(&self.root);
