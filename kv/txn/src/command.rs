@@ -11,6 +11,7 @@ mod secondaries;
 mod status;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use engine::{Batch, Cf, View};
@@ -21,6 +22,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Result, into_response};
 use crate::keys::range_of;
 use crate::mvcc::MvccTxn;
+use crate::vacancies::Vacancies;
 
 /// Version of the encoding.
 const VERSION: u8 = 1;
@@ -85,6 +87,17 @@ pub fn execute(view: &dyn View, command: &Command) -> engine::Result<Executed> {
     match into_response(run(&mut txn, command))? {
         failed @ Response::Failed(_) => Ok(Executed { batch: Batch::new(), response: failed }),
         response => Ok(Executed { batch: txn.into_batch(), response }),
+    }
+}
+
+/// Does the same as [`execute`], with fewer lookups if the command has many keys.
+///
+/// # Errors
+/// As there.
+pub fn execute_on(view: Arc<dyn View>, command: &Command) -> engine::Result<Executed> {
+    match Vacancies::for_keys(&view, &command.write.target()) {
+        Some(vacancies) => execute(&vacancies, command),
+        None => execute(&*view, command),
     }
 }
 

@@ -54,10 +54,11 @@ mod read;
 mod record;
 mod reduce;
 mod scan;
+mod vacancies;
 mod versions;
 mod visibility;
 
-pub use command::{Command, Executed, execute};
+pub use command::{Command, Executed, execute, execute_on};
 pub use gaps::{Gaps, GapsMoment};
 pub use keys::version_key;
 pub use lock::{Lock, SHORT_VALUE_BYTES_MAX};

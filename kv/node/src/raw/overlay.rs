@@ -148,6 +148,14 @@ impl Overlay<'_> {
             || index.is_in_range_after(len.checked_sub(1), cf, key)
     }
 
+    /// Returns a view with the writes so far. Drop it before the batch grows, or the index is copied.
+    pub(crate) fn view(&self) -> engine::Result<Arc<dyn View>> {
+        match self.batch.is_empty() {
+            true => self.below().cloned(),
+            false => Ok(Arc::new(self.overlaid()?)),
+        }
+    }
+
     fn below(&self) -> engine::Result<&Arc<dyn View>> {
         match self.view.get() {
             Some(view) => Ok(view),

@@ -8,6 +8,7 @@ mod model;
 mod pessimistic;
 mod reduce;
 mod scan;
+mod vacancies;
 mod versions;
 
 use txn_testkit::store;
