@@ -15,6 +15,7 @@
 //!   [`Dynamo`](Node::Dynamo): a store of a leaderless cluster.
 //! - [`Request`], [`Op`]: what a client asks. [`Outcome`]: what the request resulted in.
 //! - [`ReadTask`]: a permitted read, with the view that it reads from.
+//! - [`KeptViews`]: views from which a driver serves a transaction's later reads itself.
 //! - [`SteadyClock`]: the clock that drivers pass to [`Node::set_time`].
 //! - [`mod@format`]: the layout of the raw API in an engine.
 //!
@@ -58,7 +59,7 @@ pub use raw::sweep::{Due, SWEEP_KEYS_MAX, SweepTask};
 pub use raw::typed::Called;
 pub use raw::walk::{Cursor, Walk, end_of_prefix};
 pub use raw::watch::Watch;
-pub use read_task::{ReadDone, ReadResult, ReadTask};
+pub use read_task::{KeptRead, KeptViews, ReadDone, ReadResult, ReadTask};
 pub use ready::{EngineWrite, LogWrite, Notice, Ready, Report, RoomReport, Work};
 pub use removals::{Cause, Removed};
 pub use request::{Op, Request};

@@ -6,6 +6,7 @@
 //! overwritten in between. A task is run on any thread that may wait for the disk, or tried first on one
 //! that may not.
 
+mod kept;
 mod look;
 mod reduced;
 
@@ -14,8 +15,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::{Cf, Engine, Range, View};
 use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
+use proto::peer::RegionId;
 use proto::store::response_bytes;
-use proto::txn::Target;
+use proto::txn::{Response as TxnResponse, Target};
+use raftstore::KeySpan;
 
 use crate::cluster::trial::{TrialTask, Tried};
 use crate::pins::BackupTask;
@@ -28,6 +31,8 @@ use crate::raw::span::names_all_keys;
 use crate::raw::typed;
 use crate::raw::write::GROUP_BYTES;
 
+pub(crate) use kept::{GappedView, Settled, only_snapshot, snapshot_of};
+pub use kept::{KeptRead, KeptViews};
 pub(crate) use look::LookTask;
 
 /// A permitted read.
@@ -42,6 +47,8 @@ pub struct ReadTask<R> {
 pub(crate) enum ReadTo<R> {
     /// A client.
     Client(R),
+    /// A client, if this read of a [kept view](kept) succeeds. Otherwise the node routes the chunk.
+    Tentative { reply: R, chunk: Arc<Chunk>, deadline_ticks: u32 },
     /// The node's job of this number.
     Node(u64),
 }
@@ -73,8 +80,16 @@ pub(crate) struct CommandsTask {
     /// Tick until which another store may be asked if this one cannot read its data; `None` on a store
     /// that stands alone.
     pub(crate) deadline: Option<u64>,
+    pub(crate) grant: Option<Grant>,
+}
+
+/// Permission to use the view of a task for further reads.
+#[derive(Debug)]
+pub(crate) enum Grant {
     /// For a draft's fetch, all the engine's keys for which the view is valid.
-    pub(crate) range: Option<Box<Range>>,
+    Range(Box<Range>),
+    /// For a transaction's read, all reads of its region at its timestamp.
+    Settled(Box<Settled>),
 }
 
 /// Source of a read: the engine's present state or a view.
@@ -168,6 +183,18 @@ pub(crate) enum Reported<R> {
         deadline: u64,
         regions_max: usize,
     },
+    /// A kept view has not answered a client's read.
+    Returned {
+        reply: R,
+        chunk: Arc<Chunk>,
+        deadline_ticks: u32,
+    },
+    /// Kept views have served this number of reads, of which the last had these keys.
+    Sample {
+        region: RegionId,
+        keys: KeySpan,
+        reads: usize,
+    },
     /// Data of this store cannot be read: another store has to answer.
     Unreadable {
         to: ReadTo<R>,
@@ -189,7 +216,7 @@ impl<R> ReadTask<R> {
     /// Returns the reply, if the outcome goes to a client.
     pub fn client(&self) -> Option<&R> {
         match &self.to {
-            ReadTo::Client(reply) => Some(reply),
+            ReadTo::Client(reply) | ReadTo::Tentative { reply, .. } => Some(reply),
             ReadTo::Node(_) => None,
         }
     }
@@ -197,7 +224,7 @@ impl<R> ReadTask<R> {
     /// Returns the reply, to change what it answers, if the outcome goes to a client.
     pub fn client_mut(&mut self) -> Option<&mut R> {
         match &mut self.to {
-            ReadTo::Client(reply) => Some(reply),
+            ReadTo::Client(reply) | ReadTo::Tentative { reply, .. } => Some(reply),
             ReadTo::Node(_) => None,
         }
     }
@@ -218,11 +245,11 @@ impl<R> ReadTask<R> {
 
     /// Returns its view, if it is the fetch of a [`Draft`](crate::Draft).
     pub fn region_view(&self) -> Option<RegionView> {
-        let ReadOp::Commands(CommandsTask { source: Source::View(timed), range, .. }) = &self.op
-        else {
+        let ReadOp::Commands(task) = &self.op else { return None };
+        let (Source::View(timed), Some(Grant::Range(range))) = (&task.source, &task.grant) else {
             return None;
         };
-        let range = range.as_deref()?.clone();
+        let range = Range::clone(range);
         Some(RegionView { view: Arc::clone(&timed.view), time: timed.time, range })
     }
 
@@ -277,7 +304,12 @@ impl<R> ReadTo<R> {
     /// Returns the result of a read with this outcome.
     pub(crate) fn done(self, outcome: Outcome) -> ReadDone<R> {
         match self {
-            ReadTo::Client(reply) => ReadDone::Answer(reply, outcome),
+            ReadTo::Tentative { reply, chunk, deadline_ticks } if !has_read(&outcome) => {
+                ReadDone::Report(ReadResult(Reported::Returned { reply, chunk, deadline_ticks }))
+            }
+            ReadTo::Client(reply) | ReadTo::Tentative { reply, .. } => {
+                ReadDone::Answer(reply, outcome)
+            }
             ReadTo::Node(name) => ReadDone::Report(ReadResult(Reported::Outcome(name, outcome))),
         }
     }
@@ -285,6 +317,11 @@ impl<R> ReadTo<R> {
     fn unreadable(self, read: UnreadableRead, deadline: u64, error: engine::Error) -> ReadDone<R> {
         ReadDone::Report(ReadResult(Reported::Unreadable { to: self, read, deadline, error }))
     }
+}
+
+/// Whether a transaction's read has met neither a lock nor an error.
+fn has_read(outcome: &Outcome) -> bool {
+    matches!(outcome.as_deref(), Ok([Response::Txn(it)]) if !matches!(**it, TxnResponse::Failed(_)))
 }
 
 impl Source {

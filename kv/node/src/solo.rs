@@ -31,7 +31,7 @@ use crate::raw::format::{VALUE_BYTES_MAX, VERSION, encode_range};
 use crate::raw::sweep::{expiring, sweep};
 use crate::raw::write::Writer;
 use crate::read_task::{
-    CommandsTask, ReadOp, ReadTask, ReadTo, ScanProgress, ScanTask, Source, TimedView,
+    CommandsTask, Grant, ReadOp, ReadTask, ReadTo, ScanProgress, ScanTask, Source, TimedView,
 };
 use crate::ready::{EngineWrite, Notice, Ready, Report};
 use crate::removals::{self, Cause, Listener, Removed};
@@ -358,9 +358,9 @@ pub(crate) fn read_task<R>(
                 true => Ok(Source::Engine(Arc::clone(engine))),
                 false => view().map(Source::View),
             };
-            let range = chunk.is_fetch().then(|| Box::new(encode_range(b"", None)));
+            let grant = chunk.is_fetch().then(|| Grant::Range(Box::new(encode_range(b"", None))));
             source.map(|source| {
-                ReadOp::Commands(CommandsTask { chunk, source, deadline: None, range })
+                ReadOp::Commands(CommandsTask { chunk, source, deadline: None, grant })
             })
         }
         Op::Scan(scan) => view().map(|view| {

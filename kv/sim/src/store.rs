@@ -64,11 +64,15 @@ const SCAN_TICKS_MIN: u32 = 10;
 /// Ticks between two checks of all data.
 const SCRUB_TICKS: u64 = 60;
 
+/// Ticks for which views are kept. A server keeps them for one, but no answer may depend on that.
+const VIEWS_KEPT_TICKS: u64 = 30;
+
 /// A running store.
 pub struct Store {
     node: Node<u64>,
     disk: Disk,
     queues: Queues,
+    views: node::KeptViews,
     /// Unanswered calls, by id.
     calls: BTreeMap<u64, Open>,
     deadline_ticks: u32,
@@ -128,6 +132,7 @@ impl Store {
             node,
             disk,
             queues: Queues::default(),
+            views: node::KeptViews::default(),
             calls: BTreeMap::new(),
             deadline_ticks: feature(features, "deadline_ticks", 10),
             ticks: 0,
@@ -197,7 +202,10 @@ impl Store {
             }
         };
         self.calls.insert(call, Open { ask, due, is_read: false, is_wrong, program: None });
-        self.node.request(request);
+        match self.views.read(request) {
+            Ok(read) => self.read_kept(read),
+            Err(request) => self.node.request(request),
+        }
     }
 
     /// Complains about calls that the node should have answered.
@@ -280,6 +288,9 @@ impl Process for Store {
         self.clock(clock);
         self.ticks += 1;
         self.node.tick();
+        if self.ticks.is_multiple_of(VIEWS_KEPT_TICKS) {
+            self.views.clear();
+        }
         if self.has_scheduler {
             self.tick_scheduler();
         }

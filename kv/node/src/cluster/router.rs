@@ -152,8 +152,8 @@ impl<R> Router<R> {
             Event::Done(job, outcome) => self.finish(job.origin, outcome),
             Event::Refused(job, error) => self.write_refused(job, error),
             Event::Reroute(job) => self.queue.push_back(job),
-            Event::Permitted(reader, view, index, range) => {
-                self.permitted(reader, view, index, range)
+            Event::Permitted(reader, view, index, grant) => {
+                self.permitted(reader, view, index, grant)
             }
             Event::Look(job, task) => self.hand_out(job, ReadOp::Look(task)),
             Event::Unconfirmed(region, reader) => {

@@ -55,7 +55,7 @@ use crate::raw::command::Chunk;
 use crate::raw::hold::look::Pin;
 use crate::raw::hold::{HoldAction, HoldStep};
 use crate::raw::machine::RawMachine;
-use crate::read_task::{LookTask, TimedView};
+use crate::read_task::{Grant, LookTask, TimedView};
 use crate::removals::Listener;
 
 pub(super) use self::commit_ts::{Leadership, read_ts};
@@ -73,8 +73,7 @@ pub(super) enum Event<R> {
     /// The job must be routed again.
     Reroute(Job<R>),
     /// The reader may read this view. Its index is applied in the view, and serves other stores as the read index.
-    /// A draft's fetch also gets the range of the region.
-    Permitted(Reader<R>, TimedView, ReadIndex, Option<Box<engine::Range>>),
+    Permitted(Reader<R>, TimedView, ReadIndex, Option<Grant>),
     /// The job is a look, and this task reads its keys.
     Look(Job<R>, LookTask),
     /// The reader needs a new read index.

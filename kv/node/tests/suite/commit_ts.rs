@@ -13,36 +13,39 @@ use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, UNLIMITED};
 
 const PRIMARY: Bytes = Bytes::from_static(b"k");
 
-fn read(ts: u64) -> Chunk {
+pub(crate) fn read(ts: u64) -> Chunk {
     read_key(PRIMARY, ts)
 }
 
-fn read_key(key: impl Into<Bytes>, ts: u64) -> Chunk {
+pub(crate) fn read_key(key: impl Into<Bytes>, ts: u64) -> Chunk {
     let point = ReadPoint::at(Timestamp(ts));
     Chunk::from(vec![txn::Read::Get { key: key.into(), point }.into()])
 }
 
-fn scan(start: &'static str, end: &'static str, ts: u64) -> Chunk {
+pub(crate) fn scan(start: &'static str, end: &'static str, ts: u64) -> Chunk {
     let (start, end, point) = (start.into(), Some(end.into()), ReadPoint::at(Timestamp(ts)));
     let scan = txn::Read::Scan { start, end, limit: 10, reverse: false, keys_only: false, point };
     Chunk::from(vec![scan.into()])
 }
 
 /// Sets the key to the start timestamp, in one phase.
-fn commit(start_ts: u64) -> Chunk {
+pub(crate) fn commit(start_ts: u64) -> Chunk {
+    Chunk::from(vec![txn::Write::from(prewrite(start_ts)).into()])
+}
+
+pub(crate) fn prewrite(start_ts: u64) -> Prewrite {
     let (key, op) = (PRIMARY, Op::Put(start_ts.to_string().into()));
-    let prewrite = Prewrite {
+    Prewrite {
         mutations: vec![Mutation { key, op, is_locked: false, assertion: None }],
         primary: PRIMARY,
         start_ts: Timestamp(start_ts),
         mode: CommitMode::OnePhase,
         ..Prewrite::default()
-    };
-    Chunk::from(vec![txn::Write::from(prewrite).into()])
+    }
 }
 
 /// Three stores with a region whose leader has requested the timestamp 100.
-fn known() -> (Cluster, u64) {
+pub(crate) fn known() -> (Cluster, u64) {
     let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
     cluster.until("it has a leader", |cluster| {
         STORES.iter().any(|store| cluster.raft(*store).is_leader(RegionId(1)))
@@ -71,7 +74,7 @@ fn committed(cluster: &Cluster, call: u64) -> Option<u64> {
     }
 }
 
-fn value(cluster: &Cluster, call: u64) -> Option<u64> {
+pub(crate) fn value(cluster: &Cluster, call: u64) -> Option<u64> {
     match response(cluster, call) {
         txn::Response::Value(value) => {
             value.map(|value| std::str::from_utf8(&value).unwrap().parse().unwrap())
@@ -80,7 +83,7 @@ fn value(cluster: &Cluster, call: u64) -> Option<u64> {
     }
 }
 
-fn response(cluster: &Cluster, call: u64) -> txn::Response {
+pub(crate) fn response(cluster: &Cluster, call: u64) -> txn::Response {
     match cluster.answers[&call].as_deref() {
         Ok([Response::Txn(response)]) => (**response).clone(),
         other => panic!("{other:?}"),

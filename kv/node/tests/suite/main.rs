@@ -12,6 +12,7 @@ mod forwarding;
 mod hibernation;
 mod hold_queue;
 mod hot;
+mod kept_views;
 mod large;
 mod leaderless;
 mod links;

@@ -7,13 +7,17 @@
 //! Where a sync is quick, the hand-over costs as much as the sync. So a worker waits for the disk
 //! itself if that delays no other client: all its clients wait for the same sync.
 //!
+//! In a cluster, the later reads of a transaction do not leave the worker: see [`KeptViews`].
+//!
 //! A long round, as of many pipelines, may be submitted [in parts](super::Driver::part_commands).
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use node::{
-    Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request, RequestError, Response, Time,
+    KeptRead, KeptViews, Op, Outcome, Read, ReadDone, ReadTask, RegionView, Request, RequestError,
+    Response, Time,
 };
 use parking_lot::{Mutex, MutexGuard};
 use proto::admin;
@@ -25,6 +29,9 @@ use super::{Round, Service};
 
 /// A worker with at least this number of writes per read counts as serving writers.
 const READS_OF_WRITES: u64 = 16;
+
+/// Time for which a worker keeps views.
+const VIEWS_KEPT: Duration = Duration::from_millis(100);
 
 /// Mailbox of one worker.
 pub(crate) struct Mailbox {
@@ -41,6 +48,7 @@ pub(crate) struct Mailbox {
     handed_over: AtomicUsize,
     /// Commands until the next one whose key is sampled.
     skips: AtomicU64,
+    views: Mutex<KeptViews>,
 }
 
 /// The requests that are not submitted yet.
@@ -68,6 +76,7 @@ impl Mailbox {
             reads: AtomicU64::new(0),
             handed_over: AtomicUsize::new(0),
             skips: AtomicU64::new(0),
+            views: Mutex::default(),
         }
     }
 
@@ -167,7 +176,15 @@ impl Mailbox {
             return Ok(());
         }
         let deadline_ticks = self.service.deadline_ticks;
-        self.gather(Request { op, region, may_redirect, deadline_ticks, reply }, commands);
+        let request = Request { op, region, may_redirect, deadline_ticks, reply };
+        let kept = if is_read { self.views.lock().read(request) } else { Err(request) };
+        match kept {
+            Ok(KeptRead { task, sample, .. }) => {
+                sample.into_iter().for_each(|sample| self.service.driver.report(sample));
+                self.read(task);
+            }
+            Err(request) => self.gather(request, commands),
+        }
         Ok(())
     }
 
@@ -220,8 +237,13 @@ impl Mailbox {
     /// submission, which may wait for the disk.
     pub(crate) async fn forward(self: Arc<Self>, before_round: impl Fn()) {
         let Some(mut arrivals) = self.arrivals.lock().take() else { return };
+        let (mut expiry, mut has_views) = (std::pin::pin!(tokio::time::sleep(VIEWS_KEPT)), false);
         loop {
             tokio::select! {
+                () = &mut expiry, if has_views => {
+                    self.views.lock().clear();
+                    has_views = false;
+                }
                 () = self.filled.notified() => {
                     before_round();
                     self.send(false);
@@ -235,10 +257,22 @@ impl Mailbox {
                             reply.answer(outcome);
                         }
                     }
-                    WorkerMessage::Reads(tasks) => tasks.into_iter().for_each(|task| self.read(task)),
+                    WorkerMessage::Reads(mut tasks) => {
+                        if self.keep_views(&mut tasks) && !std::mem::replace(&mut has_views, true) {
+                            expiry.set(tokio::time::sleep(VIEWS_KEPT));
+                        }
+                        tasks.into_iter().for_each(|task| self.read(task));
+                    }
                 }
             }
         }
+    }
+
+    /// Keeps the views of tasks that may serve further reads. Returns whether the worker has any.
+    fn keep_views(&self, tasks: &mut [ReadTask<Reply>]) -> bool {
+        let mut views = self.views.lock();
+        tasks.iter_mut().for_each(|task| views.keep(task));
+        !views.is_empty()
     }
 
     /// Submits the requests of a round, or of a part of it.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use node::{EngineWrite, LogWrite, Node, Outcome, RawMachine, ReadDone, ReadTask, Ready};
-use node::{Report, RoomReport, Work};
+use node::{KeptRead, Report, RoomReport, Work};
 use raftstore::{ChunkTask, LogRead};
 use rand::RngExt;
 use wal::{Durability, GroupId};
@@ -83,13 +83,7 @@ impl Store {
             self.queues.chunks.push_back(chunk);
             self.output.work.push(Lane::Snapshot);
         }
-        for read in ready.reads {
-            if let Some(open) = read.client().and_then(|call| self.calls.get_mut(call)) {
-                open.is_read = true;
-            }
-            self.queues.background.push_back(Background::Read(read));
-            self.output.work.push(Lane::Read);
-        }
+        ready.reads.into_iter().for_each(|read| self.queue_read(read));
         for work in ready.work {
             self.queues.background.push_back(Background::Work(work));
             self.output.work.push(Lane::Read);
@@ -110,6 +104,20 @@ impl Store {
         if let Some(reason) = ready.stop {
             self.stops(reason);
         }
+    }
+
+    fn queue_read(&mut self, read: ReadTask<u64>) {
+        if let Some(open) = read.client().and_then(|call| self.calls.get_mut(call)) {
+            open.is_read = true;
+        }
+        self.queues.background.push_back(Background::Read(read));
+        self.output.work.push(Lane::Read);
+    }
+
+    /// Begins a read that the node does not see.
+    pub(super) fn read_kept(&mut self, KeptRead { task, sample, .. }: KeptRead<u64>) {
+        sample.into_iter().for_each(|sample| self.node.report(Report::Read(sample)));
+        self.queue_read(task);
     }
 
     /// Stops the store. Pending calls, except running reads, must have been answered.
@@ -289,7 +297,8 @@ impl Store {
         None
     }
 
-    fn read(&mut self, task: ReadTask<u64>) {
+    fn read(&mut self, mut task: ReadTask<u64>) {
+        self.views.keep(&mut task);
         let call = task.client().copied();
         #[cfg(feature = "transactions")]
         if let Some(outcome) = self.reduce(&task) {

@@ -9,7 +9,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engine::Range;
 use mark::mark;
 use proto::outcome::RequestError;
 use proto::peer::{Region, RegionError, RegionId, StoreId};
@@ -26,8 +25,8 @@ use crate::raw::command::Chunk;
 use crate::raw::error::engine_failure;
 use crate::raw::span::span_of;
 use crate::read_task::{
-    CommandsTask, ReadOp, ReadResult, ReadTask, ReadTo, Reported, ScanProgress, ScanTask, Source,
-    TimedView, UnreadableRead,
+    CommandsTask, Grant, ReadOp, ReadResult, ReadTask, ReadTo, Reported, ScanProgress, ScanTask,
+    Source, TimedView, UnreadableRead,
 };
 
 impl<R> Router<R> {
@@ -190,14 +189,14 @@ impl<R> Router<R> {
         reader: Reader<R>,
         view: TimedView,
         index: ReadIndex,
-        range: Option<Box<Range>>,
+        grant: Option<Grant>,
     ) {
         match reader.of {
             ReaderOf::Commands(job, chunk) => {
                 let (source, deadline) = (Source::View(view), Some(job.deadline));
                 self.hand_out(
                     *job,
-                    ReadOp::Commands(CommandsTask { chunk, source, deadline, range }),
+                    ReadOp::Commands(CommandsTask { chunk, source, deadline, grant }),
                 );
             }
             ReaderOf::Part(slot) => {
@@ -254,6 +253,15 @@ impl<R> Router<R> {
                 let job = self.take_back(to, work, deadline);
                 self.queue.extend(job);
             }
+            Reported::Returned { reply, chunk, deadline_ticks } => {
+                let work = Work::Commands { chunk, encoded: None };
+                self.request(work, reply, |job| job, deadline_ticks);
+            }
+            Reported::Sample { region, keys, reads } => {
+                if shards.regions().is_leader(region) {
+                    self.heat.record(region, &keys, reads);
+                }
+            }
             Reported::Unreadable { to, read, deadline, error } => {
                 mark!("a read meets damaged data");
                 let regions = shards.regions_mut();
@@ -274,7 +282,7 @@ impl<R> Router<R> {
     /// Returns the job of a read task that has more work; `None` if it was given up.
     fn take_back(&mut self, to: ReadTo<R>, work: Work, deadline: u64) -> Option<Job<R>> {
         match to {
-            ReadTo::Client(reply) => {
+            ReadTo::Client(reply) | ReadTo::Tentative { reply, .. } => {
                 Some(self.job(work, Origin::Client(reply), Via::Direct, deadline))
             }
             ReadTo::Node(arrival) => Some(Job { work, ..self.reading.remove(&arrival)? }),

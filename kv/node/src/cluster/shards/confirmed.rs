@@ -15,10 +15,11 @@
 use std::collections::BTreeMap;
 
 use proto::peer::RegionId;
-use proto::txn::{Read as TxnRead, Timestamp};
+use proto::txn::Timestamp;
 use raft::{Index, Term};
 
-use crate::raw::command::{Chunk, Command};
+use crate::raw::command::Chunk;
+use crate::read_task::snapshot_of;
 
 /// All is forgotten at this interval in ticks, and when there are this many entries.
 const KEPT_TICKS: u64 = 20;
@@ -71,12 +72,4 @@ impl ConfirmedReads {
             self.0.clear();
         }
     }
-}
-
-/// Returns the timestamp of a read whose result depends on nothing later.
-fn snapshot_of(command: &Command) -> Option<Timestamp> {
-    let read = command.txn_read()?;
-    // Clients with signed timestamps ask for the newest state with their largest one.
-    let is_fixed = (1..i64::MAX.unsigned_abs()).contains(&read.read_ts().0);
-    (is_fixed && !matches!(read, TxnRead::ScanLocks { .. })).then(|| read.read_ts())
 }

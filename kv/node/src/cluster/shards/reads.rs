@@ -4,6 +4,7 @@
 //! expired: no other clock has a say in how long a key lives.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use engine::Range;
 use mark::mark;
@@ -21,7 +22,7 @@ use super::{Core, Event, Regions};
 use crate::cluster::job::{Job, Reader, ReaderOf};
 use crate::raw::command::Chunk;
 use crate::raw::hold::look::{Look, Seen};
-use crate::read_task::{LookTask, TimedView};
+use crate::read_task::{GappedView, Grant, LookTask, Settled, TimedView, only_snapshot};
 
 /// The readers in the shards, except those that wait for a held key.
 #[derive(Debug)]
@@ -205,19 +206,19 @@ impl<R> Reads<R> {
                 _ => core.holds.wait(key, Waiter::Read(region, reader)),
             };
         }
-        let view = match &reader.of {
-            ReaderOf::Commands(_, chunk) => core.view.for_chunk(chunk),
-            ReaderOf::Part(_) | ReaderOf::Index(_) => core.view.get().cloned(),
-        };
-        let event = match view {
-            Ok(view) => {
+        let event = match core.view.gapped() {
+            Ok(gapped) => {
+                let view = match &reader.of {
+                    ReaderOf::Commands(_, chunk) => gapped.for_chunk(chunk),
+                    ReaderOf::Part(_) | ReaderOf::Index(_) => Arc::clone(&gapped.whole),
+                };
                 let view = TimedView { view, time };
-                let range = fetched_range(&core.regions, region, &reader);
+                let grant = grant(core, region, &reader, (gapped, time));
                 match reader.of {
                     ReaderOf::Commands(job, chunk) if chunk.look().is_some() => {
                         look(&core.recent, region, (*job, &chunk), view)
                     }
-                    _ => Event::Permitted(reader, view, ReadIndex { index, time }, range),
+                    _ => Event::Permitted(reader, view, ReadIndex { index, time }, grant),
                 }
             }
             Err(error) => {
@@ -349,14 +350,29 @@ pub(super) fn listed_keys<R>(reader: &Reader<R>) -> impl Iterator<Item = Target<
     })
 }
 
-/// Returns the range of a region, if a reader fetches for a draft and the region has not split or merged since it asked.
-fn fetched_range<R>(regions: &Regions, region: RegionId, reader: &Reader<R>) -> Option<Box<Range>> {
-    if !matches!(&reader.of, ReaderOf::Commands(_, chunk) if chunk.is_fetch()) {
+/// Returns the further reads that the view of a permitted reader may serve, unless the region has split or merged since
+/// it asked.
+fn grant<R>(
+    core: &Core<R>,
+    id: RegionId,
+    reader: &Reader<R>,
+    (view, time): (GappedView, Time),
+) -> Option<Grant> {
+    let ReaderOf::Commands(job, chunk) = &reader.of else { return None };
+    let region = || core.regions.region(id).filter(|it| it.epoch.version == reader.version);
+    if chunk.is_fetch() {
+        let region = region()?;
+        let end = (!region.end.is_empty()).then(|| region.end.clone());
+        return Some(Grant::Range(Box::new(Range { start: region.start.clone(), end })));
+    }
+    // A read that needs no read index is not the first of its transaction, so more are likely to follow.
+    let is_repeated = reader.read_ts == Timestamp::default() && job.named.is_none();
+    let ts = only_snapshot(chunk).filter(|_| is_repeated)?;
+    if core.commit_ts.may_commit_before(id, ts) {
         return None;
     }
-    let region = regions.region(region).filter(|it| it.epoch.version == reader.version)?;
-    let end = (!region.end.is_empty()).then(|| region.end.clone());
-    Some(Box::new(Range { start: region.start.clone(), end }))
+    let (region, applied) = (region()?.clone(), core.regions.readable_index(id));
+    Some(Grant::Settled(Box::new(Settled { ts, region, applied, view, time })))
 }
 
 /// Whether a reader must see a prewrite in flight. One whose keys are not known must see all.

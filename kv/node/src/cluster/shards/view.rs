@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::{Cf, Engine, View};
-use proto::txn::{Read as TxnRead, Timestamp};
+use proto::txn::Timestamp;
 use txn::{Gaps, GapsMoment};
 
 use crate::raw::command::Chunk;
 use crate::raw::hold::steps::{held_key, indexed_holds};
 use crate::raw::hold::{HoldId, Key, hold_of};
 use crate::raw::read::Source;
+use crate::read_task::GappedView;
 
 /// Maximum number of held keys that a round lists.
 const LISTED_MAX: usize = 256;
@@ -61,16 +62,10 @@ impl RoundView {
         (self.gaps, self.taken) = (Some((gaps, moment)), None);
     }
 
-    /// Returns the view for a chunk. If the chunk is a transaction's scan, the view skips deleted keys.
-    pub(super) fn for_chunk(&mut self, chunk: &Chunk) -> engine::Result<Arc<dyn View>> {
-        let view = Arc::clone(self.get()?);
-        let ([command], Some((gaps, moment))) = (&chunk.commands[..], &self.gaps) else {
-            return Ok(view);
-        };
-        Ok(match command.txn_read() {
-            Some(TxnRead::Scan { point, .. }) => gaps.skip(view, *moment, point.ts),
-            _ => view,
-        })
+    /// Returns the view with its gaps.
+    pub(super) fn gapped(&mut self) -> engine::Result<GappedView> {
+        let whole = Arc::clone(self.get()?);
+        Ok(GappedView { whole, gaps: self.gaps.clone() })
     }
 
     /// Returns the view.
