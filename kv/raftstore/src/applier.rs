@@ -45,6 +45,8 @@ pub struct Applier<M: StateMachine> {
     queue: VecDeque<Task<M>>,
     group: Group<M::Response>,
     sharding: Option<Sharding>,
+    /// Durability of the batches that need no sync.
+    lazy: Durability,
 }
 
 /// State of a region in the engine.
@@ -113,7 +115,22 @@ impl<M: StateMachine> Applier<M> {
         };
         let (regions, queue) = (BTreeMap::new(), VecDeque::new());
         let damaged = BTreeSet::new();
-        Applier { engine, machine, regions, damaged, queue, group, sharding: None }
+        Applier {
+            engine,
+            machine,
+            regions,
+            damaged,
+            queue,
+            group,
+            sharding: None,
+            lazy: Durability::Never,
+        }
+    }
+
+    /// Lets the engine sync what is applied in the background. A split or a [`Task::Flush`], during which nothing is
+    /// applied, then finds little left to sync.
+    pub fn sync_in_background(&mut self) {
+        self.lazy = Durability::Interval;
     }
 
     /// Returns the engine.
@@ -186,7 +203,9 @@ impl<M: StateMachine> Applier<M> {
     fn write(&mut self) -> Result<()> {
         let group = &mut self.group;
         if !group.batch.is_empty() {
-            self.engine.write(group.batch.clone(), group.durability)?;
+            let is_synced = group.durability == Durability::Always;
+            let durability = if is_synced { Durability::Always } else { self.lazy };
+            self.engine.write(group.batch.clone(), durability)?;
         }
         group.durability = Durability::Never;
         group.batch = Batch::new();
@@ -217,7 +236,7 @@ impl<M: StateMachine> Applier<M> {
                 let mut batch = Batch::new();
                 let key = format::staged_key(*region, *snapshot, *number);
                 batch.put(Cf::Raft, key, data.clone());
-                self.engine.write(batch, Durability::Never)?;
+                self.engine.write(batch, self.lazy)?;
                 Ok(None)
             }
             Task::Unstage { region, snapshot } => {

@@ -49,7 +49,10 @@ impl<M: StateMachine> Applier<M> {
 
     /// Moves the first `count` tasks to the appliers of their shards.
     fn fork(&mut self, shards: usize, count: usize) -> Option<Vec<Applier<M>>> {
-        let fork = |_| Some(Applier::new(Arc::clone(&self.engine), self.machine.fork()?));
+        let fork = |_| {
+            let fork = Applier::new(Arc::clone(&self.engine), self.machine.fork()?);
+            Some(Applier { lazy: self.lazy, ..fork })
+        };
         let mut forks: Vec<Applier<M>> = (0..shards).map(fork).collect::<Option<_>>()?;
         for task in self.queue.drain(..count) {
             let Task::Apply { region, .. } = task else { unreachable!("the tasks have commands") };

@@ -273,6 +273,8 @@ fn entries_of_a_region_that_is_gone_mean_nothing() {
 struct Full {
     memory: Memory,
     is_full: std::sync::atomic::AtomicBool,
+    /// The durability of each write so far.
+    written: std::sync::Mutex<Vec<Durability>>,
 }
 
 impl Engine for Full {
@@ -281,6 +283,7 @@ impl Engine for Full {
             let source = std::io::ErrorKind::StorageFull.into();
             return Err(engine::Error::DiskFull { file: "f".into(), source });
         }
+        self.written.lock().expect("no writer panics").push(durability);
         self.memory.write(batch, durability)
     }
 
@@ -343,6 +346,27 @@ fn of_region(id: u64, mut task: Task<Keys>) -> Task<Keys> {
         _ => unreachable!("the tests move no others"),
     }
     task
+}
+
+#[test]
+fn commands_are_synced_in_the_background_on_request_and_a_change_of_members_at_once() {
+    let engine = Arc::new(Full::default());
+    let mut applier = applier(&(Arc::clone(&engine) as Arc<dyn Engine>));
+    applier.set_sharding(Sharding::new(4, Arc::new(Backwards), 2));
+    applier.run((1..=8).map(|id| of_region(id, create())).collect()).expect("there is room");
+    let durabilities = |applier: &mut Applier<Keys>, tasks| {
+        engine.written.lock().expect("no writer panics").clear();
+        applier.run(tasks).expect("there is room");
+        let mut written = engine.written.lock().expect("no writer panics").clone();
+        written.dedup();
+        written
+    };
+    let round = |index| (1..=8).map(|id| of_region(id, apply(index, 4, 10, "a"))).collect();
+    assert_eq!(durabilities(&mut applier, round(1)), [Durability::Never]);
+    applier.sync_in_background();
+    assert_eq!(durabilities(&mut applier, round(2)), [Durability::Interval]);
+    assert_eq!(durabilities(&mut applier, vec![apply(3, 4, 10, "b")]), [Durability::Interval]);
+    assert_eq!(durabilities(&mut applier, vec![add_learner(4, 1, 2)]), [Durability::Always]);
 }
 
 #[test]

@@ -121,6 +121,9 @@ pub(crate) fn open(
     let gaps = Arc::new(Gaps::new(engine));
     let engine = Arc::clone(&gaps) as Arc<dyn Engine>;
     let mut applier = Applier::open(Arc::clone(&engine), RawMachine::default())?;
+    if config.sync != crate::config::Sync::Never {
+        applier.sync_in_background();
+    }
     let write = |batch| wal.write(batch, Durability::Synced).map(drop);
     let options = options_of(config).for_disk(batch_bytes_max, disk_bytes);
     let mut store = Store::open(options, wal.reader(), &report, engine.as_ref(), write)?;
