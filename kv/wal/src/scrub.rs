@@ -42,7 +42,7 @@ impl Scrub {
 const READ_BYTES_MIN: u64 = 1024;
 
 /// Entries that are looked up at once, so that the index is not locked for long.
-const LOOKUP: usize = 1024;
+const LOOKUP: u64 = 1024;
 
 impl<E> WalReader<E> {
     /// Checks entries from `position` on (the default is the start) until about `bytes_max` bytes
@@ -57,6 +57,7 @@ impl<E> WalReader<E> {
     }
 
     fn scrub_some(&self, from: ScrubPosition, bytes_max: u64, scrub: &mut Scrub) {
+        let affordable = (bytes_max - scrub.cost()).div_ceil(READ_BYTES_MIN);
         let places = {
             let state = self.store.state.read();
             let entries =
@@ -66,7 +67,7 @@ impl<E> WalReader<E> {
                     places.map(move |(index, term, slot)| (id, index, term, slot))
                 });
             entries
-                .take(LOOKUP)
+                .take(LOOKUP.min(affordable) as usize)
                 .map(|place| (place, state.segments[&place.3.seq].file.clone()))
                 .collect::<Vec<_>>()
         };

@@ -20,39 +20,46 @@ use crate::events::Events;
 use crate::metrics::DataMetrics;
 use crate::pool::ThreadPool;
 
-/// Bytes of one check.
-const PIECE_BYTES: u64 = 1 << 20;
+/// Bytes that are checked in an interval.
+const INTERVAL_BYTES: u64 = 1 << 20;
+
+/// Maximum number of checks in an interval. In a single one, the reads of small values would take a core for longer than
+/// clients should wait.
+const INTERVAL_CHECKS: u32 = 8;
 
 /// Runs checks periodically, one at a time.
 #[derive(Debug)]
 pub(super) struct Scrubber {
-    /// Interval between checks; zero switches them off.
+    /// The interval; zero switches the checks off.
     every: Duration,
-    due: Instant,
+    /// When the last check began.
+    last: Instant,
     is_busy: Arc<AtomicBool>,
 }
 
 impl Scrubber {
-    /// Creates a scrubber with an interval between checks; zero switches it off.
+    /// Creates a scrubber with an interval; zero switches it off.
     pub(super) fn new(every: Duration) -> Scrubber {
-        Scrubber { every, due: Instant::now() + every, is_busy: Arc::default() }
+        Scrubber { every, last: Instant::now(), is_busy: Arc::default() }
     }
 
-    /// Starts the next check if it is due and the last one is finished.
-    pub(super) fn step<C: FnOnce() + Send + 'static>(
+    /// Starts the next check if it is due and the last one is finished. The check gets the number of bytes to read.
+    pub(super) fn step<C: FnOnce(u64) + Send + 'static>(
         &mut self,
         now: Instant,
         pool: &dyn ThreadPool,
         check: impl FnOnce() -> C,
     ) {
-        let is_due = !self.every.is_zero() && now >= self.due;
+        let passed = now.saturating_duration_since(self.last).min(self.every);
+        let is_due = !passed.is_zero() && passed >= self.every / INTERVAL_CHECKS;
         if !is_due || self.is_busy.swap(true, Ordering::AcqRel) {
             return;
         }
-        self.due = now + self.every;
+        self.last = now;
+        let bytes = (INTERVAL_BYTES as f64 * passed.div_duration_f64(self.every)) as u64;
         let (check, is_busy) = (check(), Arc::clone(&self.is_busy));
         let job = move || {
-            check();
+            check(bytes);
             is_busy.store(false, Ordering::Release);
         };
         if pool.spawn(Box::new(job)).is_err() {
@@ -71,11 +78,12 @@ impl LogScrub {
     pub(super) fn check(
         &self,
         log: &WalReader<LogEntry>,
+        bytes: u64,
         metrics: &ClusterMetrics,
         events: &Events,
     ) {
         let mut next = self.0.lock();
-        let found = log.scrub(*next, PIECE_BYTES);
+        let found = log.scrub(*next, bytes);
         // Start over after the last group.
         *next = found.next.unwrap_or_default();
         drop(next);
@@ -106,10 +114,11 @@ impl DataScrub {
     pub(super) fn check(
         &self,
         engine: &dyn Engine,
+        bytes: u64,
         metrics: &DataMetrics,
     ) -> (Vec<Unreadable>, bool) {
         let mut next = self.0.lock();
-        let found = match engine::scrub(engine, &next, PIECE_BYTES) {
+        let found = match engine::scrub(engine, &next, bytes) {
             Ok(found) => found,
             Err(error) => {
                 log::warn!("the data cannot be checked"; "error" => error.to_string());
@@ -175,7 +184,7 @@ mod tests {
         let place = Arc::new(LogScrub::default());
         let check = || {
             let (place, log, metrics) = (Arc::clone(&place), wal.reader(), Arc::clone(&metrics));
-            move || place.check(&log, &metrics, &Events::default())
+            move |bytes| place.check(&log, bytes, &metrics, &Events::default())
         };
         let mut scrubber = Scrubber::new(Duration::from_secs(60));
         scrubber.step(start, &Here, check);
@@ -188,5 +197,17 @@ mod tests {
         let mut never = Scrubber::new(Duration::ZERO);
         never.step(later, &Here, check);
         assert_eq!(metrics.scrub_rounds.get(), 1);
+    }
+
+    #[test]
+    fn the_bytes_of_an_interval_are_spread_over_it() {
+        let mut scrubber = Scrubber::new(Duration::from_secs(16));
+        let (start, pieces) = (scrubber.last, Arc::new(Mutex::new(Vec::new())));
+        for second in (1..=16).chain([1000]) {
+            let pieces = Arc::clone(&pieces);
+            let check = move |bytes: u64| pieces.lock().push(bytes >> 10);
+            scrubber.step(start + Duration::from_secs(second), &Here, || check);
+        }
+        assert_eq!(*pieces.lock(), [128, 128, 128, 128, 128, 128, 128, 128, 1024]);
     }
 }

@@ -250,8 +250,8 @@ impl SoloDrive {
         self.scrubber.lock().step(now, &*self.pool, || {
             let (place, engine) = (Arc::clone(&self.data_scrub), Arc::clone(&self.engine));
             let metrics = Arc::clone(&self.metrics);
-            move || {
-                let (unreadable, _) = place.check(&*engine, &metrics.data);
+            move |bytes| {
+                let (unreadable, _) = place.check(&*engine, bytes, &metrics.data);
                 for Unreadable { cf, key, error } in unreadable {
                     metrics.events.record(EventKind::Damage, None, error.to_string());
                     log::error!("a value is damaged, and this store has no other copy: set the key \

@@ -244,11 +244,12 @@ impl RaftThread {
                 (Arc::clone(&parts.log_scrub), Arc::clone(&parts.data_scrub));
             let (engine, inbox) = (Arc::clone(&parts.engine), Arc::clone(&parts.inbox));
             let server_metrics = Arc::clone(&parts.server_metrics);
-            move || {
+            move |bytes| {
                 if let Some(log) = log {
-                    log_scrub.check(&log, &metrics, &server_metrics.events);
+                    log_scrub.check(&log, bytes, &metrics, &server_metrics.events);
                 }
-                let (unreadable, is_sound) = data_scrub.check(&*engine, &server_metrics.data);
+                let (unreadable, is_sound) =
+                    data_scrub.check(&*engine, bytes, &server_metrics.data);
                 if !unreadable.is_empty() {
                     inbox.push(Event::Report(Report::Unreadable(unreadable)));
                 }
