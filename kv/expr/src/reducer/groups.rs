@@ -42,7 +42,13 @@ impl<'a> Groups<'a> {
     ) -> Result<(), Undecided> {
         self.key.clear();
         for key in self.keys {
-            append(&mut self.key, &inputs.eval(key)?);
+            match inputs.eval(key)? {
+                // The server needs the sort key anyway. Only aggregates depend on which rows are combined first.
+                Value::Text(text, _) if self.folds.is_empty() => {
+                    put(&mut self.key, 2, text.as_bytes())
+                }
+                value => append(&mut self.key, &value),
+            }
         }
         for ((fold, expr), argument) in self.folds.iter().zip(&mut self.arguments) {
             // A constant stays from the first row on.
@@ -78,6 +84,9 @@ impl<'a> Groups<'a> {
 
     pub(super) fn finish(self) -> impl Iterator<Item = Numbered> {
         self.groups.into_iter().map(|((number, (key, row)), accumulators)| {
+            if accumulators.is_empty() {
+                return (number, (key, row));
+            }
             let partials = accumulators.into_iter().map(Accumulator::into_partial).collect();
             (number, (key, encode_group(row, partials)))
         })
@@ -96,16 +105,17 @@ fn takes(fold: Fold, value: &Value) -> bool {
 
 /// Appends bytes that are equal only for values that are.
 fn append(key: &mut Vec<u8>, value: &Value) {
-    let mut put = |tag: u8, bytes: &[u8]| {
-        key.push(tag);
-        key.extend((bytes.len() as u32).to_le_bytes());
-        key.extend_from_slice(bytes);
-    };
     match value {
-        Value::Null => put(0, &[]),
-        Value::Int(int) => put(1, &int.to_le_bytes()),
-        Value::Text(text, collation) => put(2, &collation.sort_key(text)),
-        Value::Json(document) => put(3, document.stored().as_bytes()),
+        Value::Null => put(key, 0, &[]),
+        Value::Int(int) => put(key, 1, &int.to_le_bytes()),
+        Value::Text(text, collation) => put(key, 2, &collation.sort_key(text)),
+        Value::Json(document) => put(key, 3, document.stored().as_bytes()),
         other => rmp_serde::encode::write(key, other).expect("memory takes all bytes"),
     }
+}
+
+fn put(key: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
+    key.push(tag);
+    key.extend((bytes.len() as u32).to_le_bytes());
+    key.extend_from_slice(bytes);
 }
