@@ -241,14 +241,25 @@ impl Table {
     /// Returns the key of a row's entry in an index.
     pub(crate) fn index_key(&self, index: &Index, row: &[Value], row_key: &[u8]) -> Bytes {
         let mut entry = key::index_prefix(self.id, index.id);
+        self.append_entry(&mut entry, index, row, row_key);
+        entry.into()
+    }
+
+    /// Appends the key of a row's entry to the prefix of an index. It reads only the columns of that index.
+    pub(crate) fn append_entry(
+        &self,
+        entry: &mut Vec<u8>,
+        index: &Index,
+        row: &[Value],
+        row_key: &[u8],
+    ) {
         for at in index.columns.iter().copied() {
             let cut = index.is_cut.then(|| index.style(&self.columns[at]).cut(&row[at]));
-            self.append_cell(&mut entry, at, cut.as_ref().unwrap_or(&row[at]));
+            self.append_cell(entry, at, cut.as_ref().unwrap_or(&row[at]));
         }
         if !index.constrains(row) {
             entry.extend_from_slice(&row_key[key::ROW_PREFIX_BYTES..]);
         }
-        entry.into()
     }
 
     fn append_cell(&self, key: &mut Vec<u8>, column: usize, cell: &Value) {

@@ -18,19 +18,24 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use expr::program::Program;
 
 use super::batch::{Pairs, Part, in_parts};
 use super::edit::Editor;
 use crate::catalog::{Index, Table};
 use crate::codec::key;
 use crate::codec::range::{KeyRange, successor};
+use crate::datum::Value;
 use crate::error::Result;
-use crate::store::Txn;
 use crate::store::rows::{Row, checked};
+use crate::store::{Cursor, Txn};
 use run::Run;
 
 /// Bytes of rows after which a batch that looks them up ends.
 const BATCH_ROW_BYTES: usize = 1 << 20;
+
+/// Bytes after which a scan takes a new timestamp, so that the safe point does not pass it.
+const SNAPSHOT_BYTES: usize = 16 << 20;
 
 /// Adds the missing entries of the indexes that are not public yet.
 pub(super) fn backfill(editor: &Editor<'_>, table: &Arc<Table>) -> Result<()> {
@@ -54,7 +59,7 @@ impl Backfill<'_> {
     /// Adds the entries of one run from the front of a range of rows. Returns the range that is left.
     fn fill_run(&self, range: KeyRange) -> Result<Option<KeyRange>> {
         let mut run = Run::new(key::index_prefix(self.table.id, self.index.id));
-        let rest = self.scan(range, |entry, handle, row_bytes| {
+        let rest = self.scan(range, None, |entry, handle, row_bytes| {
             run.push(entry, handle, row_bytes);
             if run.is_full() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
@@ -70,23 +75,41 @@ impl Backfill<'_> {
         Ok(rest)
     }
 
-    /// Passes the entry, the handle and the size of each row in a range to `visit`. Each page is read at a new timestamp.
-    /// After a break it finishes the page, and returns the range that is left.
+    /// Passes the entry, the handle and the size of each row in a range to `visit`. After a break it finishes the page, and
+    /// returns the range that is left. Given `columns`, the stores return only those.
     fn scan(
         &self,
         range: KeyRange,
+        columns: Option<Vec<u32>>,
         mut visit: impl FnMut(&[u8], &[u8], usize) -> ControlFlow<()>,
     ) -> Result<Option<KeyRange>> {
+        let (Backfill { editor, table, index }, mut program) = (self, Program::default());
+        (program.has_keys, program.outputs) = (true, columns);
+        let prefix = key::index_prefix(table.id, index.id);
+        let (mut entry, mut values) = (prefix.clone(), vec![Value::Null; table.columns.len()]);
         let (mut rest, mut is_done) = (Some(range), false);
         while let Some(range) = rest.take_if(|_| !is_done) {
-            let mut txn = Txn::begin(self.editor.store, self.editor.options.clone())?;
-            let pairs;
-            (pairs, rest) = txn.read(|txn| Part::Range(range).read(txn))?;
-            for pair in pairs {
-                let (row_bytes, row) = (pair.1.len(), Row::decode(self.table, pair)?);
-                is_done |= visit(&row.index_key(self.table, self.index), &row.handle(), row_bytes)
-                    .is_break();
-            }
+            let (mut cursor, mut bytes) = (Cursor::new(range, false, None), 0);
+            cursor.push_down(program.encode());
+            Txn::begin(editor.store, editor.options.clone())?.read(|txn| {
+                while !is_done
+                    && bytes < SNAPSHOT_BYTES
+                    && let Some(pairs) = cursor.next_page(txn)?
+                {
+                    for (row_key, stored) in pairs {
+                        table
+                            .decode_into(&stored, &mut values, |at| index.columns.contains(&at))?;
+                        entry.truncate(prefix.len());
+                        table.append_entry(&mut entry, index, &values, &row_key);
+                        let handle = &row_key[key::ROW_PREFIX_BYTES..];
+                        is_done |= visit(&entry, handle, stored.len()).is_break();
+                        bytes += row_key.len() + stored.len();
+                    }
+                    txn.options.interrupt.check()?;
+                }
+                Ok(())
+            })?;
+            rest = cursor.has_more().then(|| cursor.rest());
         }
         Ok(rest)
     }
@@ -97,7 +120,10 @@ impl Backfill<'_> {
         let row_key = |at| key::row_key(self.table.id, run.handle(at));
         let range = KeyRange { start: row_key(0), end: successor(row_key(last)) };
         let (mut changed, mut unseen) = (Vec::new(), (0..run.len()).peekable());
-        self.scan(range, |entry, handle, _| {
+        let mut columns =
+            Vec::from_iter(self.index.columns.iter().map(|at| self.table.columns[*at].id));
+        columns.sort_unstable();
+        self.scan(range, Some(columns), |entry, handle, _| {
             // An entry ends with its handle, so that of a deleted row differs too.
             let passed = std::iter::from_fn(|| unseen.next_if(|at| run.handle(*at) <= handle));
             changed.extend(passed.filter(|at| !run.has_entry(*at, entry)));

@@ -63,7 +63,7 @@ pub(super) fn in_parts(
 
 impl Part {
     /// Reads the first batch. Returns its pairs, and the range that is left, if any.
-    pub(super) fn read(&self, txn: &mut Txn) -> Result<(Pairs, Option<KeyRange>)> {
+    fn read(&self, txn: &mut Txn) -> Result<(Pairs, Option<KeyRange>)> {
         match self {
             Part::Range(range) => {
                 let mut cursor = Cursor::new(range.clone(), false, Some(BATCH_KEYS));

@@ -223,6 +223,17 @@ fn a_backfill_finds_duplicates_in_different_batches() {
 }
 
 #[test]
+fn a_backfill_goes_on_where_its_first_snapshot_has_ended() {
+    // The rows of one snapshot have 16 MiB.
+    let (_, mut session) = filled(20);
+    let change = "ALTER TABLE t ADD pad LONGBLOB; UPDATE t SET pad = REPEAT('x', 1100000)";
+    execute(&mut session, change).unwrap();
+    execute(&mut session, "CREATE INDEX k ON t (k)").unwrap();
+    assert_eq!(run(&mut session, "SELECT COUNT(*) FROM t FORCE INDEX (k) WHERE k >= 0"), "20");
+    assert_consistent(&mut session, "");
+}
+
+#[test]
 fn a_server_may_die_at_any_step_of_a_change() {
     for change in ["CREATE UNIQUE INDEX k ON t (k)", "ALTER TABLE t MODIFY k TEXT, ADD KEY (k)"] {
         for steps in 0.. {

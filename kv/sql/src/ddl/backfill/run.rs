@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::ddl::batch::Pairs;
 
 /// Memory of a full run in bytes.
-const RUN_BYTES: usize = 32 << 20;
+const RUN_BYTES: usize = 64 << 20;
 
 /// Bytes of entries and handles after which a batch ends. Other writers of its region wait while the batches in flight are applied.
 /// A much larger commit would also take several requests, and so two phases.
@@ -18,6 +18,9 @@ pub(super) struct Run {
     bytes: Vec<u8>,
     places: Vec<Place>,
 }
+
+/// The first bytes of an entry, padded with zeros, as numbers that sort alike.
+type Head = [u32; 3];
 
 /// The offsets of a handle, of the entry after it and of their end, and the size of the row.
 struct Place {
@@ -37,8 +40,9 @@ impl Run {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        // Sorting adds a position for each row.
-        self.bytes.len() + self.places.len() * (size_of::<Place>() + size_of::<u32>()) >= RUN_BYTES
+        // Sorting adds a head and a position for each row.
+        let row_bytes = size_of::<Place>() + size_of::<(Head, u32)>();
+        self.bytes.len() + self.places.len() * row_bytes >= RUN_BYTES
     }
 
     pub(super) fn push(&mut self, entry: &[u8], handle: &[u8], row_bytes: usize) {
@@ -69,9 +73,11 @@ impl Run {
 
     /// Returns all positions in the order of their entries.
     pub(super) fn by_entry(&self) -> Vec<u32> {
-        let mut order = Vec::from_iter(0..self.len());
-        order.sort_unstable_by_key(|at| (self.suffix(*at), *at));
-        order
+        let mut order = Vec::from_iter((0..self.len()).map(|at| (head(self.suffix(at)), at)));
+        // Most comparisons end with the heads, and so miss no cache.
+        let whole = |at: u32| (self.suffix(at), at);
+        order.sort_unstable_by(|a, b| a.0.cmp(&b.0).then_with(|| whole(a.1).cmp(&whole(b.1))));
+        order.into_iter().map(|(_, at)| at).collect()
     }
 
     /// Divides the entries and handles at some positions into batches. One also ends once its rows have `row_bytes_max`.
@@ -95,6 +101,12 @@ impl Run {
             (!batch.is_empty()).then_some(batch)
         })
     }
+}
+
+fn head(bytes: &[u8]) -> Head {
+    let mut head = [0; size_of::<Head>()];
+    head.iter_mut().zip(bytes).for_each(|(to, byte)| *to = *byte);
+    std::array::from_fn(|at| u32::from_be_bytes(head.as_chunks().0[at]))
 }
 
 fn narrow(number: usize) -> u32 {
