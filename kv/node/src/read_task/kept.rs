@@ -104,6 +104,7 @@ impl KeptViews {
     /// # Errors
     /// The request itself, if it must go to the node. That includes each one that names its region, since its client
     /// relies on region errors.
+    #[expect(clippy::result_large_err, reason = "the request comes back, for the node")]
     pub fn read<R>(&mut self, request: Request<R>) -> Result<KeptRead<R>, Request<R>> {
         let chunk = match &request.op {
             Op::Commands(chunk) if request.region.is_none() && !self.is_empty() => chunk,
