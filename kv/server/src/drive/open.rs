@@ -120,10 +120,7 @@ pub(crate) fn open(
     }
     let gaps = Arc::new(Gaps::new(engine));
     let engine = Arc::clone(&gaps) as Arc<dyn Engine>;
-    let mut applier = Applier::open(Arc::clone(&engine), RawMachine::default())?;
-    if config.sync != crate::config::Sync::Never {
-        applier.sync_in_background();
-    }
+    let mut applier = open_applier(config, &engine)?;
     let write = |batch| wal.write(batch, Durability::Synced).map(drop);
     let options = options_of(config).for_disk(batch_bytes_max, disk_bytes);
     let mut store = Store::open(options, wal.reader(), &report, engine.as_ref(), write)?;
@@ -160,6 +157,17 @@ pub(crate) fn open(
     node.bound_timestamps();
     node.skip_gaps(gaps);
     Ok(Opened { node, raft: Some((wal, applier)), engine, disks, layout })
+}
+
+fn open_applier(
+    config: &Config,
+    engine: &Arc<dyn Engine>,
+) -> raftstore::Result<Applier<RawMachine>> {
+    let mut applier = Applier::open(Arc::clone(engine), RawMachine::default())?;
+    if config.sync != crate::config::Sync::Never {
+        applier.sync_in_background();
+    }
+    Ok(applier)
 }
 
 /// Returns the number of ticks in a period, at least 1 unless it is zero.
