@@ -32,7 +32,8 @@ impl AtomicChunk {
             return self.decide(topology.directory(), now);
         }
         let is_alone = self.values.is_empty() || !topology.stores().have_announced();
-        Next::Steps(self.takes(if is_alone { 1 } else { self.width.max(1) }, topology))
+        let regions = if is_alone { 1 } else { self.width.max(1) };
+        Next::Steps(self.takes(regions, self.keys.len(), topology))
     }
 
     /// Handles the outcomes of the steps that take these parts of the keys, and then of those that yield keys.
@@ -53,7 +54,7 @@ impl AtomicChunk {
                 Ok(Some(Response::Held { time, values })) if values.len() == part.len() => {
                     match part.start == self.values.len() {
                         true => self.values.extend(values.into_iter().map(|value| (time, value))),
-                        false => yields.push(HoldAction::Yield { keys: self.keys[part].to_vec() }),
+                        false => yields.push(part),
                     }
                 }
                 // The region was divided meanwhile, and has done nothing.
@@ -83,12 +84,17 @@ impl AtomicChunk {
         }
         // The width doubles when the waiting take succeeds, so the next round asks about half as many regions.
         self.width = self.width.min(parts.len()) / 4;
-        Next::Steps([self.takes(1, topology), yields].concat())
+        // The directory may have joined parts since. A yield that arrived after a take of its key would end that hold.
+        let end = yields.first().map_or(self.keys.len(), |part| part.start);
+        let mut steps = self.takes(1, end, topology);
+        let keys = |part: Range<usize>| self.keys[part].to_vec();
+        steps.extend(yields.into_iter().map(|part| HoldAction::Yield { keys: keys(part) }));
+        Next::Steps(steps)
     }
 
-    /// Returns the steps that take the next keys in a number of regions. Only a single step may wait.
-    fn takes(&mut self, regions: usize, topology: &Topology) -> Vec<HoldAction> {
-        let parts = by_region(&self.keys, self.values.len(), topology.directory());
+    /// Returns the steps that take the next keys before position `end`, in a number of regions. Only a single step may wait.
+    fn takes(&mut self, regions: usize, end: usize, topology: &Topology) -> Vec<HoldAction> {
+        let parts = by_region(&self.keys[..end], self.values.len(), topology.directory());
         let parts: Vec<Range<usize>> = parts.take(regions).collect();
         let mut guarded: Vec<_> = guards(&self.chunk).collect();
         guarded.sort_by_key(|(key, _)| rank(key));
