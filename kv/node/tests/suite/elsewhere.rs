@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use engine::Cf;
-use proto::outcome::Outcome;
+use proto::outcome::{Failure, Outcome, Time};
 use proto::peer::{Epoch, LeaderHint, Peer, Region, RegionError, RegionId, StoreId};
-use proto::store::StoreMessage;
+use proto::store::{Operation, StoreMessage};
 use tinykv_node::format::encode_key;
 use tinykv_node::{
     Chunk, ClusterOptions, Command, Expiry, Node, Op, Read, Report, Request, RequestError,
@@ -39,6 +39,7 @@ impl Store {
             let ready = self.node.ready();
             self.messages.extend(ready.messages.into_iter().map(|(to, it)| (to.0, it)));
             self.answers.extend(ready.answers);
+            self.node.link_messages();
         }
     }
 
@@ -286,4 +287,45 @@ fn the_lookup_of_a_client_refreshes_a_region_that_is_elsewhere() {
     store.drain();
     assert_eq!(store.answers.len(), 1, "the client does not wait for other stores");
     assert_eq!(located_at(&mut store), [1], "only the leader is asked");
+}
+
+/// A region on store 1 with the keys from `start` to before `end`.
+fn between(id: u64, (start, end): (&str, &str), version: u64) -> (Region, Option<Peer>) {
+    let (start, end) = (encode_key(start.as_bytes()), encode_key(end.as_bytes()));
+    let (epoch, leader) = (Epoch { version, ..Epoch::FIRST }, Peer::voter(id, 1));
+    (Region { id: RegionId(id), start, end, epoch, peers: vec![leader] }, Some(leader))
+}
+
+/// Takes the forwarded steps of an atomic chunk, each with its id and those of these keys that it names.
+fn steps(store: &mut Store, keys: &[&'static str]) -> Vec<(u64, Vec<&'static str>)> {
+    let step = |(_, message)| {
+        let StoreMessage::Forward { id, operations, .. } = message else { return None };
+        let [Operation::Commands(bytes)] = &operations[..] else { panic!("{operations:?}") };
+        let is_named = |key: &&str| bytes.windows(key.len()).any(|it| it == key.as_bytes());
+        Some((id, keys.iter().copied().filter(is_named).collect()))
+    };
+    store.messages.drain(..).filter_map(step).collect()
+}
+
+/// The yield could arrive after the take, and end the hold that the chunk's write depends on.
+#[test]
+fn a_chunk_does_not_take_a_key_while_it_yields_it() {
+    let mut store = Store::open(0);
+    [1, 2].into_iter().for_each(|other| store.node.announced(StoreId(other), true));
+    let regions = [(1, ("a", "b")), (2, ("b", "c")), (3, ("c", "d"))];
+    let regions = regions.map(|(id, range)| between(id, range, 1)).to_vec();
+    store.hears(1, StoreMessage::Located { regions });
+    let pairs = ["a-first", "b-busy", "c-free"].map(|key| (key.into(), Bytes::new())).to_vec();
+    store.asks("write", Write::PutMany { cf: Cf::Default, pairs, expiry: Expiry::Never });
+    let held = || Response::Held { time: Time(0), values: vec![None] };
+    let (_, first, _) = store.forwarded();
+    store.hears(1, done(first, held()));
+    let later = ["b-busy", "c-free"];
+    let [(busy, _), (free, _)] = steps(&mut store, &later)[..] else { panic!("two takes") };
+    store.hears(1, done(busy, Response::Failed(Failure::Conflict)));
+    // The two regions are merged.
+    store.hears(1, StoreMessage::Located { regions: vec![between(2, ("b", "d"), 3)] });
+    store.hears(1, done(free, held()));
+    let named: Vec<_> = steps(&mut store, &later).into_iter().map(|(_, keys)| keys).collect();
+    assert_eq!(named, [["b-busy"], ["c-free"]], "a take that waits, and a yield");
 }

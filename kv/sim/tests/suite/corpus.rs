@@ -48,12 +48,6 @@ fn the_corpus_leaves_every_mark() {
     assert!(missing.is_empty(), "no seed leaves {missing:?}: make sim-corpus SEEDS=20000");
 }
 
-/// A store learns the region of some keys of an atomic chunk between two of its rounds, and a take overtakes a yield.
-#[test]
-fn a_chunk_does_not_take_a_key_while_it_yields_it() {
-    assert_eq!(run::<Store>(&Scenario::draw::<Store>(21_355), false).failure, None);
-}
-
 /// In the first, all snapshots for a repair are garbled. In the second, a SQL server dies with an idle transaction.
 #[test]
 fn seeds_of_rare_stalls_end() {
