@@ -9,6 +9,7 @@
 //! | `raft` | the rules for all members: terms, roles | figure 2, 5.1 |
 //! | `state`, `role`, `leader` | what every member, each role, a leader has | figure 2 |
 //! | `election` | votes, pre-vote | 5.2, 5.4.1, thesis 9.6 |
+//! | `appointment` | the first leader of a new group, without an election | |
 //! | `replication` | entries, acknowledgements, commit | 5.3, 5.4.2 |
 //! | `progress`, `inflights` | what a leader knows of a follower; flow control | 5.3 |
 //! | `raft_log` | the log: memory, storage, what is durable and what is applied | 5.3 |
@@ -88,6 +89,7 @@
 
 pub(crate) use mark::mark;
 
+mod appointment;
 pub mod confchange;
 mod config;
 mod election;

@@ -186,6 +186,17 @@ impl<S: Storage> Node<S> {
         self.input().campaign_by_request()
     }
 
+    /// Makes this node the leader of a new group's first term, without an election. Returns `false`, and changes
+    /// nothing, unless it is a voter whose log is empty after a snapshot of its present term, and that has neither
+    /// voted nor heard a leader.
+    ///
+    /// All members must begin with that snapshot and term. The caller guarantees that **at most one call succeeds in
+    /// the whole group**, restarts included: two leaders of one term would commit different entries.
+    #[must_use = "a node that is refused has to campaign"]
+    pub fn appoint(&mut self) -> bool {
+        self.input().appoint()
+    }
+
     /// Proposes a command.
     ///
     /// # Errors

@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test wants to fail at the place of the surprise")]
 
+mod appointment;
 mod hostile_peer;
 mod paper;
 mod safety;
