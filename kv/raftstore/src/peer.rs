@@ -59,6 +59,8 @@ pub(crate) struct Peer<L> {
     pub(crate) reads: Reads,
     /// A membership change that was proposed here.
     pub(crate) change: Option<(EntryId, Tag)>,
+    /// Whether it has proposed the last applied change of its region, since the store started.
+    pub(crate) owns_last_change: bool,
     /// Its part in a merge, as of the applied entry.
     pub(crate) merge: MergeState,
     /// The last entry of a merge that was proposed here.
@@ -152,6 +154,7 @@ impl<L> Peer<L> {
             proposals: Proposals::default(),
             reads: Reads::default(),
             change: None,
+            owns_last_change: false,
             merge: MergeState::None,
             merge_step: None,
             offered_version: 0,

@@ -113,6 +113,7 @@ pub const PRODUCT: &[&str] = &[
     "the engine is told of a first region",
     "the keys of a snapshot have got another region meanwhile",
     "the last entry is repaired",
+    "the proposer of a split leads a new region without an election",
     "the source of a merge cannot be brought to its end",
     "the source of a merge gets its last entries from the target",
     "two regions are merged",

@@ -107,7 +107,8 @@ impl<M: StateMachine> Store<M> {
         }
         let Some(peer) = self.peers.get_mut(&region) else { return };
         peer.hand_over_if_demoted(0);
-        let has_handed_over = !peer.node.is_leader() && peer.change.is_some_and(|it| it.0 == id);
+        peer.owns_last_change = peer.change.is_some_and(|it| it.0 == id);
+        let has_handed_over = !peer.node.is_leader() && peer.owns_last_change;
         if let Some((proposed, tag)) = peer.change.take_if(|(it, _)| it.index <= id.index) {
             let result = match (proposed == id, refused) {
                 (true, None) => Ok(now.clone()),

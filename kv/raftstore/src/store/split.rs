@@ -14,6 +14,10 @@
 //!
 //! A peer that was created in this way has voted without the data. When the split is applied after all,
 //! its successor keeps term and vote.
+//!
+//! A store with links skips the election: if it has proposed the split, it leads the first term of the new regions
+//! ([`raft::Node::appoint`]), and sends heartbeats in place of the requests for votes. That term has no other leader.
+//! Only one store has proposed the entry, it applies the entry once, and it forgets its proposals in a restart.
 
 use bytes::Bytes;
 use mark::mark;
@@ -139,13 +143,19 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Creates the peer of a region that has split off `from`, whose clock it inherits. A failure stops the store.
+    /// Creates the peer of a region that has split off `from`, whose clock it inherits. It leads at once if this store
+    /// has proposed the split, and has links. A failure stops the store.
     fn begin_part(&mut self, from: RegionId, region: Region, me: Peer, hard_state: HardState) {
-        let (id, clock) = (region.id, self.peers.get(&from).map(|parent| parent.clock));
+        let (id, parent) = (region.id, self.peers.get(&from));
+        let clock = parent.map(|parent| parent.clock);
+        let is_appointed = self.links.is_on() && parent.is_some_and(|it| it.owns_last_change);
         if let Err(error) = self.begin(region, me, hard_state) {
             self.out.alarms.push(Alarm { region: id, message: error.to_string(), must_stop: true });
         } else if let Some((peer, clock)) = self.peers.get_mut(&id).zip(clock) {
             peer.clock = clock;
+            if is_appointed && peer.node.appoint() {
+                mark!("the proposer of a split leads a new region without an election");
+            }
         }
     }
 
