@@ -3,7 +3,7 @@
 use mark::mark;
 use proto::link::Follower;
 use proto::peer::{PeerBody, PeerMessage};
-use raft::{Body, Entries, Entry, HardState, Index, Message};
+use raft::{Body, Entries, Entry, HardState, Index, Message, RoleKind};
 
 use super::{Portion, Referral, Shard};
 use crate::entry::LogEntry;
@@ -47,6 +47,10 @@ impl<M: StateMachine> Shard<'_, M> {
         let mut ready = std::mem::take(&mut self.state.scratch);
         peer.node.ready_into(&mut ready);
         self.note_role(peer, &ready);
+        // A candidate's log is final, and it may propose in the very round in which it wins.
+        if peer.node.role() == RoleKind::Candidate {
+            self.fail_replaced(peer);
+        }
         self.handle_ready(peer, &mut ready);
         match ready.storage_error {
             Some(error) => self.alarm(region, format!("committed entries cannot be read: {error}")),
@@ -156,9 +160,7 @@ impl<M: StateMachine> Shard<'_, M> {
         if is_changed {
             self.refer(Referral::Role(peer.region.id));
             peer.hibernation.idle_ticks = 0;
-            let mut failed = Vec::new();
-            peer.proposals.retain(|index| peer.node.entry_term(index), &mut failed);
-            self.fail(failed);
+            self.fail_replaced(peer);
         }
         match leads {
             true => self.release_held(peer),
@@ -168,6 +170,13 @@ impl<M: StateMachine> Shard<'_, M> {
                 peer.comparison = None;
             }
         }
+    }
+
+    /// Fails the proposals whose entries another leader has replaced. New ones would get their indexes, and their answers.
+    fn fail_replaced(&mut self, peer: &mut Peer<M::Local>) {
+        let mut failed = Vec::new();
+        peer.proposals.retain(|index| peer.node.entry_term(index), &mut failed);
+        self.fail(failed);
     }
 
     /// Adds a region's hard state and entries to `self.log.batch`, in the wal group
