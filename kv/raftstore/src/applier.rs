@@ -245,6 +245,7 @@ impl<M: StateMachine> Applier<M> {
                 self.engine.write(batch, Durability::Never)?;
                 Ok(None)
             }
+            Task::Install { meta } if !self.may_install(&meta.state.region)? => Ok(None),
             Task::Install { meta } => {
                 self.install(meta)?;
                 self.machine.skipped(meta.time);

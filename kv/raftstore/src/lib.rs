@@ -82,6 +82,7 @@ mod status;
 mod storage;
 mod store;
 mod task;
+mod task_gate;
 
 pub use applier::Applier;
 pub use change::PeerChange;

@@ -9,7 +9,8 @@
 //! - A peer has applied its own removal and is no tombstone yet: it becomes one.
 //! - A region was bootstrapped and is missing in the engine: it is created there.
 //! - A region was merged into another one and has a log: it becomes a tombstone.
-//! - A region was split, and the new ones are missing in the log: they begin there.
+//! - A region was split, and the new ones are missing in the log: they begin there, or are removed if they
+//!   have no peer on this store.
 //! - The engine has data of a removed peer, and the log belongs to a peer added since: the data is
 //!   removed.
 
@@ -108,11 +109,9 @@ impl<M: StateMachine> Store<M> {
     ) -> Result<()> {
         let local = LocalState::alive(me, region.clone());
         let group = format::group(region.id);
-        self.log.batch.clean(group);
-        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
+        self.begin_log(region.id, &local);
         self.log.batch.put(group, format::TRUNCATED_KEY, format::encode_id(FIRST));
         self.log.batch.put(group, format::HARD_STATE_KEY, format::encode_hard_state(hard_state));
-        self.out.must_sync = true;
         let RegionState { membership, .. } = RegionState::new(region);
         let start = Start { truncated: FIRST, hard_state, membership, ..Start::default() };
         let peer = peer(self, local, start, FIRST)?;
@@ -211,8 +210,7 @@ impl<M: StateMachine> Store<M> {
         if local.tombstone {
             if merged_into.is_some() || load(engine, id)?.is_some() {
                 mark!("a removed region's data goes at the start");
-                self.destroying.insert(id);
-                self.out.tasks.push(Task::Destroy { region: id });
+                self.discard(id);
             }
             self.tombstones.insert(id, local.clone());
             return Ok(true);
@@ -250,10 +248,14 @@ impl<M: StateMachine> Store<M> {
             let split = load(engine, region)?.filter(|(applied, state)| {
                 applied.id == FIRST
                     && state.region.epoch.version > proto::peer::Epoch::FIRST.version
+                    && !self.overlaps(&state.region)
             });
-            let me = split.as_ref().and_then(|(_, it)| it.region.peer_on(self.config.store));
-            let (Some((applied, state)), Some(me)) = (split, me) else {
+            let Some((applied, state)) = split else {
                 return Err(Error::inconsistent(region, "the engine has it and the log has not"));
+            };
+            let Some(me) = state.region.peer_on(self.config.store) else {
+                self.discard(region);
+                continue;
             };
             mark!("a region begins at the start, since a crash followed the split");
             self.begin(

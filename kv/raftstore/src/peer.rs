@@ -67,8 +67,6 @@ pub(crate) struct Peer<L> {
     pub(crate) merge_step: Option<Box<MergeStep>>,
     /// Version of the region in the last snapshot that was refused for its keys.
     pub(crate) offered_version: u64,
-    /// Number of the write that creates it in the log; 0 if it has been there since the start.
-    pub(crate) begun: u64,
     /// Senders of messages that are no members of the known region.
     pub(crate) strangers: BTreeMap<NodeId, peer::Peer>,
     /// Random number of its question whether it is still a member; 0 if it has not asked.
@@ -158,7 +156,6 @@ impl<L> Peer<L> {
             merge: MergeState::None,
             merge_step: None,
             offered_version: 0,
-            begun: 0,
             strangers: BTreeMap::new(),
             question: 0,
             demoted_ticks: 0,

@@ -44,6 +44,7 @@ use crate::shard::{NextWrite, Portion, ShardState};
 use crate::sharding::Sharding;
 use crate::status::{Metrics, RegionStatus};
 use crate::task::Task;
+use crate::task_gate::TaskGate;
 use split::Early;
 
 /// A command to be replicated in a region.
@@ -153,6 +154,8 @@ pub struct Store<M: StateMachine> {
     number: u64,
     /// Entries of followers that the applier gets later.
     backlog: Backlog<M>,
+    /// Tasks that wait for the logs of new peers.
+    task_gate: TaskGate<M>,
     /// Whether the driver reads old entries for lagging followers, and the reads that it has not taken.
     pub(crate) defers_log_reads: bool,
     log_reads: Vec<LogRead>,
@@ -203,6 +206,7 @@ impl<M: StateMachine> Store<M> {
             writes: VecDeque::new(),
             number: 0,
             backlog: Backlog::default(),
+            task_gate: TaskGate::default(),
             defers_log_reads: false,
             log_reads: Vec::new(),
             shards: vec![ShardState::new(0)],

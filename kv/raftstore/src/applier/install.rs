@@ -24,6 +24,25 @@ use crate::machine::{StateMachine, range_of};
 use crate::snapshot::{Pair, take_pair};
 
 impl<M: StateMachine> Applier<M> {
+    /// Whether a snapshot of a region is to be installed. It is not if another region has taken its keys in a merge, which
+    /// the store did not know yet.
+    ///
+    /// # Errors
+    /// If another region has some of its keys. The store never accepts such a snapshot; going on would erase them.
+    pub(super) fn may_install(&self, region: &Region) -> Result<bool> {
+        if self.engine.get(Cf::Raft, &format::region_key(region.id, b'm'))?.is_some() {
+            return Ok(false);
+        }
+        let mut others = self.regions.values().map(|it| &it.state.region);
+        match others.find(|it| it.id != region.id && it.overlaps(region)) {
+            Some(other) => {
+                let reason = format!("its snapshot has keys of region {}", other.id);
+                Err(Error::inconsistent(region.id, &reason))
+            }
+            None => Ok(true),
+        }
+    }
+
     /// Installs a snapshot whose chunks are staged in the engine.
     ///
     /// First `flush` the engine, so that the chunks are durable. Then write the mark with

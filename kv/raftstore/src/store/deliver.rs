@@ -5,10 +5,11 @@ use proto::peer::{self, Epoch, PeerBody, PeerMessage, Region, RegionId, Snapshot
 use raft::{Body, EntryId, Message, NodeId};
 
 use super::Store;
-use crate::format::{self, LocalState};
+use crate::format::LocalState;
 use crate::machine::StateMachine;
 use crate::open;
 use crate::peer::Peer;
+use crate::repair::Repair;
 use crate::shard::{Input, is_routine};
 use crate::snapshot::{ChunkVerdict, Incoming};
 use crate::storage::Start;
@@ -147,30 +148,26 @@ impl<M: StateMachine> Store<M> {
         // The sender counts it as a member, so a later epoch without it is one after its removal.
         let unknown = Region { id: region, epoch: message.epoch, ..Region::default() };
         let local = LocalState::alive(message.to, unknown);
-        let mut peer =
-            open::peer(self, local.clone(), Start::default(), EntryId::default()).ok()?;
-        peer.begun = self.number + 1;
-        let group = format::group(region);
-        self.log.batch.clean(group);
-        self.log.batch.put(group, format::LOCAL_KEY, format::pack(&local));
-        self.out.must_sync = true;
+        let peer = open::peer(self, local.clone(), Start::default(), EntryId::default()).ok()?;
+        self.begin_log(region, &local);
         self.tombstones.remove(&region);
         self.peers.insert(region, Box::new(peer));
         self.active.insert(region);
         self.peers.get(&region)
     }
 
-    /// Whether a region's snapshot is complete before it can be installed. Its peer must be durable in the log: a
-    /// region in the engine has a log, also after a power failure. And it must have applied what may split the region.
+    /// Whether a region's snapshot is complete before it can be installed. Its peer must first apply what may split the
+    /// region. And the applier must first get the removals that wait for the log: one may erase more than its tombstone
+    /// names, such as a snapshot that was being installed.
     fn is_early(&self, region: RegionId) -> Option<bool> {
         let peer = self.peers.get(&region)?;
-        let may_split = peer.handed > peer.applied.index && peer.repair.is_none();
+        let is_skipped = peer.repair.as_deref().is_some_and(Repair::is_blocking);
+        let may_split = peer.handed > peer.applied.index && !is_skipped;
         if may_split && peer.incoming.as_ref()?.meta.state.region.epoch != peer.region.epoch {
             mark!("a snapshot waits for entries that may split its region");
             return Some(true);
         }
-        let is_in_flight = self.writes.front().is_some_and(|write| write.number <= peer.begun);
-        Some(self.number < peer.begun || is_in_flight)
+        Some(!self.after_write.is_empty() || self.writes.iter().any(|it| !it.tasks.is_empty()))
     }
 
     /// Handles a message for another peer than the one on this store.

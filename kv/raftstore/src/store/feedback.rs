@@ -73,13 +73,7 @@ impl<M: StateMachine> Store<M> {
     fn changes_applied(&mut self, mut applied: Applied<M::Response>) {
         let (region, changes) = (applied.region, std::mem::take(&mut applied.changes));
         let Some((mut shard, peer)) = self.peer_in_shard(region) else {
-            // It has taken keys before it was removed, or merged into another region itself.
-            for Changed { kind, region: now, .. } in changes {
-                if let ChangeKind::Merged(source) = kind {
-                    self.bury_merged(source, &now);
-                }
-            }
-            return;
+            return changes.into_iter().for_each(|it| self.gone_changed(it, applied.time));
         };
         if !shard.answer_commands(peer, &mut applied) {
             return;
@@ -89,8 +83,29 @@ impl<M: StateMachine> Store<M> {
         }
         let Some((mut shard, peer)) = self.peer_in_shard(region) else { return };
         shard.advance(peer, &applied);
+        if peer.node.is_leader() {
+            // A merge may have brought a later time, which must run on from there.
+            peer.clock.lead(shard.shared.now);
+        }
         if peer.was_removed() {
             self.destroy(region);
+        }
+    }
+
+    /// Handles a change of a region whose peer is gone, since it was removed or is being merged into another region. The
+    /// regions that it has taken keys from, or given keys to, are still this store's.
+    fn gone_changed(&mut self, Changed { kind, region, .. }: Changed, time: u64) {
+        match kind {
+            ChangeKind::Merged(source) => self.bury_merged(source, &region),
+            ChangeKind::Split(new) => {
+                let ids: Vec<RegionId> = new.iter().map(|it| it.id).collect();
+                self.begin_parts(region.id, new);
+                for id in ids {
+                    mark!("a region splits after its peer is gone");
+                    self.peers.get_mut(&id).into_iter().for_each(|it| it.clock.executed(time));
+                }
+            }
+            ChangeKind::Members(_) | ChangeKind::Merging => {}
         }
     }
 

@@ -84,6 +84,14 @@ impl<M: StateMachine> Store<M> {
         self.after_write.push(Task::Destroy { region });
     }
 
+    /// Has the applier remove the data of a region that has no log here, unless that is due anyway. A second removal
+    /// could come after the region's next peer.
+    pub(crate) fn discard(&mut self, region: RegionId) {
+        if self.destroying.insert(region) {
+            self.out.tasks.push(Task::Destroy { region });
+        }
+    }
+
     /// Asks every known store whether this store's peer is still a member of a region.
     pub(super) fn ask_whether_member(&mut self, region: RegionId) {
         let Some(peer) = self.peers.get_mut(&region) else { return };

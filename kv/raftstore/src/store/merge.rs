@@ -46,6 +46,8 @@ impl<M: StateMachine> Store<M> {
                 MergeState::Source { into, prepare } if *into == target => {
                     MergeEntry::Commit { source: id, prepare: Entry::clone(prepare) }
                 }
+                // Its other neighbour takes it.
+                MergeState::Source { .. } => MergeEntry::Cancel { source: id },
                 MergeState::None | MergeState::Target(_) if source.epoch == peer.region.epoch => {
                     return self.prepare_merge(id, target);
                 }
@@ -61,6 +63,10 @@ impl<M: StateMachine> Store<M> {
                         .peer_on(self.config.store)
                         .is_some_and(|it| it.id <= tombstone.peer.id) =>
             {
+                MergeEntry::Cancel { source: id }
+            }
+            // Its other neighbour has taken it.
+            (None, Some(tombstone)) if ![id, target].contains(&tombstone.region.id) => {
                 MergeEntry::Cancel { source: id }
             }
             (None, _) => return self.hand_over_merge(target),

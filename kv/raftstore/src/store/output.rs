@@ -4,6 +4,7 @@ use proto::peer::{RegionError, RegionId};
 use raft::Message;
 
 use super::{Store, Write};
+use crate::format::{self, LocalState};
 use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::ready::Ready;
@@ -16,6 +17,7 @@ impl<M: StateMachine> Store<M> {
     pub fn has_ready(&self) -> bool {
         self.has_shard_work()
             || self.backlog.has_due()
+            || self.task_gate.has_due(self.durable())
             || !self.log_reads.is_empty()
             || !self.out.is_empty()
             || !self.log.batch.is_empty()
@@ -23,6 +25,20 @@ impl<M: StateMachine> Store<M> {
             || self.rounds.is_due()
             || self.is_pacing_over()
             || self.links.has_messages(self.tick)
+    }
+
+    /// Returns the number up to which all log writes have ended.
+    fn durable(&self) -> u64 {
+        self.writes.front().map_or(self.number, |write| write.number - 1)
+    }
+
+    /// Empties the log of a region in the next write, for a new peer.
+    pub(crate) fn begin_log(&mut self, region: RegionId, local: &LocalState) {
+        let group = format::group(region);
+        self.log.batch.clean(group);
+        self.log.batch.put(group, format::LOCAL_KEY, format::pack(local));
+        self.out.must_sync = true;
+        self.task_gate.log_begins(self.number + 1);
     }
 
     /// Whether the log write has ended for which proposals wait.
@@ -88,6 +104,8 @@ impl<M: StateMachine> Store<M> {
             let follows = |region| peers.get(&region).is_some_and(|peer| !peer.node.is_leader());
             self.backlog.pass(&mut self.out.tasks, follows);
         }
+        let durable = self.durable();
+        self.task_gate.pass(&mut self.out.tasks, durable);
         std::mem::take(&mut self.out)
     }
 

@@ -30,7 +30,6 @@ use crate::machine::StateMachine;
 use crate::proposals::Tag;
 use crate::ready::{Alarm, Answer};
 use crate::split::Split;
-use crate::task::Task;
 
 /// Ticks for which a message to a region that may split off here is kept.
 const EARLY_TICKS: u64 = 5;
@@ -96,11 +95,12 @@ impl<M: StateMachine> Store<M> {
         Ok(())
     }
 
-    /// Creates this store's peers (`Region::peer_on`) of the regions that have split off `from`.
+    /// Creates this store's peers (`Region::peer_on`) of the regions that have split off `from`,
+    /// even if the peer of `from` is gone by now.
     ///
-    /// If a tombstone has the peer's id or a later one, or the store has a later peer of that
-    /// region, the peer was removed before the split got here. Do not create it: add the region to
-    /// `destroying`, and queue a `Task::Destroy`.
+    /// If the region has no peer on this store, a tombstone has the peer's id or a later one, or the
+    /// store has a later peer of that region, the peer was removed before the split got here. Do not
+    /// create it: `discard` the region's data.
     ///
     /// Otherwise call `begin_part` with the term and commit index of `FIRST`. If a message has
     /// already created the peer and it is in a later term, keep its term and vote, or it could vote
@@ -110,18 +110,19 @@ impl<M: StateMachine> Store<M> {
     /// `self.early` holds for it, if any.
     pub(super) fn begin_parts(&mut self, from: RegionId, new: Vec<Region>) {
         // stage 3b
-        let Some(peer) = self.peers.get(&from) else { return };
-        let leads = peer.node.is_leader();
+        let leads = self.is_leader(from);
         for region in new {
             mark!("a split is in the engine and not in the log");
             let id = region.id;
-            let Some(me) = region.peer_on(self.config.store) else { continue };
+            let Some(me) = region.peer_on(self.config.store) else {
+                self.discard(id);
+                continue;
+            };
             let is_removed = self.tombstones.get(&id).is_some_and(|it| it.peer.id >= me.id);
             let present = self.peers.get(&id).map(|it| (it.me.id, it.node.hard_state()));
             if is_removed || present.is_some_and(|(other, _)| other > me.id) {
                 mark!("a peer was removed before the split that creates it");
-                self.destroying.insert(id);
-                self.out.tasks.push(Task::Destroy { region: id });
+                self.discard(id);
                 continue;
             }
             let first = HardState { term: FIRST.term, vote: None, commit: FIRST.index };

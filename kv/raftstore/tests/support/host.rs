@@ -8,7 +8,7 @@ use engine::{Direction, Engine, Range, bitcask};
 use peerproto::peer::{PeerBody, PeerMessage, Region, RegionError, RegionId};
 use raft::Body;
 use raftstore::{Applier, Config, LogEntry, RegionStatus, StateMachine, Store, Task, format};
-use wal::{Durability, MemFs, Wal};
+use wal::{Durability, LogBatch, MemFs, Wal};
 
 use crate::machine::Pairs;
 
@@ -45,6 +45,10 @@ pub struct Host {
     /// Whether tasks stay in `tasks` instead of being run.
     pub is_applier_paused: bool,
     pub tasks: Vec<Task<Pairs>>,
+    /// Whether writes of the log stay in `writes` instead of being made.
+    pub is_log_paused: bool,
+    /// Each with its number, and whether it must be synced.
+    writes: Vec<(u64, Vec<LogBatch<LogEntry>>, bool)>,
     pub answers: Vec<Result<(), RegionError>>,
     pub changes: Vec<Result<Region, RegionError>>,
     /// The last index of each region's synced log.
@@ -72,6 +76,8 @@ impl Host {
             store,
             is_applier_paused,
             tasks,
+            is_log_paused: false,
+            writes: Vec::new(),
             answers,
             changes,
             durable,
@@ -108,6 +114,7 @@ impl Host {
                 let done = self.applier.run(std::mem::take(&mut self.tasks)).unwrap();
                 self.store.applied(done);
             }
+            self.write_log();
             if !self.store.has_ready() {
                 self.store.assert_invariants();
                 return sent;
@@ -119,17 +126,27 @@ impl Host {
             self.answers.extend(ready.answers.into_iter().map(|it| it.result));
             self.changes.extend(ready.changes.into_iter().map(|it| it.result));
             self.tasks.extend(ready.tasks);
-            for batch in ready.logs {
-                self.wal.write(batch, Durability::Deferred).unwrap();
-            }
-            if ready.must_sync {
-                self.wal.sync().unwrap();
-                self.note_durable();
-            }
-            self.store.persisted(ready.number);
+            self.writes.push((ready.number, ready.logs, ready.must_sync));
+            self.write_log();
             ready.chunks.into_iter().for_each(|chunk| self.store.chunk_read(chunk.run()));
         }
         panic!("the store never runs out of work: a region stays `dirty`");
+    }
+
+    fn write_log(&mut self) {
+        if self.is_log_paused {
+            return;
+        }
+        for (number, batches, must_sync) in std::mem::take(&mut self.writes) {
+            for batch in batches {
+                self.wal.write(batch, Durability::Deferred).unwrap();
+            }
+            if must_sync {
+                self.wal.sync().unwrap();
+                self.note_durable();
+            }
+            self.store.persisted(number);
+        }
     }
 
     fn note_durable(&mut self) {

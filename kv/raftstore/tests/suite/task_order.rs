@@ -1,0 +1,99 @@
+//! A snapshot and a removal both erase a range of keys. Neither may come after another region has got those keys.
+
+use peerproto::peer::{Peer, PeerBody, Region};
+use raftstore_testkit::{Net, REGION, region};
+use tinykv_raftstore::{Task, format};
+
+use crate::script::{RIGHT, change, linked, only_appends_of_first, pass, resume, split};
+
+/// The repair's snapshot is from after a merge, and has the keys of the part too.
+#[test]
+fn a_repair_waits_for_a_split_that_the_applier_has() {
+    let mut net = linked();
+    net.propose(1, "z+.");
+    net.host(3).is_applier_paused = true;
+    net.hold(|it| it.region == RIGHT && it.to.store.0 == 3);
+    split(&mut net);
+    net.host(3).store.found_damaged(REGION, "a bad block".to_owned());
+    net.host(1).store.merge(0, REGION, RIGHT, 100);
+    net.tick(1, 4);
+    assert_eq!(net.host(1).store.region(RIGHT), None, "store 1 has merged it");
+    net.tick(3, 1);
+    net.hold(|_| false);
+    resume(&mut net, 3);
+    pass(&mut net, 150);
+    assert_eq!(net.host(3).data(), ["z=."]);
+    assert_eq!(net.host(3).status(REGION).region.end, "");
+}
+
+#[test]
+fn a_snapshot_of_the_source_is_not_installed_after_the_merge() {
+    let mut net = linked();
+    net.propose(1, "z+.");
+    split(&mut net);
+    net.host(1).store.merge(0, REGION, RIGHT, 100);
+    net.settle();
+    net.tick(1, 1);
+    // All have applied `Prepare`.
+    net.hold(|it| matches!(it.body, PeerBody::Chunk(_)));
+    net.host(3).store.found_damaged(RIGHT, "a bad block".to_owned());
+    net.tick(3, 1);
+    let chunks = std::mem::take(&mut net.held);
+    assert!(!chunks.is_empty());
+    net.hold(|_| false);
+    net.host(3).is_applier_paused = true;
+    net.tick(1, 1);
+    assert_eq!(net.host(1).store.region(RIGHT), None, "store 1 has merged it");
+    chunks.into_iter().for_each(|chunk| net.deliver(chunk));
+    resume(&mut net, 3);
+    pass(&mut net, 30);
+    assert_eq!(net.host(3).data(), ["z=."]);
+}
+
+/// The peer's tombstone does not name the range that it was installing.
+#[test]
+fn a_snapshot_waits_for_the_removal_of_a_peer_that_was_installing() {
+    let mut net = Net::empty(|_| {});
+    net.found(&Region { end: "m".into(), ..region(3) }, 3);
+    let peers = vec![Peer::voter(11, 1), Peer::voter(21, 2)];
+    net.found(&Region { id: RIGHT, start: "m".into(), peers, ..region(2) }, 2);
+    net.propose(1, "z+.");
+    net.host(3).is_applier_paused = true;
+    change(&mut net, 31, false);
+    net.tick(1, 5);
+    assert!(net.host(3).tasks.iter().any(|it| matches!(it, Task::Install { .. })));
+    net.hold(only_appends_of_first);
+    net.host(1).store.merge(0, REGION, RIGHT, 100);
+    net.tick(1, 4);
+    net.hold(|_| false);
+    net.host(3).is_log_paused = true;
+    net.tick(1, 3);
+    assert_eq!(net.host(3).store.region(RIGHT), None, "store 3 has given the source up");
+    resume(&mut net, 3);
+    net.tick(3, 1);
+    net.host(3).is_log_paused = false;
+    pass(&mut net, 30);
+    assert_eq!(net.host(3).data(), ["z=."]);
+}
+
+/// The split that creates the peer is applied while its removal waits for the log.
+#[test]
+fn the_removal_of_an_empty_peer_does_not_erase_its_successor() {
+    let mut net = linked();
+    net.propose(1, "z+.");
+    net.host(3).is_applier_paused = true;
+    split(&mut net);
+    pass(&mut net, 6);
+    assert!(net.host(3).store.region(RIGHT).is_some(), "a message has made the peer");
+    net.host(3).is_log_paused = true;
+    change(&mut net, 31, true);
+    pass(&mut net, 110);
+    assert_eq!(net.host(3).store.region(RIGHT), None, "it has learned of its removal");
+    resume(&mut net, 3);
+    change(&mut net, 33, false);
+    net.host(1).store.free_log(&[(format::group(RIGHT), 1)]);
+    pass(&mut net, 10);
+    net.host(3).is_log_paused = false;
+    pass(&mut net, 60);
+    assert_eq!(net.host(3).data(), ["z=."]);
+}
