@@ -53,6 +53,16 @@ pub enum DiskOp {
     Create,
 }
 
+/// The threads of a store that stall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Thread {
+    /// The writer of the log.
+    Log,
+    /// The applier.
+    Applier,
+}
+
 /// Something that goes wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -75,6 +85,13 @@ pub enum Fault {
     Pause {
         /// The affected store.
         target: Target,
+    },
+    /// One thread of a program begins no work, and the others run ahead of it.
+    Stall {
+        /// The affected store.
+        target: Target,
+        /// Which one.
+        thread: Thread,
     },
     /// Stores are split into two groups; clients reach both.
     Split {
@@ -199,6 +216,24 @@ pub fn draw(rng: &mut SmallRng, stores: u64, duration: Micros, has_members: bool
             faults.push(Planned { at, lasts, fault });
         }
         at += rng.random_range(pause / 4..2 * pause);
+    }
+    faults
+}
+
+/// Draws stalls of the log and of the applier, which end within `duration`. Power fails during some of those of the log.
+#[must_use]
+pub fn stalls(rng: &mut SmallRng, stores: u64, duration: Micros) -> Vec<Planned> {
+    let (mut faults, mut at) = (Vec::new(), rng.random_range(0..SECOND));
+    while at < duration {
+        let target = Target::Store(rng.random_range(1..=stores));
+        let thread = if rng.random_bool(0.5) { Thread::Log } else { Thread::Applier };
+        let lasts = rng.random_range(50 * MILLI..2 * SECOND).min(duration - at);
+        faults.push(Planned { at, lasts, fault: Fault::Stall { target, thread } });
+        if thread == Thread::Log && rng.random_bool(0.5) {
+            let (at, lasts) = (at + lasts - 1, rng.random_range(MILLI..SECOND));
+            faults.push(Planned { at, lasts, fault: Fault::Crash { target } });
+        }
+        at += rng.random_range(SECOND / 5..2 * SECOND);
     }
     faults
 }

@@ -64,7 +64,7 @@ const SCAN_TICKS_MIN: u32 = 10;
 /// Ticks between two checks of all data.
 const SCRUB_TICKS: u64 = 60;
 
-/// Ticks for which views are kept. A server keeps them for one, but no answer may depend on that.
+/// Ticks for which views are kept. A server keeps them for 100 ms at most, but no answer may depend on that.
 const VIEWS_KEPT_TICKS: u64 = 30;
 
 /// A running store.
@@ -293,6 +293,9 @@ impl Process for Store {
         }
         if self.has_scheduler {
             self.tick_scheduler();
+        }
+        if let (Some(shuffle), Node::Raft(raft)) = (&mut self.shuffle, &mut self.node) {
+            shuffle.feign_damage(self.ticks, raft.store_mut());
         }
         if self.ticks.is_multiple_of(SCRUB_TICKS) {
             self.scrub();

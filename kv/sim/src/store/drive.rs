@@ -8,7 +8,7 @@ use raftstore::{ChunkTask, LogRead};
 use rand::RngExt;
 use wal::{Durability, GroupId};
 
-use super::{Message, Store, convert};
+use super::{Message, Store, convert, suspect};
 use crate::process::Lane;
 
 /// One of this many pieces of work is followed by preparing the log or a merge of the engine.
@@ -246,6 +246,7 @@ impl Store {
             tasks.extend(self.queues.tasks.drain(..).flatten());
         }
         self.watch.begins(&tasks);
+        self.output.alarms.extend(suspect::installs_over_unknown(&self.node, applier, &tasks));
         match applier.run(tasks) {
             Ok(done) => {
                 self.watch.applied(&done, &mut self.output.facts);

@@ -9,7 +9,7 @@ use rand::RngExt;
 use rand::rngs::SmallRng;
 use wal::TailPolicy;
 
-use crate::fault::Fault;
+use crate::fault::{self, Fault};
 use crate::process::{Features, Setup};
 use crate::queue::SECOND;
 use crate::random::{mix, stream};
@@ -64,6 +64,9 @@ const TRANSACTIONS: [u64; 8] = [0, 0, 0, 0, 0, 0, 0, 3];
 
 /// Share of the runs with transactions whose clients are SQL servers.
 const SQL_SHARE: f64 = 0.4;
+
+/// Share of the runs with faults in which single threads stall too. Wide runs have their own stalls.
+const STALLS_SHARE: f64 = 0.25;
 
 /// One seed in this many has clients of the collections of Redis.
 const COLLECTIONS_EVERY: u64 = 19;
@@ -135,6 +138,12 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     scenario.features.insert("links".to_owned(), LINKS[choice]);
     let choice = stream(scenario.seed, "shard count", 0).random_range(0..SHARDS.len());
     scenario.features.insert("shards".to_owned(), SHARDS[choice]);
+    let mut rng = stream(scenario.seed, "stalls", 0);
+    let is_wide = feature(&scenario.features, "wide", 0u64) > 0;
+    if !scenario.faults.is_empty() && !is_wide && rng.random_bool(STALLS_SHARE) {
+        scenario.faults.extend(fault::stalls(&mut rng, scenario.stores, scenario.duration));
+        scenario.features.insert("false_damage".to_owned(), u64::from(rng.random_bool(0.5)));
+    }
     if feature(&scenario.features, "lease", 0u64) == 1 {
         // A lease is counted in ticks: it holds only where all clocks run alike.
         scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Pause { .. }));

@@ -5,9 +5,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use node::RawMachine;
 use proto::peer::{Peer, Region, RegionId, StoreId};
 use proto::scheduler::{Action, Heard, Heartbeat, RegionReport, Step};
 use raft::NodeId;
+use raftstore::Store;
 use rand::RngExt;
 use rand::rngs::SmallRng;
 
@@ -20,6 +22,9 @@ const MOVES: u32 = 60;
 /// Of 100 changes, how many are merges, if the region has a neighbour on the same stores.
 const MERGES: u32 = 40;
 
+/// With the feature `false_damage`, a region is taken for damaged at one tick in this many.
+const FALSE_DAMAGE_TICKS: u32 = 25;
+
 /// Hands out ids, and moves peers for a while.
 #[derive(Debug)]
 pub(super) struct Shuffle {
@@ -27,6 +32,7 @@ pub(super) struct Shuffle {
     /// Ticks after the start of the store during which peers move.
     ticks: u64,
     next_id: u64,
+    has_false_damage: bool,
     /// Last report of each region.
     reports: BTreeMap<RegionId, RegionReport>,
     rng: SmallRng,
@@ -38,7 +44,24 @@ impl Shuffle {
         let ticks = feature(setup.features, "shuffle", 0);
         let next_id = setup.store << 40 | u64::from(setup.life) << 20;
         let reports = BTreeMap::new();
-        (ticks > 0).then_some(Shuffle { stores: setup.stores, ticks, next_id, reports, rng })
+        let (stores, has_false_damage) =
+            (setup.stores, feature(setup.features, "false_damage", 0u64) == 1);
+        (ticks > 0).then_some(Shuffle { stores, ticks, next_id, has_false_damage, reports, rng })
+    }
+
+    /// Now and then has a store repair a region that is sound, `ticks` ticks after its start. No disk rots while peers
+    /// move, so repairs would never meet splits and merges otherwise.
+    pub(super) fn feign_damage(&mut self, ticks: u64, store: &mut Store<RawMachine>) {
+        if !self.has_false_damage
+            || ticks >= self.ticks
+            || !self.rng.random_ratio(1, FALSE_DAMAGE_TICKS)
+        {
+            return;
+        }
+        let at = self.rng.random_range(0..store.regions().len().max(1));
+        let has_others = |id: &RegionId| store.region(*id).is_some_and(|it| it.peers.len() > 1);
+        let region = store.regions().nth(at).filter(has_others);
+        region.into_iter().for_each(|id| store.found_damaged(id, "a false alarm".to_owned()));
     }
 
     /// Answers a heartbeat that a store sends `ticks` ticks after its start.

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use node::{Command, Node, Op, Write, decode_chunk, encode_chunk};
+use engine::Cf;
+use node::{Command, Node, Op, RawMachine, Write, decode_chunk, encode_chunk};
 use proto::admin;
 use proto::outcome::Shortage;
 use proto::peer::{RegionId, StoreId};
 use proto::store::{Operation, StoreMessage};
+use raftstore::format::region_key;
+use raftstore::{Applier, Task};
 
 use crate::network::Place;
 use crate::random::mix_bytes;
@@ -129,4 +132,26 @@ fn unique(operation: &Operation) -> Option<u64> {
         matches!(command, Command::Write(Write::Put { .. } | Write::Append { .. }))
     };
     chunk.commands.iter().any(is_unique).then(|| mix_bytes(0, bytes))
+}
+
+/// Complains about a snapshot for a peer without data whose region is in the engine. Other snapshots may have been
+/// installed in that region's range, which this one would erase.
+pub(super) fn installs_over_unknown(
+    node: &Node<u64>,
+    applier: &Applier<RawMachine>,
+    tasks: &[Task<RawMachine>],
+) -> Option<String> {
+    let Node::Raft(raft) = node else { return None };
+    let mut destroyed = BTreeSet::new();
+    tasks.iter().find_map(|task| {
+        if let Task::Destroy { region } = task {
+            destroyed.insert(*region);
+        }
+        let Task::Install { meta } = task else { return None };
+        let id = meta.state.region.id;
+        let is_unknown = raft.store().region(id)?.peers.is_empty() && !destroyed.contains(&id);
+        let stored = applier.engine().get(Cf::Raft, &region_key(id, b'r')).ok()?;
+        (is_unknown && stored.is_some())
+            .then(|| format!("region {id} is in the engine, and its peer does not know"))
+    })
 }

@@ -9,11 +9,11 @@ use wal::{Failure as DiskFailure, FsOp};
 
 use super::{Event, World};
 use crate::disk::{Disk, Rot};
-use crate::fault::{DiskOp, Fault, Planned, Target, Way};
+use crate::fault::{DiskOp, Fault, Planned, Target, Thread, Way};
 use crate::marks::mark;
 use crate::network::{Conditions, Place};
 use crate::outcome::Failure;
-use crate::process::{Admin, Process};
+use crate::process::{Admin, Lane, Process};
 use crate::queue::Micros;
 use crate::random::stream;
 use crate::trace::What;
@@ -49,6 +49,7 @@ impl<P: Process> World<'_, P> {
                 let it = self.store(store);
                 it.paused_until = it.paused_until.max(until);
             }
+            Fault::Stall { target, thread } => self.stall(self.resolve(target), thread, lasts),
             Fault::DiskError { target, op, after } => {
                 let store = self.resolve(target);
                 self.note(store, true, || format!("will fail in a {op:?}"));
@@ -92,6 +93,18 @@ impl<P: Process> World<'_, P> {
             | Fault::Weather { .. } => self.strike_network(fault, lasts),
         }
         Ok(())
+    }
+
+    /// Delays the work that a thread of a store gets from now on.
+    fn stall(&mut self, store: Place, thread: Thread, lasts: Micros) {
+        self.note(store, true, || format!("its {thread:?} stalls for {} ms", lasts / 1000));
+        let lane = match thread {
+            Thread::Log => Lane::Log,
+            Thread::Applier => Lane::Apply,
+        };
+        let until = self.queue.now() + lasts;
+        let busy = self.store(store).busy.entry(lane).or_default();
+        *busy = until.max(*busy);
     }
 
     /// Sends an operator's request to every running store; the leader executes it.
