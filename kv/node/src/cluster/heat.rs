@@ -9,8 +9,9 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use proto::peer::RegionId;
-use proto::txn::keys::split_key;
 use raftstore::KeySpan;
+
+use crate::raw::measure::cut_before;
 
 /// Ticks of a period.
 const PERIOD_TICKS: u64 = 20;
@@ -75,7 +76,7 @@ impl Heat {
             Some(hot) => Hot { periods: hot.periods + 1, ..hot },
             None => {
                 spans.sort_unstable_by(|one, other| one.first.cmp(&other.first));
-                Hot { region, cut: split_key(&spans[spans.len() / 2].first), periods: 1 }
+                Hot { region, cut: cut_before(&spans[spans.len() / 2].first), periods: 1 }
             }
         };
         if hot.periods == HOT_PERIODS {

@@ -101,8 +101,7 @@ impl MeasureTask {
             let own = weight(sample.bytes, sample.keys);
             // More than half of it is behind the place of the next cut. So a large value at the end is cut off.
             let is_due = (2 * before + own) * parts >= 2 * total * (cuts.len() as u128 + 1);
-            // All versions of a key stay in one region, and so do all elements of a collection.
-            let cut = before_elements(txn::keys::split_key(&sample.first));
+            let cut = cut_before(&sample.first);
             if is_due && cut > self.range.start && cuts.last() != Some(&cut) {
                 cuts.push(cut.clone());
             }
@@ -113,8 +112,10 @@ impl MeasureTask {
     }
 }
 
-/// Returns the nearest key, up to this one, that lies between no collection and its elements.
-fn before_elements(mut key: Bytes) -> Bytes {
+/// Returns the nearest key, up to this one, at which a region may be split. All versions of a key stay in one region,
+/// and so do all elements of a collection.
+pub(crate) fn cut_before(key: &Bytes) -> Bytes {
+    let mut key = txn::keys::split_key(key);
     if proto::keys::is_raw(&key) {
         key.truncate(find_separator(&key).unwrap_or(key.len()));
         key.truncate(key.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));

@@ -5,11 +5,16 @@ use proto::peer::{RegionId, StoreId};
 use proto::scheduler::Operation;
 use raft::ReadMode;
 use tinykv_node::{Chunk, Read};
+use types::layout::{ELEMENTS, element_key, find_separator};
 
 use crate::cluster::{Cluster, STORES, UNLIMITED, key};
 
 /// Reads from one region until it is split. Returns the store that led it, and the new region.
 fn split_by_load(cluster: &mut Cluster) -> (u64, RegionId) {
+    split_by_reads(cluster, |key| Read::Get { cf: Cf::Default, key: key.into() })
+}
+
+fn split_by_reads(cluster: &mut Cluster, read: fn(String) -> Read) -> (u64, RegionId) {
     cluster.until("it is led", |cluster| cluster.reports.len() == 1);
     let leader = cluster.leader(1);
     for tick in 0..300 {
@@ -19,7 +24,7 @@ fn split_by_load(cluster: &mut Cluster) -> (u64, RegionId) {
             return (leader, new);
         }
         for number in 2 * tick..2 * tick + 2 {
-            let get = Read::Get { cf: Cf::Default, key: key(number * 17 % 40).into() };
+            let get = read(key(number * 17 % 40));
             cluster.ask(leader, Chunk::from(vec![get.into(); 100]));
         }
         cluster.tick();
@@ -53,4 +58,15 @@ fn no_move_is_asked_for_once_a_half_has_moved() {
         assert_eq!(cluster.leader(half.0), other);
         assert_eq!(cluster.operations, []);
     }
+}
+
+/// The steps of commands across regions may begin with an element, for which these reads stand.
+#[test]
+fn a_hot_region_is_not_split_within_a_collection() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    let element =
+        |key: String| Read::Get { cf: ELEMENTS, key: element_key(key.as_bytes(), 7, b"member") };
+    let (leader, new) = split_by_reads(&mut cluster, element);
+    let start = &cluster.raft(leader).region(new).unwrap().start;
+    assert_eq!(find_separator(start), None, "{start:?}");
 }
