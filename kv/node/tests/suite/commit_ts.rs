@@ -270,3 +270,40 @@ fn only_the_first_read_at_a_timestamp_asks_other_stores() {
         }
     }
 }
+
+/// The commit is past its deadline, and the next leader commits it.
+#[test]
+fn a_read_does_not_miss_a_commit_that_is_forgotten_with_the_leadership() {
+    let (mut cluster, old) = known();
+    let others: Vec<u64> = STORES.into_iter().filter(|it| *it != old).collect();
+    cluster.node(old).request(Request::new(commit(150).into(), 2, 1000));
+    cluster.drain(old);
+    let appends = std::mem::take(&mut cluster.messages);
+    cluster.starved.extend(STORES);
+    cluster.ticks(4);
+    assert!(cluster.answers[&1000].is_err());
+    // The read is confirmed, and then its store stalls.
+    cluster.node(old).request(Request::new(read(200).into(), DEADLINE_TICKS, 1001));
+    cluster.round();
+    cluster.round();
+    cluster.starved.clear();
+    cluster.messages.extend(appends);
+    for turn in 0..500 {
+        for store in &others {
+            if turn % 10 == 9 {
+                cluster.node(*store).tick();
+            }
+            cluster.drain(*store);
+        }
+        for (from, to, message) in std::mem::take(&mut cluster.messages) {
+            cluster.node(to).step(StoreId(from), message);
+        }
+    }
+    assert!(!cluster.raft(old).is_leader(RegionId(1)) && !cluster.answers.contains_key(&1001));
+    cluster.tick();
+    let again = cluster.ask(others[0], read(200));
+    cluster.until("both are answered", |it| {
+        [1001, again].iter().all(|call| it.answers.contains_key(call))
+    });
+    assert_eq!((value(&cluster, 1001), value(&cluster, again)), (Some(150), Some(150)));
+}

@@ -12,6 +12,7 @@ use proto::outcome::{RequestError, Time};
 use proto::peer::{RegionError, RegionId};
 use proto::store::ReadIndex;
 use proto::txn::{Read as TxnRead, Target, Timestamp};
+use raft::Term;
 use raftstore::KeySpan;
 
 use super::commit_ts::{CommitTimestamps, leadership};
@@ -28,7 +29,7 @@ use crate::read_task::{GappedView, Grant, LookTask, Settled, TimedView, only_sna
 #[derive(Debug)]
 pub(super) struct Reads<R> {
     /// Readers whose read index the raft store is to confirm, by tag.
-    confirming: BTreeMap<u64, (RegionId, Vec<Reader<R>>)>,
+    confirming: BTreeMap<u64, Confirming<R>>,
     /// Readers with a read index from another store that is not applied here yet.
     waiting: Vec<Waiting<R>>,
     /// Confirmed readers that wait for prewrites in flight, with their times.
@@ -36,6 +37,14 @@ pub(super) struct Reads<R> {
     /// Readers that list locks, with the tags of the deferred locks that are not applied yet.
     behind_locks: Vec<(RegionId, BTreeSet<u64>, Reader<R>)>,
     confirmed: ConfirmedReads,
+}
+
+#[derive(Debug)]
+struct Confirming<R> {
+    region: RegionId,
+    /// The term in which this store led when they asked.
+    term: Option<Term>,
+    readers: Vec<Reader<R>>,
 }
 
 #[derive(Debug)]
@@ -76,7 +85,8 @@ impl<R> Reads<R> {
         let (Some((epoch, keys)), Some(deadline)) = (known, deadline) else { return };
         readers.iter().for_each(|it| core.commit_ts.read_at(it.read_ts));
         let tag = core.tags.next();
-        self.confirming.insert(tag, (region, readers));
+        let term = core.regions.leading_term(region);
+        self.confirming.insert(tag, Confirming { region, term, readers });
         core.regions.read(tag, region, epoch, &keys, core.now.ticks_until(deadline));
     }
 
@@ -105,15 +115,24 @@ impl<R> Reads<R> {
 
     /// Handles readers whose read index is confirmed and applied here, at this time of the region.
     pub(super) fn confirmed(&mut self, core: &mut Core<R>, tag: u64, time: u64) {
-        let Some((region, readers)) = self.confirming.remove(&tag) else { return };
-        readers
-            .into_iter()
-            .for_each(|reader| self.pass_prewrites(core, region, Time(time), reader));
+        let Some(Confirming { region, term, readers }) = self.confirming.remove(&tag) else {
+            return;
+        };
+        // Prewrites in flight are forgotten with the leadership, and the next leader may commit them before a timestamp.
+        let knows_prewrites = core.regions.leading_term(region) == term;
+        for reader in readers {
+            match knows_prewrites || reader.read_ts == Timestamp::default() {
+                true => self.pass_prewrites(core, region, Time(time), reader),
+                false => core.emit(Event::Unconfirmed(region, reader)),
+            }
+        }
     }
 
     /// Hands back readers that the raft store refused. Returns whether the tag is theirs.
     pub(super) fn refused(&mut self, core: &mut Core<R>, tag: u64, error: &RegionError) -> bool {
-        let Some((region, readers)) = self.confirming.remove(&tag) else { return false };
+        let Some(Confirming { region, readers, .. }) = self.confirming.remove(&tag) else {
+            return false;
+        };
         for reader in readers {
             core.emit(Event::ReadRefused(region, reader, error.clone()));
         }
@@ -295,7 +314,7 @@ impl<R> Reads<R> {
         error: &RequestError,
     ) {
         let mut over = Vec::new();
-        let confirming = self.confirming.values_mut().map(|(_, readers)| readers);
+        let confirming = self.confirming.values_mut().map(|it| &mut it.readers);
         for readers in confirming.chain(self.waiting.iter_mut().map(|it| &mut it.readers)) {
             over.extend(readers.extract_if(.., |reader| is_over(reader)));
         }
@@ -303,7 +322,7 @@ impl<R> Reads<R> {
             over.extend(held.extract_if(.., |(_, reader)| is_over(reader)).map(|it| it.1));
         }
         over.extend(self.behind_locks.extract_if(.., |it| is_over(&it.2)).map(|it| it.2));
-        self.confirming.retain(|_, (_, readers)| !readers.is_empty());
+        self.confirming.retain(|_, it| !it.readers.is_empty());
         self.waiting.retain(|it| !it.readers.is_empty());
         self.behind_prewrites.retain(|_, held| !held.is_empty());
         over.into_iter().for_each(|reader| core.emit(Event::ReadFailed(reader, error.clone())));
