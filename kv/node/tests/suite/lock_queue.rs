@@ -1,6 +1,9 @@
 //! Requests for a locked key wait in the store.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
+use engine::bitcask;
 use proto::outcome::{Response, Time};
 use proto::peer::RegionId;
 use proto::txn::{self, KeyError, PessimisticLock, Timestamp};
@@ -204,4 +207,30 @@ fn a_follower_serves_a_scan_for_locks_that_names_its_region() {
         matches!(&found, Some(txn::Response::Locks { locks, .. }) if locks.len() == 1),
         "{found:?}"
     );
+}
+
+/// The lock then looks free in each round, and the request is being executed again at each tick.
+#[test]
+fn a_wait_ends_even_if_the_lock_is_never_cached() {
+    fn cold() -> Arc<dyn engine::Engine> {
+        let fs = wal::ErrFs::over_memory(wal::MemFs::new());
+        fs.inject(wal::Fault::sticky(wal::FsOp::ReadNowait, wal::Failure::WouldBlock));
+        let options = bitcask::Options { cache_bytes: 0, background: false, ..Default::default() };
+        Arc::new(bitcask::open(Arc::new(fs), "data", options).unwrap())
+    }
+    let mut cluster = Cluster::open_on(cold, 1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster
+        .until("it is led", |it| STORES.iter().any(|store| it.raft(*store).is_leader(RegionId(1))));
+    let store = cluster.leader(1);
+    cluster.ask(store, lock(10, 0));
+    cluster.ticks(4);
+    cluster.node(store).request(Request::new(lock(20, 100).into(), 100, 1000));
+    // `settle` would not return while it is executed again and again.
+    for step in 1..=5 {
+        (0..40).for_each(|_| _ = cluster.round());
+        cluster.node(store).set_time(Time(100 * step));
+        cluster.node(store).tick();
+    }
+    let answer = response(&cluster, 1000);
+    assert!(format!("{answer:?}").contains("Locked("), "{answer:?}");
 }

@@ -63,6 +63,13 @@ struct Waiting<R> {
     paused_in: Option<u64>,
 }
 
+impl<R> Waiting<R> {
+    /// Whether its write has waited long enough.
+    fn is_over(&self, write: &RoutedWrite<R>, now: Now) -> bool {
+        self.until <= now.time || write.job.deadline <= now.ticks + 1
+    }
+}
+
 impl<R> Default for LockQueue<R> {
     fn default() -> LockQueue<R> {
         LockQueue { waiting: BTreeMap::new(), is_due: false }
@@ -85,6 +92,10 @@ impl<R> LockQueue<R> {
             _ => None,
         });
         let Some(KeyError::Locked(lock)) = met else { return Some((write, responses)) };
+        // A lock that only the disk has looks free, so its waiter may be having its turn at every tick.
+        if self.waiting.get(&write.job.arrival).is_some_and(|it| it.is_over(&write, now)) {
+            return Some((write, responses));
+        }
         mark!("a request waits for the lock of a transaction");
         let lock = (lock.key.clone(), lock.start_ts);
         self.add(write, lock, responses, now);
@@ -232,8 +243,7 @@ impl<R> LockQueue<R> {
     pub(super) fn expire(&mut self, now: Now) -> Vec<Answered<R>> {
         self.is_due |= self.waiting.values().any(|it| it.paused_in.is_some());
         let is_over = |_: &u64, waiting: &mut Waiting<R>| {
-            let deadline = waiting.write.as_ref().map(|write| write.job.deadline);
-            deadline.is_some_and(|deadline| waiting.until <= now.time || deadline <= now.ticks + 1)
+            waiting.write.as_ref().is_some_and(|write| waiting.is_over(write, now))
         };
         let over = self.waiting.extract_if(.., is_over);
         over.filter_map(|(_, it)| Some((it.write?, it.refusal))).collect()

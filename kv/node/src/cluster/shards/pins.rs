@@ -21,7 +21,7 @@ const PIN_TICKS: u64 = 10;
 pub(super) struct Pins<R> {
     /// The readers of each key, with the ticks at which their pins end.
     readers: HashMap<Key, Vec<(HoldId, u64)>>,
-    /// In the order of their arrival, with the ticks at which they pass.
+    /// In the order of their arrival, with the ticks at which they pass, or would miss their deadlines.
     waiting: Vec<(u64, Box<RoutedWrite<R>>)>,
 }
 
@@ -69,7 +69,8 @@ impl<R> Pins<R> {
             return Some(write);
         }
         mark!("a write waits for a read of several regions");
-        self.waiting.push((now.ticks + PIN_TICKS, write));
+        let until = (now.ticks + PIN_TICKS).min(write.job.deadline.saturating_sub(1));
+        self.waiting.push((until, write));
         None
     }
 
@@ -111,17 +112,29 @@ mod tests {
     use super::*;
     use crate::raw::command::Write;
 
-    #[test]
-    fn a_write_passes_pins_that_never_end() {
+    /// Returns the tick at which a write with this deadline leaves a pin that is renewed all the time.
+    fn ticks_pinned(deadline: u64) -> Option<u64> {
         let (mut pins, id) = (Pins::default(), HoldId { store: StoreId(1), job: 1 });
         let (keys, at) = ([(Cf::Default, "key".into())], |ticks| Now { ticks, ..Now::default() });
         pins.set(id, &keys, at(0));
         let delete = Write::Delete { cf: Cf::Default, keys: vec!["key".into()] };
-        assert!(pins.admit(RoutedWrite::of(1, vec![delete.into()].into()), at(0)).is_none());
-        for ticks in 1..=PIN_TICKS {
-            pins.set(id, &keys, at(ticks));
-            pins.expire(at(ticks));
-            assert_eq!(pins.release(at(ticks)).len(), usize::from(ticks == PIN_TICKS), "{ticks}");
-        }
+        let mut write = RoutedWrite::of(1, vec![delete.into()].into());
+        write.job.deadline = deadline;
+        assert!(pins.admit(write, at(0)).is_none());
+        (1..100).find(|ticks| {
+            pins.set(id, &keys, at(*ticks));
+            pins.expire(at(*ticks));
+            !pins.release(at(*ticks)).is_empty()
+        })
+    }
+
+    #[test]
+    fn a_write_passes_pins_that_never_end() {
+        assert_eq!(ticks_pinned(100), Some(PIN_TICKS));
+    }
+
+    #[test]
+    fn a_pinned_write_is_released_in_time_for_its_answer() {
+        assert_eq!(ticks_pinned(4), Some(3));
     }
 }
