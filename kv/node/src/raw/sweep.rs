@@ -40,6 +40,8 @@ pub struct SweepTask {
     pub(crate) now: Time,
     /// Regions that this store leads, ascending by their first keys.
     pub(crate) led: Arc<[LedRange]>,
+    /// Milliseconds by which the time of each of them is ahead of `now`.
+    pub(crate) ahead_ms: Arc<[u64]>,
     /// Limit in bytes of the entries that it finds: they must fit one raft entry.
     pub(crate) bytes_max: usize,
     /// Milliseconds of unbroken contact with each store, this one included. Silent stores are absent.
@@ -104,15 +106,22 @@ impl SweepTask {
     /// Finds holds that were taken too long ago, or by a store that seems to have died since, in the order of their
     /// times. If the store lives after all, an undecided chunk fails without an effect.
     fn find_abandoned(&self, cf: Cf, due: &mut Due) -> engine::Result<()> {
+        let ahead_ms_max = self.ahead_ms.iter().copied().max().unwrap_or(0);
         for entry in self.view.keys(Cf::Expiry, holds_range(cf), Direction::Forward) {
             let entry = entry?;
             let Some((until, key)) = decode_expiry(&entry) else { continue };
-            let age_ms = self.now.after_ms(HOLD_MS).0.saturating_sub(until.0);
+            // A hold ages in the time of its own region.
+            let age =
+                |ahead_ms| self.now.after_ms(HOLD_MS).after_ms(ahead_ms).0.saturating_sub(until.0);
+            let age_ms = age(self.place_of(&key).map_or(0, |place| self.ahead_ms[place]));
             let is_abandoned = |hold: &Hold| {
                 self.contact_ms.get(&hold.id.store).is_none_or(|ms| age_ms >= HOLD_MS.min(*ms))
             };
-            if age_ms < ORPHAN_MS || due.abandoned.len() == SWEEP_KEYS_MAX {
+            if age(ahead_ms_max) < ORPHAN_MS || due.abandoned.len() == SWEEP_KEYS_MAX {
                 break;
+            }
+            if age_ms < ORPHAN_MS {
+                continue;
             }
             let hold = self.view.get(cf, &key)?.as_ref().and_then(hold_of);
             // The entry may be left from an earlier hold of the key, if its region has been away meanwhile.
@@ -128,9 +137,14 @@ impl SweepTask {
     }
 
     fn region_of(&self, key: &[u8]) -> Option<RegionId> {
+        self.place_of(key).map(|place| self.led[place].2)
+    }
+
+    /// Returns the position in `led` of the region of a key.
+    fn place_of(&self, key: &[u8]) -> Option<usize> {
         let place = self.led.partition_point(|(start, _, _)| &start[..] <= key).checked_sub(1)?;
-        let (_, end, region) = &self.led[place];
-        (end.is_empty() || key < &end[..]).then_some(*region)
+        let (_, end, _) = &self.led[place];
+        (end.is_empty() || key < &end[..]).then_some(place)
     }
 }
 

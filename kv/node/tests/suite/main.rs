@@ -11,6 +11,7 @@ mod elsewhere;
 mod forwarding;
 mod hibernation;
 mod hold_queue;
+mod holds;
 mod hot;
 mod kept_views;
 mod large;

@@ -34,24 +34,27 @@ pub(super) struct Sweeps {
     has_more: bool,
     /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
     led: Option<Arc<[LedRange]>>,
-    /// Milliseconds by which the earliest of their times is ahead of the store's, and the tick until which that is used.
-    earliest: Option<(i64, u64)>,
+    times: Option<RegionTimes>,
+}
+
+/// The times of the led regions, relative to the store's.
+#[derive(Debug)]
+struct RegionTimes {
+    /// Milliseconds by which the earliest of them is ahead of the store's.
+    earliest_ms: i64,
+    /// Milliseconds by which each is ahead of the earliest.
+    ahead_ms: Arc<[u64]>,
+    /// Tick until which they are used.
+    until: u64,
 }
 
 impl Sweeps {
     pub(super) fn new(engine: Arc<dyn Engine>) -> Sweeps {
-        Sweeps {
-            engine,
-            started: None,
-            is_running: false,
-            has_more: false,
-            led: None,
-            earliest: None,
-        }
+        Sweeps { engine, started: None, is_running: false, has_more: false, led: None, times: None }
     }
 
     pub(super) fn forget_ranges(&mut self) {
-        (self.led, self.earliest) = (None, None);
+        (self.led, self.times) = (None, None);
     }
 
     /// Starts a search: periodically, and at once if the last one left some keys. While its removals are not applied,
@@ -73,22 +76,28 @@ impl Sweeps {
                 let contact_ms = contacts
                     .map(|(store, since)| (store, now.time.0.saturating_sub(since.0)))
                     .collect();
-                let now = self.earliest_time(regions, &led, *now);
-                out.work.push(Work::Sweep(SweepTask { view, now, led, bytes_max, contact_ms }));
+                let (now, ahead_ms) = self.times(regions, &led, *now);
+                let task = SweepTask { view, now, led, ahead_ms, bytes_max, contact_ms };
+                out.work.push(Work::Sweep(task));
             }
             Err(error) => out.notices.push(Notice::SweepFailed(error.to_string())),
         }
     }
 
-    /// Returns about the earliest time of the led regions, at which the keys found have expired in all of them.
-    fn earliest_time(&mut self, regions: &Regions, led: &[LedRange], now: Now) -> Time {
-        self.earliest.take_if(|(_, until)| *until <= now.ticks);
-        let (ahead_ms, _) = self.earliest.get_or_insert_with(|| {
-            let earliest = led.iter().map(|(_, _, region)| regions.time(*region)).min();
-            let ahead_ms = earliest.and_then(|time| time.checked_signed_diff(now.time.0));
-            (ahead_ms.unwrap_or(0), now.ticks + LAG_TICKS)
+    /// Returns about the earliest time of the led regions, at which the keys found have expired in all of them, and how
+    /// far each is ahead of that.
+    fn times(&mut self, regions: &Regions, led: &[LedRange], now: Now) -> (Time, Arc<[u64]>) {
+        self.times.take_if(|it| it.until <= now.ticks);
+        let times = self.times.get_or_insert_with(|| {
+            let times = || led.iter().map(|(_, _, region)| regions.time(*region));
+            let earliest = times().min().unwrap_or(now.time.0);
+            RegionTimes {
+                earliest_ms: earliest.checked_signed_diff(now.time.0).unwrap_or(0),
+                ahead_ms: times().map(|time| time - earliest).collect(),
+                until: now.ticks + LAG_TICKS,
+            }
         });
-        Time(now.time.0.saturating_add_signed(*ahead_ms))
+        (Time(now.time.0.saturating_add_signed(times.earliest_ms)), Arc::clone(&times.ahead_ms))
     }
 
     /// Proposes the removal of expired keys, and removes stale entries of the expiry index.

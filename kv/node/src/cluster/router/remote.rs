@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::Cf;
 use mark::mark;
-use proto::outcome::{Outcome, RequestError, Response, Time};
+use proto::outcome::{Failure, Outcome, RequestError, Response, Time};
 use proto::peer::{RegionError, RegionId, StoreId};
 use proto::store::{Operation, ReadIndex, StoreMessage, outcome_bytes};
 
@@ -203,6 +203,11 @@ impl<R> Router<R> {
         for outcome in &mut outcomes {
             match bytes + outcome_bytes(outcome) {
                 sum @ ..=OUTCOMES_BYTES_MAX => bytes = sum,
+                // An atomic chunk would take an unknown outcome for a lost step, and begin again.
+                _ if matches!(outcome.as_deref(), Ok([Response::Held { .. }])) => {
+                    let limit = OUTCOMES_BYTES_MAX;
+                    *outcome = Ok(vec![Response::Failed(Failure::TooMuch { limit })]);
+                }
                 _ => {
                     let reason =
                         "the answer is too large to come from the leader: ask for less at a time";

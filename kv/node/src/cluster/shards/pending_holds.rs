@@ -41,9 +41,11 @@ impl PendingHolds {
         }
     }
 
-    /// Whether a hold may be applied before the next entry of a region.
+    /// Whether a hold may be applied before the next entry of a region. A new leader may propose before its election is
+    /// reported, so its inherited entries are asked for here.
     pub(super) fn may_be_in_log(&self, regions: &Regions, region: RegionId) -> bool {
         self.steps.values().any(|its| *its == region)
+            || regions.status(region).is_some_and(|it| it.applied.term < it.term)
             || self.unknown.get(&region).is_some_and(|last| regions.readable_index(region) < *last)
     }
 }
