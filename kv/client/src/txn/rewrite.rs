@@ -5,7 +5,7 @@
 //! of such a key again, which conflicts with others exactly as the lock does.
 
 use bytes::Bytes;
-use proto::txn::{Op, ReadPoint};
+use proto::txn::Op;
 
 use super::Transaction;
 use crate::error::Result;
@@ -35,9 +35,9 @@ impl Transaction {
         if keys.is_empty() {
             return Ok(());
         }
-        // If the newest version is not the locked one, the commit fails.
-        let latest = self.snapshot.txns().snapshot(ReadPoint::LATEST);
-        let values = latest.batch_get(keys.iter().cloned()).await?;
+        // A later version makes the commit fail. A read without a timestamp would pass an earlier commit in flight.
+        let locked = self.snapshot.txns().snapshot(self.start_ts().max(self.for_update_ts));
+        let values = locked.batch_get(keys.iter().cloned()).await?;
         for (key, value) in keys.into_iter().zip(values) {
             match value {
                 Some(value) if value.len() > VALUE_BYTES_MAX => {}

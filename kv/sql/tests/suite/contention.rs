@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use client::{CommitProtocol, Transactions, TxnOptions};
 use parking_lot::Mutex;
 use proto::Request;
 use proto::txn::{Op, Write};
 use sql::Session;
 use sql_testkit::stepped::Stepped;
 
-use crate::cluster::{Stores, execute, run};
+use crate::cluster::{Event, RUNTIME, Stores, execute, on_thread, run};
 
 const INCREMENT: &str = "UPDATE t SET n = n + 1 WHERE id = 1";
 
@@ -258,4 +259,40 @@ fn children_of_one_parent_meet_no_conflicts_in_the_stores() {
     assert_eq!(results[..40], ["1 affected"; 40]);
     assert!(results[40].contains("Cannot delete or update a parent row"), "{}", results[40]);
     assert_eq!(run(&mut world.other, "SELECT COUNT(*) FROM c JOIN t ON t.id = p"), "80");
+}
+
+/// One transaction in 32 rewrites a key that it only locks. It begins after the writer has its commit timestamp.
+#[test]
+fn a_rewrite_does_not_undo_a_commit_in_flight() {
+    let stores = Stores::new(100);
+    let plain = Transactions::new(stores.link(|_| true));
+    let (is_armed, locker) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(None)));
+    let (armed, slot, txns) = (is_armed.clone(), locker.clone(), plain.clone());
+    let writer = Transactions::new(stores.link(move |event| {
+        if matches!(event, Event::Send(Request::TxnWrite(Write::Commit { .. })))
+            && armed.swap(false, Ordering::Relaxed)
+        {
+            let begin = async {
+                let mut txn = txns.begin_with(TxnOptions::default()).await.unwrap();
+                txn.lock_at_commit("k".into());
+                txn.rewrite_locked_keys().await.unwrap();
+                txn
+            };
+            *slot.lock() = Some(on_thread(|| RUNTIME.block_on(begin)));
+        }
+        true
+    }));
+    RUNTIME.block_on(async {
+        for round in 0..300 {
+            let options = TxnOptions { commit: CommitProtocol::TwoPhase, ..TxnOptions::default() };
+            let mut txn = writer.begin_with(options).await.unwrap();
+            txn.put("k", round.to_string());
+            is_armed.store(true, Ordering::Relaxed);
+            txn.commit().await.unwrap();
+            let late = locker.lock().take().unwrap();
+            drop(late.commit().await);
+            let stored = plain.snapshot(plain.timestamp().await.unwrap()).get("k").await.unwrap();
+            assert_eq!(stored, Some(round.to_string().into()));
+        }
+    });
 }
