@@ -68,6 +68,8 @@ pub struct Transaction {
     writes: BTreeMap<Bytes, Change>,
     /// Why it can no longer be committed.
     failure: Option<KeyError>,
+    /// Keys of requests for locks that have failed or were cancelled, and may have locked them all the same.
+    maybe_locked: Vec<Bytes>,
     /// Read set; `None` unless the transaction is serializable.
     reads: Option<Reads>,
     /// Timestamp of the newest pessimistic lock; zero without one.
@@ -186,6 +188,7 @@ impl Transactions {
             snapshot,
             writes,
             failure: None,
+            maybe_locked: Vec::new(),
             reads,
             for_update_ts,
             primary,

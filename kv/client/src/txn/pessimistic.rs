@@ -52,7 +52,8 @@ impl Transaction {
     /// The same for many keys. Returns one entry per key, in order.
     ///
     /// # Errors
-    /// See [`Error`]. Some of the keys may stay locked until the transaction ends.
+    /// See [`Error`]. Some of the keys may stay locked until the transaction ends. It cannot commit writes of those keys
+    /// unless it locks them again.
     pub async fn batch_get_for_update(&mut self, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>> {
         let (again, new): (Vec<Bytes>, Vec<Bytes>) =
             keys.iter().cloned().partition(|it| self.is_in_memory(it));
@@ -152,6 +153,18 @@ impl Transaction {
         self.for_update_ts > self.start_ts()
     }
 
+    /// Fails if it writes a key that it may have locked without knowing. That lock may be on a version that it has not
+    /// seen, and a prewrite that finds it looks for no conflict.
+    pub(super) fn check_unknown_locks(&self) -> Result<()> {
+        let is_unchecked = |key: &&Bytes| self.writes.get(*key).is_some_and(|it| !it.is_locked);
+        match self.maybe_locked.iter().find(is_unchecked) {
+            Some(key) => {
+                Err(KeyError::LockNotFound { key: key.clone(), start_ts: self.start_ts() }.into())
+            }
+            None => Ok(()),
+        }
+    }
+
     /// Whether the lock of a key may have been lost. It must not be requested again: the new lock could be that of a newer
     /// version, and would hide the loss from the commit.
     fn is_in_memory(&self, key: &Bytes) -> bool {
@@ -178,7 +191,14 @@ impl Transaction {
         let is_locked = |key| self.has_locked(key);
         let is_durable = !allows_memory || keys.len() > MEMORY_KEYS || keys.iter().any(is_locked);
         let on_newer = if is_durable { OnNewer::Take } else { on_newer };
-        let granted = self.request_locks(keys, read_ts, on_newer).await?;
+        let earlier = self.maybe_locked.len();
+        self.maybe_locked.extend_from_slice(keys);
+        let granted = self.request_locks(keys, read_ts, on_newer).await;
+        let is_refused = matches!(granted, Err(Error::Conflict { .. } | Error::LockTimeout { .. }));
+        if granted.is_ok() || is_refused && keys.len() == 1 {
+            self.maybe_locked.truncate(earlier);
+        }
+        let granted = granted?;
         self.allows_memory_locks = allows_memory;
         if self.primary.is_none() {
             let (txns, primary) = (self.snapshot.txns(), keys[0].clone());

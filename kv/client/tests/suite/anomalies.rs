@@ -240,3 +240,24 @@ async fn a_reverse_scan_has_own_writes_and_depends_only_on_the_keys_that_it_pass
         assert_eq!(commits(one).await, is_committed, "{inserted}");
     }
 }
+
+/// The failed request has locked the newest version of `1`, and a prewrite takes its own lock for proof of no conflict.
+#[tokio::test(start_paused = true)]
+async fn the_lock_of_a_failed_request_hides_no_conflict() {
+    for isolation in BOTH {
+        let table = Table::new(isolation).await;
+        let mut one = table.begin().await;
+        assert_eq!(get(&one, "1").await, "10");
+        let mut other = table.begin().await;
+        other.put("1", "15");
+        assert!(commits(other).await);
+        let mut holder = table.begin().await;
+        holder.get_for_update("z").await.unwrap();
+        one.limit_lock_wait(std::time::Duration::from_millis(50));
+        let keys = ["2", "1", "z"].map(bytes::Bytes::from);
+        assert!(one.batch_get_for_update(&keys).await.is_err());
+        one.put("1", "11");
+        assert!(!commits(one).await, "it overwrites a version that it has not seen");
+        assert_eq!(table.values().await, ["15", "20"]);
+    }
+}
