@@ -96,17 +96,11 @@ impl Handle<CleanupRequest> for Store {
 
     async fn handle(&self, request: CleanupRequest) -> Result<CleanupResponse, Refusal> {
         let call = self.call(request.context, Api::Txn)?;
-        let write = Write::Cleanup {
-            key: call.key(&request.key)?,
-            start_ts: Timestamp(request.start_version),
-            // 0 means that the client has already found the lock expired.
-            current_ts: Timestamp(if request.current_ts == 0 {
-                u64::MAX
-            } else {
-                request.current_ts
-            }),
-        };
-        match run(&call, write).await? {
+        let (key, start_ts) = (call.key(&request.key)?, Timestamp(request.start_version));
+        // 0 means that the client has already found the lock expired.
+        let current_ts =
+            Timestamp(if request.current_ts == 0 { u64::MAX } else { request.current_ts });
+        match clean_up(&call, key, start_ts, current_ts).await? {
             Response::Done => Ok(CleanupResponse::default()),
             Response::Failed(errors) => {
                 // It is told as a result here.
@@ -122,6 +116,42 @@ impl Handle<CleanupRequest> for Store {
             other => Err(unexpected(other)),
         }
     }
+}
+
+/// Executes a cleanup that leaves the lock of an asynchronous commit alone, as a check of its status does: however old
+/// the lock is, its transaction may be committed.
+async fn clean_up(
+    call: &Call,
+    key: Bytes,
+    start_ts: Timestamp,
+    current_ts: Timestamp,
+) -> Result<Response, Refusal> {
+    let check = CheckTxnStatus {
+        primary: key.clone(),
+        start_ts,
+        current_ts,
+        rollback_if_absent: true,
+        ..CheckTxnStatus::default()
+    };
+    let refuse = |error| Response::Failed(vec![error]);
+    Ok(match run(call, Write::from(check)).await? {
+        Response::Status { status, .. } => match status {
+            TxnStatus::RolledBack => Response::Done,
+            TxnStatus::Committed { commit_ts } => {
+                refuse(txn::KeyError::Committed { key, start_ts, commit_ts })
+            }
+            TxnStatus::Locked { lock, .. } => refuse(txn::KeyError::Locked(lock)),
+        },
+        Response::Failed(ref errors)
+            if let [txn::KeyError::PrimaryMismatch(lock)] = &errors[..] =>
+        {
+            match lock.is_async {
+                true => refuse(txn::KeyError::Locked(lock.clone())),
+                false => run(call, Write::Cleanup { key, start_ts, current_ts }).await?,
+            }
+        }
+        other => other,
+    })
 }
 
 impl Handle<BatchRollbackRequest> for Store {

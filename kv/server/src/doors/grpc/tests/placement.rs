@@ -262,3 +262,33 @@ fn a_deadlock_has_a_victim() {
         );
     });
 }
+
+/// Its client has been told that it is committed, since all its keys are prewritten.
+#[test]
+fn a_cleanup_does_not_roll_back_an_asynchronous_commit() {
+    with_cluster(async |_, store| {
+        let put = |key: &'static str| kvrpcpb::Mutation { key: key.into(), ..Default::default() };
+        let prewrite = kvrpcpb::PrewriteRequest {
+            mutations: vec![put("first"), put("second")],
+            primary_lock: "first".into(),
+            secondaries: vec!["second".into()],
+            use_async_commit: true,
+            start_version: 10,
+            lock_ttl: 3000,
+            ..Default::default()
+        };
+        let prewritten: kvrpcpb::PrewriteResponse =
+            store.call("tikvpb.Tikv/KvPrewrite", &prewrite).await.unwrap();
+        assert!(prewritten.min_commit_ts > 0, "{prewritten:?}");
+        for key in ["first", "second"] {
+            let cleanup = kvrpcpb::CleanupRequest {
+                key: key.into(),
+                start_version: 10,
+                ..Default::default()
+            };
+            let cleaned: kvrpcpb::CleanupResponse =
+                store.call("tikvpb.Tikv/KvCleanup", &cleanup).await.unwrap();
+            assert!(cleaned.error.is_some_and(|it| it.locked.is_some()), "{key}");
+        }
+    });
+}
