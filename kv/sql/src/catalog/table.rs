@@ -37,6 +37,9 @@ pub(crate) struct Table {
     pub(crate) last_id: u32,
     /// Snapshots before this timestamp do not have its rows under this id.
     pub(crate) readable_since: Timestamp,
+    /// Snapshots before this timestamp may violate its foreign keys.
+    #[serde(default)]
+    pub(crate) linked_since: Timestamp,
     /// Whether writers wait for an `ALTER TABLE`.
     pub(crate) is_frozen: bool,
     /// The id to which its rows are being copied.

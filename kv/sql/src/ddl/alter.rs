@@ -14,9 +14,8 @@ use std::sync::Arc;
 
 use super::backfill::backfill;
 use super::batch::in_batches;
-use super::cleanup::settle;
+use super::cleanup::{settle, take_over, thaw};
 use super::draft::{Draft, is_widening};
-use super::edit::Editor;
 use super::references::{Transition, announce, check_rows};
 use super::{Ddl, check_free};
 use crate::catalog::{self, Column, Index, IndexState, Link, Object, Privilege, Table};
@@ -27,7 +26,6 @@ use crate::executor::Executor;
 use crate::plan::{Expr, Insert, Plan};
 use crate::planner::Planner;
 use crate::store::rows::Row;
-use crate::store::{Interrupt, TxnOptions};
 use crate::syntax::ast::{Change, TableName};
 
 impl Ddl<'_> {
@@ -45,7 +43,7 @@ impl Ddl<'_> {
             let id = self.editor.store.current_catalog()?.table(&name)?.id;
             let ownership = self.editor.own(id)?;
             // The previous owner may have rebuilt or renamed it.
-            if let Some(table) = settle(&self.editor, id)?.filter(|it| it.name == name) {
+            if let Some(table) = take_over(&self.editor, id)?.filter(|it| it.name == name) {
                 break (table, ownership);
             }
         };
@@ -69,8 +67,7 @@ impl Ddl<'_> {
             _ => self.change_frozen(&old, &draft, transition),
         };
         // A killed statement cleans up, too. If that fails, the periodic cleanup takes over.
-        let options = TxnOptions { interrupt: Interrupt::default(), ..self.editor.options.clone() };
-        let settled = settle(&Editor { store: self.editor.store, options }, old.id);
+        let settled = settle(&self.editor.unstoppable(), old.id);
         self.warnings.extend(settled.err());
         altered
     }
@@ -176,7 +173,8 @@ impl Ddl<'_> {
             }
             Ok(())
         })?;
-        settle(&self.editor, new.id).map(drop)
+        thaw(&self.editor, new.id);
+        Ok(())
     }
 
     /// Inserts the rows of one table into another one, which converts and checks them.

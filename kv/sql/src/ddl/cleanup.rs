@@ -17,8 +17,7 @@ pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
     for table in editor.store.current_catalog()?.tables.values().filter(|it| it.is_changing()) {
         if let Some(_ownership) = try_own(editor, table.id)? {
             log::warn!("clearing an unfinished schema change"; "table" => table.name.to_string());
-            editor.store.outlast_leases()?;
-            settle(editor, table.id)?;
+            take_over(editor, table.id)?;
         }
     }
     let catalog = editor.store.cached_catalog();
@@ -36,6 +35,23 @@ pub(crate) fn run(editor: &Editor<'_>) -> Result<()> {
     Ok(())
 }
 
+/// Settles what an earlier owner has left of a change, once all servers know its last step.
+pub(super) fn take_over(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>> {
+    let table = editor.store.current_catalog()?.tables.values().find(|it| it.id == id).cloned();
+    if !table.as_ref().is_some_and(|it| it.is_changing()) {
+        return Ok(table);
+    }
+    editor.store.outlast_leases()?;
+    settle(editor, id)
+}
+
+/// Thaws a table whose change has taken effect, and so must not fail any more. The periodic cleanup may have to finish.
+pub(super) fn thaw(editor: &Editor<'_>, id: u64) {
+    if let Err(error) = settle(&editor.unstoppable(), id) {
+        log::warn!("a table stays read only until the next cleanup"; "reason" => error.message);
+    }
+}
+
 /// Thaws a table and drops its indexes that are not public. The caller owns it. Returns it, unless it is gone.
 pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>> {
     loop {
@@ -50,6 +66,9 @@ pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>>
                 .iter_mut()
                 .filter(|it| !it.is_public())
                 .for_each(|it| it.state = IndexState::DeleteOnly);
+            if table.is_frozen && !table.foreign_keys.is_empty() {
+                table.linked_since = edit.txn.read_ts;
+            }
             (table.is_frozen, table.future_parents) = (false, Vec::new());
             table.copy_id.take().map_or(Ok(()), |copy| edit.discard(copy))
         })?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::cleanup::settle;
+use super::cleanup::thaw;
 use super::draft::Draft;
 use super::references::{Transition, announce};
 use super::{Ddl, blank, check_free};
@@ -94,9 +94,11 @@ impl Ddl<'_> {
                 .set(catalog::counter_key(id), draft.next_id.map(|it| it.to_string().into()))?;
             edit.add(&Object::Table(Arc::new(table.clone()))).map(|()| table)
         })?;
-        if created.is_frozen {
-            let _ownership = self.editor.own(created.id)?;
-            settle(&self.editor, created.id)?;
+        // Another owner thaws it too.
+        if created.is_frozen
+            && let Ok(_ownership) = self.editor.unstoppable().own(created.id)
+        {
+            thaw(&self.editor, created.id);
         }
         Ok(())
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::catalog::{self, Catalog, Level, Object, Password, Privilege, Table, User};
 use crate::codec::key;
 use crate::datum::Collation;
-use crate::error::{Result, bail};
-use crate::store::{Store, Txn, TxnOptions};
+use crate::error::{Error, Result, bail, error};
+use crate::store::{Interrupt, Store, Txn, TxnOptions};
 
 /// Runs the transactions of a schema change.
 pub(crate) struct Editor<'a> {
@@ -23,6 +23,12 @@ pub(super) struct Edit<'a> {
 }
 
 impl Editor<'_> {
+    /// Returns an editor that `KILL` does not stop, for what must follow a step that is committed.
+    pub(super) fn unstoppable(&self) -> Self {
+        let options = TxnOptions { interrupt: Interrupt::default(), ..self.options.clone() };
+        Editor { store: self.store, options }
+    }
+
     /// Creates the user `root` and the database `test`, unless another server has done so.
     pub(crate) fn bootstrap(&self, root_password: &str) -> Result<()> {
         self.change(|catalog, edit| {
@@ -58,7 +64,10 @@ impl Editor<'_> {
             Ok((result, edit.is_disruptive))
         })?;
         if is_disruptive {
-            self.store.outlast_leases()?;
+            let unknown = |cause: Error| {
+                error!(Undetermined, "The change may have taken effect: {}", cause.message)
+            };
+            self.store.outlast_leases().map_err(unknown)?;
         }
         Ok(result)
     }

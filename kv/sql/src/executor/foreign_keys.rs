@@ -151,6 +151,14 @@ impl<'a> Executor<'a> {
         steps.sort_by_key(|it| it.0);
         path.push((table.id, new.is_some()));
         for (_, link, parent) in steps {
+            // Those who wrote before the key existed have locked no guard, so only their rows show what they did.
+            if self.txn()?.read_ts < link.child.linked_since {
+                bail!(
+                    SchemaChanged,
+                    "A foreign key of '{}' is newer than the snapshot; try restarting transaction",
+                    link.child.name
+                );
+            }
             match (parent.zip(old), new) {
                 (Some((parent, old)), _) => {
                     self.release(references, (link, parent), (old, new), path)?

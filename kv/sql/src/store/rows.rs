@@ -122,6 +122,7 @@ impl Txn {
         new: Option<&Row>,
     ) -> Result<()> {
         *self.changes.entry(table.id).or_default() += 1;
+        let new_row = new;
         for index in &table.indexes {
             let entry = |row: &Row| (row.index_key(table, index), row.handle());
             let (old, new) =
@@ -138,7 +139,13 @@ impl Txn {
                 // Writing it back still conflicts with a backfill that has read this row.
                 let stored =
                     if index.is_unique && !index.is_public() { self.get(&key)? } else { None };
-                self.write_entry(index, key, stored.filter(|it| *it != handle))?;
+                let twin = stored.filter(|it| *it != handle);
+                // Under a new handle it would take its twin's entry, and the backfill would miss both.
+                let keeps_key = new.as_ref().is_some_and(|(new, _)| *new == key);
+                if let Some(row) = new_row.filter(|_| twin.is_some() && keeps_key) {
+                    return Err(row.duplicate_error(table, Some(index)));
+                }
+                self.write_entry(index, key, twin)?;
             }
             if let Some((key, handle)) = new {
                 self.write_entry(index, key, Some(handle))?;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
 
 use parking_lot::Mutex;
+use proto::Request;
+use proto::txn::Write;
 use sql::{Options, Session};
 
 use crate::cluster::{Event, LOCK_TTL_MS, Stores, connect, execute, on_thread, run};
@@ -167,4 +169,46 @@ fn a_user_cannot_restrict_a_table_that_is_not_theirs() {
         run(&mut session, "CREATE TABLE own.c (p INT, FOREIGN KEY (p) REFERENCES test.p (id))")
             .starts_with("error 1142")
     );
+}
+
+/// The early statement has locked no guard, since there was no foreign key yet.
+#[test]
+fn a_snapshot_that_is_older_than_a_key_leaves_no_orphan() {
+    let (insert, delete) = ("INSERT INTO c VALUES (1, 1)", "DELETE FROM p WHERE id = 1");
+    for [early, late] in [[insert, delete], [delete, insert]] {
+        let (stores, mut session) = family("");
+        let mut old = stores.connect();
+        execute(&mut old, "BEGIN OPTIMISTIC").unwrap();
+        let link = "ALTER TABLE c ADD FOREIGN KEY (p) REFERENCES p (id)";
+        execute(&mut session, &format!("{early}; {link}")).unwrap();
+        // `USE` reads the newest catalog.
+        drop(execute(&mut old, &format!("USE test; {late}; COMMIT")));
+        assert_eq!(run(&mut session, ORPHANS), "0", "{late}");
+    }
+}
+
+#[test]
+fn an_alter_does_not_thaw_a_new_child_before_its_parents_know_it() {
+    let (stores, mut session) = family("");
+    let mut late = stores.connect();
+    execute(&mut late, "BEGIN; DELETE FROM p WHERE id = 1").unwrap();
+    let (pending, prewrites) = (Mutex::new(Some((stores.connect(), late))), AtomicI64::new(0));
+    let creator = stores.server(Options::default(), move |event| {
+        if matches!(event, Event::Send(Request::TxnWrite(Write::Prewrite(_)))) {
+            prewrites.fetch_add(1, Relaxed);
+        } else if prewrites.load(Relaxed) > 0
+            && let Some((mut other, mut late)) = pending.lock().take()
+        {
+            on_thread(move || {
+                run(&mut other, "ALTER TABLE n DROP COLUMN missing");
+                run(&mut other, "INSERT INTO n VALUES (1)");
+                run(&mut late, "COMMIT");
+            });
+        }
+        true
+    });
+    let create = "CREATE TABLE n (p INT, FOREIGN KEY (p) REFERENCES p (id))";
+    execute(&mut connect(&creator), create).unwrap();
+    let orphans = "SELECT COUNT(*) FROM n WHERE p NOT IN (SELECT id FROM p)";
+    assert_eq!(run(&mut session, orphans), "0");
 }

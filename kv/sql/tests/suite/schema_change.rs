@@ -276,3 +276,71 @@ fn the_cleanup_leaves_a_running_change_alone_and_deletes_what_is_dropped() {
         assert_eq!(stores.table_keys(), keys, "{change}");
     }
 }
+
+/// Both rows get new handles between the scan of the backfill and its batch, which then skips them as stale.
+#[test]
+fn twins_that_change_their_primary_keys_do_not_escape_a_unique_backfill() {
+    let (stores, mut writer) = filled(8);
+    execute(&mut writer, "UPDATE t SET k = 7 WHERE id = 6").unwrap();
+    let pending = Mutex::new(Some(writer));
+    let mut builder = connect(&stores.server(Options::default(), move |event| {
+        if matches!(event, Event::Send(Request::TxnRead(proto::txn::Read::BatchGet { .. })))
+            && let Some(mut writer) = pending.lock().take()
+        {
+            on_thread(move || {
+                run(&mut writer, "USE test; UPDATE t SET id = id + 10 WHERE id >= 6")
+            });
+        }
+        true
+    }));
+    let result = run(&mut builder, "CREATE UNIQUE INDEX k ON t (k)");
+    assert!(result.starts_with("error 1062"), "{result}");
+    assert_consistent(&mut builder, "");
+}
+
+#[test]
+fn a_change_that_is_killed_too_late_succeeds() {
+    // The number is that of the prewrite which publishes the change.
+    let cases = [
+        ("ALTER TABLE t DROP COLUMN k", 1, "INSERT INTO t VALUES (9)"),
+        (
+            "CREATE TABLE c (p INT, FOREIGN KEY (p) REFERENCES t (id))",
+            0,
+            "INSERT INTO c VALUES (1)",
+        ),
+    ];
+    for (change, publishes, write) in cases {
+        let (stores, mut other) = filled(2);
+        let killer = Arc::new(Mutex::new(None::<(Session, String)>));
+        let (slot, prewrites) = (killer.clone(), AtomicI64::new(0));
+        let server = stores.server(Options::default(), move |event| {
+            if matches!(event, Event::Send(Request::TxnWrite(Write::Prewrite(_))))
+                && prewrites.fetch_add(1, Relaxed) == publishes
+            {
+                let (mut session, kill) = slot.lock().take().unwrap();
+                on_thread(move || run(&mut session, &kill));
+            }
+            true
+        });
+        let mut session = connect(&server);
+        let kill = format!("KILL QUERY {}", run(&mut session, "SELECT CONNECTION_ID()"));
+        *killer.lock() = Some((connect(&server), kill));
+        execute(&mut session, change).unwrap();
+        execute(&mut other, &format!("USE test; SET lock_wait_timeout = 0; {write}")).unwrap();
+    }
+}
+
+/// A client repeats a statement that has had no effect.
+#[test]
+fn a_committed_change_that_cannot_wait_for_other_servers_is_undetermined() {
+    let (stores, mut other) = filled(2);
+    let prewrites = AtomicI64::new(0);
+    let mut session = connect(&stores.server(Options::default(), move |event| match event {
+        Event::Send(Request::TxnWrite(Write::Prewrite(_))) => prewrites.fetch_add(1, Relaxed) >= 0,
+        Event::Send(Request::Scheduler(_)) => prewrites.load(Relaxed) == 0,
+        _ => true,
+    }));
+    let error = execute(&mut session, "TRUNCATE t").map(drop).unwrap_err();
+    assert_eq!(error.kind, Kind::Undetermined, "{error}");
+    assert_eq!(run(&mut other, "USE test; SELECT COUNT(*) FROM t"), "0");
+}

@@ -177,7 +177,7 @@ impl Tables {
         // An unfinished ALTER TABLE is given up. The SQL servers drop an index that was being built.
         (table["id"], table["counter_id"]) = (json!(new), json!(new));
         (table["is_frozen"], table["copy_id"]) = (json!(false), Json::Null);
-        table["readable_since"] = json!(txn.start_ts());
+        (table["readable_since"], table["linked_since"]) = (json!(txn.start_ts()), json!(0));
         txn.put(format!("{OBJECTS}table/{new}"), json!({ "table": table }).to_string());
         // The entries of dropped indexes came along.
         for (_, object) in objects(&self.catalog)? {
