@@ -44,10 +44,12 @@ impl<S: Storage> Raft<S> {
         };
         self.learn_committed_change(told);
         let log = &mut self.state.log;
+        // A restart may have forgotten the commit index, and two changes apart two quorums need not overlap.
+        let is_unread = self.state.config.validate_changes && log.commit_passed_changes().is_err();
         // With a committed change unapplied, this node would count a quorum that is no longer one:
         // of {1,2,3} with a committed removal of 3, node 1 could win with the vote of 3 while 2
         // wins alone with itself under {1,2} and a later {2}.
-        if log.has_change(log.applied(), log.committed()) {
+        if is_unread || log.has_change(log.applied(), log.committed()) {
             crate::mark!("a committed change stands against a campaign");
             return Err(CampaignError::UnappliedChange { applied: log.applied() });
         }

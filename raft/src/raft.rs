@@ -62,6 +62,12 @@ impl<S: Storage> Raft<S> {
         }
         if self.state.election_elapsed.is_multiple_of(self.state.election_timeout) {
             self.request_entries();
+            // The changes that it has passed may make it a voter. Entries that cannot be read are tried again.
+            if self.state.config.validate_changes
+                && !self.state.membership.is_voter(self.state.id())
+            {
+                let _ = self.state.log.commit_passed_changes();
+            }
         }
         // stage 2aa: campaign when the election timeout has passed, unless `is_given_time`
         if self.state.election_elapsed < self.state.election_timeout

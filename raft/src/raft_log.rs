@@ -258,6 +258,22 @@ impl<S: Storage> RaftLog<S> {
         false
     }
 
+    /// Commits the log's membership changes but the last: a leader proposes one only when it has applied those before.
+    pub(crate) fn commit_passed_changes(&mut self) -> Result<(), StorageError> {
+        self.tail.seal();
+        let (mut at, mut previous) = (self.committed, None);
+        while at < self.last.index {
+            let run = self.run(at.next(), self.last.index.next(), READ_BYTES_MAX)?;
+            for change in run.iter().filter(|it| it.is_change()) {
+                if let Some(earlier) = previous.replace(change.index) {
+                    self.commit_to(earlier);
+                }
+            }
+            at = run.last().map_or(self.last.index, |it| it.index);
+        }
+        Ok(())
+    }
+
     /// Notes whether committed entries change the membership, if they follow those that were noted.
     fn note_searched(&mut self, run: &Entries) {
         if run.first_index() <= self.searched.next() {
