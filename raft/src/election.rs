@@ -240,7 +240,7 @@ impl<S: Storage> Raft<S> {
     /// Learns from a vote response that a membership change in our log is committed. Returns
     /// whether it did.
     ///
-    /// That needs `committed` to be above our commit index, to be in our log (`RaftLog::matches`),
+    /// That needs `committed` to be above our commit index, to be in our log (`RaftLog::is_ours`),
     /// and to cover a change (`RaftLog::has_change`). A leader never learns this way. Commit up to
     /// there, and become a follower if not one already: a node with an unapplied change must not
     /// campaign.
@@ -254,7 +254,7 @@ impl<S: Storage> Raft<S> {
         let log = &mut self.state.log;
         let known = log.committed();
         let news = committed.index > known
-            && log.matches(committed)
+            && log.is_ours(committed)
             && log.has_change(known, committed.index)
             // A leader commits by what its followers acknowledge.
             && !matches!(self.role, Role::Leader(_));

@@ -650,9 +650,11 @@ impl<S: Storage> RaftLog<S> {
         self.in_apply.paused = false;
     }
 
-    /// Whether a snapshot reaches the last entry.
+    /// Whether a snapshot reaches the last entry, or proves that those after it were never committed.
     pub(crate) fn is_covered_by(&self, snapshot: &Snapshot) -> bool {
-        snapshot.last.index >= self.last.index
+        let last = snapshot.last;
+        let diverges = self.term(last.index).is_ok_and(|term| term != last.term);
+        last.index >= self.last.index || diverges && last.index > self.committed
     }
 
     /// Returns the snapshot that is not durable yet.

@@ -118,7 +118,7 @@ impl<S: Storage> RaftLog<S> {
     }
 
     /// Returns whether the log holds the leader's entry. An unrepaired damaged entry does not count.
-    pub(super) fn is_ours(&self, entry: EntryId) -> bool {
+    pub(crate) fn is_ours(&self, entry: EntryId) -> bool {
         let is_damaged = self.faulty.binary_search(&entry.index).is_ok();
         !is_damaged && self.matches(entry) || self.is_fetched(entry)
     }

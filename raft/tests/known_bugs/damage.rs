@@ -337,3 +337,26 @@ fn any_member_sends_copies() {
     assert!([0, 3, 5, u64::MAX].into_iter().all(|first| answers(first).is_empty()));
     assert_eq!((member.node.term(), member.node.role()), (Term(1), RoleKind::Follower));
 }
+
+/// The entries from index 2 on were never committed, and the leader has none that could replace the damaged one.
+#[test]
+fn a_snapshot_replaces_a_longer_damaged_log_that_it_contradicts() {
+    let mut storage = storage_of(&[1, 2, 3], &[1; 4], hard_state(1, None, 1));
+    storage.damage(Index(4));
+    let mut member = Member::new(stage_config(1), storage);
+    let (last, membership) = (EntryId::new(2, 2), member.node.membership().clone());
+    let snapshot = tinykv_raft::Snapshot { last, membership, data: Bytes::new() };
+    member.hear(2, 2, Body::Snapshot(Box::new(snapshot)));
+    assert_eq!(member.node.last(), last);
+}
+
+/// A damaged last entry counts as one of the node's term. The log of the sender has the terms 1, 2 and 2.
+#[test]
+fn a_guessed_term_commits_nothing() {
+    let mut storage = storage_of(&[1, 2, 3], &[1, 1, 1], hard_state(2, None, 1));
+    storage.damage(Index(3));
+    let mut member = Member::new(stage_config(1), storage);
+    let vote = tinykv_raft::Vote { granted: false, committed: EntryId::new(2, 3) };
+    member.hear(2, 3, Body::VoteResponse(vote));
+    assert_eq!(member.node.committed(), Index(1));
+}
