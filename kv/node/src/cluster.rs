@@ -390,12 +390,21 @@ impl<R> Raft<R> {
     }
 
     pub(crate) fn ready(&mut self) -> Ready<R> {
+        self.round(raftstore::Store::ready)
+    }
+
+    pub(crate) fn ready_without_work(&mut self) -> Ready<R> {
+        self.round(raftstore::Store::ready_without_work)
+    }
+
+    /// Routes the requests, and returns the output.
+    fn round(&mut self, take: shards::TakeOutput) -> Ready<R> {
         self.shards.resume();
         self.pass_events();
         let (is_paused, room) = (self.is_paused(), self.maintenance.room_mut());
         self.router.route(&mut self.shards, Admission { room, is_paused });
         self.maintain(Maintenance::ask_scheduler);
-        let mut ready = self.shards.ready();
+        let mut ready = self.shards.ready(take);
         let messages = std::mem::take(&mut ready.messages).into_iter();
         self.router.take_output(&mut self.out);
         self.out

@@ -207,6 +207,15 @@ impl<R> Node<R> {
         }
     }
 
+    /// Returns what [`Node::ready`] does, but nothing new for the raft log or the applier, and no messages of raft. A driver
+    /// whose queues stay full calls it instead, so that requests are forwarded, refused or given up, and work is retried.
+    pub fn ready_without_work(&mut self) -> Ready<R> {
+        match self {
+            Node::Raft(raft) => raft.ready_without_work(),
+            Node::Solo(_) | Node::Dynamo(_) => self.ready(),
+        }
+    }
+
     /// Transfers leadership of the regions that this store leads. Returns the number of transfers
     /// that were started.
     pub fn hand_over(&mut self) -> usize {

@@ -63,6 +63,9 @@ pub(super) use self::commit_ts::{Leadership, read_ts};
 /// The raft groups of a store.
 pub(super) type Regions = Store<RawMachine>;
 
+/// A way to take their output: all of it, or what asks for no work.
+pub(super) type TakeOutput = fn(&mut Regions) -> raftstore::Ready<RawMachine>;
+
 /// The end of a job's stay in the shards, or work that they need done.
 #[derive(Debug)]
 pub(super) enum Event<R> {
@@ -325,13 +328,13 @@ impl<R> Shards<R> {
         }
     }
 
-    /// Returns the output of the raft groups, whose answers and permitted reads have become events.
-    pub(super) fn ready(&mut self) -> raftstore::Ready<RawMachine> {
+    /// Returns the output that `take` gets of the raft groups, whose answers and permitted reads have become events.
+    pub(super) fn ready(&mut self, take: TakeOutput) -> raftstore::Ready<RawMachine> {
         let core = &mut self.core;
         if self.reads.waiting_groups() > 0 {
             core.regions.hurry_applier();
         }
-        let mut ready = core.regions.ready();
+        let mut ready = take(&mut core.regions);
         for region in ready.region_changes.iter().chain(&ready.leader_changes) {
             core.commit_ts.leadership_changed(&core.regions, *region);
         }

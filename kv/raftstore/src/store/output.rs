@@ -1,5 +1,7 @@
 //! Collects the output of the raft groups into one [`Ready`].
 
+use std::mem::take;
+
 use proto::peer::{RegionError, RegionId};
 use raft::Message;
 
@@ -79,8 +81,8 @@ impl<M: StateMachine> Store<M> {
             if !writes_nothing || !waits {
                 break;
             }
-            let portions = std::mem::take(&mut self.log.portions);
-            let promises = std::mem::take(&mut self.log.promises);
+            let portions = take(&mut self.log.portions);
+            let promises = take(&mut self.log.promises);
             match self.writes.back_mut() {
                 Some(write) => {
                     write.portions.extend(portions);
@@ -94,9 +96,9 @@ impl<M: StateMachine> Store<M> {
             self.metrics.log_batches += self.out.logs.len() as u64;
             self.number += 1;
             self.out.number = self.number;
-            let portions = std::mem::take(&mut self.log.portions);
-            let promises = std::mem::take(&mut self.log.promises);
-            let tasks = std::mem::take(&mut self.after_write);
+            let portions = take(&mut self.log.portions);
+            let promises = take(&mut self.log.promises);
+            let tasks = take(&mut self.after_write);
             self.writes.push_back(Write { number: self.number, portions, promises, tasks });
         }
         if self.links.is_on() {
@@ -106,7 +108,23 @@ impl<M: StateMachine> Store<M> {
         }
         let durable = self.durable();
         self.task_gate.pass(&mut self.out.tasks, durable);
-        std::mem::take(&mut self.out)
+        take(&mut self.out)
+    }
+
+    /// Returns the answers and the news among the accumulated work, for a driver that has no room for more writes or tasks.
+    /// The raft groups do not run, and their messages stay.
+    pub fn ready_without_work(&mut self) -> Ready<M> {
+        let out = &mut self.out;
+        Ready {
+            answers: take(&mut out.answers),
+            changes: take(&mut out.changes),
+            reads: take(&mut out.reads),
+            region_changes: take(&mut out.region_changes),
+            leader_changes: take(&mut out.leader_changes),
+            damage: take(&mut out.damage),
+            alarms: take(&mut out.alarms),
+            ..Ready::default()
+        }
     }
 
     /// Begins to send a snapshot in place of raft's message.

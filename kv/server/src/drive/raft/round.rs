@@ -14,6 +14,7 @@ use net::transport::Peers;
 use node::{
     EngineWrite, Node, Notice, RawMachine, ReadDone, ReadTask, Ready, Report, RoomReport, Work,
 };
+use proto::link::LinkMessage;
 use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::scheduler;
@@ -103,6 +104,8 @@ pub(super) struct RaftThread {
     is_stopping: bool,
     /// Whether the last round left output.
     has_more: bool,
+    /// Whether a queue was full at the last tick, and has been since.
+    is_stuck: bool,
 }
 
 impl RaftThread {
@@ -126,6 +129,7 @@ impl RaftThread {
             is_halted: false,
             is_stopping: false,
             has_more: false,
+            is_stuck: false,
         }
     }
 
@@ -227,6 +231,7 @@ impl RaftThread {
             self.parts.node.tick();
         }
         self.next_tick += self.parts.tick * due;
+        self.is_stuck = self.is_full();
         self.chunk_credit = self.parts.snapshot_tick_bytes;
         self.read_chunks();
         if !self.is_halted {
@@ -265,23 +270,33 @@ impl RaftThread {
     fn process_output(&mut self, started: Instant) {
         self.has_more = false;
         while self.parts.node.has_ready() {
-            let is_full = self.log.as_ref().is_some_and(LogQueue::is_full)
-                || self.apply_bytes >= APPLY_BYTES_MAX;
-            if is_full && !self.is_halted {
+            if self.is_full() && !self.is_halted {
+                if self.is_stuck {
+                    // Heartbeats of links would keep this store's leaders in office.
+                    let ready = self.parts.node.ready_without_work();
+                    self.process(ready, Vec::new());
+                }
                 return;
             }
+            self.is_stuck = false;
             if started.elapsed() >= self.parts.tick {
                 self.has_more = true;
                 return;
             }
             let ready = self.parts.node.ready();
-            self.process(ready);
+            let link_messages = self.parts.node.link_messages();
+            self.process(ready, link_messages);
         }
     }
 
-    fn process(&mut self, ready: Ready<Reply>) {
+    /// Whether the log or the applier has as much as may wait for it.
+    fn is_full(&self) -> bool {
+        self.log.as_ref().is_some_and(LogQueue::is_full) || self.apply_bytes >= APPLY_BYTES_MAX
+    }
+
+    fn process(&mut self, ready: Ready<Reply>, link_messages: Vec<(StoreId, LinkMessage)>) {
         let Ready { messages, log, tasks, retry_tasks, chunks, reads, answers, work, .. } = ready;
-        for (to, unsent) in self.sender.send(messages, self.parts.node.link_messages()) {
+        for (to, unsent) in self.sender.send(messages, link_messages) {
             self.parts.node.report(Report::Unsent(to, unsent));
         }
         if let Some((write, log)) = log.zip(self.log.as_mut())
@@ -463,3 +478,6 @@ impl RaftThread {
         false
     }
 }
+
+#[cfg(test)]
+mod tests;
