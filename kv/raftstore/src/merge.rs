@@ -22,8 +22,10 @@
 //! not, a later epoch of the source proves that it never will be. A target's leader whose store has no copy of the
 //! source can tell neither, and hands over to another voter.
 //!
-//! Nothing is lost with a minority of the stores. A majority has all of the source, and a majority has `Commit`.
-//! Among those that remain is one of the first, and it gets `Commit` from the others.
+//! A majority has all of the source, and a majority has `Commit`. If a minority of the stores is lost, one of the first
+//! remains, and gets `Commit` from the others. But a store that needs a snapshot of the target gives up its source first.
+//! So while one store lags in the source and another in the target, the keys may be on the third alone. The scheduler
+//! begins a merge only if no peer lags.
 
 use bytes::Bytes;
 use proto::peer::{Epoch, Region, RegionError, RegionId, StoreId};

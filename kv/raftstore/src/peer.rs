@@ -92,7 +92,7 @@ pub(crate) struct Peer<L> {
     /// Peers that need a snapshot to repair their data, with the first index at which it may end.
     pub(crate) repairing: BTreeMap<NodeId, Index>,
     pub(crate) incoming: Option<Box<Incoming>>,
-    /// Metadata of a snapshot whose chunks are all staged, while raft decides on it.
+    /// Metadata of a snapshot whose chunks are all staged, while raft decides on it or it repairs the region.
     pub(crate) staged: Option<Box<SnapshotMeta>>,
     pub(crate) installing: Option<Box<Installing>>,
     /// Id of the last completely received snapshot.

@@ -278,7 +278,8 @@ impl<M: StateMachine> Store<M> {
         }
         let peer = self.peers.get_mut(&region)?;
         let last = incoming.meta.last.index;
-        let repairs = peer.repair.is_some() && last >= peer.handed;
+        let mends_log = !peer.node.storage().damaged().is_empty() && last >= peer.node.last().index;
+        let repairs = peer.repair.is_some() && last >= peer.handed || mends_log;
         if last <= peer.applied.index && !repairs && peer.is_initialised() {
             // The leader does not know what this peer has, as after a split: raft tells it.
             mark!("a snapshot is not needed");
@@ -339,6 +340,8 @@ impl<M: StateMachine> Store<M> {
             }
             mark!("a snapshot came that is no news");
             self.out.tasks.push(Task::Unstage { region, snapshot });
+            // Its sender may lead again, and offer the same one.
+            self.peers.get_mut(&region).into_iter().for_each(|peer| peer.received = None);
         }
     }
 

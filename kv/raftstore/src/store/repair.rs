@@ -155,6 +155,7 @@ impl<M: StateMachine> Store<M> {
         let Some(repair) = peer.repair.as_mut().filter(|_| may_begin) else { return false };
         mark!("a snapshot repairs a region");
         repair.is_installing = true;
+        peer.staged = Some(Box::new(meta.clone()));
         self.out.tasks.push(Task::Install { meta: meta.clone() });
         true
     }
@@ -174,7 +175,7 @@ impl<M: StateMachine> Store<M> {
         self.metrics.regions_repaired += 1;
         let mut failed = Vec::new();
         peer.proposals.covered(meta.last.index, &mut failed);
-        peer.applied = meta.last;
+        (peer.applied, peer.staged) = (meta.last, None);
         peer.handed = peer.handed.max(meta.last.index);
         peer.node.state_replaced(meta.last.index, meta.state.membership.clone());
         // The applier executes what was kept back.

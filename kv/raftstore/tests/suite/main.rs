@@ -5,5 +5,6 @@
 mod merges;
 mod new_regions;
 mod proposals;
+mod restarts;
 mod script;
 mod task_order;

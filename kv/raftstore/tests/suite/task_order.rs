@@ -4,7 +4,7 @@ use peerproto::peer::{Peer, PeerBody, Region};
 use raftstore_testkit::{Net, REGION, region};
 use tinykv_raftstore::{Task, format};
 
-use crate::script::{RIGHT, change, linked, only_appends_of_first, pass, resume, split};
+use crate::script::{RIGHT, change, linked, only_appends_of_first, pass, resume, split, split_off};
 
 /// The repair's snapshot is from after a merge, and has the keys of the part too.
 #[test]
@@ -96,4 +96,50 @@ fn the_removal_of_an_empty_peer_does_not_erase_its_successor() {
     net.host(3).is_log_paused = false;
     pass(&mut net, 60);
     assert_eq!(net.host(3).data(), ["z=."]);
+}
+
+/// The repair of the target has the keys of a merge, in which the next split is.
+#[test]
+fn a_snapshot_waits_for_a_repair_that_brings_its_keys() {
+    let mut net = linked();
+    split(&mut net);
+    net.hold(|it| it.region == RIGHT && it.to.store.0 == 3);
+    net.propose(1, "z+.");
+    net.host(1).store.free_log(&[(format::group(RIGHT), 1)]);
+    net.host(1).store.merge(0, REGION, RIGHT, 100);
+    net.tick(1, 4);
+    assert!(net.host(3).store.is_data_damaged(REGION), "it lacks the source");
+    net.hold(|_| false);
+    net.host(3).is_applier_paused = true;
+    net.tick(3, 1);
+    split_off(&mut net, 3, "r");
+    pass(&mut net, 20);
+    resume(&mut net, 3);
+    pass(&mut net, 60);
+    assert_eq!(net.host(3).data(), ["z=."]);
+}
+
+/// The store that leads again sends the same snapshot.
+#[test]
+fn a_snapshot_that_came_in_an_old_term_is_taken_in_a_new_one() {
+    let mut net = Net::new(3, |_| {});
+    net.hold(|it| it.to.store.0 == 3);
+    net.propose(1, "a+.");
+    [1, 2].into_iter().for_each(|it| net.host(it).store.free_log(&[(format::group(REGION), 1)]));
+    net.hold(|it| matches!(it.body, PeerBody::Chunk(_)));
+    net.tick(1, 6);
+    let late = net.held.remove(0);
+    for (from, to) in [(1, 20), (2, 10)] {
+        net.host(from).store.transfer_leader(REGION, raft::NodeId(to)).unwrap();
+        net.settle();
+    }
+    // From now on a transfer takes a tick.
+    net.hold(|it| matches!(it.body, PeerBody::ChunkAck { .. }));
+    net.deliver(late);
+    for _ in 0..300 {
+        let acks = std::mem::take(&mut net.held);
+        net.tick(1, 1);
+        acks.into_iter().for_each(|ack| net.deliver(ack));
+    }
+    assert_eq!(net.host(3).data(), ["a=."]);
 }
