@@ -318,7 +318,10 @@ impl Group {
     pub(crate) fn settle(&mut self, usage: &mut Usage) -> Vec<u64> {
         let Some(mut all) = self.strays.take() else { return Vec::new() };
         for (index, term, slot) in self.entries() {
-            all.insert(index, (slot, term));
+            // A purge that did not finish has left an earlier copy.
+            if let Some((earlier, _)) = all.insert(index, (slot, term)) {
+                usage.sub(earlier.seq, earlier.bytes());
+            }
         }
         self.slots.clear();
         self.terms.clear();

@@ -8,13 +8,14 @@
 //!    which ones were durable.
 //! 5. The kept blocks are synced, since they may have been in the page cache only, and replayed.
 //!
-//! Nothing is written. The next block goes to a segment without blocks, and by starting there
+//! Nothing is written but the [`rewrites`], by whoever opens the log. The next block goes to a segment without blocks, and by starting there
 //! makes the cut final; until then every recovery comes to the same result.
 
 mod assemble;
 mod decision;
 mod faulty;
 mod report;
+mod rewrites;
 mod scan;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,6 +35,7 @@ use assemble::{Kept, KeptBlock, assemble};
 pub use decision::{Evidence, Verdict, decide};
 pub(crate) use faulty::index_of;
 pub use report::{FaultyEntry, RecoveryReport};
+use rewrites::Rewrites;
 use scan::Scan;
 pub(crate) use scan::{read_header, scan};
 
@@ -50,6 +52,7 @@ pub(crate) struct Recovered {
     pub(crate) unsealed: Vec<(SegmentFile, Seal)>,
     /// Prepared segments, in order, with their headers and file lengths.
     pub(crate) pool: Vec<(SegmentFile, SegmentHeader, u64)>,
+    pub(crate) rewrites: Rewrites,
     /// Files to remove: purged, unusable.
     pub(crate) leftovers: Vec<SegmentId>,
     /// The lowest segment that was not purged.
@@ -192,6 +195,7 @@ fn sync_kept(scans: &[Scan], kept: &Kept) -> Result<()> {
 
 /// Builds the index, and sorts the segments.
 fn replay(scans: Vec<Scan>, mut kept: Kept, first_seq: u32, options: &Options) -> Recovered {
+    let rewrites = Rewrites::find(&scans, &mut kept);
     let index = index_of(&scans, &mut kept);
     let mut report = kept.report;
     report.blocks = kept.blocks.len() as u64;
@@ -203,6 +207,7 @@ fn replay(scans: Vec<Scan>, mut kept: Kept, first_seq: u32, options: &Options) -
         segments: Vec::new(),
         unsealed: Vec::new(),
         pool: Vec::new(),
+        rewrites,
         leftovers: Vec::new(),
         first_seq,
         report,

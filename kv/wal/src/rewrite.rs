@@ -118,6 +118,7 @@ impl Appender {
         if limit <= first {
             return Ok(0);
         }
+        self.sync()?;
         let mut ops = Ops::default();
         ops.items.push(Item::PurgedTo { seq: limit });
         self.commit(vec![ops], Durability::Synced)?;

@@ -22,7 +22,7 @@ use crate::purge::PurgeReport;
 use crate::reader::WalReader;
 use crate::recent::Recent;
 use crate::recovery::{Recovered, RecoveryReport, recover};
-use crate::segment::SegmentId;
+use crate::segment::{SegmentHeader, SegmentId};
 use crate::store::{Segment, State, Store};
 use crate::tail::Tail;
 
@@ -141,7 +141,8 @@ pub(crate) fn open(
     let lock = lock(&*fs, path)?;
     let dir = Dir { fs, path: path.to_owned() };
     let (ids, temporary) = dir.list()?;
-    let recovered = recover(&dir, &options, &ids, given_up)?;
+    let mut recovered = recover(&dir, &options, &ids, given_up)?;
+    std::mem::take(&mut recovered.rewrites).write()?;
     let mut unneeded = temporary;
     unneeded.extend(recovered.leftovers.iter().map(|id| id.name()));
     dir.remove(&unneeded)?;
@@ -162,6 +163,21 @@ pub(crate) fn lock_existing(dir: &Dir) -> Result<(Vec<SegmentId>, Box<dyn DirLoc
     dir.existing()?;
     let lock = lock(&*dir.fs, &dir.path)?;
     Ok((dir.existing()?, lock))
+}
+
+/// Returns the segment for the next block. On a full disk that is the last one with no room, so that the log can be read,
+/// and the first write finds a segment or fails as any other.
+fn first_tail(store: &Store) -> Result<Prepared> {
+    let last = store.state.read().segments.values().next_back().map(|it| it.file.clone());
+    match (store.pool.take(&store.dir, &store.options, &store.counters, true), last) {
+        (Err(Error::DiskFull), Some(segment)) => {
+            let (store_id, block_align) =
+                (store.options.store_id, store.options.block_align as u32);
+            let header = SegmentHeader { id: segment.id, store_id, block_align, segment_bytes: 0 };
+            Ok(Prepared { segment, header, bytes: 0 })
+        }
+        (taken, _) => taken,
+    }
 }
 
 /// Builds a writable log from the recovered state.
@@ -199,7 +215,7 @@ fn assemble(
     };
     let pool = Pool::new(ready, next_seq, used, &options);
     let store = Arc::new(Store::new(dir, options, state, pool, lock));
-    let next = store.pool.take(&store.dir, &store.options, &store.counters, true)?;
+    let next = first_tail(&store)?;
     let tail = Tail::new(next.header, next.bytes, recovered.end);
     let mut appender = Appender::new(Arc::clone(&store), tail, next.segment, recovered.unsealed);
     appender.write_notes(recovered.horizon)?;

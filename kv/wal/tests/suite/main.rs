@@ -17,5 +17,6 @@ mod purge;
 mod random;
 mod reads;
 mod regressions;
+mod restarts;
 mod threads;
 mod tools;

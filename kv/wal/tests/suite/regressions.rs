@@ -9,13 +9,13 @@ use tinykv_wal::{
 
 use crate::model::{self, DIR, entry};
 
-fn put(wal: &mut Wal<RawEntry>, group: u64, index: u64, term: u64, len: usize) {
+pub(crate) fn put(wal: &mut Wal<RawEntry>, group: u64, index: u64, term: u64, len: usize) {
     let mut batch = LogBatch::new();
     batch.append(GroupId(group), &[entry(index, term, vec![index as u8; len])]).unwrap();
     wal.write(batch, Durability::Synced).unwrap();
 }
 
-fn compact(wal: &mut Wal<RawEntry>, group: u64, to: u64) {
+pub(crate) fn compact(wal: &mut Wal<RawEntry>, group: u64, to: u64) {
     let mut batch = LogBatch::new();
     batch.compact_to(GroupId(group), to);
     wal.write(batch, Durability::Synced).unwrap();
