@@ -284,9 +284,11 @@ impl Shared {
 
     /// All segments but the newest.
     fn sealed(&self) -> Vec<Arc<Segment>> {
-        let newest = self.log.lock().segment.id;
-        let visible = self.index.visible();
+        // Under the lock, or a roll in between would add an empty segment that looks sealed and dead.
+        let log = self.log.lock();
+        let (newest, visible) = (log.segment.id, self.index.visible());
         let segments = self.segments.load();
+        drop(log);
         let sealed: Vec<_> = segments.iter().filter(|s| s.id != newest).cloned().collect();
         // Dead bytes are counted before a write is visible, so zero means that nothing was overwritten.
         for segment in sealed.iter().filter(|segment| segment.dead() == 0) {
