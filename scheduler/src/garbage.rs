@@ -47,16 +47,26 @@ impl Collector {
         Collector { period, readers: BTreeMap::new(), running: None, failure: None }
     }
 
-    /// Records that a transaction is open.
-    pub(crate) fn hold(&mut self, start_ts: Timestamp, now_ms: u64) -> Result<(), Error> {
+    /// Records that a transaction is open. It is refused if collection does not wait for it, so that its client goes on to
+    /// report the next oldest one.
+    pub(crate) fn hold(
+        &mut self,
+        start_ts: Timestamp,
+        collected: Timestamp,
+        now_ms: u64,
+    ) -> Result<(), Error> {
         if self.readers.len() >= READERS_MAX {
             self.forget_readers(now_ms);
         }
         if self.readers.len() >= READERS_MAX && !self.readers.contains_key(&start_ts) {
             return Err(Error::not_yet("too many transactions hold garbage collection back"));
         }
-        self.readers.entry(start_ts).or_insert((now_ms, now_ms)).1 = now_ms;
-        Ok(())
+        let (since_ms, last_ms) = self.readers.entry(start_ts).or_insert((now_ms, now_ms));
+        *last_ms = now_ms;
+        match start_ts > collected && now_ms - *since_ms < WAIT_MS_MAX {
+            true => Ok(()),
+            false => Err(Error::invalid("garbage collection no longer waits for this transaction")),
+        }
     }
 
     /// Returns the safe point of a collection that is due. There is none if no transaction began since `collected`:

@@ -32,9 +32,12 @@ use crate::ready::{Answer, Collect, Notice, Ready};
 use crate::regions::Regions;
 use crate::safe_points::Deadlines;
 use crate::saving::Saving;
-use crate::state::State;
+use crate::state::{Phase, State};
 use crate::stores::Stores;
 use crate::timestamps::{self, Timestamps};
+
+/// Maximum number of addresses that a client takes.
+const SEEDS_MAX: usize = 64;
 
 /// Longest time that counts for one tick. A scheduler that was stopped for longer could not hear the stores, and
 /// must not take them for dead.
@@ -134,9 +137,17 @@ impl Leadership {
         if let Some(safe_point) =
             self.collector.due(&self.timestamps, collected, keep_ms, self.now_ms)
         {
-            let stores = state.stores.values().filter_map(|store| store.addresses.native.clone());
-            self.collect = Some(Collect { safe_point, stores: stores.collect() });
+            self.collect = Some(Collect { safe_point, stores: self.seed_addresses() });
         }
+    }
+
+    /// Returns the addresses by which a client finds the cluster: those of members, the silent ones last.
+    fn seed_addresses(&self) -> Vec<String> {
+        let members =
+            self.saving.state().stores.iter().filter(|(_, it)| it.phase != Phase::Removed);
+        let mut members: Vec<_> = members.collect();
+        members.sort_by_key(|(id, _)| self.liveness.is_silent(**id));
+        members.iter().filter_map(|(_, it)| it.addresses.native.clone()).take(SEEDS_MAX).collect()
     }
 
     pub(crate) fn request(&mut self, tag: u64, request: Request) {
@@ -161,7 +172,8 @@ impl Leadership {
             Query::Pulse(pulse) => self.pulse(pulse),
             Query::Health => Ok(Report::Health(Box::new(self.health()))),
             Query::Reading(start_ts) => {
-                self.collector.hold(start_ts, self.now_ms).map(|()| Report::Done)
+                let collected = self.saving.state().safe_point;
+                self.collector.hold(start_ts, collected, self.now_ms).map(|()| Report::Done)
             }
             Query::Causes => Ok(Report::Causes(self.operators.causes())),
             _ => Err(Error::invalid("a scheduler does not answer this query: ask a store")),

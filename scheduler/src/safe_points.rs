@@ -92,6 +92,10 @@ impl Deadlines {
             saving.change().services.remove(&service);
         }
         let state = saving.state();
+        // The others only hold it back.
+        if !state.services.contains_key(ServiceSafePoint::COLLECTOR) {
+            return;
+        }
         let oldest: Option<Timestamp> = state.services.values().map(|it| it.safe_point).min();
         if let Some(oldest) = oldest.filter(|oldest| *oldest > state.safe_point) {
             saving.change().safe_point = oldest;

@@ -38,6 +38,11 @@ impl OpenTransactions {
         (VersionHold { open: Arc::clone(self), start_ts }, must_report)
     }
 
+    /// Stops reporting a transaction for which the scheduler no longer waits.
+    pub(crate) fn forget(&self, start_ts: Timestamp) {
+        self.0.lock().since.remove(&start_ts);
+    }
+
     /// Returns the start of the oldest one, and whether it is old enough to be reported. After `None` the reporting task
     /// must end.
     pub(crate) fn oldest(&self) -> Option<(Timestamp, bool)> {
@@ -49,6 +54,6 @@ impl OpenTransactions {
 
 impl Drop for VersionHold {
     fn drop(&mut self) {
-        self.open.0.lock().since.remove(&self.start_ts);
+        self.open.forget(self.start_ts);
     }
 }

@@ -2,7 +2,9 @@
 
 use proto::monitor::Query;
 use proto::outcome::Time;
-use proto::scheduler::{Request, Response, SafePoints, ServiceSafePoint, Timestamp};
+use proto::scheduler::{
+    Addresses, Registration, Request, Response, SafePoints, ServiceSafePoint, Timestamp,
+};
 use tinykv_scheduler::{Error, Options};
 
 use crate::shell::{START, Shell};
@@ -30,9 +32,9 @@ fn pass(shell: &mut Shell, ms: u64) {
 #[test]
 fn the_oldest_service_decides() {
     let mut shell = Shell::new(Options::default(), 1);
-    assert_eq!(hold(&mut shell, "collector", 100, u64::MAX), Ok(100));
+    assert_eq!(hold(&mut shell, "gc", 100, u64::MAX), Ok(100));
     assert_eq!(hold(&mut shell, "backup", 150, 60_000), Ok(100));
-    assert_eq!(hold(&mut shell, "collector", 200, u64::MAX), Ok(150));
+    assert_eq!(hold(&mut shell, "gc", 200, u64::MAX), Ok(150));
     // Versions before 150 may be gone.
     assert!(matches!(hold(&mut shell, "late", 149, 60_000), Err(Error::Invalid { .. })));
     assert_eq!(hold(&mut shell, "late", 160, 60_000), Ok(150));
@@ -43,7 +45,7 @@ fn the_oldest_service_decides() {
 fn a_service_that_is_silent_is_forgotten() {
     let mut shell = Shell::new(Options::default(), 1);
     hold(&mut shell, "backup", 100, 60_000).unwrap();
-    hold(&mut shell, "collector", 200, u64::MAX).unwrap();
+    hold(&mut shell, "gc", 200, u64::MAX).unwrap();
     pass(&mut shell, 59_000);
     assert_eq!(hold(&mut shell, "backup", 100, 60_000), Ok(100));
     pass(&mut shell, 59_000);
@@ -57,7 +59,7 @@ fn a_service_that_is_silent_is_forgotten() {
 fn a_new_leader_knows_them() {
     let mut shell = Shell::new(Options::default(), 1);
     hold(&mut shell, "backup", 100, 60_000).unwrap();
-    hold(&mut shell, "collector", 200, u64::MAX).unwrap();
+    hold(&mut shell, "gc", 200, u64::MAX).unwrap();
     pass(&mut shell, 59_000);
     let stored = shell.stored.0.clone();
     shell.scheduler.lead(stored).unwrap();
@@ -130,4 +132,37 @@ fn collection_neither_hurries_nor_stalls_when_the_clock_jumps() {
     assert!(collect(&mut shell) <= young);
     shell.scheduler.set_time(START);
     assert!(collect(&mut shell) >= ahead);
+}
+
+#[test]
+fn only_a_collection_moves_the_safe_point() {
+    let mut shell = Shell::new(Options::default(), 1);
+    hold(&mut shell, "feed", 200, 60_000).unwrap();
+    assert_eq!(hold(&mut shell, "dump", 100, 60_000), Ok(0));
+    assert_eq!(hold(&mut shell, "gc", 300, u64::MAX), Ok(100));
+}
+
+/// A client reports only its oldest transaction, which would hide the others.
+#[test]
+fn the_report_of_a_transaction_before_the_safe_point_is_refused() {
+    let mut shell = hasty();
+    let (idle, dump) = (begin(&mut shell), begin(&mut shell));
+    hold(&mut shell, "gc", idle.0, u64::MAX).unwrap();
+    assert!(matches!(shell.scheduler.query(Query::Reading(idle)), Err(Error::Invalid { .. })));
+    shell.scheduler.query(Query::Reading(dump)).unwrap();
+}
+
+#[test]
+fn a_collection_names_no_more_stores_than_a_client_takes() {
+    let mut shell = hasty();
+    for nonce in 1..=65 {
+        let (peer, native) = (format!("store{nonce}:1"), Some(format!("store{nonce}:2")));
+        let addresses = Addresses { peer, native, ..Addresses::default() };
+        shell
+            .ask(Request::Register(Registration { nonce, addresses, ..Registration::default() }))
+            .unwrap();
+    }
+    begin(&mut shell);
+    pass(&mut shell, 10_000);
+    assert_eq!(shell.collect.take().unwrap().stores.len(), 64);
 }

@@ -125,8 +125,10 @@ async fn report_open(client: Client) {
     loop {
         tokio::time::sleep(REPORT).await;
         let Some((start_ts, is_old)) = client.open_transactions().oldest() else { return };
-        if let (true, Some(scheduler)) = (is_old, client.scheduler_client().get()) {
-            let _ = scheduler.query(&Query::Reading(start_ts)).await;
+        if let (true, Some(scheduler)) = (is_old, client.scheduler_client().get())
+            && let Err(crate::Error::Rejected(_)) = scheduler.query(&Query::Reading(start_ts)).await
+        {
+            client.open_transactions().forget(start_ts);
         }
     }
 }

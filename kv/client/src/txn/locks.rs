@@ -42,6 +42,8 @@ enum Fate {
     /// It will be committed after the timestamp of the reader.
     Later,
     Alive,
+    /// The lock is a pessimistic one that has expired, and its transaction has chosen another primary key since.
+    Left,
 }
 
 /// Backoff of a request that waits for the locks of other transactions.
@@ -176,6 +178,10 @@ impl Transactions {
                     point.ignored.push(start_ts);
                     self.roll_back(keys, start_ts).await?;
                 }
+                Fate::Left => {
+                    let for_update_ts = lock.for_update_ts;
+                    self.step(Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
+                }
                 Fate::Later => point.ignored.push(start_ts),
                 // Reporting a wait that does not take place could make another transaction the victim of a deadlock.
                 Fate::Alive if patience.never_waits() && lock.kind == LockKind::Pessimistic => {
@@ -258,6 +264,12 @@ impl Transactions {
             // The request that locks its primary may still be in flight.
             Response::Failed(errors) if matches!(errors[..], [KeyError::TxnNotFound { .. }]) => {
                 Ok(Fate::Alive)
+            }
+            Response::Failed(errors)
+                if lock.kind == LockKind::Pessimistic
+                    && matches!(errors[..], [KeyError::PrimaryMismatch(_)]) =>
+            {
+                Ok(if lock.is_expired(current_ts) { Fate::Left } else { Fate::Alive })
             }
             Response::Failed(errors) => Err(failed(errors)),
             _ => Err(unexpected()),

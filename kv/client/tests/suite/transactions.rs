@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tinykv_client::{CommitProtocol, Error, Transactions, TxnOptions, Versions};
+use proto::txn::PessimisticLock;
+use tinykv_client::{Cluster as _, CommitProtocol, Error, Transactions, TxnOptions, Versions};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::support::local_cluster::{Fault, Stores};
@@ -164,4 +165,29 @@ async fn every_sequence_of_three_writes_to_a_key_acts_as_on_a_map() {
         let expected = if is_duplicate { before } else { value }.map(Into::into);
         assert_eq!((is_refused, after), (is_duplicate, expected), "{before:?}, then {writes:?}");
     }
+}
+
+/// A client of TiKV chooses a new primary if its first request for locks fails.
+#[tokio::test(start_paused = true)]
+async fn a_lock_that_names_a_former_primary_does_not_stop_collection() {
+    let (txns, process) = Stores::new().client(None);
+    let start_ts = txns.timestamp().await.unwrap();
+    for (key, primary) in [("a", "b"), ("c", "c"), ("b", "c")] {
+        let lock = PessimisticLock {
+            keys: vec![key.into()],
+            primary: primary.into(),
+            start_ts,
+            ttl_ms: 3000,
+            for_update_ts: start_ts,
+            returns_values: false,
+            only_if_exists: false,
+            wait_ms: 0,
+            takes_newest: false,
+        };
+        process.send(proto::Request::TxnWrite(lock.into())).await.unwrap();
+    }
+    sleep_until(Instant::now() + LOCK_TTL).await;
+    let now = txns.timestamp().await.unwrap();
+    timeout(Duration::from_secs(60), txns.collect_garbage(now)).await.unwrap().unwrap();
+    assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
 }
