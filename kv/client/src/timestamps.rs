@@ -71,7 +71,11 @@ impl Timestamps {
                 *callers = self.close(&batch);
                 request(*callers).await
             };
-            let expired = |_| Err(Error::Unfinished { cause: Cause::Deadline { timeout } });
+            let expired = |_| {
+                // It may expire before its turn, and whoever joined it later would get this error.
+                self.close(&batch);
+                Err(Error::Unfinished { cause: Cause::Deadline { timeout } })
+            };
             tokio::time::timeout(timeout, in_turn).await.unwrap_or_else(expired)
         };
         // Boxed, since it is large and only one caller runs it.
@@ -125,6 +129,17 @@ mod tests {
             self.given.set(first + u64::from(count));
             Ok(Timestamp(first))
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_batch_that_expires_before_its_turn_takes_no_more_callers() {
+        let timestamps = Timestamps::default();
+        let silent = || Box::pin(timestamps.next(TIMEOUT, |_| std::future::pending()));
+        let (mut first, mut second) = (silent(), silent());
+        assert!(is_pending(&mut first).await && is_pending(&mut second).await);
+        assert!(second.await.is_err() && first.await.is_err());
+        let later = timestamps.next(TIMEOUT, |_| async { Ok(Timestamp(7)) }).await;
+        assert_eq!(later.unwrap(), Timestamp(7));
     }
 
     #[tokio::test]
