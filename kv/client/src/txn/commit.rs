@@ -49,7 +49,7 @@ impl Transaction {
     /// As [`Transaction::commit`]; [`KeyError::ReadChanged`] if the lease has expired and cannot be renewed.
     pub async fn commit_under(mut self, lease: Option<Lease>) -> Result<Timestamp> {
         self.check_failure()?;
-        self.check_unknown_locks()?;
+        self.check_unknown_locks(self.writes.keys())?;
         let (txns, start_ts) = (self.snapshot.txns().clone(), self.start_ts());
         // The prewrite detects conflicts on written keys; other reads are validated separately.
         let is_checked = |key: &Bytes| self.writes.get(key).is_some_and(|it| !it.is_locked);

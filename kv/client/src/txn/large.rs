@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use proto::txn::{Mutation, Prewrite, Timestamp, Write};
+use proto::txn::{Mutation, Op, Prewrite, Timestamp, Write};
 
 use super::commit::parts;
 use super::locks::{KeepAlive, STEP_KEYS};
@@ -56,6 +56,7 @@ impl LargeCommit {
         let Some(first) = mutations.first().map(|it| it.key.clone()) else { return Ok(()) };
         self.state = State::Failed;
         let txn = &mut self.txn;
+        txn.check_unknown_locks(mutations.iter().filter(|it| it.op != Op::Lock).map(|it| &it.key))?;
         let txns = &txn.snapshot.txns().clone();
         let (start_ts, for_update_ts) = (txn.start_ts(), txn.for_update_ts);
         let is_first = txn.primary.is_none();

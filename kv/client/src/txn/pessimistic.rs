@@ -4,7 +4,7 @@
 //! in the leader's memory, because any copy of it locks the same version or nothing. So a transaction that allows locks in
 //! memory tries that kind first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -136,7 +136,7 @@ impl Transaction {
             others.iter().filter(|it| !self.is_in_memory(it)).cloned().collect();
         for keys in others.chunks(STEP_KEYS) {
             is_unchanged &=
-                self.request_locks(keys, Some(read_ts), OnNewer::Take).await?.since <= read_ts;
+                self.request_noted(keys, Some(read_ts), OnNewer::Take).await?.since <= read_ts;
         }
         Ok(is_unchanged)
     }
@@ -153,11 +153,15 @@ impl Transaction {
         self.for_update_ts > self.start_ts()
     }
 
-    /// Fails if it writes a key that it may have locked without knowing. That lock may be on a version that it has not
-    /// seen, and a prewrite that finds it looks for no conflict.
-    pub(super) fn check_unknown_locks(&self) -> Result<()> {
-        let is_unchecked = |key: &&Bytes| self.writes.get(*key).is_some_and(|it| !it.is_locked);
-        match self.maybe_locked.iter().find(is_unchecked) {
+    /// Fails if one of these keys, which are to be prewritten, may be locked without its knowing. That lock may be on a
+    /// version that it has not seen, and a prewrite that finds it looks for no conflict.
+    pub(super) fn check_unknown_locks<'k>(
+        &self,
+        mut keys: impl Iterator<Item = &'k Bytes>,
+    ) -> Result<()> {
+        let unknown: BTreeSet<&Bytes> =
+            self.maybe_locked.iter().filter(|it| !self.has_locked(it)).collect();
+        match keys.find(|key| unknown.contains(key)) {
             Some(key) => {
                 Err(KeyError::LockNotFound { key: key.clone(), start_ts: self.start_ts() }.into())
             }
@@ -191,14 +195,7 @@ impl Transaction {
         let is_locked = |key| self.has_locked(key);
         let is_durable = !allows_memory || keys.len() > MEMORY_KEYS || keys.iter().any(is_locked);
         let on_newer = if is_durable { OnNewer::Take } else { on_newer };
-        let earlier = self.maybe_locked.len();
-        self.maybe_locked.extend_from_slice(keys);
-        let granted = self.request_locks(keys, read_ts, on_newer).await;
-        let is_refused = matches!(granted, Err(Error::Conflict { .. } | Error::LockTimeout { .. }));
-        if granted.is_ok() || is_refused && keys.len() == 1 {
-            self.maybe_locked.truncate(earlier);
-        }
-        let granted = granted?;
+        let granted = self.request_noted(keys, read_ts, on_newer).await?;
         self.allows_memory_locks = allows_memory;
         if self.primary.is_none() {
             let (txns, primary) = (self.snapshot.txns(), keys[0].clone());
@@ -212,6 +209,27 @@ impl Transaction {
                 (true, granted.is_durable, needs_lock);
         }
         Ok(granted)
+    }
+
+    /// Requests locks, and keeps the keys in `maybe_locked` unless it learns what became of them.
+    async fn request_noted(
+        &mut self,
+        keys: &[Bytes],
+        read_ts: Option<Timestamp>,
+        on_newer: OnNewer,
+    ) -> Result<Granted> {
+        let earlier = self.maybe_locked.len();
+        self.maybe_locked.extend_from_slice(keys);
+        let granted = self.request_locks(keys, read_ts, on_newer).await;
+        let is_refused = matches!(granted, Err(Error::Conflict { .. } | Error::LockTimeout { .. }));
+        if granted.is_ok() || is_refused && keys.len() == 1 {
+            self.maybe_locked.truncate(earlier);
+        }
+        if granted.is_ok() && earlier > 0 {
+            let locked: BTreeSet<&Bytes> = keys.iter().collect();
+            self.maybe_locked.retain(|key| !locked.contains(key));
+        }
+        granted
     }
 
     async fn request_locks(

@@ -244,7 +244,7 @@ async fn a_reverse_scan_has_own_writes_and_depends_only_on_the_keys_that_it_pass
 /// The failed request has locked the newest version of `1`, and a prewrite takes its own lock for proof of no conflict.
 #[tokio::test(start_paused = true)]
 async fn the_lock_of_a_failed_request_hides_no_conflict() {
-    for isolation in BOTH {
+    for (isolation, is_large) in [(BOTH[0], false), (BOTH[1], false), (Isolation::Snapshot, true)] {
         let table = Table::new(isolation).await;
         let mut one = table.begin().await;
         assert_eq!(get(&one, "1").await, "10");
@@ -257,7 +257,9 @@ async fn the_lock_of_a_failed_request_hides_no_conflict() {
         let keys = ["2", "1", "z"].map(bytes::Bytes::from);
         assert!(one.batch_get_for_update(&keys).await.is_err());
         one.put("1", "11");
-        assert!(!commits(one).await, "it overwrites a version that it has not seen");
+        let result =
+            if is_large { one.into_large_commit().commit(None).await } else { one.commit().await };
+        assert!(matches!(result, Err(Error::Conflict { .. })), "{result:?}");
         assert_eq!(table.values().await, ["15", "20"]);
     }
 }
