@@ -195,17 +195,23 @@ impl Ddl<'_> {
         if let Some(old) = self.drop_temporary(&name) {
             return self.create_temporary(self.draft(&old, &[])?);
         }
+        let mut frozen = None;
         self.change(false, |catalog, edit| {
             let (old, id) = (catalog.table(&name)?, edit.new_id());
+            // Writers of its parents may not know it yet.
+            frozen = (old.is_frozen && !old.foreign_keys.is_empty()).then_some(id);
             require_childless(catalog, &name, |_| is_checked, cannot_truncate)?;
             edit.drop_table(old)?;
             edit.add(&Object::Table(Arc::new(Table {
                 id,
                 counter_id: id,
                 readable_since: edit.txn.read_ts,
+                is_frozen: frozen.is_some(),
                 ..blank(old)
             })))
-        })
+        })?;
+        frozen.into_iter().for_each(|id| cleanup::thaw_new(&self.editor, id));
+        Ok(())
     }
 
     fn drop(

@@ -165,6 +165,9 @@ impl Ddl<'_> {
                 bail!(TableRebuilt, "A table to which '{}' refers was changed meanwhile", old.name);
             }
             *table = Table { is_frozen: true, ..Table::clone(&new) };
+            if !transition.added.is_empty() {
+                table.linked_since = edit.txn.read_ts;
+            }
             transition.apply(catalog, table, edit)?;
             if draft.needs_rebuild {
                 table.readable_since = edit.txn.read_ts;

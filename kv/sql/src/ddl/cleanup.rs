@@ -66,12 +66,20 @@ pub(super) fn settle(editor: &Editor<'_>, id: u64) -> Result<Option<Arc<Table>>>
                 .iter_mut()
                 .filter(|it| !it.is_public())
                 .for_each(|it| it.state = IndexState::DeleteOnly);
-            if table.is_frozen && !table.foreign_keys.is_empty() {
+            // The parents of a new table are written without regard to it until now.
+            if table.is_frozen && !table.foreign_keys.is_empty() && table.linked_since.0 == 0 {
                 table.linked_since = edit.txn.read_ts;
             }
             (table.is_frozen, table.future_parents) = (false, Vec::new());
             table.copy_id.take().map_or(Ok(()), |copy| edit.discard(copy))
         })?;
+    }
+}
+
+/// Thaws a new table that has waited for the writers of its parents. If another statement owns it, that one does.
+pub(super) fn thaw_new(editor: &Editor<'_>, id: u64) {
+    if let Ok(_ownership) = editor.unstoppable().own(id) {
+        thaw(editor, id);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::cleanup::thaw;
+use super::cleanup::thaw_new;
 use super::draft::Draft;
 use super::references::{Transition, announce};
 use super::{Ddl, blank, check_free};
@@ -94,11 +94,8 @@ impl Ddl<'_> {
                 .set(catalog::counter_key(id), draft.next_id.map(|it| it.to_string().into()))?;
             edit.add(&Object::Table(Arc::new(table.clone()))).map(|()| table)
         })?;
-        // Another owner thaws it too.
-        if created.is_frozen
-            && let Ok(_ownership) = self.editor.unstoppable().own(created.id)
-        {
-            thaw(&self.editor, created.id);
+        if created.is_frozen {
+            thaw_new(&self.editor, created.id);
         }
         Ok(())
     }

@@ -188,27 +188,45 @@ fn a_snapshot_that_is_older_than_a_key_leaves_no_orphan() {
 }
 
 #[test]
-fn an_alter_does_not_thaw_a_new_child_before_its_parents_know_it() {
-    let (stores, mut session) = family("");
-    let mut late = stores.connect();
-    execute(&mut late, "BEGIN; DELETE FROM p WHERE id = 1").unwrap();
-    let (pending, prewrites) = (Mutex::new(Some((stores.connect(), late))), AtomicI64::new(0));
-    let creator = stores.server(Options::default(), move |event| {
+fn a_new_column_is_no_new_foreign_key() {
+    let (stores, mut session) = family(", FOREIGN KEY (p) REFERENCES p (id)");
+    let mut old = stores.connect();
+    execute(&mut old, "BEGIN OPTIMISTIC; SELECT * FROM p").unwrap();
+    execute(&mut session, "ALTER TABLE c ADD COLUMN n INT").unwrap();
+    execute(&mut old, "USE test; INSERT INTO c (id, p) VALUES (1, 1); COMMIT").unwrap();
+    assert_eq!(run(&mut session, "SELECT COUNT(*) FROM c"), "2");
+}
+
+/// Connects to a server that lets `then` run once, right after its first commit.
+fn after_commit(stores: &Arc<Stores>, then: impl FnOnce() + Send + 'static) -> Session {
+    let (pending, prewrites) = (Mutex::new(Some(then)), AtomicI64::new(0));
+    connect(&stores.server(Options::default(), move |event| {
         if matches!(event, Event::Send(Request::TxnWrite(Write::Prewrite(_)))) {
             prewrites.fetch_add(1, Relaxed);
         } else if prewrites.load(Relaxed) > 0
-            && let Some((mut other, mut late)) = pending.lock().take()
+            && let Some(then) = pending.lock().take()
         {
-            on_thread(move || {
-                run(&mut other, "ALTER TABLE n DROP COLUMN missing");
-                run(&mut other, "INSERT INTO n VALUES (1)");
-                run(&mut late, "COMMIT");
-            });
+            on_thread(then);
         }
         true
-    });
-    let create = "CREATE TABLE n (p INT, FOREIGN KEY (p) REFERENCES p (id))";
-    execute(&mut connect(&creator), create).unwrap();
-    let orphans = "SELECT COUNT(*) FROM n WHERE p NOT IN (SELECT id FROM p)";
-    assert_eq!(run(&mut session, orphans), "0");
+    }))
+}
+
+/// Another server has deleted a parent, and commits that under its lease.
+#[test]
+fn no_statement_thaws_a_new_child_before_its_parents_know_it() {
+    for statement in ["ALTER TABLE n DROP COLUMN missing", "TRUNCATE n"] {
+        let (stores, mut session) = family("");
+        let (mut late, mut other) = (stores.connect(), stores.connect());
+        execute(&mut other, "SET lock_wait_timeout = 0").unwrap();
+        execute(&mut late, "BEGIN; DELETE FROM p WHERE id = 1").unwrap();
+        let mut changer = after_commit(&stores, move || {
+            run(&mut other, "USE test; INSERT INTO n VALUES (1)");
+            run(&mut late, "COMMIT");
+        });
+        let mut creator = after_commit(&stores, move || drop(run(&mut changer, statement)));
+        execute(&mut creator, "CREATE TABLE n (p INT, FOREIGN KEY (p) REFERENCES p (id))").unwrap();
+        let orphans = "SELECT COUNT(*) FROM n WHERE p NOT IN (SELECT id FROM p)";
+        assert_eq!(run(&mut session, orphans), "0", "{statement}");
+    }
 }
