@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::{Query, Slot};
 use crate::catalog::Table;
 use crate::datum::{Type, Value};
-use crate::syntax::ast::{Comparison, Strength};
+use crate::syntax::ast::{self, Comparison, Strength};
 
 pub(crate) type Expr = expr::Expr<Field, Subquery>;
 
@@ -46,6 +46,8 @@ pub(crate) struct Subquery {
     pub(crate) probes: Option<Box<Probes>>,
     /// If it is correlated: an outer column, and a subquery with all values of that for which it can hold.
     pub(crate) keys: Option<(Slot, Arc<Subquery>)>,
+    /// Its syntax, under `WITH ROLLUP`, whose keys are recognized by that.
+    pub(crate) source: Option<Box<ast::Query>>,
 }
 
 /// The expected rows of a subquery, and the planner's cost of reading them.
@@ -86,6 +88,7 @@ impl Subquery {
             estimate: None,
             probes: None,
             keys: None,
+            source: None,
         }
     }
 

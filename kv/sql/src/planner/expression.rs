@@ -25,7 +25,11 @@ impl Planner<'_> {
         let planned = self.operand(expr)?;
         Ok(match planned.ty() {
             ty @ Type::Decimal(..) if may_divide && planned.as_constant().is_none() => {
-                Expr::Cast(Box::new(planned), ty)
+                let rounded = Expr::Cast(Box::new(planned), ty);
+                match self.scopes.last() {
+                    Some(scope) => scope.rolled_up(rounded),
+                    None => rounded,
+                }
             }
             _ => planned,
         })
@@ -133,7 +137,10 @@ impl Planner<'_> {
                 Expr::Constant(Value::Bytes(_)) => as_number(it).cast(&Type::UNSIGNED),
                 _ => read(unrounded(it), context),
             });
-        sources.iter().zip(&mut pair).for_each(|(source, it)| self.refer_integer(source, it));
+        // The value of a constant decides how it is converted for a date or a year.
+        if !pair.iter().all(folding::is_constant) {
+            sources.iter().zip(&mut pair).for_each(|(source, it)| self.refer_integer(source, it));
+        }
         let ty = arithmetic::result_type(operator, &pair[0].ty(), &pair[1].ty());
         Ok(Expr::Arithmetic(operator, Box::new(pair), ty))
     }

@@ -131,10 +131,15 @@ impl Planner<'_> {
             Value::Text(..) if environment.collation.charset() != Charset::Utf8mb4 => false,
             _ => Guard::Value(given.clone().with_collation(value.collation())).admits(value),
         };
-        if is_same && !environment.dependencies.keeps_constants {
+        // The keys of `WITH ROLLUP` are recognized by their text, which must show the values.
+        if is_same && !self.has_rollup() && !environment.dependencies.keeps_constants {
             environment.dependencies.constants.borrow_mut()[*at] -= 1;
             *planned = Expr::Parameter(*at, Type::of(value));
         }
+    }
+
+    pub(super) fn has_rollup(&self) -> bool {
+        self.scopes.iter().any(|it| it.rollup.is_some())
     }
 
     /// Does that for an operand of a planned comparison, if the other one is a column of its kind.

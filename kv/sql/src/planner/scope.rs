@@ -1,5 +1,6 @@
 //! The names that an expression can see: [`Scope`].
 
+use std::mem::discriminant;
 use std::sync::Arc;
 
 use crate::error::{Result, bail};
@@ -79,7 +80,8 @@ impl Scope {
             return expr;
         };
         let (text, is_variable) = (expr.to_string(), !expr.slots().is_empty());
-        let key = keys.iter().find(|it| is_variable && it.value.name == text);
+        let is_key = |it: &&RollupKey| it.value.name == text && is_alike(&expr, &it.expr, keys);
+        let key = keys.iter().find(|it| is_variable && is_key(it));
         key.map_or(expr, |it| Expr::Field(it.value.clone()))
     }
 
@@ -88,6 +90,20 @@ impl Scope {
         let [name] = path else { return None };
         self.items.iter().position(|(alias, _)| alias.eq_ignore_ascii_case(name))
     }
+}
+
+/// Whether an expression that prints as a key does also has its shape, lists and subqueries. Its parts may be keys already.
+fn is_alike(own: &Expr, key: &Expr, keys: &[RollupKey]) -> bool {
+    let replaced = keys.iter().find(|it| own.as_slot() == Some(it.value.slot));
+    let own = replaced.map_or(own, |it| &it.expr);
+    let is_same = match (own, key) {
+        (Expr::In(_, own), Expr::In(_, key)) => own == key,
+        (Expr::Subquery(own, _), Expr::Subquery(key, _)) => {
+            own.test == key.test && own.source == key.source
+        }
+        _ => discriminant(own) == discriminant(key),
+    };
+    is_same && own.children().iter().zip(key.children()).all(|(own, key)| is_alike(own, key, keys))
 }
 
 /// Finds the only field with a name.

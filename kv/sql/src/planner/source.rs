@@ -165,14 +165,23 @@ impl Planner<'_> {
             && self.scopes.is_empty()
             && items.iter().all(is_column)
         {
-            let (mut join, fields) =
+            let (mut join, mut fields) =
                 self.nested(|it| it.filtered(from.as_ref(), filter.as_ref()))?;
+            // A literal stays a column here, and is inlined where it is used.
+            let mut inlined = Vec::new();
+            for field in fields.iter_mut().filter(|it| it.is_inlined) {
+                inlined.push(field.slot);
+                Arc::make_mut(field).is_inlined = false;
+            }
             // The columns stay as they are stored, and are converted where they are used.
             let zone = std::mem::replace(&mut self.environment.zone, Zone::UTC);
             let (items, _) = self.within(Scope::of(fields), |planner| planner.items(items))?;
             self.environment.zone = zone;
             let field = |(name, expr)| match expr {
-                Expr::Field(field) => Some(Arc::new(Field { name, ..Field::clone(&field) })),
+                Expr::Field(field) => {
+                    let is_inlined = inlined.contains(&field.slot);
+                    Some(Arc::new(Field { name, is_inlined, ..Field::clone(&field) }))
+                }
                 _ => None,
             };
             join.tables().into_iter().for_each(|it| it.alias.clear());

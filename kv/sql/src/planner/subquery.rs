@@ -117,7 +117,11 @@ impl Planner<'_> {
         copies.whole = (is_in && row.len() == 1).then(|| rows.copy(environment)).flatten();
         let (planned, is_volatile) =
             (Query::of((fields, rows), environment), self.random_calls > before);
-        Ok((Subquery { outer, is_volatile, estimate, ..Subquery::new(planned, test) }, copies))
+        let source = self.has_rollup().then(|| Box::new(query.clone()));
+        Ok((
+            Subquery { outer, is_volatile, estimate, source, ..Subquery::new(planned, test) },
+            copies,
+        ))
     }
 
     /// Leaves out the rows of a subquery that its test does not need.

@@ -7,6 +7,7 @@ mod auto_increment;
 mod charsets;
 mod contention;
 mod costs;
+mod equivalents;
 mod flags;
 mod foreign_keys;
 mod json_keys;

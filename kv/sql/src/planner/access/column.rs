@@ -182,6 +182,9 @@ impl<'a> KeyColumn<'a> {
     fn prefix(&self, pattern: &Expr, escape: Option<&Expr>) -> Option<Bounds> {
         let constant = |it: &Expr| it.as_constant().cloned().or_else(|| folding::value(it));
         let pattern = match self.ty.is_string() && self.keeps_order(&pattern.ty()) {
+            true if matches!(self.ty, Type::Bytes(_)) => {
+                String::from_utf8_lossy(&constant(pattern)?.encoded()).into_owned()
+            }
             true => constant(pattern)?.to_text().into_owned(),
             false => self.spelled(pattern)?,
         };

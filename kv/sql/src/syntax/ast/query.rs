@@ -87,12 +87,25 @@ pub(crate) struct Select {
     pub(crate) windows: Vec<(String, Window)>,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(crate) enum Item {
     /// All columns, of one table or of all; and the position of the item in the text.
     All(Option<String>, Range<usize>),
     /// An expression with its name, and whether that is an alias.
     Named(Expr, String, bool),
+}
+
+/// Items are equal wherever they stand in the text, and however an expression is spelled.
+impl PartialEq for Item {
+    fn eq(&self, other: &Item) -> bool {
+        match (self, other) {
+            (Item::All(own, _), Item::All(other, _)) => own == other,
+            (Item::Named(own, own_name, own_is_alias), Item::Named(other, name, is_alias)) => {
+                own == other && own_is_alias == is_alias && (!is_alias || own_name == name)
+            }
+            _ => false,
+        }
+    }
 }
 
 /// An element of `FROM`.
@@ -110,13 +123,25 @@ pub(crate) enum Join {
     Right,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub(crate) enum JoinCondition {
     On(Expr),
     /// Without columns, a cross join.
     Using(Vec<String>),
     /// The positions in the text of the keyword, and of the end of the join.
     Natural(Range<usize>, usize),
+}
+
+/// Conditions are equal wherever they stand in the text.
+impl PartialEq for JoinCondition {
+    fn eq(&self, other: &JoinCondition) -> bool {
+        match (self, other) {
+            (JoinCondition::On(own), JoinCondition::On(other)) => own == other,
+            (JoinCondition::Using(own), JoinCondition::Using(other)) => own == other,
+            (JoinCondition::Natural(..), JoinCondition::Natural(..)) => true,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
