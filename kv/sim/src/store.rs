@@ -91,6 +91,8 @@ pub struct Store {
     linked: u64,
     /// Several inputs come before the next round.
     has_rounds: bool,
+    /// Some rounds ask for no work, as those of a server whose queues are full.
+    has_full_queues: bool,
     /// Its scheduler may lead: regions are split and moved, or transactions need timestamps.
     has_scheduler: bool,
     is_round_due: bool,
@@ -146,6 +148,7 @@ impl Store {
             has_routes: feature(features, "routes", 0u64) == 1,
             linked: feature(features, "links", 0),
             has_rounds: feature(features, "rounds", 0u64) == 1,
+            has_full_queues: feature(features, "full_queues", 0u64) == 1,
             has_scheduler: settings::region_limits(features).is_some() && !has_shuffle
                 || settings::transactions(features) > 0,
             is_round_due: false,

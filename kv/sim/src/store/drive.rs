@@ -46,7 +46,10 @@ impl Store {
         while self.node.has_ready() {
             rounds += 1;
             assert!(rounds <= ROUNDS_MAX, "the store never comes to rest");
-            let ready = self.node.ready();
+            let ready = match self.has_full_queues && self.rng.random_bool(0.3) {
+                true => self.node.ready_without_work(),
+                false => self.node.ready(),
+            };
             self.take(ready);
         }
         self.output.alarms.extend(self.suspicions.proposed(&self.node));

@@ -76,7 +76,7 @@ const COMPARISON_TICKS: [u64; 8] = [0, 0, 0, 0, 0, 0, 5, 50];
 
 /// The stores that have links, one bit for each: all in most runs, or some, as during a rolling update, or none.
 const LINKS: [u64; 8] = [ALL, ALL, ALL, ALL, ALL, 0b10_0110, 0b01_1100, 0];
-const ALL: u64 = 0xffff;
+pub(super) const ALL: u64 = 0xffff;
 
 /// Number of shards of each store.
 const SHARDS: [u64; 2] = [1, 4];
@@ -142,7 +142,11 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     let is_wide = feature(&scenario.features, "wide", 0u64) > 0;
     if !scenario.faults.is_empty() && !is_wide && rng.random_bool(STALLS_SHARE) {
         scenario.faults.extend(fault::stalls(&mut rng, scenario.stores, scenario.duration));
-        scenario.features.insert("false_damage".to_owned(), u64::from(rng.random_bool(0.5)));
+        let has_false_damage = rng.random_bool(0.5) && scenario.stores >= 3;
+        scenario.features.insert("false_damage".to_owned(), has_false_damage.into());
+        scenario.features.insert("full_queues".to_owned(), rng.random_bool(0.5).into());
+        // A peer that waits for a repair must not be needed for a majority.
+        scenario.faults.retain(|it| !has_false_damage || !matches!(it.fault, Fault::Member { .. }));
     }
     if feature(&scenario.features, "lease", 0u64) == 1 {
         // A lease is counted in ticks: it holds only where all clocks run alike.

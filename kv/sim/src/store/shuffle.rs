@@ -107,6 +107,8 @@ impl Shuffle {
                 let other = region.peers.iter().find(|it| it.id != peer.id)?;
                 Action::TransferLeader { to: *other }
             }
+            // A peer that waits for a repair must not be needed for a majority.
+            (None, Some(_)) if self.has_false_damage && region.peers.len() <= 3 => return None,
             (None, Some(peer)) => Action::Remove { peer },
         };
         Some(Step { region: region.id, epoch: region.epoch, action })

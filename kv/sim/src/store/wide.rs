@@ -3,7 +3,7 @@
 
 use rand::RngExt;
 
-use super::settings::feature;
+use super::settings::{ALL, feature};
 use crate::fault::{Fault, Planned, Target};
 use crate::network::Conditions;
 use crate::process::Features;
@@ -68,8 +68,12 @@ pub(super) fn bounds(features: &Features) -> [&'static str; 2] {
 
 /// Returns the marks that no run of a scenario may leave.
 pub(super) fn forbidden_marks(scenario: &Scenario) -> &'static [&'static str] {
+    // Without links, a store that shares no region with another hears nothing of it, and takes it for lost.
+    let is_linked = feature(&scenario.features, "links", 0) == ALL;
     match feature(&scenario.features, "wide", 0u64) {
-        UNDISTURBED if scenario.faults.is_empty() => &["the holds of a lost store are ended"],
+        UNDISTURBED if scenario.faults.is_empty() && is_linked => {
+            &["the holds of a lost store are ended"]
+        }
         _ => &[],
     }
 }
