@@ -111,3 +111,17 @@ pub(crate) fn a_leaderless_backup_keeps_siblings() {
         assert!(cart == "milk\neggs" || cart == "eggs\nmilk", "{cart}");
     }
 }
+
+pub(crate) fn a_restore_replaces_a_collection_whole() {
+    let programs = Programs::new();
+    let running = programs.start(" --nodes 1 --without-scheduler");
+    let (path, address) = (backups(&programs), programs.column("resp_address").remove(0));
+    let redis =
+        |commands: &str| exchange(&address, &format!("{commands}\nQUIT\n")).replace("\r\n", " ");
+    assert_eq!(redis("ZADD z 1 m\nSADD s a"), ":1 :1 +OK ");
+    running.client(&format!("backup {path}"));
+    assert_eq!(redis("ZADD z 2 m\nSADD s b\nSADD later c"), ":0 :1 :1 +OK ");
+    running.client(&format!("restore {path} --overwrite"));
+    assert_eq!(redis("ZRANGEBYSCORE z -inf +inf\nSREM s b\nSISMEMBER s a"), "*1 $1 m :0 :1 +OK ");
+    assert_eq!(redis("SMEMBERS later"), "*1 $1 c +OK ");
+}

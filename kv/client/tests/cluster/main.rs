@@ -102,6 +102,10 @@ fn tests() -> Vec<Trial> {
             "transactions_go_on_after_the_loss_of_the_scheduler",
             backup::transactions_go_on_after_the_loss_of_the_scheduler,
         ),
+        test(
+            "a_restore_replaces_a_collection_whole",
+            backup::a_restore_replaces_a_collection_whole,
+        ),
         test("a_leaderless_backup_keeps_siblings", backup::a_leaderless_backup_keeps_siblings),
         test(
             "dashboard_and_alerts_use_metrics_that_exist",

@@ -33,6 +33,8 @@ const REQUEST_BYTES_MIN: usize = 8 << 10;
 /// Delay before a failed write is repeated.
 const RETRY: Duration = Duration::from_millis(100);
 
+const INCOMPLETE: &str = "the restore is incomplete; repeat it with --overwrite";
+
 /// Writes a backup to an empty store or cluster, of any size and engine
 ///
 /// The backup is verified first. Keys expire when they would have, and those that already have are left
@@ -72,6 +74,7 @@ enum Write {
     /// A raw key with its expiry in milliseconds since the Unix epoch.
     Expiring(Cf, Pair, u64),
     Object(Bytes, Vec<Update>),
+    Removal(Cf, Bytes),
 }
 
 /// Writes in flight.
@@ -104,7 +107,9 @@ impl Restore {
                 block_on(load_tables(global, tables, records()?))?
             }
             None => {
-                self.check_target(global, &repository, &manifest)?;
+                if self.check_target(global, &repository, &manifest)? {
+                    block_on(self.remove_collections(global, repository.records(number)?))?;
+                }
                 block_on(self.load_keys(global, records()?))?
             }
         };
@@ -123,12 +128,13 @@ impl Restore {
         )
     }
 
+    /// Returns whether the target has keys, if the backup may be written to it.
     fn check_target(
         &self,
         global: &Global,
         repository: &Repository,
         manifest: &Manifest,
-    ) -> anyhow::Result<()> {
+    ) -> anyhow::Result<bool> {
         let may_mix = self.prefix.is_none() && manifest.totals.txn > 0;
         let (target, has_keys, mixes) = remote::with_image(global, |image| {
             let has_keys = self.chosen(image.records()).next().transpose()?.is_some();
@@ -162,13 +168,22 @@ impl Restore {
                 "the backup has keys of transactions, which need a cluster with a scheduler";
             block_on(async { global.connect().await?.timestamp().await.context(needs) })?;
         }
-        Ok(())
+        Ok(has_keys)
+    }
+
+    /// Removes the collections that will be written. Their newer elements would stay under the old headers.
+    async fn remove_collections(
+        &self,
+        global: &Global,
+        records: Records<'_>,
+    ) -> anyhow::Result<()> {
+        let flight = Flight::new(global.connect().await?, global);
+        flight.remove_collections(self.chosen(records)).await.context(INCOMPLETE)
     }
 
     async fn load_keys(&self, global: &Global, records: Records<'_>) -> anyhow::Result<(u64, u64)> {
         let flight = Flight::new(global.connect().await?, global);
-        let loaded = flight.load(self.chosen(records)).await;
-        loaded.context("the restore is incomplete; repeat it with --overwrite")
+        flight.load(self.chosen(records)).await.context(INCOMPLETE)
     }
 }
 
@@ -238,10 +253,32 @@ impl Flight {
             }
         }
         self.start(batch_bytes, Write::Pairs(space, batch)).await?;
+        self.finish().await.map(|()| (all - expired, expired))
+    }
+
+    /// Removes the keys that are collections in the records.
+    async fn remove_collections(mut self, records: Records<'_>) -> anyhow::Result<()> {
+        for record in records {
+            let (key, value) = record?;
+            // The families with collections come first.
+            let Some(cf) = key.space.cf().filter(|it| layout::FAMILIES.contains(it)) else { break };
+            let header = match value {
+                Value::Plain(value) => value,
+                Value::Expiring(value, at) if at > now_ms() => value,
+                _ => continue,
+            };
+            if layout::generation(&header).is_some() {
+                self.start(0, Write::Removal(cf, key.bytes)).await?;
+            }
+        }
+        self.finish().await
+    }
+
+    async fn finish(mut self) -> anyhow::Result<()> {
         while let Some(result) = self.tasks.join_next().await {
             result??;
         }
-        Ok((all - expired, expired))
+        Ok(())
     }
 
     /// Starts a write once its `bytes` fit the in-flight limit. Fails if an earlier write has failed.
@@ -285,6 +322,9 @@ impl Write {
                 let ttl = Duration::from_millis(at.saturating_sub(now_ms()).max(1));
                 client.raw().with_cf(cf.name()).with_ttl(ttl).put(key.clone(), value.clone()).await
             }
+            Write::Removal(cf, key) => {
+                client.raw().with_cf(cf.name()).delete(key.clone()).await.map(drop)
+            }
             Write::Object(key, updates) => {
                 let ring = client.ring(Level::Quorum);
                 // The updates would otherwise add to the leftovers of an earlier attempt.
@@ -304,8 +344,8 @@ impl Write {
     fn may_repeat(&self, error: &Error) -> bool {
         match error {
             Error::Invalid(_) | Error::Rejected(_) | Error::Protocol { .. } => false,
-            // An increment that is still in flight would count twice.
-            Error::Undetermined { .. } => !matches!(self, Write::Object(..)),
+            // An increment that is still in flight would count twice, and a removal would hit what is restored.
+            Error::Undetermined { .. } => !matches!(self, Write::Object(..) | Write::Removal(..)),
             _ => true,
         }
     }
