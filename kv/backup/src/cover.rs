@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use engine::{Cf, Range};
-use proto::peer::Region;
+use proto::peer::{Peer, Region};
 use raftstore::format::{self, AppliedState, RegionState};
 
 use crate::error::{Error, Result};
@@ -20,6 +20,8 @@ pub(crate) struct Replica {
     pub(crate) store: usize,
     pub(crate) region: Region,
     pub(crate) applied: AppliedState,
+    /// The voters, and those that a joint change replaces.
+    pub(crate) voters: [Vec<Peer>; 2],
 }
 
 /// Reads which regions the view of a store has. One whose snapshot is half installed is left out.
@@ -36,7 +38,11 @@ pub(crate) fn replicas(source: &dyn Source, store: usize) -> Result<Vec<Replica>
             pairs.get(&format::region_key(id, b'a')).and_then(|it| AppliedState::decode(it));
         let (state, applied) =
             RegionState::decode(state).zip(applied).ok_or_else(|| Error::undecodable(key))?;
-        replicas.push(Replica { store, region: state.region, applied });
+        let joint = &state.membership.voters;
+        let voters = [&joint.incoming, &joint.outgoing].map(|half| {
+            state.region.peers.iter().filter(|it| half.contains(it.id)).copied().collect()
+        });
+        replicas.push(Replica { store, region: state.region, applied, voters });
     }
     Ok(replicas)
 }

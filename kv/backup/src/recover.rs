@@ -10,8 +10,8 @@ use engine::{Cf, Engine, Range, View};
 use node::RawMachine;
 use proto::backup::Page;
 use proto::peer::{Peer, RegionId};
-use raftstore::Replayed;
-use wal::{Fs, TailPolicy, Wal};
+use raftstore::{LogEntry, Replayed};
+use wal::{Fs, RecoveryReport, TailPolicy, Wal, WalReader};
 
 use crate::cover::{Replica, cover, replicas};
 use crate::error::{Error, Result};
@@ -19,9 +19,16 @@ use crate::image::{Content, Image};
 use crate::record::Consistency;
 use crate::views::{Part, Source, Views};
 
-/// A stopped store whose logs are applied to their ends.
+/// The engine and the log of a stopped store.
 #[derive(Debug)]
 pub struct Survivor {
+    engine: Arc<dyn Engine>,
+    wal: Wal<LogEntry>,
+    report: RecoveryReport,
+}
+
+/// A survivor whose logs are applied to their ends.
+struct Applied {
     view: Arc<dyn View>,
     replayed: Replayed,
     /// Kept open for the view.
@@ -51,20 +58,28 @@ pub enum Loss {
 }
 
 impl Survivor {
-    /// Applies the log in the folder `log` to an engine. It changes both for good, so pass copies. If the log is
-    /// lost, the engine is taken as it is.
+    /// Opens the log in the folder `log`, which [`recover`] applies to the engine. Both change for good, so pass
+    /// copies. If the log is lost, the engine is taken as it is.
     ///
     /// # Errors
-    /// If the log or the engine cannot be opened, or they do not belong together.
+    /// If the log cannot be opened.
     pub fn open(engine: Arc<dyn Engine>, fs: Arc<dyn Fs>, log: &Path) -> Result<Survivor> {
         // Opening the log reports again what is wrong with it, unless it is absent.
         let options = wal::options_of(Arc::clone(&fs), log).unwrap_or_default();
         let options = wal::Options { tail: TailPolicy::Replicated, pool_segments: 1, ..options };
-        let (mut wal, report) = Wal::open(fs, log, options).map_err(raftstore::Error::Wal)?;
-        let replayed = raftstore::replay(&engine, RawMachine::default(), &mut wal, &report)?;
-        Ok(Survivor { view: engine.view()?, replayed, _engine: engine })
+        let (wal, report) = Wal::open(fs, log, options).map_err(raftstore::Error::Wal)?;
+        Ok(Survivor { engine, wal, report })
     }
 
+    /// Applies its log, as far as the `logs` of all survivors allow.
+    fn apply(&mut self, logs: &[WalReader<LogEntry>]) -> Result<Applied> {
+        let Survivor { engine, wal, report } = self;
+        let replayed = raftstore::replay_among(engine, RawMachine::default(), wal, report, logs)?;
+        Ok(Applied { view: engine.view()?, replayed, _engine: Arc::clone(engine) })
+    }
+}
+
+impl Applied {
     /// Whether it is the store of a peer, and has applied all that the peer has acknowledged.
     fn speaks_for(&self, region: RegionId, peer: &Peer) -> bool {
         let Replayed { ident, unfinished } = &self.replayed;
@@ -72,7 +87,7 @@ impl Survivor {
     }
 }
 
-impl Source for Vec<Survivor> {
+impl Source for Vec<Applied> {
     fn page(&self, store: usize, cf: Cf, range: Range) -> Result<Page> {
         Ok(node::read_page(&*self[store].view, cf, range)?)
     }
@@ -81,8 +96,12 @@ impl Source for Vec<Survivor> {
 /// Returns what the survivors have, and what may be missing of each range.
 ///
 /// # Errors
-/// If they belong to different clusters, or the states of their regions cannot be read.
-pub fn recover(survivors: Vec<Survivor>) -> Result<(Image<'static>, Vec<Finding>)> {
+/// If a log does not belong to its engine, they belong to different clusters, or the states of their regions cannot
+/// be read.
+pub fn recover(mut survivors: Vec<Survivor>) -> Result<(Image<'static>, Vec<Finding>)> {
+    let logs: Vec<_> = survivors.iter().map(|it| it.wal.reader()).collect();
+    let survivors: Vec<_> =
+        survivors.iter_mut().map(|it| it.apply(&logs)).collect::<Result<_>>()?;
     let clusters = survivors.iter().filter_map(|it| Some(it.replayed.ident?.cluster_id));
     if clusters.clone().min() != clusters.max() {
         return Err(Error::Invalid("the folders belong to different clusters".to_owned()));
@@ -110,14 +129,16 @@ pub fn recover(survivors: Vec<Survivor>) -> Result<(Image<'static>, Vec<Finding>
     Ok((Image { content, consistency }, findings))
 }
 
-fn loss(survivors: &[Survivor], range: &Range, replicas: &[&Replica]) -> Loss {
-    let Some(Replica { region, applied, .. }) = replicas.first() else { return Loss::Everything };
-    let voters = region.peers.iter().filter(|peer| !peer.learner);
+fn loss(survivors: &[Applied], range: &Range, replicas: &[&Replica]) -> Loss {
+    let Some(Replica { region, applied, voters, .. }) = replicas.first() else {
+        return Loss::Everything;
+    };
     let survives =
         |peer: &&Peer| replicas.iter().any(|it| survivors[it.store].speaks_for(region.id, peer));
     // A region of which a newer one has a part is out of date, and so is its list of voters.
     let is_whole = raftstore::range_of(region) == *range;
-    match is_whole && 2 * voters.clone().filter(survives).count() >= voters.count() {
+    let has_half = |voters: &Vec<Peer>| 2 * voters.iter().filter(survives).count() >= voters.len();
+    match is_whole && voters.iter().all(has_half) {
         true => Loss::Nothing,
         false => Loss::After(applied.time),
     }

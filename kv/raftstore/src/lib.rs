@@ -95,7 +95,7 @@ pub use log_read::{LogRead, LogReadDone};
 pub use machine::{Executed, StateMachine, Timed, range_of};
 pub use open::is_begun;
 pub use ready::{Alarm, Answer, DataState, PermittedRead, Ready};
-pub use replay::{Replayed, replay};
+pub use replay::{Replayed, replay, replay_among};
 pub use sharding::{ShardJob, Sharding, Threads};
 pub use snapshot::{ChunkRead, ChunkTask};
 pub use split::{NewRegion, Split};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use engine::Engine;
 use proto::peer::RegionId;
 use raft::{Entry, Payload};
-use wal::{Durability, RecoveryReport, Wal, WalReader};
+use wal::{Durability, GroupId, RecoveryReport, Wal, WalReader};
 
 use crate::applier::{Applier, load};
 use crate::config::Config;
@@ -18,6 +18,7 @@ use crate::error::Result;
 use crate::format::{self, Ident, MergeState};
 use crate::machine::StateMachine;
 use crate::merge::MergeEntry;
+use crate::split::Split;
 use crate::store::Store;
 use crate::task::Task;
 
@@ -43,6 +44,21 @@ pub fn replay<M: StateMachine>(
     wal: &mut Wal<LogEntry>,
     report: &RecoveryReport,
 ) -> Result<Replayed> {
+    replay_among(engine, machine, wal, report, &[])
+}
+
+/// The same for one of several stores, whose `logs` may show that a split or a merge was never committed. That entry
+/// would make this store's copy of the region pass for the newest, so the region's replay ends before it.
+///
+/// # Errors
+/// Those of [`replay`].
+pub fn replay_among<M: StateMachine>(
+    engine: &Arc<dyn Engine>,
+    machine: M,
+    wal: &mut Wal<LogEntry>,
+    report: &RecoveryReport,
+    logs: &[WalReader<LogEntry>],
+) -> Result<Replayed> {
     let mut applier = Applier::open(Arc::clone(engine), machine)?;
     let (reader, engine) = (wal.reader(), engine.as_ref());
     let ident = reader.get(format::STORE_GROUP, format::IDENT_KEY);
@@ -64,8 +80,10 @@ pub fn replay<M: StateMachine>(
             };
             if before < last {
                 unfinished.insert(region);
-                let entries =
-                    vec![applicable(engine, &reader, region, before + 1..last + 1)?.into()];
+                let mut entries = applicable(engine, &reader, region, before + 1..last + 1)?;
+                let refuted = entries.iter().position(|it| is_refuted(it, group, &reader, logs));
+                entries.truncate(refuted.unwrap_or(usize::MAX));
+                let entries = vec![entries.into()];
                 applier.run(vec![Task::Apply { region, entries, locals: Vec::new() }])?;
                 has_advanced |= applied()? != Some(before);
             }
@@ -74,6 +92,22 @@ pub fn replay<M: StateMachine>(
             return Ok(Replayed { ident: Some(ident), unfinished });
         }
     }
+}
+
+/// Whether an entry of the log `own` changes a range, and a log with a later term lacks it.
+fn is_refuted(
+    entry: &Entry,
+    group: GroupId,
+    own: &WalReader<LogEntry>,
+    logs: &[WalReader<LogEntry>],
+) -> bool {
+    let last_term = |log: &WalReader<LogEntry>| {
+        let truncated = || Some(format::decode_id(&log.get(group, format::TRUNCATED_KEY)?)?.term.0);
+        log.last_index(group).and_then(|last| log.term(group, last)).or_else(truncated)
+    };
+    let lacks_it = |log: &WalReader<LogEntry>| log.term(group, entry.index.0) != Some(entry.term.0);
+    matches!(&entry.payload, Payload::Normal(data) if Split::is_in(data) || MergeEntry::is_in(data))
+        && logs.iter().any(|log| last_term(log) > last_term(own) && lacks_it(log))
 }
 
 /// Returns the first entries of a range, up to a damaged one or a merge whose source is not at its end.

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use engine::{Batch, Cf, Durability};
 use node::format::encode_key;
 use node::{Chunk, Request};
-use proto::peer::{Epoch, RegionId, StoreId};
+use proto::peer::{Epoch, Peer, RegionId, StoreId};
+use raftstore::format::{RegionState, region_key};
 use raftstore::{NewRegion, Split};
 use tinykv_backup::{Loss, Survivor, recover};
 use wal::MemFs;
 
-use crate::cluster::DEADLINE_TICKS;
+use crate::cluster::{Cluster, DEADLINE_TICKS};
 use crate::world::{World, content, pairs, put};
 
 /// Returns the recovered keys, and the loss of each range.
@@ -86,6 +87,46 @@ fn a_region_that_split_off_is_newer_than_a_longer_log_from_before() {
     cluster.until("it is answered", |it| it.answers.contains_key(&call));
     drop(cluster);
     assert_eq!(recovered(&world, &[behind, current]).0, pairs([("0001 b", "new")]));
+}
+
+#[test]
+fn a_split_that_was_never_committed_hides_no_write() {
+    let world = World::new();
+    world.run(put("0001", "old"));
+    let [deposed, one, other] = roles(&world);
+    let mut cluster = world.cluster.borrow_mut();
+    cluster.silent.insert(deposed);
+    let peers = [11, 12, 13].map(raft::NodeId).to_vec();
+    let parts = vec![NewRegion { id: RegionId(9), start: encode_key(b"0001 a"), peers }];
+    let split = Split { epoch: Epoch::FIRST, parts };
+    cluster.raft_mut(deposed).split(0, RegionId(1), &split, DEADLINE_TICKS);
+    cluster.settle();
+    cluster.raft_mut(one).campaign(RegionId(1));
+    let leads = |it: &Cluster, store: &u64| it.raft(*store).is_leader(RegionId(1));
+    cluster.until("another store leads", |it| [one, other].iter().any(|store| leads(it, store)));
+    let leader = [one, other].into_iter().find(|store| leads(&cluster, store)).unwrap();
+    let call = cluster.ask(leader, Chunk::from(vec![put("0001", "new").into()]));
+    cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    cluster.answers[&call].as_ref().unwrap();
+    drop(cluster);
+    assert_eq!(recovered(&world, &[deposed, leader]).0, pairs([("0001", "new")]));
+}
+
+/// The two other voters of the move are a majority of both halves.
+#[test]
+fn the_leaving_and_the_joining_voter_do_not_have_everything() {
+    let (world, key) = (World::new(), region_key(RegionId(1), b'r'));
+    for store in [1, 2] {
+        let (engine, _) = world.cluster.borrow().disk(store);
+        let mut state = RegionState::decode(&engine.get(Cf::Raft, &key).unwrap().unwrap()).unwrap();
+        state.region.peers.push(Peer::voter(4, 4));
+        state.membership = raft::Membership::of_voters([2, 3, 4]);
+        state.membership.voters.outgoing = [1, 3, 4].into_iter().map(raft::NodeId).collect();
+        let mut batch = Batch::new();
+        batch.put(Cf::Raft, key.clone(), rmp_serde::to_vec(&state).unwrap());
+        engine.write(batch, Durability::Never).unwrap();
+    }
+    assert_ne!(recovered(&world, &[1, 2]).1[0], Loss::Nothing);
 }
 
 #[test]
