@@ -4,7 +4,7 @@
 //! parallel, each a little ahead of the consumer. Their requests belong to the cursor, so dropping it cancels them.
 //! One request with a program also takes the following lanes of its region along, since lookups are mostly short.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::mem::replace;
 use std::ops::Range;
@@ -303,11 +303,15 @@ impl Cursor {
         if own.is_empty() {
             return Ok(pairs);
         }
-        let mut merged: BTreeMap<_, _> =
-            pairs.into_iter().map(|(key, value)| (key, Some(value))).collect();
-        merged.extend(own.into_iter().map(|(key, entry)| (key, entry.value)));
-        let pairs = merged.into_iter().filter_map(|(key, value)| Some((key, value?)));
-        Ok(if self.is_reverse { pairs.rev().collect() } else { pairs.collect() })
+        pairs.retain(|(key, value)| {
+            own.get(key).is_none_or(|it| txn.reads_beneath(key) && it.value.as_ref() != Some(value))
+        });
+        pairs.extend(own.into_iter().filter_map(|(key, entry)| Some((key, entry.value?))));
+        pairs.sort();
+        if self.is_reverse {
+            pairs.reverse();
+        }
+        Ok(pairs)
     }
 }
 

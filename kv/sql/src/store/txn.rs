@@ -425,6 +425,13 @@ impl Txn {
         !self.options.is_optimistic && !self.is_serializable()
     }
 
+    /// Whether a read also needs the snapshot's version of an index entry that the transaction has written. That may be
+    /// the entry of another row, which has lost its unique value since. Scans check entries against their rows.
+    pub(super) fn reads_beneath(&self, key: &[u8]) -> bool {
+        let is_entry = key::is_of_table(key) && !key::is_row_key(key);
+        is_entry && self.wanted.is_none() && self.follows_commits()
+    }
+
     pub(super) fn inner(&self) -> &client::Transaction {
         self.inner.as_ref().expect("the transaction has not ended")
     }
@@ -494,7 +501,9 @@ impl Txn {
             let local = || {
                 self.options.local.as_ref().filter(|_| key::is_temporary(key)).map(|it| it.get(key))
             };
-            let known = self.buffer.get(key)?.map(|it| it.value).or_else(local).or_else(read);
+            let own = self.buffer.get(key)?.map(|it| it.value);
+            let own = own.filter(|it| it.is_some() || !self.reads_beneath(key));
+            let known = own.or_else(local).or_else(read);
             missing.extend(known.is_none().then(|| key.clone()));
             values.push(known);
         }

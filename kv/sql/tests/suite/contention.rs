@@ -296,3 +296,22 @@ fn a_rewrite_does_not_undo_a_commit_in_flight() {
         }
     });
 }
+
+#[test]
+fn a_snapshot_keeps_a_row_whose_unique_value_the_transaction_has_taken() {
+    let mut world = World::new();
+    let mut session = world.stores.connect();
+    execute(&mut session, "BEGIN; SELECT * FROM t").unwrap();
+    execute(&mut world.other, "UPDATE t SET name = 'x' WHERE id = 1").unwrap();
+    execute(&mut session, "INSERT INTO t VALUES (4, 0, 'a')").unwrap();
+    for (query, rows) in [
+        ("SELECT id FROM t WHERE name < 'b'", "1\n4"),
+        ("SELECT id + n FROM t WHERE name < 'b' ORDER BY name DESC", "4\n1"),
+        ("SELECT COUNT(*) FROM t a JOIN t b ON b.name BETWEEN a.name AND a.name", "6"),
+    ] {
+        assert_eq!(run(&mut session, query), rows, "{query}");
+    }
+    execute(&mut session, "DELETE FROM t WHERE id IN (2, 4)").unwrap();
+    assert_eq!(run(&mut session, "SELECT id FROM t WHERE name < 'c'"), "1");
+    assert_eq!(run(&mut session, "SELECT id FROM t WHERE name IN ('a', 'b')"), "1");
+}
