@@ -118,3 +118,19 @@ fn a_time_limit_stops_work_that_produces_no_rows() {
         assert_eq!(execute(&mut session, query).unwrap_err().kind, Kind::Timeout, "{query}");
     }
 }
+
+#[test]
+fn a_statement_that_fails_among_many_locks_leaves_its_transaction_usable() {
+    let (stores, [mut session, _]) = sessions();
+    for offset in [1000, 2000, 3000, 4000] {
+        let copy = format!("INSERT INTO t SELECT id + {offset}, k, d, s FROM t WHERE id < 1000");
+        execute(&mut session, &copy).unwrap();
+    }
+    let mut other = stores.connect();
+    execute(&mut other, "BEGIN; DELETE FROM t WHERE id = 4999").unwrap();
+    execute(&mut session, "BEGIN; UPDATE t SET d = -1 WHERE id < 4900").unwrap();
+    let refused = run(&mut session, "SELECT COUNT(*) FROM t FOR UPDATE NOWAIT");
+    assert!(refused.starts_with("error 3572"), "{refused}");
+    execute(&mut other, "COMMIT").unwrap();
+    assert_eq!(run(&mut session, "COMMIT; SELECT COUNT(*) FROM t WHERE d < 0"), "4900");
+}

@@ -3,6 +3,7 @@
 use std::mem::take;
 
 use bytes::Bytes;
+use client::Timestamp;
 
 use super::{LOCKS_MAX, Txn, changed};
 use crate::codec::key;
@@ -14,6 +15,9 @@ use crate::store::turns::{Claim, Held};
 
 /// Maximum bytes of the locked rows that are remembered for later statements.
 const LOCKED_BYTES_MAX: usize = 64 << 10;
+
+/// Maximum number of keys that the client locks in one request.
+const REQUEST_KEYS: usize = 1024;
 
 /// Maximum number of rows of `SKIP LOCKED` of which a transaction tells the other sessions.
 const PICKS_MAX: usize = 256;
@@ -183,7 +187,30 @@ impl Txn {
         if self.remembered_locks <= LOCKS_MAX {
             return Ok(interrupt.block_on(runtime, inner.lock_keys(keys, since))??);
         }
-        keys.iter().try_for_each(|key| self.further_locks.insert(key.clone(), Entry::default()))?;
-        Ok(interrupt.block_on(runtime, inner.lock_many(keys, since))??)
+        let mut is_unchanged = true;
+        for keys in keys.chunks(REQUEST_KEYS) {
+            let mark = self.further_locks.mark();
+            // The commit must not depend on keys that were refused.
+            let locked = self.lock_further(keys, since);
+            is_unchanged &= locked.inspect_err(|_| self.further_locks.undo_to(mark))?;
+        }
+        Ok(is_unchanged)
+    }
+
+    /// Locks keys beyond those that the client's transaction remembers.
+    fn lock_further(&mut self, keys: &[Bytes], since: Timestamp) -> Result<bool> {
+        let mut asked = Vec::with_capacity(keys.len());
+        for key in keys {
+            // A failed request would leave a held lock in doubt. A fixed snapshot may be older than the locked version.
+            if !self.follows_commits() || self.further_locks.get(key)?.is_none() {
+                self.further_locks.insert(key.clone(), Entry::default())?;
+                asked.push(key.clone());
+            }
+        }
+        let inner = self.inner.as_mut().expect("the transaction has not ended");
+        Ok(self
+            .options
+            .interrupt
+            .block_on(&self.store.runtime, inner.lock_many(&asked, since))??)
     }
 }
