@@ -7,6 +7,9 @@ use super::random::Sequence;
 use crate::datum::Value;
 use crate::error::{Result, bail, error};
 
+/// Approximate memory of a call in the journal, in bytes.
+const CALL_BYTES: usize = 128;
+
 impl Executor<'_> {
     pub(super) fn call_in_session(&mut self, function: &str, arguments: &[Value]) -> Result<Value> {
         let locks = self.resources.locks;
@@ -30,13 +33,31 @@ impl Executor<'_> {
             ("get_lock", [name, seconds]) => {
                 // A negative timeout has no end.
                 let wait = Duration::try_from_secs_f64(seconds.to_double().round());
-                locks.acquire(&name.to_text(), wait.unwrap_or(Duration::MAX))?.into()
+                let (name, wait) = (name.to_text(), wait.unwrap_or(Duration::MAX));
+                self.change_locks(function, &name, || Ok(Some(locks.acquire(&name, wait)?.into())))?
             }
-            ("release_lock", [name]) => locks.release(&name.to_text())?.into(),
+            ("release_lock", [name]) => {
+                let name = name.to_text();
+                self.change_locks(function, &name, || Ok(locks.release(&name)?.map(u64::from)))?
+            }
             ("is_free_lock", [name]) => locks.holder(&name.to_text())?.is_none().into(),
             ("is_used_lock", [name]) => locks.holder(&name.to_text())?.map(u64::from).into(),
-            ("release_all_locks", []) => locks.release_all().into(),
+            ("release_all_locks", []) => {
+                self.change_locks(function, "", || Ok(Some(locks.release_all())))?
+            }
             _ => bail!(DoesNotExist, "FUNCTION {function} does not exist"),
         })
+    }
+
+    /// Changes named locks, unless an earlier run of the statement has.
+    fn change_locks(
+        &mut self,
+        function: &str,
+        name: &str,
+        change: impl FnOnce() -> Result<Option<u64>>,
+    ) -> Result<Value> {
+        self.memory.add(CALL_BYTES + name.len())?;
+        let result = self.resources.locks.journal.once((function.into(), name.into()), change)?;
+        Ok(result.map(u64::cast_signed).into())
     }
 }

@@ -77,6 +77,7 @@ impl Session {
         } else {
             Access::Write
         };
+        self.locks.journal.begin_statement();
         let mut run = |session: &Session, mut txn: Option<&mut Txn>| {
             let mut planned = session.plan(data, request, txn.as_deref().map(Snapshot::of))?;
             if let Some(txn) = txn.as_deref_mut()
@@ -144,6 +145,7 @@ impl Session {
         request: Request<'_>,
         is_run: bool,
     ) -> Result<Rows> {
+        self.locks.journal.begin_statement();
         let lines = self.in_transaction(Access::Read, |session, txn| {
             let planned = session.plan(data, request, Some(Snapshot::of(txn)))?;
             let mut executor = session.executor(&planned, request, Some(txn));
@@ -230,6 +232,7 @@ impl Session {
         request: Request<'a>,
         txn: Option<&'a mut Txn>,
     ) -> Executor<'a> {
+        self.locks.journal.begin_run();
         Executor::new(self.resources(), txn, planned.slots)
             .with(request.parameters, &planned.read_slots)
             .enforcing(

@@ -2,6 +2,7 @@
 //!
 //! Each is a [`lease`] in the cluster. So all servers respect it, and it expires soon after its server has died.
 
+mod journal;
 mod lease;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::{Interrupt, Store};
 use crate::error::{Result, bail};
+use journal::Journal;
 use lease::{Held, NamedLock};
 
 /// Maximum length of a name in characters, as in MySQL.
@@ -29,6 +31,7 @@ pub(crate) struct NamedLocks {
     on_loss: Arc<dyn Fn() + Send + Sync>,
     /// Each with the number of times that it was taken, by its name in lower case.
     held: Mutex<BTreeMap<String, (Held, u64)>>,
+    pub(crate) journal: Journal,
 }
 
 impl NamedLocks {
@@ -39,7 +42,8 @@ impl NamedLocks {
         session: u32,
         on_loss: impl Fn() + Send + Sync + 'static,
     ) -> NamedLocks {
-        NamedLocks { store, interrupt, session, on_loss: Arc::new(on_loss), held: Mutex::default() }
+        let (held, journal) = Default::default();
+        NamedLocks { store, interrupt, session, on_loss: Arc::new(on_loss), held, journal }
     }
 
     /// Takes a lock. Returns `false` if other sessions have held it for all of `wait`.
