@@ -91,6 +91,11 @@ impl Shared {
         self.check_poison()?;
         self.flush_full()?;
         let mem = Arc::clone(&self.version.load().mems[0]);
+        if self.folder.fs.exists(&self.folder.log(mem.log)).unwrap_or(true) {
+            // The manifest of a failed attempt may name this file, which is about to be removed and made anew.
+            let written = self.folder.write_files(&self.files.lock(), &mut false);
+            written.map_err(|error| self.unsure(error))?;
+        }
         // Space is allocated by the first write.
         let file = Arc::new(self.new_log(mem.log, 0)?);
         let last_seq = self.visible.load(Ordering::SeqCst);

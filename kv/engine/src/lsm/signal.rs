@@ -41,7 +41,9 @@ impl Signal {
         state.ended += 1;
         state.work += u64::from(done);
         self.ended.notify_all();
-        self.work.notify_all();
+        if done {
+            self.work.notify_all();
+        }
     }
 
     /// Number of jobs that have ended.
@@ -123,5 +125,19 @@ mod tests {
         signal.ended(false);
         assert_eq!(signal.state.lock().work, known, "the thread waits");
         assert_eq!(signal.count_ended(), 2, "writers hear of both");
+    }
+
+    /// Otherwise a failing flush and a failing merge would restart each other without a pause.
+    #[test]
+    fn a_job_that_failed_wakes_no_thread() {
+        let (signal, start) = (Signal::default(), Instant::now());
+        std::thread::scope(|scope| {
+            let waiter = scope.spawn(|| signal.wait_work(&mut 0));
+            while !waiter.is_finished() {
+                signal.ended(false);
+                std::thread::sleep(Duration::from_millis(5));
+            }
+        });
+        assert!(start.elapsed() >= LOOK_EVERY / 2);
     }
 }

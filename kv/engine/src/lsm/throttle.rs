@@ -68,6 +68,8 @@ impl Shared {
             if self.signal.is_stopped() {
                 return Ok(());
             }
+            // No merge begins before the log has, which a start on a full disk leaves to the writers.
+            self.log()?;
             let failure = match self.options.background {
                 true => self.failure(pace),
                 false => match self.work_for(pace) {
@@ -161,5 +163,26 @@ mod tests {
         let engine = open(Arc::new(MemFs::new()), "data", options).unwrap();
         (0..12).for_each(|_| add_table(&engine));
         assert_eq!(engine.shared.pace(), Pace::StopLevel0);
+    }
+
+    /// Merges wait for the log, so a writer that waits for them must begin it.
+    #[test]
+    fn a_stop_after_a_start_on_a_full_disk_ends() {
+        let fs = MemFs::new();
+        let options = Options { level0_stop: 12, background: false, ..Options::default() };
+        let engine = open(Arc::new(fs.clone()), "data", options.clone()).unwrap();
+        (0..12).for_each(|_| add_table(&engine));
+        drop(engine);
+        fs.set_capacity(Some(0));
+        let options = Options { background: true, ..options };
+        let engine = open(Arc::new(fs.clone()), "data", options).unwrap();
+        fs.set_capacity(None);
+        let (done, written) = std::sync::mpsc::channel();
+        std::thread::spawn(move || {
+            let mut batch = Batch::new();
+            batch.put(Cf::Default, "key", "value");
+            done.send(engine.write(batch, Durability::Never))
+        });
+        written.recv_timeout(Duration::from_secs(20)).expect("the write ends").unwrap();
     }
 }

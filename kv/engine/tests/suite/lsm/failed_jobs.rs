@@ -173,3 +173,23 @@ fn a_start_needs_no_room_for_a_whole_step_of_the_log() {
     let options = Options { allocate_bytes: 1 << 20, ..small() };
     write(&lsm::open(Arc::new(fs), FOLDER, options).unwrap(), &put("key", "value"));
 }
+
+/// The first log keeps its number from one attempt to the next.
+#[test]
+fn a_first_log_that_fails_twice_leaves_a_folder_that_opens() {
+    let memory = MemFs::new();
+    let fs = ErrFs::over_memory(memory.clone());
+    let start = || lsm::open(Arc::new(fs.clone()), FOLDER, calm()).unwrap();
+    write(&start(), &put("key", "value"));
+    drop(start());
+    memory.set_capacity(Some(0));
+    let engine = start();
+    memory.set_capacity(None);
+    fs.inject(Fault::nth(FsOp::SyncDir, 1, Failure::NoSpace));
+    fs.inject(Fault { skip: 1, ..Fault::sticky(FsOp::Create, Failure::NoSpace).at(".log") });
+    let error = engine.write(put("a", "b"), tinykv_engine::Durability::Always).unwrap_err();
+    assert!(matches!(error, Error::DiskFull { .. }), "{error}");
+    drop(engine);
+    fs.heal();
+    assert!(start().get(Cf::Default, b"key").unwrap().is_some());
+}
