@@ -1,7 +1,7 @@
 //! A reconnecting connection: opened on first use, and reopened after it is lost.
 //!
-//! One caller connects at a time while the others wait; the backoff after a failed attempt applies to all of them. If
-//! that caller's future is dropped, the next caller takes over.
+//! One caller connects at a time while the others wait; a failed attempt fails all of them, so that they can turn to
+//! another server. If that caller's future is dropped, the next caller takes over.
 
 use std::io;
 use std::sync::Arc;
@@ -20,6 +20,8 @@ pub(crate) struct Channel {
     /// The latest connection; `None` before the first.
     current: Mutex<Option<Arc<Connection>>>,
     dialler: tokio::sync::Mutex<Dialler>,
+    /// The number of failed attempts, and the error of the last.
+    failed: Mutex<(u64, Option<Error>)>,
 }
 
 /// Reconnect state, locked by the caller that is connecting.
@@ -36,6 +38,7 @@ impl Channel {
         Channel {
             current: Mutex::new(None),
             dialler: tokio::sync::Mutex::new(Dialler { backoff, not_before: None }),
+            failed: Mutex::default(),
         }
     }
 
@@ -52,7 +55,7 @@ impl Channel {
     /// Returns the open connection, or connects once the backoff has elapsed.
     ///
     /// # Errors
-    /// If the single connection attempt fails.
+    /// If its own attempt fails, or one for which it has waited.
     pub(crate) async fn connection(
         &self,
         connector: &dyn Connect,
@@ -62,9 +65,15 @@ impl Channel {
         if let Some(connection) = self.open() {
             return Ok(connection);
         }
+        let earlier = self.failed.lock().0;
         let mut dialler = self.dialler.lock().await;
         if let Some(connection) = self.open() {
             return Ok(connection);
+        }
+        if let (failures, Some(error)) = &*self.failed.lock()
+            && *failures > earlier
+        {
+            return Err(error.clone());
         }
         if let Some(moment) = dialler.not_before {
             tokio::time::sleep_until(moment).await;
@@ -79,6 +88,8 @@ impl Channel {
             }
             Err(error) => {
                 dialler.not_before = Some(Instant::now() + dialler.backoff.pause());
+                let mut failed = self.failed.lock();
+                *failed = (failed.0 + 1, Some(error.clone()));
                 Err(error)
             }
         }

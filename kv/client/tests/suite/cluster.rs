@@ -160,3 +160,27 @@ async fn the_first_that_answers_is_enough_to_connect() {
     let result = Client::connect_with(pipes, " , ", Options::default()).await;
     assert!(matches!(result, Err(Error::Invalid(_))));
 }
+
+#[tokio::test(start_paused = true)]
+async fn all_that_wait_for_a_failed_connection_go_to_the_next_server() {
+    let (client, a, mut dock) = connected().await;
+    drop(a);
+    tokio::task::yield_now().await;
+    let writes: Vec<_> = (0..20).map(|_| put(&client)).collect();
+    let mut silent = Vec::new();
+    let mut b = loop {
+        match dock.silent().await {
+            peer if peer.address == "b" => break peer,
+            peer => silent.push(peer),
+        }
+    };
+    b.greet().await;
+    tokio::spawn(async move {
+        for _ in 0..20 {
+            done(&mut b).await;
+        }
+    });
+    for write in writes {
+        write.await.unwrap().unwrap();
+    }
+}
