@@ -189,6 +189,11 @@ impl Function {
             )
     }
 
+    /// Returns the length of a plain pattern and of a text whose search takes as long as this call; 0 if it is no search.
+    pub fn search_bytes(&self, arguments: &[Value]) -> usize {
+        if self.names.starts_with("regexp_") { regexp::steps(arguments).isqrt() } else { 0 }
+    }
+
     /// Calls the function, and converts the result to the type that [`Function::returns`] has given. The
     /// error beside the result describes a loss of data.
     pub fn apply(&self, arguments: &[Value], ty: &Type) -> Result<(Value, Option<Error>)> {

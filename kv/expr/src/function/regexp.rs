@@ -28,6 +28,9 @@ const LETTER_CLASSES: [&str; 10] = [
     "[:graph:]",
 ];
 
+/// More states than the engine accepts.
+const STATES_MAX: usize = 1 << 20;
+
 pub(super) static ALL: &[Function] = &[
     Characters.of("regexp_like", 2..=3, INT, |a| {
         search(a, 2, |regex, subject| ok(regex.is_match(subject)))
@@ -55,6 +58,21 @@ pub(super) static ALL: &[Function] = &[
         search(a, 5, |regex, subject| replace(a, regex, subject))
     }),
 ];
+
+/// Returns an upper estimate of the steps of a search. Each counted repetition copies a part of the pattern.
+pub(super) fn steps(a: &[Value]) -> usize {
+    let pattern = a[1].to_text();
+    let mut states = pattern.len();
+    for (at, _) in pattern.match_indices('{') {
+        let bounds = pattern[at + 1..].split(['{', '}']).next().unwrap_or_default().split(',');
+        let count = bounds.filter_map(|it| it.trim().parse::<usize>().ok()).fold(1, usize::max);
+        states = match pattern[..at].trim_end().ends_with([')', '}', '?', '*', '+']) {
+            true => states.saturating_mul(count),
+            false => states.saturating_add(count),
+        };
+    }
+    states.min(STATES_MAX).saturating_mul(a[0].memory_bytes())
+}
 
 /// Returns the offset of a position in characters from 1.
 fn start(subject: &str, position: Option<&Value>) -> Result<usize> {

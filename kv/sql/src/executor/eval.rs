@@ -42,6 +42,7 @@ impl Evaluator<Field, Subquery> for Executor<'_> {
             return Ok((self.call_in_session(function.name(), &arguments)?, None));
         }
         let bytes: usize = arguments.iter().map(Value::memory_bytes).sum();
+        let bytes = bytes.max(LARGE_ARGUMENT_BYTES.min(8 * function.search_bytes(&arguments)));
         let result = if bytes < LARGE_ARGUMENT_BYTES {
             function.apply(&arguments, ty)?
         } else {

@@ -85,7 +85,8 @@ impl Evaluator<Field, Subquery> for Folder {
         let is_large = |(at, it): (usize, &Value)| {
             it.memory_bytes() > ARGUMENT_MAX || (is_count(at) && it.to_int() > ARGUMENT_MAX as i128)
         };
-        if values.iter().enumerate().any(is_large) {
+        if values.iter().enumerate().any(is_large) || function.search_bytes(&values) > ARGUMENT_MAX
+        {
             Err(None)
         } else {
             Ok(function.apply(&values, ty)?)

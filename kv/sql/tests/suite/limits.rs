@@ -198,3 +198,11 @@ fn sessions_begin_with_the_idle_timeout_of_their_server() {
     run(&mut session, "SET wait_timeout = DEFAULT");
     assert_eq!(run(&mut session, "SELECT @@wait_timeout"), "90");
 }
+
+#[test]
+fn a_short_pattern_with_many_states_obeys_the_time_limit() {
+    let mut session = Stores::new(3).connect();
+    let text =
+        "SET max_execution_time = 20; SELECT REPEAT('a', 100) REGEXP '(?:(?:a?){200}){200}b'";
+    assert_eq!(failure(&mut session, text), Some(Kind::Timeout));
+}
