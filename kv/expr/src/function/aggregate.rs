@@ -171,6 +171,10 @@ impl Accumulator {
         ty: &Type,
         (count, value): Partial,
     ) -> Result<()> {
+        // A store adds without the limit of the type, and a first value is taken unchecked.
+        if let (Aggregate::Sum, 0, Value::Decimal(_)) = (function, self.count, &value) {
+            arithmetic::apply(Arithmetic::Add, &value, &0.into(), ty)?;
+        }
         let total = self.count.saturating_add(count);
         self.add(function, ty, value, Vec::new()).map(|()| self.count = total)
     }

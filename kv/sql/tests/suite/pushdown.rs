@@ -142,3 +142,15 @@ fn ranges_that_share_a_request_return_their_own_rows_from_any_store() {
         }
     }
 }
+
+#[test]
+fn a_sum_that_overflows_within_one_piece_is_an_error() {
+    let mut session = Stores::new(1000).connect();
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, d DECIMAL(65, 30)); INSERT INTO t VALUES (1, 9e34), (2, 9e34)";
+    execute(&mut session, script).unwrap();
+    for is_on in [0, 1] {
+        let sum =
+            run(&mut session, &format!("SET tinysql_pushdown = {is_on}; SELECT SUM(d) FROM t"));
+        assert!(sum.starts_with("error 1690"), "{is_on}: {sum}");
+    }
+}
