@@ -3,6 +3,7 @@
 
 mod disks;
 mod gossip;
+mod releases;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use tokio::net::TcpStream;
 
 pub(crate) use disks::Disks;
 pub(crate) use gossip::Gossip;
+pub(crate) use releases::Releases;
 
 use crate::config::Config;
 use crate::descriptors::{self, Peer};
@@ -93,7 +95,7 @@ impl Policy for Stores {
             false => self.gossip.stores.lock().remove(&hello.from),
         };
         let has_collections = hello.agent.split(' ').any(|word| word == DoorMessage::ANNOUNCEMENT);
-        self.gossip.has_collections.lock().insert(hello.from, has_collections);
+        self.gossip.releases.announced(hello.from, has_collections);
         self.disks.answered(hello.from, hello.disk, is_member)
     }
 

@@ -7,6 +7,7 @@
 //!  write thread     groups of writes, expired keys
 //! ```
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
@@ -34,6 +35,7 @@ use crate::drive::{Cluster, Mode, SoloDrive, WriteThread, backend, leaderless, o
 use crate::error::StartError;
 use crate::halt::Halt;
 use crate::metrics::Metrics;
+use crate::peer::Releases;
 use crate::pool::{self, PoolOptions, ThreadPool};
 use crate::scheduling::Scheduling;
 use crate::service::{Admission, Driver, Limits, Service};
@@ -240,7 +242,7 @@ impl Base {
     /// Opens a store that stands alone.
     fn solo(&self, config: &Config) -> Result<Parts, StartError> {
         let engine = backend::open(config)?;
-        raise_version(config)?;
+        raise_version(config, &BTreeSet::new())?;
         let drive = Arc::new(SoloDrive::new(SoloOptions {
             engine: Arc::clone(&engine),
             durability: backend::durability(config),
@@ -278,7 +280,7 @@ impl Base {
         } else {
             open::open(config, open::open_engine(config)?, Beginning::of(config), native)?
         };
-        raise_version(config)?;
+        raise_version(config, &opened.known_stores(config))?;
         opened.node.report_removals(self.removal_listener());
         let engine = Arc::clone(&opened.engine);
         let surroundings = Surroundings {
@@ -353,11 +355,13 @@ impl Drop for Running {
     }
 }
 
-/// Records the format that this program writes in the data folder, which is open and so locked.
-fn raise_version(config: &Config) -> Result<(), StartError> {
+/// Records the format that this program writes in the data folder, which is open and so locked. The `others`
+/// may still run the release that wrote the former format.
+fn raise_version(config: &Config, others: &BTreeSet<u64>) -> Result<(), StartError> {
     match node::check_version(&RealFs, &config.path)? {
         Some(text) if config.engine != EngineKind::Memory => {
-            small_file::replace(&config.path, node::VERSION_FILE, &text)
+            Releases::presume_outdated(&config.path, others)
+                .and_then(|()| small_file::replace(&config.path, node::VERSION_FILE, &text))
                 .map_err(|source| StartError::Folder { folder: config.path.clone(), source })
         }
         _ => Ok(()),

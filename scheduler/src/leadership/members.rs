@@ -98,5 +98,8 @@ impl Leadership {
         if let Some(record) = self.saving.change().stores.get_mut(&store) {
             record.phase = phase;
         }
+        if phase == Phase::Removed {
+            self.addresses_ms = self.now_ms;
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Opening of a cluster store's folder: the engine in `engine/`, the log in `wal/`.
 
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,6 +15,7 @@ use raft::ReadMode;
 use raftstore::{Applier, LogEntry, Store};
 use wal::{Durability, RealFs, SharedWal, TailPolicy};
 
+use super::roster::Roster;
 use super::{backend, shards};
 use crate::HOW_TO_REPLACE;
 use crate::config::{Config, EngineKind, Join, Size};
@@ -76,6 +78,18 @@ pub(crate) fn open_engine(config: &Config) -> Result<Arc<dyn Engine>, StartError
     wal::create_dir_durably(&RealFs, &config.path)
         .map_err(|source| StartError::Folder { folder: config.path.clone(), source })?;
     Ok(backend::open(&Config { path: config.path.join("engine"), ..config.clone() })?)
+}
+
+impl Opened {
+    /// Returns the other stores of a raft cluster, as far as the folder and the configuration tell; none for a new folder.
+    pub(crate) fn known_stores(&self, config: &Config) -> BTreeSet<u64> {
+        if self.raft.is_none() || !self.disks.has_met() {
+            return BTreeSet::new();
+        }
+        let listed = Roster::load(&config.path).unwrap_or_default().others.into_keys();
+        let all = listed.chain(config.cluster.0.keys().copied()).chain(self.disks.members());
+        all.filter(|store| *store != config.store_id).collect()
+    }
 }
 
 /// Opens the rest of the folder of a store.

@@ -41,6 +41,7 @@ use super::inbox::{Detail, Event, Inbox, Inspection, deliver};
 use super::metrics::ClusterMetrics;
 use super::open::{Opened, native_address};
 use super::pulse::{Leaderless, Pulses};
+use super::roster::Roster;
 use super::scheduled;
 use super::scrub::Scrubber;
 use super::{shards, write};
@@ -84,18 +85,21 @@ fn report(
     config: &Config,
     requests: mpsc::UnboundedReceiver<proto::scheduler::Request>,
     inbox: &Arc<Inbox>,
-    peers: &Arc<Peers<Packet>>,
+    (peers, gossip): (&Arc<Peers<Packet>>, &Arc<peer::Gossip>),
     leaderless: &Arc<Leaderless>,
     halt: &Arc<Halt>,
 ) -> impl Future<Output = ()> + Send + use<> {
     let link = Link::new(config.scheduler.0.clone(), config.client_options())
         .of_cluster(config.cluster_id);
+    // The doors may open before the task runs, and ask which stores there are.
+    let roster = Roster::load(&config.path).unwrap_or_default();
+    roster.others.iter().for_each(|(store, address)| peers.meet(*store, address));
     let requests = scheduled::report(
         link,
         requests,
         Arc::clone(inbox),
-        Arc::clone(peers),
-        config.path.clone(),
+        (Arc::clone(peers), Arc::clone(gossip)),
+        (roster, config.path.clone()),
     );
     let pulses =
         Pulses::new(config, Arc::clone(peers), Arc::clone(leaderless)).run(Arc::clone(halt));
@@ -149,7 +153,9 @@ impl Cluster {
         let metrics = Arc::new(ClusterMetrics::default());
         let Opened { node, raft, engine, disks, layout } = opened;
         let (wal, applier) = raft.unzip();
-        let (announced, gossip) = (peer::Announced::default(), Arc::default());
+        let releases = peer::Releases::open(&config.path)?;
+        let gossip = Arc::new(peer::Gossip { releases, ..peer::Gossip::default() });
+        let announced = peer::Announced::default();
         let mut options =
             peer::options(config, disks, layout, Arc::clone(&announced), Arc::clone(&gossip));
         options.native = native_address(config, native).unwrap_or_default();
@@ -164,7 +170,14 @@ impl Cluster {
         let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
         let leaderless = Arc::<Leaderless>::default();
-        let report = report(config, scheduler_out, &inbox, &peers, &leaderless, &surroundings.halt);
+        let report = report(
+            config,
+            scheduler_out,
+            &inbox,
+            (&peers, &gossip),
+            &leaderless,
+            &surroundings.halt,
+        );
         let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;
         let parts = Parts {

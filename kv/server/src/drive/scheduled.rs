@@ -22,7 +22,7 @@ use super::roster::Roster;
 use crate::config::Config;
 use crate::error::StartError;
 use crate::link::{Link, LinkError};
-use crate::peer::Disks;
+use crate::peer::{Disks, Gossip};
 use crate::small_file;
 
 /// The file with the numbers of the cluster and of the store: `CLUSTER STORE`.
@@ -283,11 +283,9 @@ pub(super) async fn report(
     mut link: Link,
     mut requests: mpsc::UnboundedReceiver<Request>,
     inbox: Arc<Inbox>,
-    peers: Arc<Peers<Packet>>,
-    folder: PathBuf,
+    (peers, gossip): (Arc<Peers<Packet>>, Arc<Gossip>),
+    (mut roster, folder): (Roster, PathBuf),
 ) {
-    let mut roster = Roster::load(&folder).unwrap_or_default();
-    roster.others.iter().for_each(|(store, address)| peers.meet(*store, address));
     // Whether the last request failed, and if so whether it was refused.
     let mut last = None;
     while let Some(request) = requests.recv().await {
@@ -312,8 +310,12 @@ pub(super) async fn report(
                 }
                 if !heard.stores.is_empty() && roster.with(&heard.stores) != roster {
                     roster = roster.with(&heard.stores);
-                    let (roster, folder) = (roster.clone(), folder.clone());
-                    let _ = tokio::task::spawn_blocking(move || roster.save(&folder)).await;
+                    let (roster, folder, gossip) = (roster.clone(), folder.clone(), gossip.clone());
+                    let save = move || {
+                        roster.save(&folder);
+                        gossip.releases.forget_unless(|store| roster.others.contains_key(&store));
+                    };
+                    let _ = tokio::task::spawn_blocking(save).await;
                 }
             }
             Ok(_) => {}

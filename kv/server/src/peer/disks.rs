@@ -114,6 +114,11 @@ impl Disks {
         !self.known.lock().is_empty()
     }
 
+    /// Returns the members that this store has met.
+    pub(crate) fn members(&self) -> Vec<u64> {
+        self.known.lock().keys().copied().collect()
+    }
+
     /// Checks the disk of another store. The error is for people.
     pub(super) fn check(&self, store: u64, disk: u64) -> Result<(), String> {
         match self.known.lock().get(&store) {

@@ -1,11 +1,13 @@
 //! The way of messages between the connections of a store and its doors: [`Gossip`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use proto::doors::DoorMessage;
 use proto::monitor::UserGossip;
 use tokio::sync::mpsc;
+
+use super::Releases;
 
 /// Maximum number of queued messages about users. Others are dropped, and sent again.
 const USERS_MAX: usize = 64;
@@ -18,8 +20,7 @@ const DOORS_MAX: usize = 1 << 16;
 pub(crate) struct Gossip {
     /// The stores that announced users when this one last connected to them.
     pub(crate) stores: Mutex<BTreeSet<u64>>,
-    /// Whether each store announced collections then.
-    pub(crate) has_collections: Mutex<BTreeMap<u64, bool>>,
+    pub(crate) releases: Releases,
     pub(crate) users: Queue<UserGossip>,
     pub(crate) doors: Queue<DoorMessage>,
 }
@@ -34,7 +35,7 @@ pub(crate) struct Queue<T> {
 impl Default for Gossip {
     fn default() -> Gossip {
         let (users, doors) = (Queue::new(USERS_MAX), Queue::new(DOORS_MAX));
-        Gossip { stores: Mutex::default(), has_collections: Mutex::default(), users, doors }
+        Gossip { stores: Mutex::default(), releases: Releases::default(), users, doors }
     }
 }
 

@@ -260,3 +260,29 @@ fn a_write_that_is_too_large_is_not_forwarded() {
     assert!((forwarded() - before).abs() < 0.5, "{} were forwarded", forwarded() - before);
     assert_eq!(client.run("GET key"), "\"small\"");
 }
+
+/// A store of an older release would skip the entries of collections, and keep its old values.
+#[test]
+fn an_upgraded_store_takes_the_others_for_old_until_it_has_heard_them() {
+    let mut cluster = Cluster::start(3, &FLAGS);
+    let (disks, version) = (cluster.path(2).join("DISKS"), cluster.path(2).join("VERSION"));
+    wait_until("store 2 knows the others", || {
+        std::fs::read_to_string(&disks).unwrap().lines().count() == 3
+    });
+    let set_after_restart = |cluster: &mut Cluster| {
+        cluster.kill(2);
+        cluster.start_store(2);
+        cluster.wait_ready(2);
+        cluster.client(2).run("HSET h f v")
+    };
+    cluster.isolate(3, true);
+    std::fs::write(version, "format 2\nprogram 0.1.0\n").unwrap();
+    for _ in 0..2 {
+        let refusal = set_after_restart(&mut cluster);
+        assert!(refusal.contains("older release"), "{refusal}");
+    }
+    cluster.isolate(3, false);
+    wait_until("store 3 is heard", || cluster.client(2).run("HLEN h") == "0");
+    cluster.isolate(3, true);
+    assert_eq!(set_after_restart(&mut cluster), "1");
+}

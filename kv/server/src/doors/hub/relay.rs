@@ -69,10 +69,7 @@ impl Relay {
     /// Returns a store whose release lacks collections, if there is one. It would skip their raft entries.
     pub(crate) fn outdated_store(&self) -> Option<u64> {
         let cluster = self.cluster.as_ref()?;
-        let stores = cluster.gossip.has_collections.lock();
-        let outdated: Vec<u64> =
-            stores.iter().filter(|(_, has)| !**has).map(|(store, _)| *store).collect();
-        drop(stores);
+        let outdated = cluster.gossip.releases.outdated();
         outdated.into_iter().find(|store| cluster.peers.status().iter().any(|it| it.id == *store))
     }
 
@@ -101,9 +98,8 @@ impl Relay {
         let Some(cluster) = &self.cluster else { return BTreeSet::new() };
         let connected =
             cluster.peers.status().into_iter().filter(|it| it.connected).map(|it| it.id);
-        let stores: BTreeSet<u64> = connected
-            .filter(|it| cluster.gossip.has_collections.lock().get(it) == Some(&true))
-            .collect();
+        let stores: BTreeSet<u64> =
+            connected.filter(|it| cluster.gossip.releases.has_collections(*it)).collect();
         stores.iter().for_each(|store| self.send(*store, message.clone()));
         stores
     }

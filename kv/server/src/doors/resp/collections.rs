@@ -43,7 +43,7 @@ pub(super) fn call(session: &mut Session<'_>, command: &Command, out: &mut Write
 pub(super) fn check_releases(session: &Session<'_>) -> Result<(), Problem> {
     session.context.hub.relay.outdated_store().map_or(Ok(()), |store| {
         Err(Problem::of(format_args!(
-            "store {store} runs an older release, which lacks this command: upgrade it"
+            "store {store} last ran an older release, which lacks this command: upgrade or remove it"
         )))
     })
 }
