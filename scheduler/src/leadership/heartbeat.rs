@@ -65,6 +65,13 @@ impl Leadership {
             *size = SIZE_MAX.min(*size);
         }
         let region = report.region.id;
+        // A new leader reports no size until it has measured the region.
+        if (report.is_measured, report.bytes) == (false, 0)
+            && let Some(known) = self.regions.get(region)
+            && known.region().epoch.version == report.region.epoch.version
+        {
+            (report.bytes, report.keys) = (known.report.bytes, known.report.keys);
+        }
         let Some(replaced) = self.regions.update(report, self.now_ms) else { return };
         for region in replaced {
             self.operators.end(region, OperatorEnd::RegionChanged, self.now_ms);

@@ -26,7 +26,7 @@ impl Leadership {
         }
         let mut cluster = Cluster::new(
             self.saving.state(),
-            &self.stores,
+            (&self.stores, &self.liveness),
             &self.regions,
             &self.operators,
             &self.places,
@@ -100,7 +100,7 @@ impl Leadership {
         }
         let cluster = Cluster::new(
             self.saving.state(),
-            &self.stores,
+            (&self.stores, &self.liveness),
             &self.regions,
             &self.operators,
             &self.places,

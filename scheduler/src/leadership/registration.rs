@@ -91,6 +91,8 @@ impl Leadership {
         (state.cluster, state.is_founded) = (cluster, true);
         // Stores have stocks of unused ids. The time is above all of them, also after an earlier recovery.
         state.ids_end = state.ids_end.max(self.timestamps.now().physical_ms() * IDS_PER_MS);
+        // Running stores report all their regions only to a generation other than that of the lost scheduler.
+        state.generation = state.generation.max(self.timestamps.now().physical_ms());
         for store in stores {
             state.store_next = state.store_next.max(store.0 + STORES_SKIPPED);
             state.stores.insert(*store, StoreRecord::default());

@@ -78,14 +78,12 @@ fn peer_on(region: &Region, store: StoreId) -> Result<Peer, Error> {
 
 /// Checks that a store may get a new peer of a region.
 fn check_target(cluster: &Cluster<'_>, known: &Known, store: StoreId) -> Result<(), Error> {
-    if cluster.row(store).is_none() {
-        return Err(Error::UnknownStore { store });
-    }
+    let row = cluster.row(store).ok_or(Error::UnknownStore { store })?;
     if known.region().peer_on(store).is_some() {
         let region = known.region().id;
         return Err(Error::invalid(format!("region {region} has a peer on store {store} already")));
     }
-    match cluster.targets(known, None).any(|(row, _)| row.store == store) {
+    match row.takes_peer(known.report.bytes) {
         true => Ok(()),
         false => Err(Error::invalid(format!(
             "store {store} takes no peers: it is silent, drained, or short of space"

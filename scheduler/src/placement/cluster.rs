@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use proto::peer::{Peer, RegionId, StoreId};
 use proto::scheduler::{Action, Config, Reason, StoreState};
 
+use crate::liveness::Liveness;
 use crate::operator::Operator;
 use crate::operators::{Aspect, Operators};
 use crate::places::{Crowding, Place, Places};
@@ -27,6 +28,8 @@ pub(crate) struct Row {
     /// Whether it has reported recently. A draining store may be silent.
     pub(crate) is_heard: bool,
     pub(crate) evicts_leaders: bool,
+    /// Whether it gives up its leaderships for lack of disk space.
+    is_short: bool,
     place: Place,
     /// Bytes that it may still get; 0 if its disk is too full.
     room_bytes: u64,
@@ -45,11 +48,11 @@ pub(crate) struct Row {
 impl Row {
     /// Whether it may lead more regions.
     pub(crate) fn takes_leaders(&self) -> bool {
-        self.state == StoreState::Up && self.is_heard && !self.evicts_leaders
+        self.is_serving() && !self.evicts_leaders && !self.is_short
     }
 
     /// Whether it can accept a peer of size `bytes`.
-    fn takes_peer(&self, bytes: u64) -> bool {
+    pub(crate) fn takes_peer(&self, bytes: u64) -> bool {
         self.is_serving() && bytes < self.room_bytes
     }
 
@@ -86,6 +89,7 @@ pub(crate) struct Cluster<'a> {
     /// Size at which the stores split regions; `None` while it is not known of all.
     pub(crate) split_limits: Option<SplitLimits>,
     operators: &'a Operators,
+    liveness: &'a Liveness,
     /// All stores by id.
     rows: Vec<Row>,
     /// Plans so far, most urgent first, and their regions.
@@ -96,7 +100,7 @@ pub(crate) struct Cluster<'a> {
 impl<'a> Cluster<'a> {
     pub(crate) fn new(
         state: &'a State,
-        stores: &Stores,
+        (stores, liveness): (&Stores, &'a Liveness),
         regions: &'a Regions,
         operators: &'a Operators,
         places: &Places,
@@ -114,6 +118,7 @@ impl<'a> Cluster<'a> {
                 state: store.state(record, config, now_ms),
                 is_heard: store.is_heard(config, now_ms),
                 evicts_leaders: record.evicts_leaders,
+                is_short: store.is_short,
                 place: places.of(*id),
                 room_bytes: match (store.is_short, store.disk_bytes) {
                     (true, _) => 0,
@@ -132,8 +137,17 @@ impl<'a> Cluster<'a> {
         let limits = rows.iter().filter(is_up).map(|row| stores.get(row.store).split_limits);
         let split_limits = limits.reduce(SplitLimits::min).filter(|it| it.bytes > 0 && it.keys > 0);
         let (plans, planned) = (Vec::new(), BTreeSet::new());
-        let mut new =
-            Cluster { regions, config, now_ms, split_limits, operators, rows, plans, planned };
+        let mut new = Cluster {
+            regions,
+            config,
+            now_ms,
+            split_limits,
+            operators,
+            liveness,
+            rows,
+            plans,
+            planned,
+        };
         for (operator, leader) in operators.running() {
             if let Some(known) = regions.get(operator.region()) {
                 new.count(known, leader, operator.remaining());
@@ -172,6 +186,17 @@ impl<'a> Cluster<'a> {
         !self.operators.has_left(region, store)
     }
 
+    /// Whether the leader of a region is connected to a store, by its last pulse.
+    pub(crate) fn reaches(&self, known: &Known, store: StoreId) -> bool {
+        !self.liveness.is_cut(known.report.leader.store, store)
+    }
+
+    /// Whether a peer has its data, on a store that both the scheduler and the leader hear.
+    pub(crate) fn works(&self, known: &Known, peer: Peer) -> bool {
+        let is_heard = self.row(peer.store).is_some_and(|row| row.is_heard);
+        known.is_healthy(peer) && is_heard && self.reaches(known, peer.store)
+    }
+
     /// Whether the leader of a region can fill another new peer.
     pub(crate) fn can_send(&self, known: &Known) -> bool {
         let leader = self.row(known.report.leader.store);
@@ -193,7 +218,8 @@ impl<'a> Cluster<'a> {
         let has_room = |row: &&Row| row.takes_peer(known.report.bytes);
         let is_new = |row: &&Row| known.region().peer_on(row.store).is_none();
         let others: Vec<Place> = self.places_but(known, leaving).collect();
-        let rows = self.rows.iter().filter(has_room).filter(is_new);
+        let is_reached = |row: &&Row| self.reaches(known, row.store);
+        let rows = self.rows.iter().filter(has_room).filter(is_new).filter(is_reached);
         rows.map(move |row| (row, row.place.crowding(others.iter().copied())))
     }
 
@@ -212,7 +238,8 @@ impl<'a> Cluster<'a> {
 
     /// Returns the voter that should lead if `leaving` must not: the healthy one whose store leads least.
     pub(crate) fn successor(&self, known: &Known, leaving: Peer) -> Option<Peer> {
-        let others = known.voters().filter(|peer| peer.id != leaving.id && known.is_healthy(*peer));
+        let others =
+            known.voters().filter(|peer| peer.id != leaving.id && self.works(known, *peer));
         let row = |peer: Peer| self.row(peer.store).map(|row| (row, peer));
         let takers = others.filter_map(row).filter(|(row, _)| row.takes_leaders());
         takers.min_by_key(|(row, _)| (row.leaders, row.store)).map(|(_, peer)| peer)

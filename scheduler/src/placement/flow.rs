@@ -59,7 +59,7 @@ fn relieve(cluster: &mut Cluster<'_>, known: &Known, flow: u64, flows: &Flows) -
     let needed = flow + flow / 2;
     let is_worth_it = |to: &StoreId| flow_of(leader.store).saturating_sub(flow_of(*to)) > needed;
     let takes = |store| cluster.row(store).is_some_and(|row| row.takes_leaders());
-    let voters = known.voters().filter(|peer| known.is_healthy(*peer) && takes(peer.store));
+    let voters = known.voters().filter(|peer| cluster.works(known, *peer) && takes(peer.store));
     let voter = voters.min_by_key(|peer| (flow_of(peer.store), peer.store));
     if let Some(to) = voter.filter(|peer| is_worth_it(&peer.store)) {
         return leaders::transfer(cluster, known, to, Reason::Flow).then_some(to.store);

@@ -68,7 +68,7 @@ pub(super) fn balance(cluster: &mut Cluster<'_>, turns: &mut Turns, hot: u64) {
         for region in turns.followers(*target, load) {
             let Some(known) = cluster.regions.get(region) else { continue };
             let Some(to) = known.region().peer_on(*target) else { continue };
-            let is_able = !to.learner && known.is_healthy(to);
+            let is_able = !to.learner && cluster.works(known, to);
             if is_able && may_move(cluster, known) && is_worth_it(cluster, known, to, tolerance) {
                 transfer(cluster, known, to, Reason::Leaders);
             }

@@ -49,7 +49,7 @@ fn may_merge(cluster: &Cluster<'_>, known: &Known) -> bool {
     known.report.is_measured
         && cluster.now_ms - known.range_since_ms >= cluster.config.merge_after_ms
         && peers.len() == cluster.config.replicas as usize
-        && peers.iter().all(|peer| !peer.learner && known.is_healthy(*peer))
+        && peers.iter().all(|peer| !peer.learner && cluster.works(known, *peer))
         && cluster.is_settled(id)
 }
 

@@ -26,8 +26,9 @@ fn mend(cluster: &Cluster<'_>, known: &Known) -> Option<(Reason, Vec<Action>)> {
     let voters: Vec<Peer> = known.voters().collect();
     // Whoever added it has given up. What it has got so far is of use if a voter is missing.
     if let Some(learner) = known.region().peers.iter().find(|peer| peer.learner) {
+        let stays = must_leave(cluster, known, *learner).is_none();
         return Some(
-            match voters.len() < wanted && must_leave(cluster, known, *learner).is_none() {
+            match voters.len() < wanted && stays && cluster.reaches(known, learner.store) {
                 true => (
                     Reason::MissingPeer,
                     vec![Action::Promote { peer: *learner, instead_of: None }],
@@ -89,7 +90,7 @@ fn worst_peer(cluster: &Cluster<'_>, known: &Known) -> Option<Peer> {
         let crowding = cluster.crowding(known, peer.store);
         let weight = cluster.row(peer.store).map_or(i64::MAX, |row| row.weight);
         let is_leader = known.report.leader.id == peer.id;
-        (!known.is_healthy(*peer), crowding, !is_leader, weight, peer.store)
+        (!cluster.works(known, *peer), crowding, !is_leader, weight, peer.store)
     })
 }
 

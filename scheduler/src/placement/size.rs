@@ -110,7 +110,7 @@ fn may_move(cluster: &Cluster<'_>, known: &Known, peer: Peer) -> bool {
     let peers = &known.region().peers;
     let is_whole = peers.len() == cluster.config.replicas as usize && known.report.down.is_empty();
     is_whole
-        && peers.iter().all(|it| !it.learner && (it.id == peer.id || known.is_healthy(*it)))
+        && peers.iter().all(|it| !it.learner && (it.id == peer.id || cluster.works(known, *it)))
         && cluster.may_balance(known.region().id, Aspect::Peers)
         && cluster.can_send(known)
 }

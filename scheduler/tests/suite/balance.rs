@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use proto::peer::{Epoch, Peer, Region, RegionId, StoreId};
-use proto::scheduler::{Config, Heartbeat, RegionReport};
+use proto::scheduler::{Action, Config, Heartbeat, RegionReport};
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -219,4 +219,31 @@ fn nothing_goes_back_and_forth() {
         moves += world.moves.len() as u64;
     }
     assert!(moves <= fewest * 3 / 2, "{moves} moves where {fewest} are enough");
+}
+
+/// It would refuse writes until it has handed the region back.
+#[test]
+fn a_store_that_is_short_of_space_gets_no_leaders() {
+    let mut shell = Shell::new(Options::default(), 1);
+    let stores = [10, 11, 12].map(|nonce| shell.register(nonce, &[]).store);
+    for store in stores {
+        shell.heartbeat(Heartbeat { store, is_short: store == stores[1], ..Heartbeat::default() });
+    }
+    let bounds: [&[u8]; 3] = [b"", b"m", b""];
+    for (id, range) in [100, 200].into_iter().zip(bounds.windows(2)) {
+        let region = Region {
+            id: RegionId(id),
+            start: Bytes::from_static(range[0]),
+            end: Bytes::from_static(range[1]),
+            epoch: Epoch::FIRST,
+            peers: stores.iter().map(|store| Peer::voter(id + store.0, store.0)).collect(),
+        };
+        shell.report(RegionReport { leader: region.peers[0], region, ..RegionReport::default() });
+    }
+    (0..10).for_each(|_| shell.scheduler.tick(100));
+    let steps: Vec<Action> = shell.operators().into_iter().flat_map(|it| it.steps).collect();
+    assert!(
+        matches!(steps[..], [Action::TransferLeader { to }] if to.store == stores[2]),
+        "{steps:?}"
+    );
 }

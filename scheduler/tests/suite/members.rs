@@ -183,6 +183,9 @@ fn a_new_scheduler_adopts_a_cluster_and_gives_out_nothing_twice() {
     let heartbeat = Heartbeat { store: first.store, ..Heartbeat::default() };
     assert!(new.ask(Request::Heartbeat(Box::new(heartbeat.clone()))).is_err());
     (0..2).for_each(|_| assert_eq!(new.ask(recover(first.cluster)), Ok(Response::Done)));
+    let [before, after] =
+        [&mut lost, &mut new].map(|it| it.heartbeat(heartbeat.clone()).generation);
+    assert_ne!(before, after, "the stores must report all regions again");
     assert_eq!(new.heartbeat(heartbeat).stores, [], "no address is known yet");
     assert!(next_id(&mut new) > next_id(&mut lost) + 10_000);
     let [old_ts, new_ts] =
@@ -248,4 +251,57 @@ fn the_earlier_of_two_processes_with_one_id_is_told_to_stop() {
     let copy = Registration { cluster, store, addresses, ..Registration::default() };
     shell.ask(Request::Register(copy)).unwrap();
     assert_eq!(shell.scheduler.query(Query::Pulse(pulse)), Ok(Report::Superseded("copy:1".into())));
+}
+
+/// No report names the peer as down.
+#[test]
+fn of_too_many_peers_the_dead_one_goes() {
+    let mut world = World::new(Config { replicas: 4, ..Config::default() }, 1);
+    world.heartbeat_ms = 1000;
+    let ids: Vec<StoreId> = (0..4).map(|_| world.add_store(&[])).collect();
+    world.fill(std::slice::from_ref(&ids), |_| MIB);
+    world.run(30_000);
+    world.kill(ids[1]);
+    world.run(3000);
+    done(&mut world, Request::Configure(Box::default()));
+    world.run(5000);
+    assert_eq!(world.lost_peers(), 0);
+}
+
+#[test]
+fn a_repair_passes_over_a_store_that_the_leader_cannot_reach() {
+    let mut world = World::new(Config { store_down_ms: 40_000, ..Config::default() }, 1);
+    let ids: Vec<StoreId> = (0..5).map(|_| world.add_store(&[])).collect();
+    world.fill(&[ids[..3].to_vec()], |_| MIB);
+    world.run(30_000);
+    world.cut_off(ids[3]);
+    world.kill(ids[1]);
+    world.run(1_800_000);
+    assert_eq!((world.lost_peers(), world.stores[&ids[4]].peers), (0, 1));
+}
+
+#[test]
+fn a_region_keeps_its_size_until_its_new_leader_has_measured_it() {
+    let (mut world, ids) = cluster(3, Config::default());
+    let before = world.shell.store(ids[0]).region_bytes;
+    let mut report = world.regions.values().next().unwrap().report.clone();
+    (report.leader, report.term) = (report.region.peers[1], report.term + 1);
+    (report.bytes, report.is_measured) = (0, false);
+    world.shell.report(report);
+    assert_eq!(world.shell.store(ids[0]).region_bytes, before);
+}
+
+/// They wait for an outdated store as long as it is a member.
+#[test]
+fn the_stores_hear_of_a_removal() {
+    let (mut world, ids) = cluster(4, Config::default());
+    world.run(120_000);
+    done(&mut world, Request::Drain { store: ids[0] });
+    while state(&mut world, ids[0]) != StoreState::Tombstone {
+        world.run(1000);
+    }
+    let generation = world.shell.status().generation;
+    let heard =
+        world.shell.heartbeat(Heartbeat { store: ids[1], generation, ..Heartbeat::default() });
+    assert_eq!(heard.stores.len(), 2);
 }
