@@ -69,3 +69,21 @@ fn a_region_whose_keys_are_removed_is_reported_as_empty() {
     );
     cluster.until("it is reported as empty", has_keys(0));
 }
+
+#[test]
+fn a_peer_on_a_lost_store_is_not_reported_again_and_again() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    hand_over(&mut cluster, 1, 2);
+    cluster.starved.insert(3);
+    hand_over(&mut cluster, 1, 1);
+    let store = StoreId(3);
+    cluster.node(1).report(Report::Disconnected(store));
+    cluster.ticks(25);
+    cluster.reports.clear();
+    cluster.ticks(60);
+    assert!(cluster.reports.is_empty());
+    cluster.starved.clear();
+    cluster.node(1).report(Report::Connected { store, native: None, peer: "peer-3".to_owned() });
+    cluster.until("it has caught up", |it| it.reports.values().any(|it| it.pending.is_empty()));
+}

@@ -8,11 +8,11 @@
 //! A step is taken as far as its epoch is the present one. It is repeated until a report shows that it is
 //! done, so that nothing is remembered here.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use mark::mark;
-use proto::peer::{Peer, RegionId};
+use proto::peer::{Peer, RegionId, StoreId};
 use proto::scheduler::{
     Action, Heard, Heartbeat, Operation, RegionReport, Request, Response, Step,
 };
@@ -52,8 +52,8 @@ pub(super) struct Scheduling {
     changed: BTreeSet<RegionId>,
     /// Generation of the scheduler that answered last.
     generation: u64,
-    /// Regions with peers that lack many entries.
-    pending: BTreeSet<RegionId>,
+    /// Regions with peers that lack many entries, by the stores of those peers.
+    pending: BTreeMap<StoreId, BTreeSet<RegionId>>,
     hot: Option<Hot>,
 }
 
@@ -90,7 +90,7 @@ impl Scheduling {
             last: 0,
             changed: BTreeSet::new(),
             generation: 0,
-            pending: BTreeSet::new(),
+            pending: BTreeMap::new(),
             hot: None,
         }
     }
@@ -146,7 +146,10 @@ impl Scheduling {
         }
         self.last = now;
         if is_due {
-            self.changed.append(&mut self.pending);
+            // A peer cannot catch up while its store is away.
+            let stores = parts.router.stores();
+            let may_have = self.pending.extract_if(.., |store, _| stores.is_connected(*store));
+            self.changed.extend(may_have.flat_map(|(_, regions)| regions));
         }
         let changed: Vec<RegionId> =
             std::iter::from_fn(|| self.changed.pop_first()).take(REPORTS_MAX).collect();
@@ -230,8 +233,8 @@ impl Scheduling {
         let status = regions.status(id).filter(|_| regions.is_leader(id))?;
         let lags = |peer: &&Peer| peer.id != status.peer.id && !may_vote(regions, id, peer.id);
         let pending: Vec<Peer> = status.region.peers.iter().filter(lags).copied().collect();
-        if !pending.is_empty() {
-            self.pending.insert(id);
+        for peer in &pending {
+            self.pending.entry(peer.store).or_default().insert(id);
         }
         let size = growth.take_size(id);
         Some(RegionReport {
