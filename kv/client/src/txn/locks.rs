@@ -162,8 +162,11 @@ impl Transactions {
         let locks = locks.collect::<Result<Vec<LockInfo>>>()?;
         let (mut is_alive, now) = (false, self.timestamp().await?);
         patience.check(now)?;
-        let is_same =
-            |a: &LockInfo, b: &LockInfo| (a.start_ts, &a.primary) == (b.start_ts, &b.primary);
+        let is_pessimistic = |it: &LockInfo| it.kind == LockKind::Pessimistic;
+        let is_same = |a: &LockInfo, b: &LockInfo| {
+            (a.start_ts, &a.primary, is_pessimistic(a))
+                == (b.start_ts, &b.primary, is_pessimistic(b))
+        };
         for same in locks.chunk_by(|a, b| locks.len() >= MANY_LOCKS && is_same(a, b)) {
             let (lock, keys) = (&same[0], same.iter().map(|it| it.key.clone()).collect());
             let (key, start_ts) = (lock.key.clone(), lock.start_ts);
@@ -174,12 +177,14 @@ impl Transactions {
                     if is_seen { &mut point.committed } else { &mut point.ignored }.push(start_ts);
                     self.step(Write::Commit { keys, start_ts, commit_ts }).await?;
                 }
-                Fate::RolledBack => {
+                Fate::RolledBack if !is_pessimistic(lock) => {
                     point.ignored.push(start_ts);
                     self.roll_back(keys, start_ts).await?;
                 }
-                Fate::Left => {
-                    let for_update_ts = lock.for_update_ts;
+                // A pessimistic lock may name a former primary. Its transaction may still prewrite the key, and commit.
+                Fate::RolledBack | Fate::Left => {
+                    let for_update_ts =
+                        same.iter().fold(start_ts, |ts, it| ts.max(it.for_update_ts));
                     self.step(Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
                 }
                 Fate::Later => point.ignored.push(start_ts),
@@ -270,6 +275,18 @@ impl Transactions {
                     && matches!(errors[..], [KeyError::PrimaryMismatch(_)]) =>
             {
                 Ok(if lock.is_expired(current_ts) { Fate::Left } else { Fate::Alive })
+            }
+            // A prewritten lock names the true primary, so a pessimistic one there is from an earlier request.
+            Response::Failed(ref errors)
+                if let [KeyError::PrimaryMismatch(stale)] = &errors[..]
+                    && stale.kind == LockKind::Pessimistic =>
+            {
+                if stale.is_expired(current_ts) {
+                    let LockInfo { start_ts, for_update_ts, .. } = *stale;
+                    let keys = vec![stale.key.clone()];
+                    self.step(Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
+                }
+                Ok(Fate::Alive)
             }
             Response::Failed(errors) => Err(failed(errors)),
             _ => Err(unexpected()),

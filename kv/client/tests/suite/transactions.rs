@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use proto::txn::PessimisticLock;
+use proto::txn::{Mutation, Op, PessimisticLock, Prewrite, Timestamp, Write};
 use tinykv_client::{Cluster as _, CommitProtocol, Error, Transactions, TxnOptions, Versions};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -173,21 +173,65 @@ async fn a_lock_that_names_a_former_primary_does_not_stop_collection() {
     let (txns, process) = Stores::new().client(None);
     let start_ts = txns.timestamp().await.unwrap();
     for (key, primary) in [("a", "b"), ("c", "c"), ("b", "c")] {
-        let lock = PessimisticLock {
-            keys: vec![key.into()],
-            primary: primary.into(),
-            start_ts,
-            ttl_ms: 3000,
-            for_update_ts: start_ts,
-            returns_values: false,
-            only_if_exists: false,
-            wait_ms: 0,
-            takes_newest: false,
-        };
+        let lock = lock_of(key, primary, start_ts);
         process.send(proto::Request::TxnWrite(lock.into())).await.unwrap();
     }
     sleep_until(Instant::now() + LOCK_TTL).await;
     let now = txns.timestamp().await.unwrap();
     timeout(Duration::from_secs(60), txns.collect_garbage(now)).await.unwrap().unwrap();
     assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
+}
+
+fn lock_of(key: &'static str, primary: &'static str, start_ts: Timestamp) -> PessimisticLock {
+    let (keys, primary, for_update_ts) = (vec![key.into()], primary.into(), start_ts);
+    PessimisticLock { keys, primary, start_ts, ttl_ms: 3000, for_update_ts, ..Default::default() }
+}
+
+fn prewrite_of(keys: &[&'static str], start_ts: Timestamp, is_locked: bool) -> Prewrite {
+    let op = Op::Put("new".into());
+    let put = |key: &&'static str| Mutation {
+        key: (*key).into(),
+        op: op.clone(),
+        is_locked,
+        assertion: None,
+    };
+    let (mutations, primary) = (keys.iter().map(put).collect(), "p".into());
+    Prewrite { mutations, primary, start_ts, ttl_ms: 3000, ..Default::default() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_primary_does_not_roll_back_a_prewritten_key() {
+    let (txns, process) = Stores::new().client(None);
+    let send =
+        async |write: Write| drop(process.send(proto::Request::TxnWrite(write)).await.unwrap());
+    set(&txns, CommitProtocol::OnePhase, ["b", "p"], "old").await;
+    assert_eq!(get(&txns, ["b", "p"]).await, ["old", "old"]);
+    let start_ts = txns.timestamp().await.unwrap();
+    send(lock_of("b", "a", start_ts).into()).await;
+    send(PessimisticLock { ttl_ms: 60_000, ..lock_of("p", "p", start_ts) }.into()).await;
+    sleep_until(Instant::now() + LOCK_TTL).await;
+    let now = txns.timestamp().await.unwrap();
+    let owner = async {
+        // The collector lists the locks after 2 ms, and removes that of `b` after 5 ms.
+        sleep_until(Instant::now() + Duration::from_millis(2)).await;
+        send(Prewrite { ttl_ms: 60_000, ..prewrite_of(&["b", "p"], start_ts, true) }.into()).await;
+        let commit_ts = txns.timestamp().await.unwrap();
+        send(Write::Commit { keys: vec!["p".into()], start_ts, commit_ts }).await;
+    };
+    tokio::join!(txns.collect_garbage(now), owner).0.unwrap();
+    assert_eq!(get(&txns, ["b", "p"]).await, ["new", "new"]);
+}
+
+/// A late copy of the first request has made the lock of the true primary name the former one.
+#[tokio::test(start_paused = true)]
+async fn a_stale_lock_on_the_primary_stops_no_reader() {
+    let (txns, process) = Stores::new().client(None);
+    let send =
+        async |write: Write| drop(process.send(proto::Request::TxnWrite(write)).await.unwrap());
+    set(&txns, CommitProtocol::OnePhase, ["c", "p"], "old").await;
+    assert_eq!(get(&txns, ["c", "p"]).await, ["old", "old"]);
+    let start_ts = txns.timestamp().await.unwrap();
+    send(lock_of("p", "a", start_ts).into()).await;
+    send(prewrite_of(&["c"], start_ts, false).into()).await;
+    assert_eq!(get(&txns, ["c", "p"]).await, ["old", "old"]);
 }
