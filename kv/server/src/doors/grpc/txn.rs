@@ -15,8 +15,8 @@ use grpc::kvrpcpb::{
 };
 use node::{Chunk, Command, Op, Response as NodeResponse};
 use proto::txn::{
-    self, CheckTxnStatus, Read, Response, SecondaryStatus, StatusAction, Timestamp, TxnStatus,
-    Write,
+    self, CheckTxnStatus, LockInfo, LockKind, Read, Response, SecondaryStatus, StatusAction,
+    Timestamp, TxnStatus, Write,
 };
 
 use super::keys::Api;
@@ -134,7 +134,8 @@ async fn clean_up(
         ..CheckTxnStatus::default()
     };
     let refuse = |error| Response::Failed(vec![error]);
-    Ok(match run(call, Write::from(check)).await? {
+    let is_removable = |lock: &LockInfo| lock.is_expired(current_ts);
+    Ok(match check_status(call, check, is_removable).await? {
         Response::Status { status, .. } => match status {
             TxnStatus::RolledBack => Response::Done,
             TxnStatus::Committed { commit_ts } => {
@@ -145,13 +146,48 @@ async fn clean_up(
         Response::Failed(ref errors)
             if let [txn::KeyError::PrimaryMismatch(lock)] = &errors[..] =>
         {
-            match lock.is_async {
+            match lock.is_async || lock.kind == LockKind::Pessimistic {
                 true => refuse(txn::KeyError::Locked(lock.clone())),
                 false => run(call, Write::Cleanup { key, start_ts, current_ts }).await?,
             }
         }
         other => other,
     })
+}
+
+/// Checks the status of a transaction. A pessimistic lock that names another primary is removed first if it
+/// `is_removable`, by a command that spares a prewrite which has replaced it meanwhile.
+async fn check_status(
+    call: &Call,
+    check: CheckTxnStatus,
+    is_removable: impl Fn(&LockInfo) -> bool,
+) -> Result<Response, Refusal> {
+    let response = run(call, Write::from(check.clone())).await?;
+    if let Response::Failed(errors) = &response
+        && let [txn::KeyError::PrimaryMismatch(lock)] = &errors[..]
+        && lock.kind == LockKind::Pessimistic
+        && is_removable(lock)
+    {
+        let (keys, start_ts, for_update_ts) =
+            (vec![lock.key.clone()], lock.start_ts, lock.for_update_ts);
+        run(call, Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
+        return run(call, Write::from(check)).await;
+    }
+    Ok(response)
+}
+
+/// Returns the read of the lock of a key, if it is no later than that of a transaction.
+fn lock_of(key: &Bytes, start_ts: Timestamp) -> Command {
+    let end = Some([key, &b"\0"[..]].concat().into());
+    Read::ScanLocks { start: key.clone(), end, limit: 1, max_ts: start_ts }.into()
+}
+
+/// Returns the lock of a transaction in the response to [`lock_of`].
+fn own_lock(response: NodeResponse, start_ts: Timestamp) -> Result<Option<LockInfo>, Refusal> {
+    match of_txn(response)? {
+        Response::Locks { mut locks, .. } => Ok(locks.pop().filter(|it| it.start_ts == start_ts)),
+        _ => Ok(None),
+    }
 }
 
 impl Handle<BatchRollbackRequest> for Store {
@@ -212,7 +248,9 @@ impl Handle<CheckTxnStatusRequest> for Store {
             resolves_pessimistic: request.resolving_pessimistic_lock,
         };
         let mut response = CheckTxnStatusResponse::default();
-        match run(&call, Write::from(write)).await? {
+        // A prewritten lock names the true primary, so a pessimistic one there is from an earlier request.
+        let is_removable = |_: &LockInfo| !request.resolving_pessimistic_lock;
+        match check_status(&call, write, is_removable).await? {
             Response::Status { status, action } => {
                 response.set_action(action_of(action));
                 match status {

@@ -189,3 +189,121 @@ fn every_key_of_a_conflict_is_in_the_keyspace() {
         }
     });
 }
+
+#[test]
+fn a_failed_insert_keeps_an_earlier_lock() {
+    with_cluster(async |_, store| {
+        write(&store, &["a", "b"], 10, 11).await;
+        assert_eq!(lock(&store, lock_of("a", 20, 20)).await.errors, []);
+        for key in ["a", "b"] {
+            let mut insert = lock_of(key, 20, 21);
+            insert.mutations[0].set_assertion(kvrpcpb::Assertion::NotExist);
+            assert!(lock(&store, insert).await.errors[0].already_exist.is_some());
+        }
+        assert_eq!(locked(&store).await, ["a"]);
+    });
+}
+
+#[test]
+fn a_check_of_a_primary_removes_a_pessimistic_lock_that_names_another_one() {
+    with_cluster(async |_, store| {
+        let stale = PessimisticLockRequest { primary_lock: "a".into(), ..lock_of("p", 10, 10) };
+        assert_eq!(lock(&store, stale).await.errors, []);
+        let check = async |resolving_pessimistic_lock| {
+            let request = kvrpcpb::CheckTxnStatusRequest {
+                primary_key: "p".into(),
+                lock_ts: 10,
+                rollback_if_not_exist: true,
+                resolving_pessimistic_lock,
+                ..Default::default()
+            };
+            let checked = store.call("tikvpb.Tikv/KvCheckTxnStatus", &request).await;
+            checked.map(|it: kvrpcpb::CheckTxnStatusResponse| it.error).unwrap()
+        };
+        assert!(check(true).await.is_some(), "only a prewritten lock names the primary for sure");
+        assert_eq!(check(false).await, None);
+        assert!(locked(&store).await.is_empty());
+    });
+}
+
+/// A late copy of its request could lock a newer version between the check of the constraint and the prewrite.
+#[test]
+fn a_prewrite_with_a_constraint_fails_without_its_lock_unless_it_is_a_repeat() {
+    with_cluster(async |_, store| {
+        let constraint = kvrpcpb::ForUpdateTsConstraint { index: 0, expected_for_update_ts: 10 };
+        let request = |key: &'static str| PrewriteRequest {
+            mutations: vec![put(key)],
+            pessimistic_actions: vec![Action::DoPessimisticCheck.into()],
+            for_update_ts_constraints: vec![constraint],
+            primary_lock: key.into(),
+            start_version: 10,
+            for_update_ts: 10,
+            ..PrewriteRequest::default()
+        };
+        for key in "bcdefghijk".split_inclusive(|_| true) {
+            write(&store, &[key], 20, 0).await;
+            let wake_up_mode = PessimisticLockWakeUpMode::WakeUpModeForceLock.into();
+            let late =
+                PessimisticLockRequest { wake_up_mode, wait_timeout: 1000, ..lock_of(key, 10, 10) };
+            let commit = kvrpcpb::CommitRequest {
+                keys: vec![key.into()],
+                start_version: 20,
+                commit_version: 30,
+                ..Default::default()
+            };
+            let race = async {
+                tokio::time::sleep(std::time::Duration::from_millis(30)).await;
+                let commit = store.call::<()>("tikvpb.Tikv/KvCommit", &commit);
+                tokio::join!(commit, prewrite(&store, request(key))).1
+            };
+            assert_ne!(tokio::join!(lock(&store, late), race).1, [], "{key}");
+        }
+        assert_eq!(lock(&store, lock_of("a", 10, 10)).await.errors, []);
+        for _ in 0..2 {
+            assert_eq!(prewrite(&store, request("a")).await, []);
+            let keys = vec!["a".into()];
+            let commit = kvrpcpb::CommitRequest {
+                keys,
+                start_version: 10,
+                commit_version: 40,
+                ..Default::default()
+            };
+            store.call::<()>("tikvpb.Tikv/KvCommit", &commit).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_cleanup_of_a_pessimistic_lock_spares_the_prewrite_that_replaces_it() {
+    with_cluster(async |_, store| {
+        for start_version in 10..70 {
+            let [first, second] = ["a", "b"].map(|it| Bytes::from(format!("{it}{start_version}")));
+            let mutations = [&first, &second].map(|key| Mutation { key: key.clone(), ..put("") });
+            let locks = PessimisticLockRequest {
+                mutations: mutations.to_vec(),
+                primary_lock: first.clone(),
+                ..lock_of("", start_version, start_version)
+            };
+            assert_eq!(lock(&store, locks).await.errors, []);
+            let prewrite = PrewriteRequest {
+                mutations: mutations.to_vec(),
+                pessimistic_actions: vec![Action::DoPessimisticCheck.into(); 2],
+                primary_lock: first,
+                secondaries: vec![second.clone()],
+                use_async_commit: true,
+                start_version,
+                for_update_ts: start_version,
+                lock_ttl: 3000,
+                ..Default::default()
+            };
+            let cleanup =
+                kvrpcpb::CleanupRequest { key: second, start_version, ..Default::default() };
+            let (cleaned, prewritten) = tokio::join!(
+                store.call::<kvrpcpb::CleanupResponse>("tikvpb.Tikv/KvCleanup", &cleanup),
+                store.call::<PrewriteResponse>("tikvpb.Tikv/KvPrewrite", &prewrite),
+            );
+            let is_committed = prewritten.unwrap().min_commit_ts > 0;
+            assert!(!is_committed || cleaned.unwrap().error.is_some(), "{start_version}");
+        }
+    });
+}

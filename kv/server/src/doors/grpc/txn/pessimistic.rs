@@ -1,5 +1,7 @@
 //! Pessimistic locks: `KvPessimisticLock` and `KVPessimisticRollback`.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use grpc::kvrpcpb::{
     self, PessimisticLockKeyResult, PessimisticLockKeyResultType as ResultType,
@@ -13,7 +15,7 @@ use proto::txn::{
 };
 
 use super::prewrite::assertion_of;
-use super::{STEP, finish, of_txn, run, unexpected};
+use super::{STEP, finish, lock_of, of_txn, own_lock, run, unexpected};
 use crate::doors::grpc::keys::Api;
 use crate::doors::grpc::refusal::{Refusal, first, key_errors, known, refuse_if};
 use crate::doors::grpc::store::{Call, Handle, Store};
@@ -116,7 +118,8 @@ fn convert(
     Ok((write, must_be_new))
 }
 
-/// Locks keys. One that exists and must be new is unlocked again, since the client takes it for not locked.
+/// Locks keys. One that exists and must be new is unlocked again, since the client takes it for not locked, unless an
+/// earlier request has locked it.
 async fn lock(
     call: &Call,
     write: PessimisticLock,
@@ -124,6 +127,12 @@ async fn lock(
 ) -> Result<Result<Locked, Vec<KeyError>>, Refusal> {
     let PessimisticLock { start_ts, for_update_ts: asked_ts, only_if_exists, .. } = write;
     let keys = write.keys.clone();
+    let inserted = keys.iter().zip(must_be_new).filter(|(_, is_new)| **is_new);
+    let mut held = BTreeSet::new();
+    for response in call.run_all(inserted.map(|(key, _)| lock_of(key, start_ts)).collect()).await? {
+        let earlier = own_lock(response, start_ts)?.filter(|it| it.for_update_ts < asked_ts);
+        held.extend(earlier.map(|it| it.key));
+    }
     let (values, for_update_ts) = match run(call, Write::from(write)).await? {
         Response::Done => (Vec::new(), asked_ts),
         Response::Values(values) => (values, asked_ts),
@@ -147,13 +156,16 @@ async fn lock(
         Some(Some(_)) => must_be_new[at],
         _ => only_if_exists && conflict != Timestamp(0),
     };
-    let keys: Vec<Bytes> =
+    let mut keys: Vec<Bytes> =
         keys.into_iter().enumerate().filter(|(at, _)| is_wrong(*at)).map(|(_, key)| key).collect();
     if keys.is_empty() {
         return Ok(Ok((values, conflict)));
     }
     let errors = keys.iter().map(error).collect();
-    run(call, Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
+    keys.retain(|key| !held.contains(key));
+    if !keys.is_empty() {
+        run(call, Write::PessimisticRollback { keys, start_ts, for_update_ts }).await?;
+    }
     Ok(Err(errors))
 }
 

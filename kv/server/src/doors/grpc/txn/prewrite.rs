@@ -12,7 +12,7 @@ use proto::txn::{
     Response, Timestamp, Write,
 };
 
-use super::{TXN_FILES, of_txn, run, unexpected};
+use super::{TXN_FILES, lock_of, of_txn, own_lock, run, unexpected};
 use crate::doors::grpc::keys::Api;
 use crate::doors::grpc::refusal::{Refusal, key_errors, known, refuse_if, unsupported};
 use crate::doors::grpc::store::{Call, Handle, Store};
@@ -184,18 +184,24 @@ async fn lost_lock(
     for constraint in constraints {
         let no_mutation =
             || Refusal::Text("an index of for_update_ts_constraints names no mutation".to_owned());
-        let start =
-            prewrite.mutations.get(constraint.index as usize).ok_or_else(no_mutation)?.key.clone();
-        let end = Some([&start[..], b"\0"].concat().into());
-        reads.push(Read::ScanLocks { start, end, limit: 1, max_ts: start_ts }.into());
+        let mutation = prewrite.mutations.get(constraint.index as usize).ok_or_else(no_mutation)?;
+        reads.push(lock_of(&mutation.key, start_ts));
     }
     for (response, constraint) in call.run_all(reads).await?.into_iter().zip(constraints) {
-        if let Response::Locks { mut locks, .. } = of_txn(response)?
-            && let Some(lock) = locks.pop()
-            && (lock.start_ts, lock.kind) == (start_ts, LockKind::Pessimistic)
-            && lock.for_update_ts.0 != constraint.expected_for_update_ts
-        {
-            return Ok(Some(KeyError::LockNotFound { key: lock.key, start_ts }));
+        let key = prewrite.mutations[constraint.index as usize].key.clone();
+        let is_own =
+            |it: &txn::Version| it.start_ts == start_ts && it.kind != txn::RecordKind::Rollback;
+        let is_lost = match own_lock(response, start_ts)? {
+            Some(lock) => {
+                lock.kind == LockKind::Pessimistic
+                    && lock.for_update_ts.0 != constraint.expected_for_update_ts
+            }
+            // A late copy could take the lock before the prewrite runs. Only a repeat after the commit may go on.
+            None => !matches!(run(call, Read::Versions { key: key.clone() }).await?,
+                Response::Versions(found) if found.versions.iter().any(is_own)),
+        };
+        if is_lost {
+            return Ok(Some(KeyError::LockNotFound { key, start_ts }));
         }
     }
     Ok(None)
