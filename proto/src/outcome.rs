@@ -325,7 +325,12 @@ pub fn each(outcome: Outcome, len: usize) -> Vec<Result<Response, RequestError>>
         Err(RequestError::Partial(each)) => each,
         Err(error) => vec![Err(error); len],
     };
-    let again = || Err(RequestError::Busy("too much is asked for at once".to_owned()));
-    each.resize_with(len.max(each.len()), again);
+    each.resize_with(len.max(each.len()), || Err(left_over()));
     each
+}
+
+/// Returns the error that [`each`] gives to a command that was not executed.
+#[must_use]
+pub fn left_over() -> RequestError {
+    RequestError::Busy("too much is asked for at once".to_owned())
 }

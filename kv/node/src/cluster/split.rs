@@ -18,7 +18,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use mark::mark;
-use proto::outcome::{Effect, Failure, Outcome, RequestError, Response, each};
+use proto::outcome::{Effect, Failure, Outcome, RequestError, Response, each, left_over};
 use proto::peer::{Epoch, Region, RegionId};
 use raftstore::KeySpan;
 
@@ -63,6 +63,8 @@ pub(crate) struct Split {
     pub(crate) parts: Vec<(RegionId, Chunk)>,
     /// Number of commands of each part, once the parts are taken.
     lens: Vec<usize>,
+    /// Whether the chunk only reads.
+    is_read: bool,
     /// Index of each region's part.
     part_of: BTreeMap<RegionId, usize>,
     /// Rule for the response of each command.
@@ -117,7 +119,7 @@ pub(crate) fn place<'a>(
     if keys.outside(region).is_none() {
         return Ok(Place::One(Target::new(region, keys)));
     }
-    let mut split = Split::default();
+    let mut split = Split { is_read: chunk.is_read(), ..Split::default() };
     if chunk.is_atomic && chunk.commands.iter().all(names_all_keys) {
         return Ok(Place::Atomic(chunk.clone()));
     }
@@ -260,6 +262,13 @@ impl Split {
         let parts: Vec<Vec<Told>> =
             parts.into_iter().zip(&self.lens).map(|(it, len)| each(it, *len)).collect();
         let mut all = self.join(&parts);
+        // Reads can be repeated, so the answer ends before the first that a region has left for later, as that region's does.
+        if self.is_read
+            && let Some(at @ 1..) = all.iter().position(Result::is_err)
+            && all[at] == Err(left_over())
+        {
+            all.truncate(at);
+        }
         match all.iter().all(Result::is_ok) {
             true => all.into_iter().collect(),
             false if all.len() == 1 => all.remove(0).map(|response| vec![response]),

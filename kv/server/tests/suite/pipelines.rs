@@ -144,3 +144,19 @@ fn pipelines_of_many_connections_get_their_own_answers() {
         check_pipeline(&mut clients[0], &[("LLEN list", "4836"), ("LRANGE list 0 -1", &expected)]);
     }
 }
+
+/// A region answers only as many commands as fit into 16 MiB.
+#[test]
+fn large_replies_across_regions_are_all_given() {
+    let cluster = Cluster::start(1, &FLAGS);
+    let (mut client, value) = (cluster.client(1), vec![b'x'; 1 << 20]);
+    for number in 0..18 {
+        assert_eq!(client.run_words(&[b"SET", format!("a{number}").as_bytes(), &value]), "OK");
+        client.run_words(&[b"RPUSH", b"b", &value]);
+    }
+    check(&mut client, &[("SET z 1", "OK")]);
+    client.expect("SCAN 0 COUNT 100 TYPE string", "\"a17\"");
+    check_pipeline(&mut client, &[vec![("GET z", "\"1\"")], vec![("GET a0", "\"x"); 18]].concat());
+    let (pops, last) = (vec![("LPOP b", "\"x"); 18], vec![("INCR z", "3"), ("LLEN b", "0")]);
+    check_pipeline(&mut client, &[vec![("INCR z", "2")], pops, last].concat());
+}

@@ -1,11 +1,12 @@
 //! State of one connection: its settings, and the chunk in which pipelined commands are batched.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use node::{Chunk, Command as NodeCommand, Op, Outcome, RegionView, RequestError, Response, Time};
-use proto::outcome::each;
+use proto::outcome::{each, left_over};
 use proto::resp::{Command, Version, Writer};
 use proto::store::{outcome_bytes, response_bytes};
 
@@ -437,18 +438,8 @@ impl<'a> Session<'a> {
                     answered
                 }
                 outcome => {
-                    for (result, (index, render)) in
-                        each(outcome, len).iter().zip(renders.drain(..))
-                    {
-                        let is_ok = match result {
-                            Ok(response) => self.answer(render, response, output),
-                            Err(error) => {
-                                write_error(error, &mut Writer::new(output, self.version));
-                                false
-                            }
-                        };
-                        self.count_one(index, is_ok, output);
-                    }
+                    let results = each(outcome, len);
+                    Box::pin(self.answer_each(&chunk, results, renders.drain(..), output)).await;
                     len
                 }
             };
@@ -468,6 +459,42 @@ impl<'a> Session<'a> {
                 self.chunk = done.commands;
                 self.chunk.clear();
             }
+        }
+    }
+
+    /// Answers commands of which some have no response. Those that a region has left for later are executed now: it has
+    /// executed no later one.
+    async fn answer_each(
+        &mut self,
+        chunk: &Chunk,
+        results: Vec<Result<Response, RequestError>>,
+        renders: impl Iterator<Item = (usize, Render)>,
+        output: &mut BytesMut,
+    ) {
+        let (mut results, left) = (VecDeque::from(results), Err(left_over()));
+        let is_sound = |it: &Result<Response, RequestError>| it.is_ok() || *it == left;
+        // After another error they would overtake the command that has failed.
+        let mut may_repeat = results.iter().all(is_sound);
+        for (at, (index, render)) in renders.enumerate() {
+            if may_repeat && results[0] == left {
+                if self.write(output).await.is_err() {
+                    self.is_over = true;
+                    return;
+                }
+                let count = results.iter().take_while(|it| **it == left).count();
+                let again = Chunk::from(chunk.commands[at..at + count].to_vec());
+                let again = each(self.execute(again.into()).await, count);
+                may_repeat = again[0].is_ok() && again.iter().all(is_sound);
+                results.iter_mut().zip(again).for_each(|(result, new)| *result = new);
+            }
+            let is_ok = match results.pop_front().expect("each command has a result") {
+                Ok(response) => self.answer(render, &response, output),
+                Err(error) => {
+                    write_error(&error, &mut Writer::new(output, self.version));
+                    false
+                }
+            };
+            self.count_one(index, is_ok, output);
         }
     }
 }
