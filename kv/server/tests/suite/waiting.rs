@@ -115,3 +115,36 @@ fn a_writer_waits_for_a_chain_of_blocked_moves_across_regions() {
     assert!(len == "1" || begun.elapsed() >= Duration::from_millis(250), "the job is on its way");
     assert_eq!([&mut there, &mut back].map(next), ["\"job\""; 2]);
 }
+
+/// A blocked client looks at its keys every second, which waits for the leader.
+#[test]
+fn a_client_that_leaves_while_its_look_waits_takes_nothing_and_another_times_out() {
+    let cluster = Cluster::start(3, &FLAGS[1..]);
+    let leader = cluster.leader(&[1, 2, 3]);
+    let (store, mut writer) = (leader % 3 + 1, cluster.client(leader));
+    let gone = block(&cluster, store, "BLPOP q 0", 1);
+    let (mut brief, begun) = (block(&cluster, store, "BLPOP r 2", 2), Instant::now());
+    cluster.isolate(store, true);
+    assert_eq!(next(&mut brief), "(nil)");
+    assert!(begun.elapsed() < Duration::from_secs(30), "it has waited for the request's timeout");
+    drop(gone);
+    check(&mut writer, &[("RPUSH q job", "1")]);
+    cluster.isolate(store, false);
+    let mut witness = cluster.client(store);
+    wait_until("the client has left", || witness.run("INFO clients").contains("blocked_clients:0"));
+    check(&mut writer, &[("LPOP q", "\"job\"")]);
+}
+
+#[test]
+fn a_blocked_client_gets_its_publications() {
+    let cluster = Cluster::start(1, &[]);
+    let (mut client, mut other) = (cluster.client(1), cluster.client(1));
+    client.run("HELLO 3");
+    client.run("SUBSCRIBE news");
+    client.send(&[b"BLPOP", b"q", b"10"]);
+    wait_until("it blocks", || other.run("INFO clients").contains("blocked_clients:1"));
+    check(&mut other, &[("PUBLISH news hello", "1")]);
+    assert!(next(&mut client).contains("hello"));
+    check(&mut other, &[("RPUSH q job", "1")]);
+    assert!(next(&mut client).contains("job"));
+}

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use futures_util::FutureExt;
+use futures_util::future::OptionFuture;
 use node::{Called, Chunk, Command, Outcome, Read, Response};
 use proto::outcome::Effect;
 use proto::resp::Writer;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout_at};
 use types::layout::Key;
 use types::{Call, Group, Waiting};
 
@@ -16,7 +18,8 @@ use super::batch::Batches;
 use super::exec::is_divided;
 use super::render::Render;
 use super::session::{Session, connected};
-use crate::doors::hub::{Baton, Place, Rivalry, Unblocked, Wake};
+use super::subscribe;
+use crate::doors::hub::{Baton, Place, Rivalry, Subscriber, Unblocked, Wake};
 use crate::doors::socket::Turn;
 
 /// Interval at which a blocked client looks at its keys although nobody has woken it.
@@ -144,6 +147,11 @@ async fn wait(
                 place.block();
                 None
             }
+            Some(()) = OptionFuture::from(session.subscriber.as_ref().map(Subscriber::filled)) => {
+                subscribe::deliver(session, output);
+                session.is_over |= session.write(output).await.is_err();
+                continue;
+            }
             Some(wake) = place.wakes.recv() => match wake {
                 Wake::Turn(baton) => Some(baton),
                 Wake::Unblocked(how) => return Err(how),
@@ -156,6 +164,24 @@ async fn wait(
         }
         // Those who take nothing need not take turns. The writer still waits for them.
         let _writer = baton.take_if(|_| call.is_read()).map(|it| it.writer.clone());
+        session.begin();
+        // An attempt is a write, and most that no local writer has caused would find nothing.
+        if is_pop(call) && baton.as_ref().is_none_or(|it| it.writer.is_none()) {
+            // The look may wait for a leader. Meanwhile the time may run out, or the client may leave.
+            let is_found = match deadline {
+                Some(deadline) => timeout_at(deadline, has_key(session, call)).await,
+                None => Ok(has_key(session, call).await),
+            };
+            session.is_over |= has_left(session);
+            match is_found {
+                Ok(true) if !session.is_over => {}
+                Ok(false) => {
+                    baton.iter_mut().for_each(|it| it.lacks(rivalry(call)));
+                    continue;
+                }
+                _ => break,
+            }
+        }
         if let Some(outcome) =
             retry(session, batches, &call.resumed(waiting, rand::random()), baton.as_ref()).await
         {
@@ -168,6 +194,26 @@ async fn wait(
     Err(Unblocked::Timeout)
 }
 
+/// Whether one of the keys that a call waits for exists.
+async fn has_key(session: &mut Session<'_>, call: &Call) -> bool {
+    let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
+    let looks: Vec<Command> = awaited(call).iter().map(look).collect();
+    let found = session.execute(Chunk::from(looks).into()).await;
+    found.is_ok_and(|it| it.iter().any(|it| *it != Response::Count(0)))
+}
+
+/// Whether the client has closed its connection. It keeps the input that has arrived, and waits for none.
+fn has_left(session: &mut Session<'_>) -> bool {
+    while session.early.len() < EARLY_BYTES_MAX {
+        match connected(&mut session.stream).read_in(&mut session.early, Turn::Now).now_or_never() {
+            Some(Ok(true)) => {}
+            Some(_) => return true,
+            None => break,
+        }
+    }
+    false
+}
+
 /// Makes another attempt; `None` if the client goes on waiting, as it does while a leader is missing.
 async fn retry(
     session: &mut Session<'_>,
@@ -175,14 +221,6 @@ async fn retry(
     call: &Call,
     baton: Option<&Baton>,
 ) -> Option<Outcome> {
-    session.begin();
-    // An attempt is a write, and most that no local writer has caused would find nothing.
-    if is_pop(call) && baton.is_none_or(|it| it.writer.is_none()) {
-        let look = |(cf, key): &Key| Read::Exists { cf: *cf, keys: vec![key.clone()] }.into();
-        let looks: Vec<Command> = awaited(call).iter().map(look).collect();
-        let found = session.execute(Chunk::from(looks).into()).await.ok()?;
-        found.into_iter().find(|it| *it != Response::Count(0))?;
-    }
     session.wakes.set_turn(baton);
     let outcome = execute(session, batches, call, false).await;
     session.wakes.set_turn(None);
