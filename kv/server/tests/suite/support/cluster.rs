@@ -198,6 +198,9 @@ impl Cluster {
 
     /// Kills a store as `kill -9` does.
     pub(crate) fn kill(&mut self, id: u64) {
+        // Another process may get its ports.
+        let peers = self.proxies.iter().filter(|((_, to), _)| *to == id).map(|(_, proxy)| proxy);
+        peers.chain(self.doors.get(&id).into_iter().flatten()).for_each(Proxy::lose_target);
         self.stores.remove(&id).unwrap().process.kill();
     }
 

@@ -68,6 +68,12 @@ impl Proxy {
         self.target.send_replace(Some(target));
     }
 
+    /// Ends new connections at once, until a target is named again.
+    pub(crate) fn lose_target(&self) {
+        // Nothing can listen there.
+        self.set_target(([127, 0, 0, 1], 0).into());
+    }
+
     /// Holds bytes back, or lets them go. What was held is not lost.
     pub(crate) fn hold(&self, way: Way, held: bool) {
         self.shared.held[way as usize].send_replace(held);
