@@ -6,9 +6,10 @@ use bytes::Bytes;
 use engine::Cf;
 use proto::outcome::Time;
 use raft::ReadMode;
-use tinykv_node::{Chunk, Cursor, Expiry, Read, ReadDone, Report, Response, Walk, Write};
+use tinykv_node::{Chunk, Cursor, Expiry, Read, ReadDone, Report, Request, Response, Walk, Write};
 
-use crate::cluster::{Cluster, STORES, key};
+use crate::cluster::{Cluster, DEADLINE_TICKS, STORES, key};
+use crate::hibernation::put;
 
 const CF: Cf = Cf::Default;
 const REGIONS: u64 = 40;
@@ -83,4 +84,23 @@ fn pages_are_full_however_the_keys_are_spread() {
             assert_eq!((all.len(), BTreeSet::from_iter(all)), (keys.len(), keys.clone()));
         }
     }
+}
+
+/// Ticks and heartbeats would wait for the whole round.
+#[test]
+fn a_round_routes_a_bounded_number_of_requests() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, None);
+    let call = cluster.ask(1, put(1, "old"));
+    cluster.until("it is written", |it| it.answers.contains_key(&call));
+    let follower = cluster.leader(1) % 3 + 1;
+    let node = cluster.node(follower);
+    for call in 0..3000 {
+        node.request(Request::new(put(1, "new").into(), DEADLINE_TICKS, call));
+    }
+    let mut forwarded = || {
+        drop(node.ready());
+        node.summary().unwrap().counts.forwarded_writes
+    };
+    let (first, last) = (forwarded(), (0..3).map(|_| forwarded()).max().unwrap());
+    assert!(first <= 1025 && last >= 3000, "{first}, and then {last}");
 }

@@ -29,6 +29,9 @@ use crate::raw::scan::Scan;
 use crate::raw::span::span_of;
 use crate::raw::ticket::NoReceipt;
 
+/// Maximum number of jobs of a round, so that ticks and heartbeats do not wait for a request to all regions.
+const ROUTED_MAX: usize = 1024;
+
 /// The conditions of the whole store under which writes are proposed.
 #[derive(Debug)]
 pub(in crate::cluster) struct Admission<'a> {
@@ -51,7 +54,8 @@ impl<R> Router<R> {
         }
         self.unpark_won(shards.regions());
         let mut pass = Pass { shards, admission };
-        while let Some(job) = self.queue.pop_front() {
+        for _ in 0..ROUTED_MAX {
+            let Some(job) = self.queue.pop_front() else { break };
             self.route_job(&mut pass, job);
         }
         self.route_readers(pass.shards, &pass.admission);
