@@ -9,6 +9,8 @@ use raft::{Index, NodeId, Term};
 pub(crate) struct Hibernation {
     /// Tick of the store since which it hibernates, if it does.
     pub(crate) since: Option<u64>,
+    /// Whether it is queued to wake: see `store/waking.rs`.
+    pub(crate) has_turn: bool,
     /// Ticks since anything was asked of the region here.
     pub(crate) idle_ticks: u32,
     /// Raft messages sent to other peers, which number the offers: an offer is void once there are more.

@@ -88,6 +88,8 @@ pub(crate) struct Peer<L> {
     pub(crate) source: Option<(Arc<Source>, u32)>,
     /// Whether a view for a snapshot was requested.
     pub(crate) is_viewing: bool,
+    /// Whether it waits for its turn to take one.
+    pub(crate) awaits_turn: bool,
     pub(crate) outgoing: BTreeMap<NodeId, Outgoing>,
     /// Peers that need a snapshot to repair their data, with the first index at which it may end.
     pub(crate) repairing: BTreeMap<NodeId, Index>,
@@ -166,6 +168,7 @@ impl<L> Peer<L> {
             is_blocking: false,
             source: None,
             is_viewing: false,
+            awaits_turn: false,
             outgoing: BTreeMap::new(),
             repairing: BTreeMap::new(),
             incoming: None,

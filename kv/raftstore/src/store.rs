@@ -13,9 +13,11 @@ mod log_reads;
 mod merge;
 mod output;
 mod repair;
+mod sending;
 mod shards;
 mod split;
 mod tick;
+mod waking;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -45,7 +47,9 @@ use crate::sharding::Sharding;
 use crate::status::{Metrics, RegionStatus};
 use crate::task::Task;
 use crate::task_gate::TaskGate;
+use sending::Turns;
 use split::Early;
+use waking::Waking;
 
 /// A command to be replicated in a region.
 #[derive(Clone, Debug)]
@@ -137,6 +141,10 @@ pub struct Store<M: StateMachine> {
     pub(crate) addresses: BTreeMap<StoreId, String>,
     links: Links,
     rounds: Rounds,
+    waking: Waking,
+    turns: Turns,
+    /// Regions that may be receiving or installing a snapshot.
+    receivers: BTreeSet<RegionId>,
     /// Regions whose proposals wait for the end of the log write with this number.
     paced: (Vec<RegionId>, u64),
 
@@ -198,6 +206,9 @@ impl<M: StateMachine> Store<M> {
             addresses: BTreeMap::new(),
             links: Links::default(),
             rounds: Rounds::default(),
+            waking: Waking::default(),
+            turns: Turns::default(),
+            receivers: BTreeSet::new(),
             paced: (Vec::new(), 0),
             dirty: RegionSet::new(1),
             out: Ready::default(),
@@ -416,10 +427,15 @@ impl<M: StateMachine> Store<M> {
     /// Whether a region with data on this store has some of the keys of `other`.
     #[must_use]
     pub fn overlaps(&self, other: &Region) -> bool {
+        self.overlapping(other).next().is_some()
+    }
+
+    /// Returns those regions, the last one first.
+    fn overlapping<'a>(&'a self, other: &'a Region) -> impl Iterator<Item = &'a Region> {
         let end =
             if other.end.is_empty() { Bound::Unbounded } else { Bound::Excluded(&*other.end) };
-        let last = self.ranges.range::<[u8], _>((Bound::Unbounded, end)).next_back();
-        last.and_then(|(_, id)| self.region(*id)).is_some_and(|region| region.overlaps(other))
+        let before = self.ranges.range::<[u8], _>((Bound::Unbounded, end)).rev();
+        before.map_while(|(_, id)| self.region(*id).filter(|region| region.overlaps(other)))
     }
 
     /// Returns counters and sizes. It visits every region.

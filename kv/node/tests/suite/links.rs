@@ -4,8 +4,9 @@ use proto::peer::{Peer, PeerBody, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raft::ReadMode;
 use raftstore::PeerChange;
+use tinykv_node::Report;
 
-use crate::cluster::{Cluster, STORES, WAL_CACHE_BYTES};
+use crate::cluster::{CHECK_TICKS, Cluster, STORES, WAL_CACHE_BYTES};
 use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
@@ -190,4 +191,86 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     let is_gone = |cluster: &Cluster| cluster.raft(removed).region(RegionId(2)).is_none();
     let ticks = cluster.until("the removed peer is destroyed", is_gone);
     assert!(ticks <= 30, "it took {ticks} ticks");
+}
+
+#[test]
+fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
+    let regions = 120;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
+    cluster.link(&STORES);
+    cluster.silent.insert(3);
+    cluster.until("others lead", |it| (1..=regions).all(|id| is_led_without(it, id, 3)));
+    (1..=regions).for_each(|id| _ = cluster.ask(1, put(id, "new")));
+    cluster.ticks(5);
+    let all: Vec<_> = (1..=regions).map(|id| (wal::GroupId(id), 0)).collect();
+    [1, 2].into_iter().for_each(|store| cluster.raft_mut(store).free_log(&all));
+    cluster.ticks(15);
+    cluster.silent.clear();
+    cluster.until("they begin", |it| it.raft(3).metrics().snapshots_installed > 0);
+    cluster.ticks(1);
+    let is_awake = |id: &u64| !cluster.raft(cluster.leader(*id)).hibernates(RegionId(*id));
+    let awake = (1..=regions).filter(is_awake).count();
+    assert!(awake <= 60, "{awake} leaders are awake");
+    // A region that needs the returned store for a majority goes first.
+    let urgent = (1..=regions).rev().find(|id| cluster.leader(*id) == 1).unwrap();
+    cluster.starved.insert(2);
+    cluster.node(1).report(Report::Disconnected(StoreId(2)));
+    let call = cluster.ask(1, put(urgent, "newer"));
+    let ticks = cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    assert!(cluster.answers[&call].is_ok() && ticks <= 4, "after {ticks} ticks");
+    cluster.starved.clear();
+    cluster.node(1).announced(StoreId(2), true);
+    cluster.until("all arrive", |it| it.raft(3).metrics().snapshots_installed >= regions);
+}
+
+#[test]
+fn a_hibernating_peer_asks_few_stores_whether_it_is_a_member() {
+    let mut cluster = cluster(&STORES);
+    for store in 4..=100 {
+        cluster.silent.insert(store);
+        cluster.raft_mut(1).set_address(StoreId(store), format!("peer-{store}"));
+    }
+    let before = cluster.peer_messages;
+    cluster.ticks(CHECK_TICKS);
+    let asked = cluster.peer_messages - before;
+    assert!((7 * REGIONS..=11 * REGIONS).contains(&asked), "{asked} questions");
+}
+
+/// Returns the most raft messages of a tick while a cluster starts, while a store is lost, and while it returns.
+fn peaks(wakes_max: usize) -> [u64; 3] {
+    let regions = 90;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
+    STORES.into_iter().for_each(|store| cluster.raft_mut(store).limit_wakes(wakes_max));
+    cluster.link(&STORES);
+    [None, Some(3), None].map(|lost| {
+        cluster.silent = lost.into_iter().collect();
+        let tick = |_| {
+            let before = cluster.peer_messages;
+            cluster.tick();
+            cluster.peer_messages - before
+        };
+        let peak = (0..130).map(tick).max().unwrap();
+        assert!((1..=regions).all(|id| is_led_without(&cluster, id, lost.unwrap_or(0))));
+        assert!(lost.is_some() || cluster.hibernating_on(3) == regions);
+        peak
+    })
+}
+
+#[test]
+fn regions_wake_in_turns() {
+    let (paced, at_once) = (peaks(1), peaks(usize::MAX));
+    assert!(paced.iter().zip(at_once).all(|(it, other)| 2 * it < other), "{paced:?} {at_once:?}");
+}
+
+#[test]
+fn a_request_does_not_wait_for_its_region_to_wake_in_turns() {
+    let regions = 200;
+    let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
+    STORES.into_iter().for_each(|store| cluster.raft_mut(store).limit_wakes(1));
+    cluster.link(&STORES);
+    cluster.ticks(2);
+    assert!(cluster.raft(1).hibernates(RegionId(regions)));
+    let call = cluster.ask(1, put(regions, "new"));
+    let ticks = cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    assert!(cluster.answers[&call].is_ok() && ticks <= 40, "after {ticks} ticks");
 }

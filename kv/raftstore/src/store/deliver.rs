@@ -157,8 +157,8 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Whether a region's snapshot is complete before it can be installed. Its peer must first apply what may split the
-    /// region. And the applier must first get the removals that wait for the log: one may erase more than its tombstone
-    /// names, such as a snapshot that was being installed.
+    /// region. And removals must have ended: one may erase more than its tombstone names, such as a snapshot that was
+    /// being installed, or a merge before it may give those keys to another region.
     fn is_early(&self, region: RegionId) -> Option<bool> {
         let peer = self.peers.get(&region)?;
         let is_skipped = peer.repair.as_deref().is_some_and(Repair::is_blocking);
@@ -167,7 +167,9 @@ impl<M: StateMachine> Store<M> {
             mark!("a snapshot waits for entries that may split its region");
             return Some(true);
         }
-        Some(!self.after_write.is_empty() || self.writes.iter().any(|it| !it.tasks.is_empty()))
+        let has_tasks =
+            !self.after_write.is_empty() || self.writes.iter().any(|it| !it.tasks.is_empty());
+        Some(has_tasks || !self.destroying.is_empty())
     }
 
     /// Handles a message for another peer than the one on this store.
@@ -270,7 +272,13 @@ impl<M: StateMachine> Store<M> {
         chunk: &SnapshotChunk,
     ) -> Option<Receiving> {
         let incoming = Incoming::begin(from.id, region, chunk)?;
-        let receiving = self.peers.values().filter(|peer| peer.incoming.is_some()).count();
+        let peers = &self.peers;
+        self.receivers.retain(|id| {
+            peers.get(id).is_some_and(|it| {
+                it.incoming.is_some() || it.staged.is_some() || it.installing.is_some()
+            })
+        });
+        let receiving = self.receivers().filter(|peer| peer.incoming.is_some()).count();
         let new = &incoming.meta.state.region;
         let overlaps = self.is_taken(new);
         if overlaps {
@@ -295,6 +303,7 @@ impl<M: StateMachine> Store<M> {
         if !is_news || is_full || overlaps || peer.staged.is_some() {
             return Some(Receiving::Refused);
         }
+        self.receivers.insert(region);
         if let Some(old) = peer.incoming.replace(Box::new(incoming)) {
             mark!("a snapshot takes the place of one on its way");
             self.out.tasks.push(Task::Unstage { region, snapshot: old.snapshot });
@@ -314,12 +323,17 @@ impl<M: StateMachine> Store<M> {
             mark!("a snapshot waits until the data of a removed region is gone");
             return true;
         }
-        self.peers.values().filter(|peer| peer.region.id != region.id).any(|peer| {
+        let mut arriving = self.receivers().flat_map(|peer| {
             let staged = peer.staged.as_ref().map(|meta| &meta.state.region);
-            let installing = peer.installing.as_ref().map(|it| &it.region);
-            let own = Some(&peer.region).filter(|_| peer.is_initialised());
-            [own, staged, installing].into_iter().flatten().any(|other| other.overlaps(region))
-        })
+            staged.into_iter().chain(peer.installing.as_ref().map(|it| &it.region))
+        });
+        let is_other = |it: &Region| it.id != region.id;
+        self.overlapping(region).any(is_other)
+            || arriving.any(|it| is_other(it) && it.overlaps(region))
+    }
+
+    fn receivers(&self) -> impl Iterator<Item = &Peer<M::Local>> {
+        self.receivers.iter().filter_map(|id| self.peers.get(id))
     }
 
     /// Passes a completely received snapshot to raft, which accepts or ignores it.
@@ -369,6 +383,9 @@ impl<M: StateMachine> Store<M> {
         let outgoing = peer.outgoing.get_mut(&from).filter(|it| it.snapshot == snapshot)?;
         if outgoing.acked(next) {
             peer.outgoing.remove(&from);
+            if self.turns.is_awaited() {
+                Peer::drop_source(peer);
+            }
             peer.node.report_snapshot(from, true);
             self.metrics.snapshots_sent += 1;
             self.dirty.insert(region);

@@ -226,6 +226,8 @@ impl<M: StateMachine> Store<M> {
         peer.is_viewing = false;
         if let Some(source) = source {
             offer_snapshot(peer, source);
+            peer.node.resume_sending();
+            self.dirty.insert(region);
             self.send_repairs(region);
         }
     }

@@ -39,6 +39,9 @@ use crate::format::{self, LocalState};
 use crate::machine::StateMachine;
 use crate::task::Task;
 
+/// Number of stores beside those of its peers that a hibernating peer asks at a time.
+const SAMPLED_STORES: usize = 4;
+
 impl<M: StateMachine> Store<M> {
     /// Removes a peer from this store permanently.
     pub(crate) fn destroy(&mut self, region: RegionId) {
@@ -92,7 +95,7 @@ impl<M: StateMachine> Store<M> {
         }
     }
 
-    /// Asks every known store whether this store's peer is still a member of a region.
+    /// Asks other stores whether this store's peer is still a member of a region.
     pub(super) fn ask_whether_member(&mut self, region: RegionId) {
         let Some(peer) = self.peers.get_mut(&region) else { return };
         mark!("a peer asks whether it is still a member");
@@ -101,8 +104,15 @@ impl<M: StateMachine> Store<M> {
         }
         let (from, epoch) = (peer.me, peer.region.epoch);
         let whoever = |store: &StoreId| Peer { store: *store, ..Peer::default() };
-        let mut others: BTreeMap<StoreId, Peer> =
-            self.addresses.keys().map(|store| (*store, whoever(store))).collect();
+        let (stores, mut others) = (self.addresses.keys(), BTreeMap::new());
+        // One that hibernates misses nobody. All its peers may be gone, so in time it asks every store.
+        if peer.hibernation.since.is_some() && stores.len() > SAMPLED_STORES {
+            let first = rand::Rng::next_u64(&mut self.rng) as usize % stores.len();
+            let sampled = stores.cycle().skip(first).take(SAMPLED_STORES);
+            others.extend(sampled.map(|store| (*store, whoever(store))));
+        } else {
+            others.extend(stores.map(|store| (*store, whoever(store))));
+        }
         let known = peer.strangers.values().chain(&peer.region.peers);
         others.extend(known.map(|other| (other.store, *other)));
         others.remove(&from.store);

@@ -103,15 +103,14 @@ impl<M: StateMachine> Store<M> {
             let follows = peer.node.leader() == Some(other.id);
             // The store may be back soon, without remembering that it led.
             peer.hibernation.is_in_doubt |= follows;
-            if follows || peer.node.is_leader() && !peer.has_linked_quorum(&self.links) {
+            let needs_it = follows || peer.node.is_leader() && !peer.has_linked_quorum(&self.links);
+            if needs_it && peer.hibernation.since.is_some() && self.waking.admits(peer) {
                 needed.push(peer.region.id);
             }
         }
         for region in needed {
-            if self.hibernates(region) {
-                mark!("a region wakes since a store is lost");
-                self.wake(region);
-            }
+            mark!("a region wakes since a store is lost");
+            self.wake(region);
         }
     }
 

@@ -18,6 +18,7 @@
 //! |---|---|
 //! | a link goes down | followers of that store wake, and so do leaders that have lost their quorum |
 //! | a link comes up | leaders wake if their follower there lags; after a long outage they all send a heartbeat |
+//! | either affects many regions | they [take turns](super::waking), and peers without a leader hibernate until theirs |
 //! | a leader steps down | it sends `WakeUp`, which puts it in doubt; a peer that does not campaign repeats that until there is a leader |
 //! | a peer is removed | the others tell it `Gone`; it is no longer covered, misses its leader, and asks |
 //! | a request for votes, or [`Store::doubt_leader`] | the leader is in doubt until it is heard |
@@ -100,7 +101,11 @@ impl<M: StateMachine> Store<M> {
         self.take_inputs();
         for peer in self.peers.values_mut() {
             let Some(other) = peer.region.peer_on(store) else { continue };
-            let leads = peer.node.is_leader();
+            let (leads, is_up) = (peer.node.is_leader(), matches!(change, LinkChange::Up { .. }));
+            if is_up && peer.is_idle_without_leader() && !self.waking.admits(peer) {
+                peer.hibernation.since = Some(self.tick);
+                self.active.remove(&peer.region.id);
+            }
             let (must_wake, missed_ticks) = match change {
                 LinkChange::Up { may_have_forgotten } => {
                     let last = peer.node.last().index;
@@ -111,12 +116,12 @@ impl<M: StateMachine> Store<M> {
                     (peer.node.leader() == Some(other.id), silent_ticks)
                 }
             };
-            if !must_wake {
+            if !must_wake || peer.hibernation.since.is_some() && !self.waking.admits(peer) {
                 continue;
             }
             mark!("a link wakes a region");
             peer.wake_late(self.tick, missed_ticks);
-            if matches!(change, LinkChange::Up { .. }) {
+            if is_up {
                 peer.node.heartbeat();
             }
             self.active.insert(peer.region.id);
@@ -195,11 +200,13 @@ impl<L> Peer<L> {
         self.node.membership().voters.vote_result(|id| Some(counts(id))) == VoteResult::Won
     }
 
-    /// Whether all followers have the entries up to an index, except those whose link is down.
+    /// Whether all followers have the entries up to an index, except those whose link is down or whose snapshot waits.
     fn have_linked_followers(&self, links: &Links, index: Index) -> bool {
         self.region.peers.iter().filter(|it| it.id != self.me.id).all(|it| {
             match links.state(it.store) {
-                LinkState::Up => self.has_replicated(it.id, index),
+                LinkState::Up => {
+                    self.has_replicated(it.id, index) || self.defers_snapshot(it.id, links)
+                }
                 LinkState::Down => true,
                 LinkState::Absent => false,
             }

@@ -3,15 +3,12 @@
 use std::mem::take;
 
 use proto::peer::{RegionError, RegionId};
-use raft::Message;
 
 use super::{Store, Write};
 use crate::format::{self, LocalState};
 use crate::machine::StateMachine;
 use crate::peer::Peer;
 use crate::ready::Ready;
-use crate::snapshot::Outgoing;
-use crate::task::Task;
 
 impl<M: StateMachine> Store<M> {
     /// Whether [`Store::ready`] would return work.
@@ -124,30 +121,6 @@ impl<M: StateMachine> Store<M> {
             damage: take(&mut out.damage),
             alarms: take(&mut out.alarms),
             ..Ready::default()
-        }
-    }
-
-    /// Begins to send a snapshot in place of raft's message.
-    pub(super) fn begin_sending(&mut self, peer: &mut Peer<M::Local>, message: Message) {
-        let to = message.to;
-        let sending: usize = self.peers.values().map(|peer| peer.outgoing.len()).sum();
-        let is_free = sending + peer.outgoing.len() < self.config.snapshots_max;
-        let Some((source, _)) = peer.source.as_ref().filter(|_| is_free) else {
-            return peer.node.report_snapshot(to, false);
-        };
-        let sizes = (self.config.chunk_bytes, self.config.chunk_window);
-        self.next_token += 1;
-        let name = (peer.region.id, to, self.next_token);
-        let mut outgoing = Outgoing::new(name, message, source, sizes);
-        self.out.chunks.extend(outgoing.next_task());
-        peer.outgoing.insert(to, outgoing);
-    }
-
-    /// Has the applier take a view for snapshots, unless it is doing so.
-    pub(super) fn take_view(&mut self, peer: &mut Peer<M::Local>) {
-        if !std::mem::replace(&mut peer.is_viewing, true) {
-            let snapshot = rand::Rng::next_u64(&mut self.rng);
-            self.out.tasks.push(Task::Snapshot { region: peer.region.id, snapshot });
         }
     }
 

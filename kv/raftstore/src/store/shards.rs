@@ -155,7 +155,11 @@ impl<M: StateMachine> Store<M> {
     }
 
     /// Acts on a peer, which is out of the store meanwhile.
-    fn with_peer(&mut self, region: RegionId, act: impl FnOnce(&mut Self, &mut Peer<M::Local>)) {
+    pub(super) fn with_peer(
+        &mut self,
+        region: RegionId,
+        act: impl FnOnce(&mut Self, &mut Peer<M::Local>),
+    ) {
         if let Some(mut peer) = self.peers.remove(&region) {
             act(self, &mut peer);
             self.peers.insert(region, peer);

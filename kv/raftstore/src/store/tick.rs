@@ -19,9 +19,12 @@ impl<M: StateMachine> Store<M> {
         self.take_inputs();
         self.tick += 1;
         self.backlog.is_due = true;
+        self.waking.begin_tick();
         for (store, change) in self.links.tick(self.tick) {
             self.link_changed(store, change);
         }
+        self.wake_next();
+        self.pass_turns();
         self.tick_rounds();
         let active: Vec<RegionId> = self.active.iter().collect();
         let mut failed = Vec::new();

@@ -143,3 +143,33 @@ fn a_snapshot_that_came_in_an_old_term_is_taken_in_a_new_one() {
     }
     assert_eq!(net.host(3).data(), ["a=."]);
 }
+
+/// The snapshot of the source has `Prepare`, so the merge takes keys that the tombstone does not name.
+#[test]
+fn a_snapshot_waits_for_a_merge_whose_source_was_installing() {
+    let mut net = Net::empty(|_| {});
+    net.found(&Region { end: "m".into(), ..region(3) }, 3);
+    let peers = vec![Peer::voter(11, 1), Peer::voter(21, 2)];
+    net.found(&Region { id: RIGHT, start: "m".into(), peers, ..region(2) }, 2);
+    net.propose(1, "z+.");
+    net.hold(|it| it.region == RIGHT && it.from.store.0 == 3);
+    change(&mut net, 31, false);
+    net.tick(1, 2);
+    net.host(1).store.merge(0, REGION, RIGHT, 100);
+    net.settle();
+    net.tick(1, 1);
+    net.host(3).is_applier_paused = true;
+    net.hold(|it| it.region == REGION);
+    net.tick(1, 5);
+    assert!(net.host(3).tasks.iter().any(|it| matches!(it, Task::Install { .. })));
+    net.hold(|_| false);
+    net.tick(1, 4);
+    assert_eq!(net.host(3).store.region(RIGHT), None, "store 3 has given the source up");
+    net.hold(|it| it.region == REGION && it.to.store.0 == 3);
+    split_off(&mut net, 3, "r");
+    pass(&mut net, 14);
+    net.hold(|_| false);
+    resume(&mut net, 3);
+    pass(&mut net, 60);
+    assert_eq!(net.host(3).data(), ["z=."]);
+}

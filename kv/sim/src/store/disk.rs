@@ -66,6 +66,9 @@ impl Disk {
         })?;
         store.set_sharding(sharding(setup));
         store.defer_log_reads();
+        if feature(setup.features, "turns", 0u64) == 1 {
+            store.limit_wakes(1);
+        }
         // A replacement store in an existing cluster waits to be added.
         if store.is_new() && !setup.is_replaced {
             let here =

@@ -138,6 +138,9 @@ pub(super) fn adapt(scenario: &mut Scenario) {
     scenario.features.insert("links".to_owned(), LINKS[choice]);
     let choice = stream(scenario.seed, "shard count", 0).random_range(0..SHARDS.len());
     scenario.features.insert("shards".to_owned(), SHARDS[choice]);
+    // Few regions then wait for their turns as thousands do.
+    let has_turns = stream(scenario.seed, "turns", 0).random_bool(0.3);
+    scenario.features.insert("turns".to_owned(), has_turns.into());
     let mut rng = stream(scenario.seed, "stalls", 0);
     let is_wide = feature(&scenario.features, "wide", 0u64) > 0;
     if !scenario.faults.is_empty() && !is_wide && rng.random_bool(STALLS_SHARE) {
@@ -198,6 +201,7 @@ pub(super) fn store(setup: &Setup<'_>) -> Config {
         chunk_bytes: feature(features, "chunk_bytes", usual.chunk_bytes),
         chunk_window: feature(features, "chunk_window", usual.chunk_window),
         snapshot_ticks: feature(features, "snapshot_ticks", usual.snapshot_ticks),
+        snapshots_max: if feature(features, "turns", 0u64) == 1 { 1 } else { usual.snapshots_max },
         resend_ticks: feature(features, "resend_ticks", usual.resend_ticks),
         stale_ticks: feature(features, "stale_ticks", usual.stale_ticks),
         hibernate_ticks: feature(features, "hibernate_ticks", usual.hibernate_ticks),

@@ -1,0 +1,115 @@
+//! The sending of snapshots, for which regions take turns: [`Turns`].
+//!
+//! A store that returns after a long outage may need a snapshot of every region. Only `snapshots_max` regions have a view
+//! at a time. The others wait in order and hibernate, unless a request needs that store for a majority.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::mem::{replace, take};
+
+use mark::mark;
+use proto::peer::RegionId;
+use raft::{Message, NodeId};
+
+use super::Store;
+use crate::links::Links;
+use crate::machine::StateMachine;
+use crate::peer::Peer;
+use crate::snapshot::Outgoing;
+use crate::task::Task;
+
+/// The regions that send snapshots, and those that wait to.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    /// Those that have a turn. All transfers are theirs.
+    holders: BTreeSet<RegionId>,
+    waiting: VecDeque<RegionId>,
+    /// Waiting ones that go first.
+    urgent: BTreeSet<RegionId>,
+}
+
+impl Turns {
+    pub(super) fn is_awaited(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+}
+
+impl<M: StateMachine> Store<M> {
+    /// Begins to send a snapshot in place of raft's message.
+    pub(super) fn begin_sending(&mut self, peer: &mut Peer<M::Local>, message: Message) {
+        let to = message.to;
+        let others = self.turns.holders.iter().filter_map(|id| self.peers.get(id));
+        let sending: usize = others.map(|peer| peer.outgoing.len()).sum();
+        let is_free = sending + peer.outgoing.len() < self.config.snapshots_max;
+        let Some((source, _)) = peer.source.as_ref().filter(|_| is_free) else {
+            return peer.node.report_snapshot(to, false);
+        };
+        let sizes = (self.config.chunk_bytes, self.config.chunk_window);
+        self.next_token += 1;
+        let name = (peer.region.id, to, self.next_token);
+        let mut outgoing = Outgoing::new(name, message, source, sizes);
+        self.out.chunks.extend(outgoing.next_task());
+        peer.outgoing.insert(to, outgoing);
+        self.turns.holders.insert(peer.region.id);
+    }
+
+    /// Has the applier take a view for snapshots when it is the region's turn, unless it is doing so.
+    pub(super) fn take_view(&mut self, peer: &mut Peer<M::Local>) {
+        let (region, turns) = (peer.region.id, &mut self.turns);
+        let is_taken = turns.holders.len() >= self.config.snapshots_max || turns.is_awaited();
+        if is_taken && !turns.holders.contains(&region) {
+            mark!("a region waits for its turn to send a snapshot");
+            turns.waiting.extend((!replace(&mut peer.awaits_turn, true)).then_some(region));
+            turns.urgent.extend(peer.is_snapshot_urgent(&self.links).then_some(region));
+            return;
+        }
+        turns.holders.insert(region);
+        peer.awaits_turn = false;
+        if !replace(&mut peer.is_viewing, true) {
+            let snapshot = rand::Rng::next_u64(&mut self.rng);
+            self.out.tasks.push(Task::Snapshot { region, snapshot });
+        }
+    }
+
+    /// Passes the turns that have ended to regions that wait.
+    pub(super) fn pass_turns(&mut self) {
+        let (peers, patience) = (&self.peers, 2 * self.config.heartbeat_ticks);
+        self.turns.holders.retain(|id| {
+            peers.get(id).is_some_and(|peer| {
+                let is_fresh = peer.source.as_ref().is_some_and(|(_, idle)| *idle <= patience);
+                peer.is_viewing || is_fresh || !peer.outgoing.is_empty()
+            })
+        });
+        while self.turns.holders.len() < self.config.snapshots_max
+            && let Some(id) =
+                self.turns.urgent.pop_first().or_else(|| self.turns.waiting.pop_front())
+        {
+            let Some(peer) = self.peers.get_mut(&id) else { continue };
+            if take(&mut peer.awaits_turn) && peer.node.is_leader() {
+                self.turns.holders.insert(id);
+                self.wake(id);
+                self.with_peer(id, Store::take_view);
+            }
+        }
+    }
+}
+
+impl<L> Peer<L> {
+    /// Whether this leader has nothing to do for a follower until it is its turn to send snapshots.
+    pub(super) fn defers_snapshot(&self, follower: NodeId, links: &Links) -> bool {
+        self.awaits_turn && self.needs_snapshot(follower) && !self.is_snapshot_urgent(links)
+    }
+
+    /// Whether requests wait that no majority can serve before a snapshot has arrived.
+    fn is_snapshot_urgent(&self, links: &Links) -> bool {
+        let helps = |store| {
+            let follower = self.region.peer_on(store);
+            links.is_up(store) && follower.is_some_and(|it| !self.needs_snapshot(it.id))
+        };
+        self.proposals.len() + self.reads.len() > 0 && !self.is_quorum(helps)
+    }
+
+    fn needs_snapshot(&self, follower: NodeId) -> bool {
+        let truncated = self.node.storage().truncated.index;
+        self.node.progress().iter().any(|it| it.id == follower && it.next <= truncated)
+    }
+}
