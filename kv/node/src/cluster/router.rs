@@ -32,6 +32,7 @@ mod steps;
 mod timestamps;
 mod topology;
 mod tracked;
+mod unsent;
 mod wholes;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -52,6 +53,7 @@ use self::questions::Questions;
 use self::timestamps::Issued;
 use self::topology::Topology;
 use self::tracked::Tickets;
+use self::unsent::UnsentAnswers;
 use self::wholes::{Joined, Wholes};
 use super::directory::Directory;
 use super::heat::Heat;
@@ -80,6 +82,7 @@ pub(super) struct Router<R> {
     readers: BTreeMap<RegionId, Vec<Reader<R>>>,
     issued: Issued<R>,
     parking: Parking<R>,
+    unsent: UnsentAnswers,
     questions: Questions<R>,
     wholes: Wholes<R>,
     groups: Groups<R>,
@@ -116,6 +119,7 @@ impl<R> Router<R> {
             readers: BTreeMap::new(),
             issued: Issued::default(),
             parking: Parking::default(),
+            unsent: UnsentAnswers::default(),
             questions: Questions::new(options.life),
             wholes: Wholes::default(),
             groups: Groups::default(),
@@ -192,6 +196,7 @@ impl<R> Router<R> {
         }
         self.groups.take_overdue(now).into_iter().for_each(|members| self.begin_group(members));
         self.expire_questions();
+        self.send_unsent();
         let keys = self.topology.keys_to_locate(regions, &self.parking, now);
         self.locate(&keys);
         self.parking.regions().for_each(|region| regions.doubt_leader(region));

@@ -4,9 +4,9 @@ use proto::peer::{Peer, PeerBody, RegionId, StoreId};
 use proto::store::StoreMessage;
 use raft::ReadMode;
 use raftstore::PeerChange;
-use tinykv_node::Report;
+use tinykv_node::{Report, Request};
 
-use crate::cluster::{CHECK_TICKS, Cluster, STORES, WAL_CACHE_BYTES};
+use crate::cluster::{CHECK_TICKS, Cluster, DEADLINE_TICKS, STORES, WAL_CACHE_BYTES};
 use crate::hibernation::{found, get, put};
 
 const REGIONS: u64 = 6;
@@ -273,4 +273,29 @@ fn a_request_does_not_wait_for_its_region_to_wake_in_turns() {
     let call = cluster.ask(1, put(regions, "new"));
     let ticks = cluster.until("it is answered", |it| it.answers.contains_key(&call));
     assert!(cluster.answers[&call].is_ok() && ticks <= 40, "after {ticks} ticks");
+}
+
+/// After an outage, the follower has connected to the leader before the leader has to the follower.
+#[test]
+fn an_answer_waits_for_its_connection() {
+    for (chunk, is_read) in [(get(2), true), (put(2, "new"), false)] {
+        let mut cluster = cluster(&[]);
+        let leader = cluster.leader(2);
+        let follower = StoreId(leader % 3 + 1);
+        cluster.node(leader).report(Report::Disconnected(follower));
+        cluster.node(follower.0).request(Request::new(chunk.into(), DEADLINE_TICKS, 77));
+        cluster.drain(follower.0);
+        while let Some((from, to, message)) = cluster.messages.pop() {
+            match (from, to) == (leader, follower.0) {
+                true => cluster.node(from).report(Report::Unsent(follower, vec![message])),
+                false => cluster.node(to).step(StoreId(from), message),
+            }
+            STORES.into_iter().for_each(|store| cluster.drain(store));
+        }
+        assert_eq!(cluster.answers.get(&77), None);
+        let connected = Report::Connected { store: follower, native: None, peer: "peer".into() };
+        cluster.node(leader).report(connected);
+        cluster.settle();
+        assert!(cluster.answers.get(&77).is_some_and(Result::is_ok), "a read: {is_read}");
+    }
 }

@@ -84,6 +84,13 @@ impl<R> Router<R> {
         native: Option<String>,
     ) {
         self.topology.stores_mut().connected_to(store, peer, native, self.now.time);
+        self.send_unsent();
+    }
+
+    /// Sends the answers that have waited for a connection, or for room in it.
+    pub(super) fn send_unsent(&mut self) {
+        let stores = self.topology.stores();
+        self.out.messages.extend(self.unsent.take(self.now.ticks, |to| stores.is_connected(to)));
     }
 
     /// Returns the connected stores that are not silent, each with the time at which its connection was made.
@@ -109,7 +116,7 @@ impl<R> Router<R> {
         }
     }
 
-    /// Parks the requests of a message that was not sent.
+    /// Parks the requests of a message that was not sent, or keeps its answer.
     pub(in crate::cluster) fn unsent(
         &mut self,
         shards: &mut Shards<R>,
@@ -132,6 +139,9 @@ impl<R> Router<R> {
                 let Some(reads) = self.questions.take_indexes(to, *id) else { return };
                 self.questions.count_unsent();
                 self.indexes_received(shards, to, reads, Vec::new());
+            }
+            StoreMessage::Forwarded { .. } | StoreMessage::ReadIndexes { .. } => {
+                self.unsent.keep(to, message, self.now.ticks);
             }
             _ => {}
         }
