@@ -82,6 +82,8 @@ pub const PRODUCT: &[&str] = &[
     "a region leaves a joint configuration",
     "a region splits after its peer is gone",
     "a region that is merged into another one serves nobody",
+    "a region waits for its turn to send a snapshot",
+    "a region waits for its turn to wake",
     "a region wakes since a store is lost",
     "a region's log holds up the wal",
     "a removal is finished at the start",
