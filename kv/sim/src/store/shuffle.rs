@@ -59,8 +59,11 @@ impl Shuffle {
             return;
         }
         let at = self.rng.random_range(0..store.regions().len().max(1));
-        let has_others = |id: &RegionId| store.region(*id).is_some_and(|it| it.peers.len() > 1);
-        let region = store.regions().nth(at).filter(has_others);
+        // One peer stays sound. Damaged ones pass the leadership on, which would end every long repair.
+        let has_sound_peer = |id: &RegionId| {
+            store.region(*id).is_some_and(|it| it.peers.iter().any(|peer| peer.store < store.id()))
+        };
+        let region = store.regions().nth(at).filter(has_sound_peer);
         region.into_iter().for_each(|id| store.found_damaged(id, "a false alarm".to_owned()));
     }
 
