@@ -39,77 +39,39 @@ fn main() -> ExitCode {
     }
 }
 
-fn tests() -> Vec<Trial> {
-    let test = |name: &str, test: fn()| {
-        Trial::test(name, move || {
-            test();
+/// Lists tests, each under the name of its function.
+macro_rules! trials {
+    ($($module:ident::$test:ident,)*) => {
+        vec![$(Trial::test(stringify!($test), || {
+            $module::$test();
             Ok(())
-        })
+        })),*]
     };
-    vec![
-        test("stores_fail_and_come_back", faults::stores_fail_and_come_back),
-        test("all_processes_end_with_start", faults::all_processes_end_with_start),
-        test(
-            "a_leader_that_is_cut_off_is_replaced",
-            partition::a_leader_that_is_cut_off_is_replaced,
-        ),
-        test(
-            "a_restore_takes_a_prefix_and_mixes_no_sql_data",
-            backup::a_restore_takes_a_prefix_and_mixes_no_sql_data,
-        ),
-        test(
-            "no_store_forwards_the_steps_of_a_transaction",
-            routing::no_store_forwards_the_steps_of_a_transaction,
-        ),
-        test(
-            "no_store_forwards_a_batch_of_one_region",
-            routing::no_store_forwards_a_batch_of_one_region,
-        ),
-        test("an_outage_is_reported_everywhere", health::an_outage_is_reported_everywhere),
-        test("commands_wait_for_their_result", health::commands_wait_for_their_result),
-        test("scaling_loses_nothing", scale::scaling_loses_nothing),
-        test(
-            "without_a_scheduler_the_stores_are_fixed",
-            scale::without_a_scheduler_the_stores_are_fixed,
-        ),
-        test(
-            "transfers_between_regions_lose_no_money",
-            transactions::transfers_between_regions_lose_no_money,
-        ),
-        test(
-            "of_two_that_wait_for_each_other_one_fails",
-            transactions::of_two_that_wait_for_each_other_one_fails,
-        ),
-        test(
-            "a_leaderless_store_is_missed_by_nobody",
-            leaderless::a_leaderless_store_is_missed_by_nobody,
-        ),
-        test(
-            "a_leaderless_cluster_always_takes_writes",
-            availability::a_leaderless_cluster_always_takes_writes,
-        ),
-        test("old_versions_are_removed", transactions::old_versions_are_removed),
-        test("the_command_line_has_transactions", transactions::the_command_line_has_transactions),
-        test(
-            "a_lock_of_a_dead_client_is_resolved",
-            transactions::a_lock_of_a_dead_client_is_resolved,
-        ),
-        test(
-            "a_backup_and_a_survivor_fill_a_cluster_of_another_size",
-            backup::a_backup_and_a_survivor_fill_a_cluster_of_another_size,
-        ),
-        test(
-            "transactions_go_on_after_the_loss_of_the_scheduler",
-            backup::transactions_go_on_after_the_loss_of_the_scheduler,
-        ),
-        test(
-            "a_restore_replaces_a_collection_whole",
-            backup::a_restore_replaces_a_collection_whole,
-        ),
-        test("a_leaderless_backup_keeps_siblings", backup::a_leaderless_backup_keeps_siblings),
-        test(
-            "dashboard_and_alerts_use_metrics_that_exist",
-            monitoring::dashboard_and_alerts_use_metrics_that_exist,
-        ),
+}
+
+fn tests() -> Vec<Trial> {
+    trials![
+        faults::stores_fail_and_come_back,
+        faults::all_processes_end_with_start,
+        partition::a_leader_that_is_cut_off_is_replaced,
+        backup::a_restore_takes_a_prefix_and_mixes_no_sql_data,
+        routing::no_store_forwards_the_steps_of_a_transaction,
+        routing::no_store_forwards_a_batch_of_one_region,
+        health::an_outage_is_reported_everywhere,
+        health::commands_wait_for_their_result,
+        scale::scaling_loses_nothing,
+        scale::without_a_scheduler_the_stores_are_fixed,
+        transactions::transfers_between_regions_lose_no_money,
+        transactions::of_two_that_wait_for_each_other_one_fails,
+        leaderless::a_leaderless_store_is_missed_by_nobody,
+        availability::a_leaderless_cluster_always_takes_writes,
+        transactions::old_versions_are_removed,
+        transactions::the_command_line_has_transactions,
+        transactions::a_lock_of_a_dead_client_is_resolved,
+        backup::a_backup_and_a_survivor_fill_a_cluster_of_another_size,
+        backup::transactions_go_on_after_the_loss_of_the_scheduler,
+        backup::a_restore_replaces_a_collection_whole,
+        backup::a_leaderless_backup_keeps_siblings,
+        monitoring::dashboard_and_alerts_use_metrics_that_exist,
     ]
 }

@@ -133,10 +133,10 @@ mod tests {
         let (signal, start) = (Signal::default(), Instant::now());
         std::thread::scope(|scope| {
             let waiter = scope.spawn(|| signal.wait_work(&mut 0));
-            while !waiter.is_finished() {
+            testkit::wait_until("the thread looks for work by itself", || {
                 signal.ended(false);
-                std::thread::sleep(Duration::from_millis(5));
-            }
+                waiter.is_finished()
+            });
         });
         assert!(start.elapsed() >= LOOK_EVERY / 2);
     }

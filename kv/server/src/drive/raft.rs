@@ -153,8 +153,7 @@ impl Cluster {
         let metrics = Arc::new(ClusterMetrics::default());
         let Opened { node, raft, engine, disks, layout } = opened;
         let (wal, applier) = raft.unzip();
-        let releases = peer::Releases::open(&config.path)?;
-        let gossip = Arc::new(peer::Gossip { releases, ..peer::Gossip::default() });
+        let gossip = Arc::new(peer::Gossip::open(&config.path)?);
         let announced = peer::Announced::default();
         let mut options =
             peer::options(config, disks, layout, Arc::clone(&announced), Arc::clone(&gossip));
@@ -170,16 +169,9 @@ impl Cluster {
         let (writes, writes_out) = mpsc::unbounded_channel();
         let (scheduler, scheduler_out) = mpsc::unbounded_channel();
         let leaderless = Arc::<Leaderless>::default();
-        let report = report(
-            config,
-            scheduler_out,
-            &inbox,
-            (&peers, &gossip),
-            &leaderless,
-            &surroundings.halt,
-        );
-        let tick = config.raft_tick.0;
         let Surroundings { pool, clock, halt, metrics: server_metrics } = surroundings;
+        let report = report(config, scheduler_out, &inbox, (&peers, &gossip), &leaderless, &halt);
+        let tick = config.raft_tick.0;
         let parts = Parts {
             node,
             wal,

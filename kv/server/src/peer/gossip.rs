@@ -32,6 +32,13 @@ pub(crate) struct Queue<T> {
     receiver: tokio::sync::Mutex<mpsc::Receiver<(u64, T)>>,
 }
 
+impl Gossip {
+    /// Begins with what a data folder knows of the other stores.
+    pub(crate) fn open(folder: &std::path::Path) -> std::io::Result<Gossip> {
+        Ok(Gossip { releases: Releases::open(folder)?, ..Gossip::default() })
+    }
+}
+
 impl Default for Gossip {
     fn default() -> Gossip {
         let (users, doors) = (Queue::new(USERS_MAX), Queue::new(DOORS_MAX));

@@ -11,9 +11,12 @@ use crate::error::Result;
 /// A function, and the name of its lock.
 type Call = (String, String);
 
-/// The results of each call in all runs of the statement, and how many of them the present run has had.
+/// The results of a call in all runs of the statement, and how many of them the present run has had.
+type Results = (Vec<Option<u64>>, usize);
+
+/// The results of each call of a statement.
 #[derive(Default)]
-pub(crate) struct Journal(Mutex<HashMap<Call, (Vec<Option<u64>>, usize)>>);
+pub(crate) struct Journal(Mutex<HashMap<Call, Results>>);
 
 impl Journal {
     pub(crate) fn begin_statement(&self) {

@@ -251,12 +251,11 @@ fn a_prewrite_with_a_constraint_fails_without_its_lock_unless_it_is_a_repeat() {
                 commit_version: 30,
                 ..Default::default()
             };
-            let race = async {
-                tokio::time::sleep(std::time::Duration::from_millis(30)).await;
-                let commit = store.call::<()>("tikvpb.Tikv/KvCommit", &commit);
-                tokio::join!(commit, prewrite(&store, request(key))).1
-            };
-            assert_ne!(tokio::join!(lock(&store, late), race).1, [], "{key}");
+            let mut late = std::pin::pin!(lock(&store, late));
+            let early = tokio::time::timeout(std::time::Duration::from_millis(30), &mut late).await;
+            assert!(early.is_err(), "it waits for the other transaction");
+            let commit = store.call::<()>("tikvpb.Tikv/KvCommit", &commit);
+            assert_ne!(tokio::join!(commit, prewrite(&store, request(key)), late).1, [], "{key}");
         }
         assert_eq!(lock(&store, lock_of("a", 10, 10)).await.errors, []);
         for _ in 0..2 {
