@@ -128,9 +128,17 @@ pub(crate) fn place<'a>(
         split.joins = chunk.commands.iter().map(|_| refused()).collect();
         return Ok(Place::Several(split));
     }
+    let mut has_divided_read = false;
     for command in &chunk.commands {
+        // If one region leaves its part of that read for later, all parts are read again, and would see this write.
+        if has_divided_read && !command.is_read() {
+            break;
+        }
         match split.add(command, &find)? {
-            Some(join) => split.joins.push(join),
+            Some(join) => {
+                has_divided_read |= join.is_divided_read();
+                split.joins.push(join);
+            }
             None if split.joins.is_empty() => {
                 return Ok(Place::Atomic(Chunk {
                     commands: vec![command.clone()],
@@ -286,6 +294,10 @@ impl Split {
 type Told = Result<Response, RequestError>;
 
 impl Join {
+    fn is_divided_read(&self) -> bool {
+        matches!(self, Join::Sum(of) | Join::Level(of) | Join::Page { of, .. } if of.len() > 1)
+    }
+
     fn of(&self, parts: &[Vec<Told>]) -> Told {
         let at = |at: &At| &parts[at.0][at.1];
         match self {
@@ -501,6 +513,21 @@ mod tests {
         assert_eq!(effects([&failed, &failed]), [Some(Effect::None)]);
         assert_eq!(effects([&failed, &lost]), [Some(Effect::Unknown)], "the second may be gone");
         assert_eq!(split.join(&[done.clone(), done]), [Ok(Response::Done)]);
+    }
+
+    /// One region may leave its part of the count for later, and then all parts are counted again.
+    #[test]
+    fn no_write_follows_a_divided_read_in_a_chunk() {
+        let (regions, cf) = (regions(), Cf::Default);
+        let count = |end| Read::CountRange { cf, start: "a".into(), end: Some(Bytes::from(end)) };
+        let delete: Command = Write::Delete { cf, keys: vec!["z".into()] }.into();
+        for (end, executed) in [("b", 4), ("zz", 3)] {
+            let commands =
+                vec![delete.clone(), count(end).into(), count(end).into(), delete.clone()];
+            let place = place(&commands.into(), |key| regions.iter().find(|it| it.contains(key)));
+            let Ok(Place::Several(split)) = place else { panic!("there are several regions") };
+            assert_eq!(split.joins.len(), executed);
+        }
     }
 
     #[test]
