@@ -165,6 +165,10 @@ impl<R> Router<R> {
             }
             Event::ReadRefused(region, reader, error) => self.read_refused(region, reader, error),
             Event::Moved(reader) => self.read_again(reader),
+            Event::Lagging(region, index, reader) => {
+                self.topology.lags_behind(region, index);
+                self.read_again(reader);
+            }
             Event::ReadFailed(reader, error) => self.fail_reader(reader, error),
             Event::Try(task) => self.out.reads.push(ReadTask::from(task)),
         }
@@ -197,6 +201,7 @@ impl<R> Router<R> {
         self.groups.take_overdue(now).into_iter().for_each(|members| self.begin_group(members));
         self.expire_questions();
         self.send_unsent();
+        self.topology.forget_caught_up(regions);
         let keys = self.topology.keys_to_locate(regions, &self.parking, now);
         self.locate(&keys);
         self.parking.regions().for_each(|region| regions.doubt_leader(region));

@@ -39,6 +39,7 @@ use proto::outcome::{Outcome, RequestError, Response};
 use proto::peer::{RegionError, RegionId};
 use proto::store::ReadIndex;
 use proto::txn::{Timestamp, WaitFor};
+use raft::Index;
 use raftstore::{Answer, Done, KeySpan, PermittedRead, Proposal, Store};
 
 use self::commit_ts::CommitTimestamps;
@@ -85,6 +86,8 @@ pub(super) enum Event<R> {
     ReadRefused(RegionId, Reader<R>, RegionError),
     /// The reader's region has changed its range, or has left this store.
     Moved(Reader<R>),
+    /// The reader has waited too long for this index to be applied here.
+    Lagging(RegionId, Index, Reader<R>),
     /// The reader has failed.
     ReadFailed(Reader<R>, RequestError),
     /// A write stays in the shards, and waits for the result of this task in [`Shards::tried`].
@@ -421,6 +424,7 @@ impl<R> Core<R> {
             | Event::Unconfirmed(_, reader)
             | Event::ReadRefused(_, reader, _)
             | Event::Moved(reader)
+            | Event::Lagging(_, _, reader)
             | Event::ReadFailed(reader, _) => self.holds.leave_reader(reader),
             Event::Try(_) => {}
         }

@@ -193,9 +193,8 @@ fn a_follower_that_misses_its_removal_soon_gives_its_copy_up() {
     assert!(ticks <= 30, "it took {ticks} ticks");
 }
 
-#[test]
-fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
-    let regions = 120;
+/// Returns a cluster whose third store has just begun to get the snapshots that it needs for all regions.
+fn catching_up(regions: u64) -> Cluster {
     let mut cluster = Cluster::open(regions, ReadMode::Quorum, None);
     cluster.link(&STORES);
     cluster.silent.insert(3);
@@ -207,6 +206,35 @@ fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
     cluster.ticks(15);
     cluster.silent.clear();
     cluster.until("they begin", |it| it.raft(3).metrics().snapshots_installed > 0);
+    cluster
+}
+
+#[test]
+fn a_follower_that_lags_leaves_its_reads_to_the_leader() {
+    let regions = 200;
+    let mut cluster = catching_up(regions);
+    let applied = |it: &Cluster, store, id| it.raft(store).readable_index(RegionId(id));
+    let lags = |it: &Cluster, id| applied(it, 3, id) < applied(it, 1, id);
+    let last = (1..=regions).rev().find(|id| lags(&cluster, *id)).unwrap();
+    let call = cluster.ask(3, get(last));
+    let ticks = cluster.until("it is answered", |it| it.answers.contains_key(&call));
+    assert!(ticks <= 4, "after {ticks} ticks");
+    assert_eq!(cluster.answers[&call], found("new"));
+    assert!(lags(&cluster, last));
+    let call = cluster.ask(3, get(last));
+    assert_eq!(cluster.answers.get(&call), Some(&found("new")), "the next one does not wait");
+    cluster.until("it has caught up", |it| !lags(it, last));
+    let indexes = |it: &mut Cluster| it.node(3).summary().unwrap().counts.forwarded_reads;
+    let before = indexes(&mut cluster);
+    let call = cluster.ask(3, get(last));
+    assert_eq!(cluster.answers[&call], found("new"));
+    assert_eq!(indexes(&mut cluster), before + 1, "it reads its own copy again");
+}
+
+#[test]
+fn regions_hibernate_while_they_wait_to_send_a_snapshot() {
+    let regions = 120;
+    let mut cluster = catching_up(regions);
     cluster.ticks(1);
     let is_awake = |id: &u64| !cluster.raft(cluster.leader(*id)).hibernates(RegionId(*id));
     let awake = (1..=regions).filter(is_awake).count();

@@ -352,6 +352,7 @@ pub(super) fn serves_reads(
     topology.is_local(region)
         && (!regions.is_data_damaged(region) || regions.is_leader(region))
         && !admission.room.is_stalled()
+        && !topology.is_lagging(regions, region)
         && topology.relay(region).is_none()
 }
 

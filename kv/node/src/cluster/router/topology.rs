@@ -11,6 +11,7 @@ use engine::Direction;
 use mark::mark;
 use proto::peer::{Peer, Region, RegionError, RegionId, StoreId};
 use proto::region::RegionLeader;
+use raft::Index;
 
 use super::parking::Parking;
 use crate::cluster::ClusterOptions;
@@ -48,6 +49,8 @@ pub(super) struct Topology {
     local: BTreeSet<RegionId>,
     /// Stores through which this one reaches the leaders of regions that do not hear it, or that it does not hear.
     relays: BTreeMap<RegionId, StoreId>,
+    /// Regions in which a read has waited in vain, each with the index that it waited for.
+    lagging: BTreeMap<RegionId, Index>,
     /// The directory's changes and the connected stores at the last search that found nothing to look up.
     found_whole: Option<Known>,
     /// The last result of [`Topology::unready`], with the directory's revision and the connected stores of that time.
@@ -67,6 +70,7 @@ impl Topology {
             stores: Stores::new(options.members.clone()),
             local: BTreeSet::new(),
             relays: BTreeMap::new(),
+            lagging: BTreeMap::new(),
             found_whole: None,
             readiness: None,
             asked: BTreeSet::new(),
@@ -101,6 +105,11 @@ impl Topology {
 
     pub(super) fn relay(&self, region: RegionId) -> Option<StoreId> {
         self.relays.get(&region).copied()
+    }
+
+    /// Whether this store follows a region too far behind to serve its reads.
+    pub(super) fn is_lagging(&self, regions: &Regions, region: RegionId) -> bool {
+        self.lagging.get(&region).is_some_and(|index| lacks(regions, region, *index))
     }
 
     /// Returns the store that leads a region, if that is known and is another one.
@@ -175,6 +184,15 @@ impl Topology {
             }
         }
         self.directory.set_leader(id, regions.leading_peer(id));
+    }
+
+    /// Leaves the reads of a region to its leader until an index is applied here.
+    pub(super) fn lags_behind(&mut self, region: RegionId, index: Index) {
+        self.lagging.insert(region, index);
+    }
+
+    pub(super) fn forget_caught_up(&mut self, regions: &Regions) {
+        self.lagging.retain(|region, index| lacks(regions, *region, *index));
     }
 
     /// Sets the leader that this store's own peer knows. Returns whether another store leads now.
@@ -418,4 +436,10 @@ impl Topology {
         let connected = voters().filter(|peer| self.reaches(peer.store)).count();
         connected > voters().count() / 2
     }
+}
+
+/// Whether this store follows a region, and has not applied its log up to an index.
+fn lacks(regions: &Regions, region: RegionId, index: Index) -> bool {
+    let follows = regions.region(region).is_some() && !regions.is_leader(region);
+    follows && regions.readable_index(region) < index
 }

@@ -25,6 +25,9 @@ use crate::raw::command::Chunk;
 use crate::raw::hold::look::{Look, Seen};
 use crate::read_task::{GappedView, Grant, LookTask, Settled, TimedView, only_snapshot};
 
+/// Ticks for which a follower waits for the entries up to a read index. A snapshot may take minutes to come.
+const LAG_TICKS: u64 = 3;
+
 /// The readers in the shards, except those that wait for a held key.
 #[derive(Debug)]
 pub(super) struct Reads<R> {
@@ -293,13 +296,20 @@ impl<R> Reads<R> {
         }
     }
 
-    /// Fails the readers past their deadline, and doubts the leader of each region whose entries are overdue.
+    /// Fails the readers past their deadline, and doubts the leader of each region whose entries are overdue. If they
+    /// still do not come, its readers are handed back.
     pub(super) fn tick(&mut self, core: &mut Core<R>) {
         let now = core.now.ticks;
         self.confirmed.expire(now);
         self.fail(core, |reader| reader.deadline <= now, &RequestError::NoLeader);
         for waiting in self.waiting.iter().filter(|it| it.since + 1 < now) {
             core.regions.doubt_leader(waiting.region);
+        }
+        for late in self.waiting.extract_if(.., |it| it.since + LAG_TICKS <= now) {
+            for reader in late.readers {
+                mark!("a follower lags, and leaves a read to its leader");
+                core.emit(Event::Lagging(late.region, late.index.index, reader));
+            }
         }
     }
 
