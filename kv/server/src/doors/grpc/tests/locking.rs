@@ -195,7 +195,7 @@ fn a_failed_insert_keeps_an_earlier_lock() {
     with_cluster(async |_, store| {
         write(&store, &["a", "b"], 10, 11).await;
         assert_eq!(lock(&store, lock_of("a", 20, 20)).await.errors, []);
-        for key in ["a", "b"] {
+        for key in ["a", "a", "b"] {
             let mut insert = lock_of(key, 20, 21);
             insert.mutations[0].set_assertion(kvrpcpb::Assertion::NotExist);
             assert!(lock(&store, insert).await.errors[0].already_exist.is_some());

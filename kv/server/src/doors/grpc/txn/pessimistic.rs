@@ -130,8 +130,7 @@ async fn lock(
     let inserted = keys.iter().zip(must_be_new).filter(|(_, is_new)| **is_new);
     let mut held = BTreeSet::new();
     for response in call.run_all(inserted.map(|(key, _)| lock_of(key, start_ts)).collect()).await? {
-        let earlier = own_lock(response, start_ts)?.filter(|it| it.for_update_ts < asked_ts);
-        held.extend(earlier.map(|it| it.key));
+        held.extend(own_lock(response, start_ts)?.map(|it| it.key));
     }
     let (values, for_update_ts) = match run(call, Write::from(write)).await? {
         Response::Done => (Vec::new(), asked_ts),
