@@ -124,4 +124,10 @@ pub(crate) fn a_restore_replaces_a_collection_whole() {
     running.client(&format!("restore {path} --overwrite"));
     assert_eq!(redis("ZRANGEBYSCORE z -inf +inf\nSREM s b\nSISMEMBER s a"), "*1 $1 m :0 :1 +OK ");
     assert_eq!(redis("SMEMBERS later"), "*1 $1 c +OK ");
+    // An expired collection stays in the engine for up to a second.
+    for _ in 0..3 {
+        assert_eq!(redis("SADD s b\nPEXPIRE s 1"), ":1 :1 +OK ");
+        running.client(&format!("restore {path} --overwrite"));
+        assert_eq!(redis("SISMEMBER s b\nSISMEMBER s a"), ":0 :1 +OK ");
+    }
 }

@@ -323,7 +323,10 @@ impl Write {
                 client.raw().with_cf(cf.name()).with_ttl(ttl).put(key.clone(), value.clone()).await
             }
             Write::Removal(cf, key) => {
-                client.raw().with_cf(cf.name()).delete(key.clone()).await.map(drop)
+                let raw = client.raw().with_cf(cf.name());
+                // A delete passes over a collection that has expired, and would leave its elements.
+                raw.put(key.clone(), Bytes::new()).await?;
+                raw.delete(key.clone()).await.map(drop)
             }
             Write::Object(key, updates) => {
                 let ring = client.ring(Level::Quorum);
