@@ -16,6 +16,9 @@ const QUANTILES_MAX: usize = 128;
 /// Maximum bytes of a quantile; the rest of a value is cut off.
 const QUANTILE_BYTES_MAX: usize = 64;
 
+/// Number of equally frequent values up to which a scan of all rows may be cheaper than an index.
+const FEW_VALUES: f64 = 16.0;
+
 /// Statistics by the id of their table.
 pub(crate) type AllStatistics = BTreeMap<u64, Arc<Statistics>>;
 
@@ -78,6 +81,11 @@ impl Distribution {
     pub(crate) fn share_of_most_frequent(&self) -> f64 {
         let longest = self.runs().max().unwrap_or(1);
         self.share_of_value().max(self.share_of_quantiles((longest - 1) as f64))
+    }
+
+    /// Whether the sample has few values, each many times.
+    pub(crate) fn has_few_values(&self) -> bool {
+        self.distinct <= FEW_VALUES && 4.0 * self.distinct <= self.quantiles.len() as f64
     }
 
     /// Whether some values are far more frequent, or far rarer, than others.

@@ -126,14 +126,20 @@ impl<'a> Estimator<'a> {
     /// Returns the share of rows whose column at a position is within bounds.
     pub(super) fn share(&self, at: usize, bounds: &Bounds) -> f64 {
         let column = &self.table.columns[at];
-        let Some(distribution) = self.distribution(at) else { return UNKNOWN_SHARE };
+        // The column is newer than the statistics. An index that is used in vain costs less than one that is missed.
+        let Some(distribution) = self.distribution(at) else {
+            return bounds.points().map_or(UNKNOWN_SHARE, |it| (it as f64 / self.rows()).min(1.0));
+        };
         if let Bounds::Except(excluded) = bounds {
             let values = excluded.points().map_or(0.0, |_| self.share(at, excluded));
             return (1.0 - distribution.nulls - values).max(0.1 / self.rows());
         }
         let is_point = bounds.points().is_some();
+        // Each sampled value is too frequent for the index, but one that the sample lacks is not.
+        let may_be_rare = distribution.has_few_values()
+            && self.table.indexes.iter().any(|it| it.columns.first() == Some(&at));
         // A plan that does not look at the value of a parameter can be used again.
-        let ranges = (!is_point || distribution.is_skewed()).then(|| {
+        let ranges = (!is_point || may_be_rare || distribution.is_skewed()).then(|| {
             bounds.ranges(&column.ty, &mut |it| self.value_of(it).map(|it| vec![it]).ok_or(())).ok()
         });
         let share = match ranges.flatten() {

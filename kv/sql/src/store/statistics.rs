@@ -1,6 +1,7 @@
 //! Gathers the statistics of tables, and shares them with the other servers.
 //!
-//! A table is analyzed on request, or when the planner has asked for its statistics and they are missing or old.
+//! A table is analyzed on request, or when the planner has asked for its statistics and they are missing, old, or lack a
+//! column.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +34,8 @@ pub(crate) struct Known {
     all: Mutex<(Arc<AllStatistics>, Option<Bytes>)>,
     /// Rows that this server has written since it knows the statistics of their table.
     changes: Mutex<BTreeMap<u64, u64>>,
+    /// Tables that this server has analyzed.
+    analyzed: Mutex<BTreeSet<u64>>,
     /// Tables for which the planner has had a choice.
     wanted: Mutex<BTreeSet<u64>>,
 }
@@ -53,10 +56,16 @@ impl Known {
         }
     }
 
-    fn is_due(&self, table: u64) -> bool {
-        let changes = self.changes.lock().get(&table).copied().unwrap_or(0);
-        self.wanted.lock().contains(&table)
-            && self.all().get(&table).is_none_or(|it| changes >= CHANGES_MIN.max(it.rows / 2))
+    fn is_due(&self, table: &Table) -> bool {
+        let changes = self.changes.lock().get(&table.id).copied().unwrap_or(0);
+        let is_old = |it: &Arc<Statistics>| {
+            changes >= CHANGES_MIN.max(it.rows / 2)
+                || table.columns.iter().any(|column| !it.columns.contains_key(&column.id))
+                // Writes before a restart are not counted. A table that is still small is cheap to read.
+                || it.rows < CHANGES_MIN && !self.analyzed.lock().contains(&table.id)
+        };
+        let is_wanted = self.wanted.lock().contains(&table.id);
+        is_wanted && self.all().get(&table.id).is_none_or(is_old)
     }
 }
 
@@ -72,6 +81,7 @@ impl Store {
             .lock()
             .entry(table.id)
             .and_modify(|it| *it = it.saturating_sub(changes));
+        self.statistics.analyzed.lock().insert(table.id);
         Arc::make_mut(&mut self.statistics.all.lock().0).insert(table.id, Arc::new(statistics));
         Ok(())
     }
@@ -86,11 +96,12 @@ impl Store {
         let (all, catalog) = (self.statistics.all(), self.current_catalog()?);
         let exists: BTreeSet<u64> = catalog.tables.values().map(|it| it.id).collect();
         self.statistics.wanted.lock().retain(|id| exists.contains(id));
+        self.statistics.analyzed.lock().retain(|id| exists.contains(id));
         self.statistics.changes.lock().retain(|id, _| exists.contains(id));
         for dropped in all.keys().filter(|id| !exists.contains(id)) {
             self.write_statistics(options, *dropped, None)?;
         }
-        let mut due = catalog.tables.values().filter(|it| self.statistics.is_due(it.id));
+        let mut due = catalog.tables.values().filter(|it| self.statistics.is_due(it));
         due.try_for_each(|table| self.analyze(options, table))
     }
 
