@@ -43,8 +43,10 @@ pub(crate) struct TempFile {
 /// Pairs in a file, sorted by their keys.
 #[derive(Debug, Default)]
 pub(crate) struct Run {
-    /// The first key, the offset and the length of each block.
-    blocks: Vec<(Bytes, u64, usize)>,
+    /// The offset and the length of each block.
+    blocks: Vec<(u64, usize)>,
+    /// The first key of each block, if the run is searched.
+    first_keys: Option<Vec<Bytes>>,
 }
 
 impl Default for TempSpace {
@@ -78,34 +80,35 @@ impl TempSpace {
 }
 
 impl TempFile {
-    /// Writes pairs, which are sorted.
-    pub(crate) fn write_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
+    /// Adds sorted pairs to the end of a run.
+    pub(crate) fn extend_run<K: AsRef<[u8]>, V: AsRef<[u8]>>(
         &mut self,
+        run: &mut Run,
         pairs: impl IntoIterator<Item = (K, V)>,
-    ) -> Result<Run> {
-        let (mut run, mut block, mut first) = (Run::default(), Vec::new(), Bytes::new());
+    ) -> Result<()> {
+        let mut block = Vec::new();
         let mut pairs = pairs.into_iter().peekable();
         while let Some((key, value)) = pairs.next() {
             let (key, value) = (key.as_ref(), value.as_ref());
-            if block.is_empty() {
-                first = Bytes::copy_from_slice(&key[..key.len().min(BLOCK_BYTES)]);
+            if let Some(first_keys) = run.first_keys.as_mut().filter(|_| block.is_empty()) {
+                first_keys.push(Bytes::copy_from_slice(&key[..key.len().min(BLOCK_BYTES)]));
             }
             block.put_u32_le(key.len() as u32);
             block.put_u32_le(value.len() as u32);
             block.extend_from_slice(key);
             block.extend_from_slice(value);
             if block.len() >= BLOCK_BYTES || pairs.peek().is_none() {
-                run.blocks.push((first.clone(), self.append(&block)?, block.len()));
+                run.blocks.push((self.append(&block)?, block.len()));
                 block.clear();
                 fiber::share();
             }
         }
-        Ok(run)
+        Ok(())
     }
 
     /// Returns the pairs of a block; none after the last one.
     pub(crate) fn read_block(&self, run: &Run, at: usize) -> Result<Vec<(Bytes, Bytes)>> {
-        let Some((_, offset, len)) = run.blocks.get(at) else { return Ok(Vec::new()) };
+        let Some((offset, len)) = run.blocks.get(at) else { return Ok(Vec::new()) };
         let mut block = vec![0; *len];
         self.file.read_exact_at(&mut block, *offset).map_err(|error| self.space.failed(&error))?;
         let (mut rest, mut pairs) = (Bytes::from(block), Vec::new());
@@ -137,9 +140,14 @@ impl Drop for TempFile {
 }
 
 impl Run {
+    /// Creates an empty run that keeps a key of each block in memory, for [`Run::count_blocks`].
+    pub(crate) fn searchable() -> Run {
+        Run { blocks: Vec::new(), first_keys: Some(Vec::new()) }
+    }
+
     /// Returns the number of blocks whose first key satisfies a condition, which holds for the first blocks only.
     pub(crate) fn count_blocks(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
-        self.blocks.partition_point(|(first, ..)| is_before(first))
+        self.first_keys.as_ref().expect("it is searchable").partition_point(|it| is_before(it))
     }
 }
 

@@ -11,7 +11,7 @@ use crate::error::{Kind, Result, bail, error};
 use crate::plan::{Expr, Insert, Operator, Plan, Slot, Target};
 use crate::store::rows::{Duplicate, Row, checked};
 
-/// The number of rows that are taken from a temporary file at once. They get consecutive ids.
+/// Maximum number of rows that are taken from a temporary file at once. They get consecutive ids.
 const SPILLED_ROWS: usize = 1024;
 
 impl Executor<'_> {
@@ -35,8 +35,7 @@ impl Executor<'_> {
         let mut found = found.finish()?;
         let count = if found.is_in_memory() { usize::MAX } else { SPILLED_ROWS };
         loop {
-            let mut rows: Vec<_> =
-                found.by_ref().take(count).map(|it| Ok(it?.1)).collect::<Result<_>>()?;
+            let mut rows = found.batch(count)?;
             if rows.is_empty() {
                 return Ok(changes);
             }

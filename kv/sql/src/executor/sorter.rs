@@ -15,6 +15,9 @@ use crate::spill::{Run, TempFile, TempSpace, damaged};
 /// A sorter takes this part of a statement's memory. Sorting that much does not delay an interrupt for long.
 const MEMORY_SHARE: usize = 8;
 
+/// Memory of the rows that are taken from a file at once.
+const BATCH_BYTES: usize = 2 << 20;
+
 type Keyed = (Vec<u8>, Vec<Value>);
 
 /// Encoded keys and rows that were read from a run.
@@ -30,6 +33,8 @@ pub(super) struct Sorter {
     threshold: Option<Vec<u8>>,
     space: Arc<TempSpace>,
     spilled: Option<(TempFile, Vec<Run>)>,
+    /// The last key of the last run.
+    last_spilled: Vec<u8>,
 }
 
 /// The rows of a sorter.
@@ -63,6 +68,7 @@ impl Sorter {
             threshold: None,
             space: space.clone(),
             spilled: None,
+            last_spilled: Vec::new(),
         }
     }
 
@@ -114,7 +120,15 @@ impl Sorter {
         };
         let encode =
             |(key, row): Keyed| (key, rmp_serde::to_vec(&row).expect("memory takes all bytes"));
-        runs.push(file.write_run(self.rows.drain(..).map(encode))?);
+        let (Some((first, _)), Some((last, _))) = (self.rows.first(), self.rows.last()) else {
+            return Ok(());
+        };
+        // The merge holds a block of each run, so rows that come in order continue one.
+        if runs.is_empty() || *first < self.last_spilled {
+            runs.push(Run::default());
+        }
+        self.last_spilled.clone_from(last);
+        file.extend_run(runs.last_mut().expect("there is one"), self.rows.drain(..).map(encode))?;
         self.memory = self.memory.sibling();
         Ok(())
     }
@@ -127,6 +141,19 @@ fn account(memory: &mut Reservation, (key, row): &Keyed) -> Result<()> {
 impl Sorted {
     pub(super) fn is_in_memory(&self) -> bool {
         matches!(self, Sorted::Memory(..))
+    }
+
+    /// Takes the next rows: at most `count`, and from a file no more than [`BATCH_BYTES`] but for the last one.
+    pub(super) fn batch(&mut self, count: usize) -> Result<Vec<Vec<Value>>> {
+        let (mut rows, mut bytes) = (Vec::new(), 0);
+        while rows.len() < count
+            && (bytes < BATCH_BYTES || self.is_in_memory())
+            && let Some((_, row)) = self.next().transpose()?
+        {
+            bytes += row.iter().map(Value::memory_bytes).sum::<usize>();
+            rows.push(row);
+        }
+        Ok(rows)
     }
 }
 
@@ -157,5 +184,31 @@ impl Merge {
         }
         self.heads.extend(pairs.next().map(|(key, row)| Reverse((key, at, row))));
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sorted(keys: impl Iterator<Item = u8>) -> Sorted {
+        let mut sorter = Sorter::new(&Arc::default(), &Reservation::new(4 << 20), None);
+        for key in keys {
+            sorter.add(vec![key; 9000], vec![Value::Bytes(vec![key; 300 << 10].into())]).unwrap();
+        }
+        sorter.finish().unwrap()
+    }
+
+    #[test]
+    fn long_rows_of_a_file_take_little_memory() {
+        let runs = |sorted: &Sorted| match sorted {
+            Sorted::Merged(merge) => merge.runs.len(),
+            Sorted::Memory(..) => 0,
+        };
+        let (mut ascending, descending) = (sorted(0..20), sorted((0..20).rev()));
+        assert_eq!([&ascending, &descending].map(runs), [1, 10]);
+        let batches = [256, 3, 256, 256, 256].map(|it| ascending.batch(it).unwrap().len());
+        assert_eq!(batches, [7, 3, 7, 3, 0]);
+        assert!(descending.map(|it| it.unwrap().0[0]).eq(0..20));
     }
 }

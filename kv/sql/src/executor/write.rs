@@ -62,8 +62,8 @@ impl Executor<'_> {
             Ok(())
         })?;
         loop {
-            let updates = found.by_ref().take(BATCH_ROWS).map(|it| Ok(unpack(it?.1)));
-            let updates: Vec<(usize, [Row; 2])> = updates.collect::<Result<_>>()?;
+            let updates: Vec<(usize, [Row; 2])> =
+                found.batch(BATCH_ROWS)?.into_iter().map(unpack).collect();
             if updates.is_empty() {
                 changes.unchanged = changes.rows - changes.affected;
                 return invalid.map_or(Ok(changes), Err);
@@ -110,8 +110,8 @@ impl Executor<'_> {
             found.add(Vec::new(), pack(at, [row]))
         })?;
         loop {
-            let batch = found.by_ref().take(BATCH_ROWS).map(|it| Ok(unpack(it?.1)));
-            let batch: Vec<(usize, [Row; 1])> = batch.collect::<Result<_>>()?;
+            let batch: Vec<(usize, [Row; 1])> =
+                found.batch(BATCH_ROWS)?.into_iter().map(unpack).collect();
             if batch.is_empty() {
                 return Ok(changes);
             }

@@ -39,7 +39,8 @@ impl Segment {
         let words = filter.len();
         let note =
             |(key, _): &(&Bytes, _)| probes(key, words).for_each(|(at, bit)| filter[at] |= bit);
-        let run = file.write_run(pairs.inspect(note))?;
+        let mut run = Run::searchable();
+        file.extend_run(&mut run, pairs.inspect(note))?;
         Ok(Segment { run, numbers, filter, cached: None })
     }
 
