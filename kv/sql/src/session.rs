@@ -213,7 +213,8 @@ impl Session {
             self.failure = None;
         }
         let (kind, start) = (kind_of(&parsed.statement), Instant::now());
-        self.process.interrupt.reset(self.variables.time_limit().filter(|_| kind == "select"));
+        let time_limit = parsed.time_limit.or_else(|| self.variables.time_limit());
+        self.process.interrupt.reset(time_limit.filter(|_| kind == "select"));
         self.publish(Some(summary));
         let (is_readable, sink) =
             (self.check_encoding(parsed, parameters), &mut self.encoder(sink));

@@ -1,6 +1,6 @@
 //! MySQL's dialect: from the bytes of a statement to its tree, by recursive descent.
 //!
-//! The parser accepts only what is executed, so no clause is silently ignored, except for hints and storage options.
+//! The parser accepts only what is executed, so no clause is silently ignored, except for most hints and for storage options.
 //! It bounds the depth of trees, which later passes walk recursively.
 
 pub(crate) mod ast;
@@ -14,6 +14,7 @@ mod charset;
 mod data_type;
 mod definition;
 mod expression;
+mod hint;
 mod key;
 mod load;
 mod normal;
@@ -42,6 +43,8 @@ pub struct Parsed {
     pub(crate) is_ascii: bool,
     /// Whether it has `FOR UPDATE` or the like.
     pub(crate) locking: Option<ast::Locking>,
+    /// The limit of its hint `MAX_EXECUTION_TIME`.
+    pub(crate) time_limit: Option<std::time::Duration>,
     /// The beginning of its text, for logs and the process list. It contains no password.
     pub(crate) summary: String,
     /// The beginning of its text without literals, by which statements are grouped.

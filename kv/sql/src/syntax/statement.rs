@@ -4,12 +4,12 @@ use std::mem::take;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::Parsed;
 use super::ast::{
     Assignment, Body, Control, Cte, Data, Insert, Selection, Show, Source, Statement, Subject,
     TableName,
 };
 use super::parser::Parser;
+use super::{Parsed, hint};
 use crate::error::{Error, Result};
 
 /// Maximum length of [`Parsed::summary`] in bytes.
@@ -36,6 +36,7 @@ impl Parser<'_> {
             _ => &text[..text.floor_char_boundary(SUMMARY_BYTES_MAX)],
         };
         let shape = self.shape_since(start);
+        let time_limit = self.comments_after_select(start).and_then(hint::time_limit);
         if !self.is_finished() {
             self.expect(";")?;
         }
@@ -47,6 +48,7 @@ impl Parser<'_> {
             has_tables: take(&mut self.has_tables),
             is_ascii: text.is_ascii(),
             locking: self.locking.take(),
+            time_limit,
             summary: summary.to_owned(),
             shape,
         })
