@@ -25,6 +25,7 @@ mod leap;
 mod operator;
 mod program;
 mod scan;
+mod sliding;
 mod sort;
 mod subquery;
 mod window;
@@ -89,6 +90,8 @@ pub(crate) struct Executor<'a> {
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
+    /// The plans of subqueries that have run out of memory, each with whether it has rows, once that is known.
+    too_large: HashMap<*const Plan, Option<bool>>,
     /// The cost of the index lookups of each hash operator and subquery that has no table yet.
     lookups: HashMap<*const Plan, hash::Spent>,
     /// The pairs that were fetched for lookups, by the address of their scan.
@@ -138,6 +141,7 @@ impl<'a> Executor<'a> {
             profile: None,
             memory: Reservation::new(resources.memory_max),
             tables: HashMap::new(),
+            too_large: HashMap::new(),
             lookups: HashMap::new(),
             ahead: HashMap::new(),
             sequences: HashMap::new(),

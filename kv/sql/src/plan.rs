@@ -138,6 +138,8 @@ pub(crate) struct RollupKey {
 pub(crate) struct Hash {
     pub(crate) build: Vec<Expr>,
     pub(crate) probe: Vec<Expr>,
+    /// Whether a probe with a null finds all rows that have one in their key.
+    pub(crate) matches_nulls: bool,
     pub(crate) kept: Vec<Slot>,
     /// Slots of outer queries that the input reads. The table is rebuilt when they change.
     pub(crate) outer: Vec<Slot>,

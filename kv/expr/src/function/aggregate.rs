@@ -35,7 +35,7 @@ pub enum Aggregate {
 pub type Partial = (u64, Value);
 
 /// State of an aggregate after some values.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Accumulator {
     count: u64,
     value: Value,

@@ -83,8 +83,11 @@ impl<'a> Executor<'a> {
                 None => return self.look_up(input, lookup, consume),
             },
         };
-        let Some(key) = hash_key(&self.eval_all(&hash.probe)?) else { return Ok(true) };
-        self.each(table.get(Some(key)), |executor, row| {
+        let key = hash_key(&self.eval_all(&hash.probe)?);
+        if key.is_none() && !hash.matches_nulls {
+            return Ok(true);
+        }
+        self.each(table.get(key), |executor, row| {
             executor.restore(&hash.kept, row);
             consume(executor)
         })

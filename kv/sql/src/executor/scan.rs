@@ -7,13 +7,14 @@ use bytes::Bytes;
 use expr::program::decode_group;
 
 use super::ahead::joined;
+use super::memory::Reservation;
 use super::program::span_of;
 use super::{Consumer, Evaluator, Executor};
 use crate::catalog::Column;
 use crate::codec::key;
 use crate::codec::range::{self, KeyRange};
 use crate::datum::Value;
-use crate::error::Result;
+use crate::error::{Kind, Result};
 use crate::plan::{Bounds, Reduction, Scan};
 use crate::store::Cursor;
 use crate::store::rows::{Row, checked};
@@ -27,8 +28,14 @@ const RANGE_BYTES: usize = 128;
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, consume: Consumer<'_, 'a>) -> Result<bool> {
         self.txn()?.will_read(&scan.source.table)?;
-        let (mut ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
-        memory.add(ranges.len() * RANGE_BYTES)?;
+        let certain = scan.bounds_before_subquery();
+        let (mut ranges, _memory, is_point_get) = match self.held_ranges(scan) {
+            // The filter tests the subquery for each row instead.
+            Err(error) if error.kind == Kind::OutOfMemory && certain.len() < scan.bounds.len() => {
+                (self.ranges_within(scan, certain)?, None, false)
+            }
+            held => held.map(|(ranges, memory)| (ranges, Some(memory), scan.is_point_get()))?,
+        };
         if ranges.is_empty() {
             return Ok(true);
         }
@@ -41,7 +48,7 @@ impl<'a> Executor<'a> {
         if let Some(leap) = scan.leap {
             return self.leap((scan, leap), ranges, consume);
         }
-        let span = (!scan.is_point_get()).then(|| span_of(&ranges));
+        let span = (!is_point_get).then(|| span_of(&ranges));
         if scan.is_reverse {
             ranges.reverse();
         }
@@ -60,6 +67,12 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Returns the ranges of a scan, and their memory.
+    fn held_ranges(&mut self, scan: &Scan) -> Result<(Vec<KeyRange>, Reservation)> {
+        let (ranges, mut memory) = (self.key_ranges(scan)?, self.memory.sibling());
+        memory.add(ranges.len() * RANGE_BYTES).map(|()| (ranges, memory))
     }
 
     /// Sets the program that a cursor sends to the stores, if one saves work. `span` covers all ranges of the scan.

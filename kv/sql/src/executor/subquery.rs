@@ -8,8 +8,8 @@ use expr::connect;
 use super::Executor;
 use super::hash::{HashTable, hash_key};
 use crate::datum::{Type, Value};
-use crate::error::{Result, bail};
-use crate::plan::{Expr, Subquery, Test, slots_of};
+use crate::error::{Kind, Result, bail};
+use crate::plan::{Expr, Plan, Subquery, Test, slots_of};
 
 impl Executor<'_> {
     /// Returns the values of a subquery in the column at a position, which is compared with a key of a type.
@@ -39,7 +39,11 @@ impl Executor<'_> {
             Test::Scalar => 2,
             Test::Any(_) => usize::MAX,
         };
-        self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit)
+        let table = self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit);
+        if table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
+            self.too_large.entry(&query.plan).or_default();
+        }
+        table
     }
 
     /// Returns the value of a subquery, whose rows may be compared with `row`.
@@ -52,7 +56,12 @@ impl Executor<'_> {
             return Ok(value);
         }
         let is_keyed = subquery.is_keyed(row);
-        let table = self.rows_of(subquery, is_keyed)?;
+        let table = match self.rows_of(subquery, is_keyed) {
+            Err(error) if error.kind == Kind::OutOfMemory => {
+                return self.test_by_probes(subquery, row)?.ok_or(error);
+            }
+            table => table?,
+        };
         let mut all = table.all();
         let comparison = match test {
             Test::Exists => return Ok((table.len > 0).into()),
@@ -85,7 +94,7 @@ impl Executor<'_> {
         .map(Value::from)
     }
 
-    /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery.
+    /// Returns the value of `IN` by lookups, until they have cost as much as reading its subquery, if that fits in memory.
     fn test_by_probes(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Option<Value>> {
         let (Some(probes), [Expr::Field(operand)]) = (&subquery.probes, row) else {
             return Ok(None);
@@ -93,9 +102,15 @@ impl Executor<'_> {
         let plan = &subquery.query.plan;
         if (subquery.outer.is_empty() && self.tables.contains_key(&ptr::from_ref(plan)))
             || probes.operand != operand.slot
-            || self.slots[operand.slot].is_null()
-            || self.count_lookup(plan) > probes.count_max
         {
+            return Ok(None);
+        }
+        let is_too_large = self.too_large.contains_key(&ptr::from_ref(plan));
+        if self.slots[operand.slot].is_null() {
+            let has_rows = (is_too_large && subquery.outer.is_empty()).then(|| self.has_rows(plan));
+            return Ok(has_rows.transpose()?.map(|it| (!it).then_some(false).into()));
+        }
+        if !is_too_large && self.count_lookup(plan) > probes.count_max {
             return Ok(None);
         }
         if self.rows_of(&probes.equal, false)?.len > 0 {
@@ -103,6 +118,20 @@ impl Executor<'_> {
         }
         let nulls = probes.null.as_ref().map(|it| self.rows_of(it, false)).transpose()?;
         Ok(Some(nulls.is_none_or(|it| it.len == 0).then_some(false).into()))
+    }
+
+    /// Whether an uncorrelated subquery that is too large to be kept has any rows.
+    fn has_rows(&mut self, plan: &Plan) -> Result<bool> {
+        if let Some(Some(known)) = self.too_large.get(&ptr::from_ref(plan)) {
+            return Ok(*known);
+        }
+        let mut has_rows = false;
+        self.run(plan, &mut |_| {
+            has_rows = true;
+            Ok(false)
+        })?;
+        self.too_large.insert(plan, Some(has_rows));
+        Ok(has_rows)
     }
 }
 

@@ -3,11 +3,12 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
+use super::memory::Reservation;
+use super::sliding::Sliding;
 use super::{Consumer, Evaluator, Executor};
 use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::Result;
-use crate::function::aggregate::Accumulator;
 use crate::function::{Function, arithmetic};
 use crate::plan::{Plan, Slot, WindowCall, WindowFunction};
 use crate::syntax::ast::{Arithmetic, FrameBound};
@@ -26,9 +27,8 @@ struct Partition<'a> {
     call: &'a WindowCall,
     rows: &'a [Row],
     dense_rank: usize,
-    accumulator: Accumulator,
-    /// The rows in the accumulator.
-    accumulated: Range<usize>,
+    /// `Some` if the function is an aggregate.
+    sliding: Option<Sliding<'a>>,
 }
 
 impl<'a> Executor<'a> {
@@ -61,29 +61,34 @@ impl<'a> Executor<'a> {
         })?;
         rows.sort_by(|a, b| (&a.partition, &a.order).cmp(&(&b.partition, &b.order)));
         self.each(rows.chunk_by(|a, b| a.partition == b.partition), |executor, rows| {
-            let mut partition = Partition {
-                call,
-                rows,
-                dense_rank: 0,
-                accumulator: Accumulator::default(),
-                accumulated: 0..0,
-            };
+            let mut partition = Partition::new(call, rows, &memory);
             executor.each(0..rows.len(), |executor, at| {
                 executor.restore(kept, &rows[at].kept);
                 let start = start.map_or(0, |it| partition.rows_at(it, at).start);
                 let end = end.map_or(rows.len(), |it| partition.rows_at(it, at).end);
-                if start != partition.accumulated.start {
-                    executor.work(end.saturating_sub(start))?;
+                let frame = start..end.max(start);
+                if partition.sliding.as_ref().is_some_and(|it| it.begins_anew(&frame)) {
+                    executor.work(frame.len())?;
                 }
-                executor.slots[call.result.slot] =
-                    call.result.ty.cast(partition.value(at, start..end.max(start))?);
+                executor.slots[call.result.slot] = call.result.ty.cast(partition.value(at, frame)?);
                 consume(executor)
             })
         })
     }
 }
 
-impl Partition<'_> {
+impl<'a> Partition<'a> {
+    fn new(call: &'a WindowCall, rows: &'a [Row], memory: &Reservation) -> Partition<'a> {
+        let sliding = match &call.function {
+            WindowFunction::Aggregate(function) => {
+                let argument = call.arguments[0].ty();
+                Some(Sliding::new(function, &argument, &call.result.ty, memory.sibling()))
+            }
+            _ => None,
+        };
+        Partition { call, rows, dense_rank: 0, sliding }
+    }
+
     /// Returns the rows that a bound of a row's frame names. If there are none, the range is where they would be.
     fn rows_at(&self, bound: &FrameBound, at: usize) -> Range<usize> {
         let Row { order, position, .. } = &self.rows[at];
@@ -119,7 +124,7 @@ impl Partition<'_> {
 
     /// Computes the function for a row. It is called for each row in turn.
     fn value(&mut self, at: usize, frame: Range<usize>) -> Result<Value> {
-        let (rows, ty) = (self.rows, &self.call.result.ty);
+        let rows = self.rows;
         let (arguments, peers) = (&rows[at].arguments, self.peers(&rows[at].order));
         let first_argument = |row: &Row| row.arguments[0].clone();
         let number = arguments.get(1).map_or(1, Value::to_i64);
@@ -143,16 +148,9 @@ impl Partition<'_> {
                 rows[frame].get((number as usize).wrapping_sub(1)).map(first_argument).into()
             }
             WindowFunction::LastValue => rows[frame].last().map(first_argument).into(),
-            WindowFunction::Aggregate(function) => {
-                if frame.start != self.accumulated.start || frame.end < self.accumulated.end {
-                    (self.accumulator, self.accumulated) =
-                        (Accumulator::default(), frame.start..frame.start);
-                }
-                for row in &rows[self.accumulated.end..frame.end] {
-                    self.accumulator.add(function, ty, first_argument(row), Vec::new())?;
-                }
-                self.accumulated = frame;
-                self.accumulator.result(function, ty)?
+            WindowFunction::Aggregate(_) => {
+                let sliding = self.sliding.as_mut().expect("an aggregate has one");
+                sliding.result(frame, |at| first_argument(&rows[at]))?
             }
         })
     }

@@ -1,5 +1,7 @@
 //! The scans that an operator begins for each of its rows: [`Lookup`].
 
+use std::slice;
+
 use super::{Bounds, Expr, Hash, Operator, Plan, Scan, has_subquery};
 
 /// A scan whose keys depend on the row of an enclosing operator, and on nothing that is computed after that row.
@@ -21,7 +23,8 @@ impl Plan {
             }
             Plan::Unary(input, _) | Plan::Join { left: input, .. } => input.lookups(),
             Plan::Set { left, right, .. } => [left.lookups(), right.lookups()].concat(),
-            Plan::Scan(scan) if is_lookup(&scan.bounds) => vec![Lookup { scan, hashed: None }],
+            Plan::Scan(scan) => lookups_among(slice::from_ref(scan)),
+            Plan::Merge(scans) => lookups_among(scans),
             _ => Vec::new(),
         }
     }
@@ -71,10 +74,23 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
                 let first = subquery.probes.as_ref().map_or(&**subquery, |it| &it.equal);
                 lookups.extend(first.query.plan.lookups())
             }
+            // Its probes last until its rows are read, or for good if those do not fit in memory.
+            Expr::Subquery(subquery, _)
+                if let Some(probes) = subquery.probes.as_ref().filter(|it| it.count_max > 0) =>
+            {
+                let hashed = Some(&subquery.query.plan);
+                let own = probes.equal.query.plan.lookups().into_iter();
+                lookups.extend(own.map(|it| Lookup { hashed: it.hashed.or(hashed), ..it }));
+            }
             _ => {}
         });
     }
     lookups
+}
+
+fn lookups_among(scans: &[Scan]) -> Vec<Lookup<'_>> {
+    let lookups = scans.iter().filter(|it| is_lookup(&it.bounds));
+    lookups.map(|scan| Lookup { scan, hashed: None }).collect()
 }
 
 /// Whether bounds read a row, and can be computed from it without a query.

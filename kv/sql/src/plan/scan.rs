@@ -5,7 +5,7 @@ use expr::program::Fold;
 use super::{Bounds, Expr, SortKey, TableRef};
 use crate::codec::entry;
 
-/// Reads at least the rows that satisfy some conditions. A filter above it checks them exactly.
+/// Reads at least the rows that satisfy some conditions. A filter above it checks those that its bounds do not enforce.
 #[derive(Debug)]
 pub(crate) struct Scan {
     pub(crate) source: TableRef,
@@ -83,6 +83,16 @@ impl Scan {
     /// Returns the lists of bounds whose keys it reads.
     pub(crate) fn alternatives(&self) -> &[Vec<Bounds>] {
         if self.branches.is_empty() { std::slice::from_ref(&self.bounds) } else { &self.branches }
+    }
+
+    /// Whether its bounds read no other row.
+    pub(crate) fn is_constant(&self) -> bool {
+        self.bounds.iter().all(Bounds::is_constant)
+    }
+
+    /// Returns the bounds that hold even if the values of a subquery do not fit in memory.
+    pub(crate) fn bounds_before_subquery(&self) -> &[Bounds] {
+        &self.bounds[..self.bounds.iter().take_while(|it| !it.has_subquery()).count()]
     }
 
     /// Whether the bounds name one whole key.

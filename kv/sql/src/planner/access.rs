@@ -21,6 +21,9 @@ pub(super) use self::leap::Representatives;
 /// Maximum number of branches of an `OR` that get a scan each.
 const BRANCHES_MAX: usize = 64;
 
+/// Number of rows with which a row is compared in less time than a few lookups take.
+const COMPARED_ROWS_MAX: f64 = 200.0;
+
 /// The rows that a consumer would like to get.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Wanted<'a> {
@@ -149,32 +152,64 @@ pub(super) fn index_only(
     conditions: &[&Expr],
 ) -> Option<Vec<usize>> {
     let mut uses = scan.source.uses.as_deref().filter(|_| scan.index.is_some())?.to_vec();
-    let mut exact = Vec::new();
-    // A lookup may give way to a hash table, which needs all conditions.
-    if scan.bounds.iter().all(Bounds::is_constant) && scan.branches.is_empty() {
-        for at in scan.boundable_columns().take(scan.bounds.len()) {
-            let column = KeyColumn::new(environment, &scan.source, at);
-            for (position, it) in conditions.iter().enumerate().filter(|it| column.enforces(it.1)) {
-                uses[at] = uses[at].saturating_sub(it.slots().len());
-                exact.push(position);
-            }
-        }
+    let (exact, columns): (Vec<usize>, Vec<usize>) = enforced(environment, scan, conditions);
+    for (position, at) in exact.iter().zip(columns) {
+        uses[at] = uses[at].saturating_sub(conditions[*position].slots().len());
     }
     scan.covers(|at| uses[at] > 0).then_some(exact)
 }
 
-/// Returns a scan for each branch of an `OR` among the conditions, if those together are better than `single`.
+/// Returns the positions of the conditions that need no filter above a scan.
+pub(super) fn unfiltered(
+    environment: &Environment<'_>,
+    scan: &Scan,
+    conditions: &[&Expr],
+) -> Vec<usize> {
+    match scan.index {
+        Some(_) => index_only(environment, scan, conditions).unwrap_or_default(),
+        None if scan.source.uses.is_none() || scan.source.is_locking => Vec::new(),
+        None => enforced(environment, scan, conditions).0,
+    }
+}
+
+/// Returns the positions of the conditions that the bounds of a scan enforce exactly, and those of their columns.
+fn enforced(
+    environment: &Environment<'_>,
+    scan: &Scan,
+    conditions: &[&Expr],
+) -> (Vec<usize>, Vec<usize>) {
+    let mut exact = (Vec::new(), Vec::new());
+    // A lookup may give way to a hash table, which needs all conditions.
+    if scan.is_constant() && scan.branches.is_empty() {
+        for at in scan.boundable_columns().take(scan.bounds_before_subquery().len()) {
+            let column = KeyColumn::new(environment, &scan.source, at);
+            let own = conditions.iter().enumerate().filter(|it| column.enforces(it.1));
+            exact.extend(own.map(|(position, _)| (position, at)));
+        }
+    }
+    exact
+}
+
+/// Returns a scan for each branch of an `OR` among the conditions, if those together are better than `single`. They may be
+/// lookups, unless the table `has_hash_key` by which it is joined in linear time anyway.
 pub(super) fn merged(
     environment: &Environment<'_>,
     single: &Scan,
     conditions: &[&Expr],
+    has_hash_key: bool,
 ) -> Option<Vec<Scan>> {
     let source = &single.source;
+    let is_small = |it: Estimator<'_>| it.rows() <= COMPARED_ROWS_MAX;
+    let is_correlated = |it: &&Expr| {
+        matches!(it, Expr::Or(_)) && it.slots().iter().any(|it| !source.columns().contains(it))
+    };
+    let looks_up = !has_hash_key
+        && conditions.iter().any(is_correlated)
+        && !Estimator::of(environment, source).is_some_and(is_small);
     let of_branches = |condition: &&Expr| {
         let Expr::Or(branches) = condition else { return None };
         let scan = |branch| Some(choose(environment, source, &[branch], Wanted::default()).0);
-        let is_narrow =
-            |scan: &Scan| !scan.bounds.is_empty() && scan.bounds.iter().all(Bounds::is_constant);
+        let is_narrow = |scan: &Scan| !scan.bounds.is_empty() && (scan.is_constant() || looks_up);
         let scans = branches.iter().map(|it| scan(it).filter(is_narrow));
         (branches.len() <= BRANCHES_MAX).then(|| scans.collect::<Option<Vec<Scan>>>())?
     };

@@ -6,7 +6,7 @@
 use super::Environment;
 use super::access::{self, Wanted};
 use super::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
-use crate::plan::{Bounds, Estimate, Expr, TableRef};
+use crate::plan::{Estimate, Expr, Scan, TableRef};
 use crate::syntax::ast::Comparison;
 
 /// A set of relations of a join, by their positions.
@@ -183,7 +183,13 @@ impl Prefix {
                 let (scan, _) = access::choose(environment, table, &all, Wanted::default());
                 let is_index_only = access::index_only(environment, &scan, &all).is_some();
                 let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
-                let cost = match scan.bounds.iter().all(Bounds::is_constant) {
+                let merged = access::merged(environment, &scan, &all, has_key);
+                let cost = match scan.is_constant() {
+                    _ if let Some(scans) =
+                        merged.filter(|it| !it.iter().all(Scan::is_constant)) =>
+                    {
+                        scans.iter().map(|it| estimator.cost_of_lookups(it, false, self.rows)).sum()
+                    }
                     true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
                     // The executor changes to a hash table once the lookups have cost as much.
                     false if has_key => {

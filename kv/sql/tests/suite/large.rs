@@ -120,6 +120,54 @@ fn a_time_limit_stops_work_that_produces_no_rows() {
 }
 
 #[test]
+fn a_hint_sets_the_time_limit_of_its_query() {
+    let (_, [_, mut session]) = sessions();
+    let long = "COUNT(*) FROM t a, t b, t c WHERE c.id < 10";
+    for query in [
+        format!("SELECT /*+ MAX_EXECUTION_TIME(5) */ {long}"),
+        format!("select /* a */ /*+ NO_ICP(t) max_execution_time ( 5 ) */ {long}"),
+        format!("WITH w AS (SELECT 1) SELECT /*+ MAX_EXECUTION_TIME(5) */ {long}"),
+    ] {
+        assert_eq!(execute(&mut session, &query).unwrap_err().kind, Kind::Timeout, "{query}");
+    }
+    assert_eq!(run(&mut session, "SELECT /* MAX_EXECUTION_TIME(1) */ SLEEP(0.02)"), "0");
+    execute(&mut session, "SET max_execution_time = 1").unwrap();
+    assert_eq!(run(&mut session, "SELECT /*+ MAX_EXECUTION_TIME(99999) */ SLEEP(0.02)"), "0");
+}
+
+#[test]
+fn a_moving_frame_has_the_results_of_its_rows() {
+    let (_, [_, mut session]) = sessions();
+    execute(&mut session, "DELETE FROM t WHERE id > 60; UPDATE t SET k = NULL WHERE id % 7 < 3")
+        .unwrap();
+    let functions =
+        ["SUM(d)", "AVG(k)", "COUNT(k)", "MIN(LEFT(s, 1))", "MAX(k)", "BIT_XOR(k)", "STD(k)"];
+    for (frame, low, high) in [
+        ("ROWS BETWEEN 3 PRECEDING AND 1 FOLLOWING", -3, 1),
+        ("ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING", 0, 99),
+        ("ROWS BETWEEN 2 FOLLOWING AND 3 FOLLOWING", 2, 3),
+        ("RANGE BETWEEN 9 PRECEDING AND 5 PRECEDING", -9, -5),
+    ] {
+        for function in functions {
+            let moving = format!("SELECT {function} OVER (ORDER BY id {frame}) FROM t");
+            let plain = format!(
+                "SELECT (SELECT {function} FROM t WHERE id - o.id BETWEEN {low} AND {high}) FROM t o"
+            );
+            assert_eq!(run(&mut session, &moving), run(&mut session, &plain), "{moving}");
+        }
+    }
+}
+
+/// Summing each frame anew would not end in the time that a test has.
+#[test]
+fn a_frame_with_a_moving_start_takes_each_row_a_few_times() {
+    let (_, [_, mut session]) = sessions();
+    let query = "SELECT MAX(s) FROM (SELECT SUM(a.id) OVER (ROWS BETWEEN CURRENT ROW AND UNBOUNDED FOLLOWING) s \
+                 FROM t a, n b, n c) d";
+    assert_eq!(run(&mut session, query), "49950000");
+}
+
+#[test]
 fn a_statement_that_fails_among_many_locks_leaves_its_transaction_usable() {
     let (stores, [mut session, _]) = sessions();
     for offset in [1000, 2000, 3000, 4000] {

@@ -141,6 +141,31 @@ fn random_statements_have_the_same_results_with_and_without_keys() {
     }
 }
 
+/// No filter repeats what the bounds of a primary key enforce.
+#[test]
+fn conditions_on_a_primary_key_of_any_type_select_the_same_rows() {
+    let (mut session, rng) = (Stores::new(50).connect(), &mut StdRng::seed_from_u64(1));
+    execute(&mut session, &format!("CREATE TABLE plain ({DEFINITION})")).unwrap();
+    for id in 0..20 {
+        let cells = COLUMNS.map(|it| pick(rng, &[it.1])).join(", ");
+        execute(&mut session, &format!("INSERT INTO plain VALUES ({id}, {cells})")).unwrap();
+    }
+    let definition = DEFINITION.replace("TEXT", "VARCHAR(9)").replace("BLOB", "VARBINARY(9)");
+    for (name, ..) in COLUMNS {
+        let script = format!(
+            "CREATE TABLE {name} ({definition}, PRIMARY KEY ({name}, id)); INSERT INTO {name} SELECT * FROM plain"
+        );
+        execute(&mut session, &script).unwrap();
+        let conditions = std::iter::repeat_with(|| condition(rng, 0));
+        for filter in conditions.filter(|it| it.contains(&format!("x.{name}"))).take(30) {
+            let [plain, keyed] = ["plain", name].map(|table| {
+                run(&mut session, &format!("SELECT id FROM {table} x WHERE {filter} ORDER BY id"))
+            });
+            assert_eq!(plain, keyed, "{filter}");
+        }
+    }
+}
+
 #[test]
 fn statements_read_with_few_requests() {
     let reads = Arc::new(AtomicUsize::new(0));
@@ -248,6 +273,44 @@ fn statistics_are_gathered_and_renewed_without_a_request() {
     other.refresh_statistics().unwrap();
     assert_eq!(first_scan(&mut session, query), "Full scan of orders");
     assert!(stores.take_scanned() < 10, "another server reads the statistics, not the table");
+}
+
+#[test]
+fn a_value_that_the_sample_lacks_is_found_by_its_index() {
+    let (_, mut session) = shop(&Stores::new(1000));
+    let script = "UPDATE orders SET state = IF(id % 2, 'done', 'lost'); ANALYZE TABLE orders";
+    execute(&mut session, script).unwrap();
+    let mut scan =
+        |it| first_scan(&mut session, &format!("SELECT * FROM orders WHERE state = {it}"));
+    assert_eq!(scan("'open'"), "Range scan of orders by state");
+    assert_eq!(scan("'done'"), "Full scan of orders");
+}
+
+#[test]
+fn an_index_on_a_new_column_is_used_at_once_and_then_analyzed() {
+    let (server, mut session) = shop(&Stores::new(1000));
+    let script =
+        "ANALYZE TABLE orders; ALTER TABLE orders ADD token INT DEFAULT 0, ADD KEY (token)";
+    execute(&mut session, script).unwrap();
+    let mut scan =
+        |it| first_scan(&mut session, &format!("SELECT * FROM orders WHERE token = {it}"));
+    assert_eq!([5, 0].map(&mut scan), ["Range scan of orders by token"; 2]);
+    server.refresh_statistics().unwrap();
+    assert_eq!([5, 0].map(&mut scan), ["Range scan of orders by token", "Full scan of orders"]);
+}
+
+/// A server forgets at a restart how many rows it has written.
+#[test]
+fn a_server_renews_the_statistics_of_a_small_table_once() {
+    let stores = Stores::new(1000);
+    let (_, mut session) = shop(&stores);
+    let script = "CREATE TABLE t LIKE orders; ANALYZE TABLE t; INSERT INTO t SELECT * FROM orders";
+    execute(&mut session, script).unwrap();
+    let restarted = stores.server(Options::default(), |_| true);
+    let (mut session, query) = (connect(&restarted), "SELECT * FROM t WHERE customer = 7");
+    first_scan(&mut session, query);
+    restarted.refresh_statistics().unwrap();
+    assert_eq!(first_scan(&mut session, query), "Range scan of t by customer");
 }
 
 #[test]

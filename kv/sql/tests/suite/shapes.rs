@@ -33,11 +33,12 @@ impl Shop {
         let script = format!(
             "CREATE TABLE users (id INT PRIMARY KEY, name VARCHAR(9), org INT); \
              CREATE TABLE orders (id INT PRIMARY KEY, user INT, status VARCHAR(9), total INT, KEY (user), KEY (status)); \
-             INSERT INTO users VALUES {}; INSERT INTO orders VALUES {}; ANALYZE TABLE users, orders",
+             INSERT INTO users VALUES {}; INSERT INTO orders VALUES {}",
             users.join(","),
             orders.join(",")
         );
-        execute(&mut session, &script).unwrap();
+        execute(&mut stores.connect(), &script).unwrap();
+        execute(&mut session, "ANALYZE TABLE users, orders").unwrap();
         Shop { session, stores, reads }
     }
 
@@ -77,6 +78,24 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         2,
     ),
     ("SELECT COUNT(*) FROM users u JOIN orders ON user = u.id WHERE org = 3", "300", 3, 400),
+    (
+        "SELECT COUNT(*) FROM users u LEFT JOIN orders o ON user = u.id OR o.id = u.id WHERE org = 3",
+        "400",
+        8,
+        400,
+    ),
+    (
+        "SELECT COUNT(*) FROM orders o JOIN users u ON user = u.id OR o.id = u.id WHERE u.id < 3",
+        "8",
+        4,
+        8,
+    ),
+    (
+        "SELECT id FROM users u WHERE id < 3 AND EXISTS (SELECT 1 FROM orders o WHERE user = -u.id OR o.id = u.id - 1)",
+        "2",
+        4,
+        2,
+    ),
     ("SELECT SUM(total) FROM orders WHERE user IN (3, 30, 300, 900)", "15687", 2, 12),
     ("SELECT COUNT(*), MAX(id) FROM orders WHERE status = 'NEW'", "150 | 3000", 1, 150),
     ("SELECT COUNT(*) FROM orders WHERE status = 'new'", "150", 1, 1),
@@ -167,6 +186,42 @@ fn everyday_queries_read_little_in_few_requests() {
 }
 
 #[test]
+fn a_join_that_matches_nulls_has_a_hash_key() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "UPDATE users SET name = NULL WHERE id < 4").unwrap();
+    let query = "SELECT COUNT(*) FROM users a JOIN users b ON a.name <=> b.name";
+    assert_eq!(shop.measure(query).0, "1006");
+    let plan = run(&mut shop.session, &format!("EXPLAIN {query}"));
+    assert!(plan.contains("Hash table"), "{plan}");
+}
+
+#[test]
+fn a_subquery_that_does_not_fit_the_memory_is_looked_up() {
+    let mut shop = Shop::new(Options { query_bytes_max: 300_000, ..Options::default() });
+    execute(&mut shop.session, "UPDATE orders SET user = NULL WHERE id IN (1, 2999)").unwrap();
+    for (query, expected) in [
+        (
+            "SELECT COUNT(*) FROM orders WHERE id IN (SELECT id FROM orders WHERE total > 100)",
+            "2900",
+        ),
+        ("SELECT COUNT(*) FROM orders WHERE id IN (SELECT id FROM orders WHERE id > 1500)", "1500"),
+        (
+            "SELECT COUNT(*) FROM orders WHERE user NOT IN (SELECT id FROM orders WHERE total > 2)",
+            "5",
+        ),
+        ("SELECT COUNT(*) FROM orders WHERE id IN (SELECT id FROM orders) AND id > 2990", "10"),
+        (
+            "DELETE FROM orders WHERE id NOT IN (SELECT id FROM orders WHERE total > 7)",
+            "7 affected",
+        ),
+    ] {
+        let (result, reads, _) = shop.measure(query);
+        assert_eq!(result, expected, "{query}");
+        assert!(reads < 200, "{reads} reads: {query}");
+    }
+}
+
+#[test]
 fn rows_that_are_read_ahead_and_not_needed_leave_no_trace() {
     let mut shop = Shop::new(Options::default());
     // The first rows of `u` find no order, so that a batch goes beyond the limit.
@@ -201,6 +256,11 @@ fn query(rng: &mut StdRng) -> String {
     let (exact, value) = (pick(rng, &[&["i", "u", "t", "id"]]), pick(rng, &[stored, others]));
     let (symbol, limit) = (pick(rng, &[&["=", "=", "<", ">="]]), rng.random_range(1..9));
     let on = format!("y.{name} = x.{}", pick(rng, &[&[name, name, other]]));
+    let on = match rng.random_range(0..6) {
+        0 => format!("({on} OR y.{exact} = x.{exact})"),
+        1 => format!("({}) @", on.replace('=', "<=>")),
+        _ => on,
+    };
     match rng.random_range(0..17) {
         0 => format!("SELECT id, {exact} FROM $ x WHERE {name} {symbol} {value} ORDER BY id"),
         1 => format!("SELECT {exact} FROM $ x ORDER BY {exact} {direction} LIMIT {limit}, 40"),

@@ -40,6 +40,7 @@ fn ids_and_ranks_are_unsigned() {
         execute(&mut session, "CREATE TABLE t (id INT PRIMARY KEY)").unwrap();
         let mut explain =
             |id| run(&mut session, &format!("EXPLAIN SELECT * FROM t WHERE id = {id}"));
-        assert_eq!(explain("LAST_INSERT_ID()").lines().last(), explain("0").lines().last());
+        let keys = |plan: String| plan.lines().last().map(|it| it.trim().to_owned());
+        assert_eq!(keys(explain("LAST_INSERT_ID()")), keys(explain("0")));
     });
 }

@@ -3,7 +3,7 @@
 
 use super::{Join, Relation, Unplanned};
 use crate::datum::Type;
-use crate::plan::{Bounds, Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
+use crate::plan::{Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
 use crate::planner::Environment;
 use crate::planner::access::{self, Wanted, is_given};
 use crate::planner::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
@@ -56,8 +56,14 @@ impl Conditions {
             let numbers = sides().filter(|sides| sides.iter().all(|it| it.ty().is_number()));
             keys = numbers.map(|sides| sides.map(|it| it.clone().cast(&Type::Double))).collect();
         }
+        let matches_nulls = keys.is_empty();
+        if matches_nulls {
+            let sides = self.all.iter().filter_map(|it| null_safe_sides_of(it, &self.own));
+            keys = sides.filter(|it| have_same_keys(*it)).map(|it| it.map(Expr::clone)).collect();
+        }
         let (build, probe) = keys.into_iter().map(<(Expr, Expr)>::from).unzip();
-        Hash { build, probe, kept: self.own.clone(), outer: Vec::new(), lookup: None, rows: 0 }
+        let kept = self.own.clone();
+        Hash { build, probe, matches_nulls, kept, outer: Vec::new(), lookup: None, rows: 0 }
     }
 
     /// Takes those that can be checked before the rows enter a hash table.
@@ -142,11 +148,15 @@ fn table(
     let is_unlimited = is_repeated && wanted.order.is_empty();
     let asked = if is_unlimited { Wanted::default() } else { wanted };
     let (mut scan, mut is_ordered) = access::choose(environment, source, &usable, asked);
-    let input = if let Some(scans) = access::merged(environment, &scan, &usable) {
+    let has_hash_key = is_repeated && !conditions.hash().build.is_empty();
+    let input = if let Some(scans) = access::merged(environment, &scan, &usable, has_hash_key) {
+        if !scans.iter().all(Scan::is_constant) {
+            return (Plan::Merge(scans).filter(conditions.all), false);
+        }
         is_ordered = false;
         Plan::Merge(scans)
-    } else if scan.bounds.iter().all(Bounds::is_constant) {
-        let exact = access::index_only(environment, &scan, &usable).unwrap_or_default();
+    } else if scan.is_constant() {
+        let exact = access::unfiltered(environment, &scan, &usable);
         let numbered = conditions.all.into_iter().enumerate();
         conditions.all = numbered.filter(|it| !exact.contains(&it.0)).map(|it| it.1).collect();
         Plan::Scan(scan)
@@ -214,13 +224,22 @@ fn cannot_fail(condition: &Expr) -> bool {
 /// Splits an equality into a side that reads only `own` slots, and a side that reads only others.
 fn sides_of<'e>(condition: &'e Expr, own: &[Slot]) -> Option<[&'e Expr; 2]> {
     let Expr::Compare(Comparison::Eq, pair) = condition else { return None };
+    own_first(pair, own)
+}
+
+/// The same for `<=>`.
+fn null_safe_sides_of<'e>(condition: &'e Expr, own: &[Slot]) -> Option<[&'e Expr; 2]> {
+    let Expr::Call(function, operands, _) = condition else { return None };
+    own_first(operands[..].try_into().ok().filter(|_| function.name() == "<=>")?, own)
+}
+
+fn own_first<'e>([a, b]: &'e [Expr; 2], own: &[Slot]) -> Option<[&'e Expr; 2]> {
     let reads = |expr: &Expr, is_own: bool| {
         let slots = expr.slots();
         !slots.is_empty() && slots.iter().all(|it| own.contains(it) == is_own)
     };
-    let [a, b] = &**pair;
     let sides = [[a, b], [b, a]].into_iter().find(|it| reads(it[0], true) && reads(it[1], false));
-    sides.filter(|_| !condition.is_volatile())
+    sides.filter(|_| !a.is_volatile() && !b.is_volatile())
 }
 
 /// Whether two operands are equal exactly if their keys are.
