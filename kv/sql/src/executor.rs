@@ -42,7 +42,7 @@ use crate::datum::{Value, Zone};
 use crate::error::{Error, Result, error};
 use crate::function::aggregate::Partial;
 use crate::mode::SqlMode;
-use crate::plan::{Expr, Plan, Scan, Slot, SortKey};
+use crate::plan::{Expr, Plan, Scan, Slot, SortKey, lookups_in};
 use crate::store::{Interrupt, NamedLocks, Store, Txn};
 pub(crate) use foreign_keys::{is_new_reference, orphan, parent_key};
 use memory::Reservation;
@@ -90,6 +90,7 @@ pub(crate) struct Executor<'a> {
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
     tables: HashMap<*const Plan, Rc<hash::HashTable>>,
+    results: subquery::Results,
     /// The plans of subqueries that have run out of memory, each with whether it has rows, once that is known.
     too_large: HashMap<*const Plan, Option<bool>>,
     /// The cost of the index lookups of each hash operator and subquery that has no table yet.
@@ -141,6 +142,7 @@ impl<'a> Executor<'a> {
             profile: None,
             memory: Reservation::new(resources.memory_max),
             tables: HashMap::new(),
+            results: subquery::Results::default(),
             too_large: HashMap::new(),
             lookups: HashMap::new(),
             ahead: HashMap::new(),
@@ -202,6 +204,17 @@ impl<'a> Executor<'a> {
         mut visit: impl FnMut(&mut Self) -> Result<()>,
     ) -> Result<()> {
         self.run(plan, &mut |executor| visit(executor).map(|()| true)).map(drop)
+    }
+
+    /// The same for a visitor that evaluates some expressions, whose lookups are fetched for many rows at once.
+    fn for_each_evaluating<'e>(
+        &mut self,
+        plan: &Plan,
+        exprs: impl IntoIterator<Item = &'e Expr>,
+        mut visit: impl FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        let visit = &mut |executor: &mut Self| visit(executor).map(|()| true);
+        self.run_ahead(plan, &[], &lookups_in(exprs), visit).map(drop)
     }
 
     /// Calls `produce` for each element until it returns false, and returns whether it never did.

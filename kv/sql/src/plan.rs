@@ -9,6 +9,7 @@ mod expr;
 mod lookups;
 mod pushed;
 mod scan;
+pub(crate) mod search;
 mod usage;
 mod write;
 
@@ -214,7 +215,10 @@ impl Plan {
     }
 
     pub(crate) fn filter(self, conditions: Vec<Expr>) -> Plan {
-        if conditions.is_empty() { self } else { self.then(Operator::Filter(conditions)) }
+        match conditions.is_empty() {
+            true => self,
+            false => self.then(Operator::Filter(search::filter(conditions))),
+        }
     }
 }
 

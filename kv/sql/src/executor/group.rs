@@ -37,7 +37,8 @@ impl<'a> Executor<'a> {
         let (mut groups, mut memory) = (BTreeMap::<Vec<u8>, Group>::new(), self.memory.sibling());
         let (mut later, mut is_full) = (self.sorter(None), false);
         let states = || calls.iter().map(|_| State::default()).collect::<Vec<_>>();
-        self.for_each(input, |executor| {
+        let evaluated = keys.iter().chain(calls.iter().flat_map(|it| &it.arguments));
+        self.for_each_evaluating(input, evaluated, |executor| {
             let partials = executor.partials.take();
             let key = key::transient(&executor.eval_all(keys)?);
             if let Some((_, states)) = groups.get_mut(&key) {

@@ -93,13 +93,16 @@ impl<'a> Executor<'a> {
         })
     }
 
-    /// Runs the lookup of a hash operator. That of a derived table may read far more rows than it produces.
+    /// Runs the lookup of a hash operator. It may read far more rows than the join keeps.
     fn look_up(&mut self, input: &Plan, lookup: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
-        if let Plan::Scan(_) = lookup {
-            return self.run(lookup, consume);
-        }
+        let request_rows = match lookup {
+            Plan::Scan(scan) if self.has_fetched(scan) => return self.run(lookup, consume),
+            // Its request is counted already.
+            Plan::Scan(_) => 0,
+            _ => ROWS_PER_LOOKUP,
+        };
         let requests = |it: &Self| it.txn.as_ref().map_or(0, |it| it.requests as usize);
-        let work = |it: &Self| it.scanned + ROWS_PER_LOOKUP * requests(it);
+        let work = |it: &Self| it.scanned + request_rows * requests(it);
         let before = work(self);
         let wants_more = self.run(lookup, consume)?;
         self.lookups.entry(input).or_default().now += work(self) - before;

@@ -26,7 +26,7 @@ impl<'a> Executor<'a> {
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
         let mut sorter = self.sorter(limit);
-        self.for_each(input, |executor| {
+        self.for_each_evaluating(input, keys.iter().map(|it| &it.expr), |executor| {
             let key = executor.sort_key(keys)?;
             if sorter.wants(&key) { sorter.add(key, executor.save(kept)) } else { Ok(()) }
         })?;

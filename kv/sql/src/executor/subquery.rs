@@ -1,5 +1,6 @@
 //! The values of subqueries.
 
+use std::collections::HashMap;
 use std::ptr;
 use std::rc::Rc;
 
@@ -7,9 +8,20 @@ use expr::connect;
 
 use super::Executor;
 use super::hash::{HashTable, hash_key};
+use super::memory::Reservation;
 use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail};
 use crate::plan::{Expr, Plan, Subquery, Test, slots_of};
+
+/// The results of correlated subqueries take this part of a statement's memory.
+const RESULTS_SHARE: usize = 32;
+
+/// The values of correlated subqueries, by their address and the exact values of their outer slots.
+#[derive(Default)]
+pub(super) struct Results {
+    values: HashMap<(*const Subquery, Vec<u8>), Value>,
+    memory: Option<Reservation>,
+}
 
 impl Executor<'_> {
     /// Returns the values of a subquery in the column at a position, which is compared with a key of a type.
@@ -19,21 +31,24 @@ impl Executor<'_> {
         at: usize,
         ty: &Type,
     ) -> Result<Vec<Value>> {
-        let table = self.rows_of(subquery, ty.has_keys_of(&subquery.query.fields[at].ty))?;
+        let fields = &subquery.query.fields;
+        let is_keyed = ty.has_keys_of(&fields[at].ty);
+        let table =
+            self.rows_of(subquery, &Vec::from_iter((0..fields.len()).filter(|_| is_keyed)))?;
         Ok(table.all().map(|row| row[at].clone()).collect())
     }
 
-    /// Returns the rows of a subquery, under their values if it `is_keyed`.
+    /// Returns the rows of a subquery, under their values in the `keyed` columns.
     fn rows_of(
         &mut self,
         Subquery { query, test, outer, is_volatile, .. }: &Subquery,
-        is_keyed: bool,
+        keyed: &[usize],
     ) -> Result<Rc<HashTable>> {
         if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
             return Ok(table);
         }
         let keys: Vec<Expr> =
-            query.fields.iter().filter(|_| is_keyed).cloned().map(Expr::Field).collect();
+            keyed.iter().map(|at| Expr::Field(query.fields[*at].clone())).collect();
         let limit = match test {
             Test::Exists => 1,
             Test::Scalar => 2,
@@ -47,7 +62,28 @@ impl Executor<'_> {
     }
 
     /// Returns the value of a subquery, whose rows may be compared with `row`.
-    pub(super) fn test(
+    pub(super) fn test(&mut self, subquery: &Subquery, row: &[Expr]) -> Result<Value> {
+        if subquery.outer.is_empty() || subquery.is_volatile || !row.is_empty() {
+            return self.compute(subquery, row);
+        }
+        let outer = rmp_serde::to_vec(&self.save(&subquery.outer)).expect("memory takes all bytes");
+        let key = (ptr::from_ref(subquery), outer);
+        if let Some(value) = self.results.values.get(&key) {
+            return Ok(value.clone());
+        }
+        let value = self.compute(subquery, row)?;
+        let memory = self.results.memory.get_or_insert_with(|| self.memory.sibling());
+        if memory.add(key.1.len() + value.memory_bytes()).is_err()
+            || memory.is_beyond(RESULTS_SHARE)
+        {
+            self.results = Results::default();
+        } else {
+            self.results.values.insert(key, value.clone());
+        }
+        Ok(value)
+    }
+
+    fn compute(
         &mut self,
         subquery @ Subquery { query, test, .. }: &Subquery,
         row: &[Expr],
@@ -55,8 +91,8 @@ impl Executor<'_> {
         if let Some(value) = self.test_by_probes(subquery, row)? {
             return Ok(value);
         }
-        let is_keyed = subquery.is_keyed(row);
-        let table = match self.rows_of(subquery, is_keyed) {
+        let keyed = subquery.keyed_columns(row);
+        let table = match self.rows_of(subquery, &keyed) {
             Err(error) if error.kind == Kind::OutOfMemory => {
                 return self.test_by_probes(subquery, row)?.ok_or(error);
             }
@@ -82,9 +118,9 @@ impl Executor<'_> {
         };
         // With one column, all rows that involve a null have the same result.
         let nulls = if row.len() == 1 { 1 } else { usize::MAX };
-        match hash_key(&row) {
-            None if row.len() == 1 => connect(all.take(1).map(holds), true),
-            key @ Some(_) if is_keyed => {
+        match hash_key(&Vec::from_iter(keyed.iter().map(|at| row[*at].clone()))) {
+            _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
+            key @ Some(_) if !keyed.is_empty() => {
                 let rows = table.get(key).iter().chain(table.get(None).iter().take(nulls));
                 connect(rows.map(holds), true)
             }
@@ -113,10 +149,10 @@ impl Executor<'_> {
         if !is_too_large && self.count_lookup(plan) > probes.count_max {
             return Ok(None);
         }
-        if self.rows_of(&probes.equal, false)?.len > 0 {
+        if self.rows_of(&probes.equal, &[])?.len > 0 {
             return Ok(Some(true.into()));
         }
-        let nulls = probes.null.as_ref().map(|it| self.rows_of(it, false)).transpose()?;
+        let nulls = probes.null.as_ref().map(|it| self.rows_of(it, &[])).transpose()?;
         Ok(Some(nulls.is_none_or(|it| it.len == 0).then_some(false).into()))
     }
 

@@ -92,10 +92,15 @@ impl Subquery {
         }
     }
 
-    /// Whether its rows are found by a hash of the row with which they are compared.
+    /// Whether its rows are found by a hash of the whole row with which they are compared.
     pub(crate) fn is_keyed(&self, row: &[Expr]) -> bool {
-        self.test == Test::Any(Comparison::Eq)
-            && row.iter().zip(&self.query.fields).all(|(a, b)| a.ty().has_keys_of(&b.ty))
+        self.test == Test::Any(Comparison::Eq) && self.keyed_columns(row).len() == row.len()
+    }
+
+    /// Returns the positions in such a row that can be part of a hash.
+    pub(crate) fn keyed_columns(&self, row: &[Expr]) -> Vec<usize> {
+        let is_keyed = |at: &usize| row[*at].ty().has_keys_of(&self.query.fields[*at].ty);
+        (0..row.len()).filter(|_| self.test == Test::Any(Comparison::Eq)).filter(is_keyed).collect()
     }
 }
 

@@ -11,7 +11,7 @@ use super::{Planner, folding};
 use crate::datum::{Charset, Collation, Context, Type, Value};
 use crate::error::{Result, bail};
 use crate::function::arithmetic;
-use crate::plan::Expr;
+use crate::plan::{Expr, search};
 use crate::syntax::ast::{self, Arithmetic, Comparison, Strength};
 use crate::syntax::old_collation;
 
@@ -102,7 +102,9 @@ impl Planner<'_> {
             }
             ast::Expr::Row(_) => Err(operand_columns(1)),
             ast::Expr::And(parts) => self.conditions(parts).map(Expr::And),
-            ast::Expr::Or(parts) => self.conditions(parts).map(Expr::Or),
+            ast::Expr::Or(parts) => {
+                self.branches(parts.len(), |it| it.conditions(parts)).map(Expr::Or)
+            }
             ast::Expr::Compare(comparison, pair) => self.comparison(*comparison, pair.each_ref()),
             ast::Expr::Arithmetic(operator, sources) => self.arithmetic(*operator, sources),
             ast::Expr::Between(parts) => self.between(parts),
@@ -111,7 +113,7 @@ impl Planner<'_> {
             }
             ast::Expr::In(operand, list) => self.membership(operand, list),
             ast::Expr::Case { operand, branches, otherwise } => {
-                self.case(operand.as_deref(), branches, otherwise)
+                self.branches(branches.len(), |it| it.case(operand.as_deref(), branches, otherwise))
             }
             ast::Expr::Cast(operand, ty) => self.cast(operand, ty),
             ast::Expr::Call(not)
@@ -274,6 +276,6 @@ impl Planner<'_> {
             parts = map_results(parts, as_text);
         }
         let (ty, _) = collation::derived(ty.without_words(), &parts, false)?;
-        Ok(Expr::Case(parts, ty))
+        Ok(search::case(parts, ty))
     }
 }

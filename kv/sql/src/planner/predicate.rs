@@ -8,7 +8,7 @@ use super::scope::Clause;
 use super::{Planner, collation, folding};
 use crate::datum::{Context, Type, Value};
 use crate::error::{Error, Result};
-use crate::plan::Expr;
+use crate::plan::{Expr, search};
 use crate::syntax::ast::{self, Comparison};
 
 /// Maximum number of columns of rows that are compared by order.
@@ -173,6 +173,7 @@ impl Planner<'_> {
                 None => others.push(test),
             }
         }
+        let mut others = with_searched_numbers(others);
         if values.is_empty() {
             return Ok(Expr::Or(others));
         }
@@ -181,9 +182,32 @@ impl Planner<'_> {
         if others.is_empty() {
             return Ok(search);
         }
-        others.insert(position, search);
+        others.insert(position.min(others.len()), search);
         Ok(Expr::Or(others))
     }
+}
+
+/// Replaces many tests of one operand against constant numbers of other types by a search.
+fn with_searched_numbers(mut tests: Vec<Expr>) -> Vec<Expr> {
+    // A double is compared as a double with any number, and exact numbers with each other exactly.
+    let number = |test: &Expr| {
+        let Expr::Compare(Comparison::Eq, pair) = test else { return None };
+        let (ty, value) = (pair[0].ty(), pair[1].as_constant().filter(|it| it.is_number())?);
+        match (ty.widened(), value) {
+            (Type::Double, _) => Some((ty, Value::Double(value.to_double()))),
+            (_, Value::Double(_)) => None,
+            _ => ty.is_number().then(|| (ty, value.clone())),
+        }
+    };
+    let first = tests.iter().enumerate().find_map(|(at, it)| Some((at, number(it)?.0)));
+    let Some((position, ty)) = first.filter(|_| tests.len() >= search::BRANCHES_MIN) else {
+        return tests;
+    };
+    let (operand, mut values) = (tests[position].children()[0].clone(), Vec::new());
+    tests.retain(|test| number(test).filter(|it| it.0 == ty).map(|it| values.push(it.1)).is_none());
+    values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
+    tests.insert(position, Expr::In(Box::new(operand), values.into()));
+    tests
 }
 
 fn columns(expr: &ast::Expr) -> &[ast::Expr] {

@@ -12,7 +12,7 @@ use client::Timestamp;
 
 use super::Planner;
 use crate::datum::{Charset, Type, Value};
-use crate::plan::Expr;
+use crate::plan::{Expr, search};
 use crate::syntax::ast;
 
 /// Maximum number of nodes that a statement copies or estimates again, and the number that a query itself counts as.
@@ -23,7 +23,7 @@ const QUERY_NODES: usize = 64;
 #[derive(Debug, Default)]
 pub(crate) struct Dependencies {
     /// Whether it keeps all parameters as constants.
-    keeps_constants: bool,
+    keeps_constants: Cell<bool>,
     /// Whether it has read the time, a variable or `information_schema`.
     is_transient: Cell<bool>,
     /// For each parameter, the number of constants with its value.
@@ -49,7 +49,7 @@ pub(crate) enum Guard {
 impl Dependencies {
     /// Without `is_reused`, parameters stay constants.
     pub(crate) fn new(is_reused: bool) -> Dependencies {
-        Dependencies { keeps_constants: !is_reused, ..Dependencies::default() }
+        Dependencies { keeps_constants: Cell::new(!is_reused), ..Dependencies::default() }
     }
 
     pub(crate) fn note_transient(&self) {
@@ -132,10 +132,19 @@ impl Planner<'_> {
             _ => Guard::Value(given.clone().with_collation(value.collation())).admits(value),
         };
         // The keys of `WITH ROLLUP` are recognized by their text, which must show the values.
-        if is_same && !self.has_rollup() && !environment.dependencies.keeps_constants {
+        if is_same && !self.has_rollup() && !environment.dependencies.keeps_constants.get() {
             environment.dependencies.constants.borrow_mut()[*at] -= 1;
             *planned = Expr::Parameter(*at, Type::of(value));
         }
+    }
+
+    /// Plans a number of branches. Among many, parameters stay constants, by which a [search tree](search) is sorted.
+    pub(super) fn branches<T>(&mut self, count: usize, plan: impl FnOnce(&mut Self) -> T) -> T {
+        let before = self.environment.dependencies.keeps_constants.get();
+        self.environment.dependencies.keeps_constants.set(before || count >= search::BRANCHES_MIN);
+        let planned = plan(self);
+        self.environment.dependencies.keeps_constants.set(before);
+        planned
     }
 
     pub(super) fn has_rollup(&self) -> bool {

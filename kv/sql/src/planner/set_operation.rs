@@ -26,7 +26,7 @@ impl Planner<'_> {
         &mut self,
         operator: SetOperator,
         is_all: bool,
-        sides: [Opaque; 2],
+        mut sides: [Opaque; 2],
     ) -> Result<Opaque> {
         let [(left, _), (right, _)] = &sides;
         same_width(left.len(), right.len())?;
@@ -38,7 +38,17 @@ impl Planner<'_> {
             };
             Ok(self.field(&a.name, derived(ty, &both, true)?))
         };
-        let fields: Vec<_> = left.iter().zip(right).map(column).collect::<Result<_>>()?;
+        let mut fields: Vec<_> = left.iter().zip(right).map(column).collect::<Result<_>>()?;
+        // Otherwise a row of a long chain would be copied, and looked up, at each further link.
+        let (own, left) = &mut sides[0];
+        let is_same =
+            |(a, b): (&Arc<Field>, &Arc<Field>)| (&a.ty, a.strength) == (&b.ty, b.strength);
+        if left.is_set_operation() && own.iter().zip(&fields).all(is_same) {
+            fields.clone_from(own);
+            if !is_all {
+                left.allow_repeats();
+            }
+        }
         Ok((fields.clone(), Box::new(SetOperation { operator, is_all, sides, fields })))
     }
 }
@@ -69,9 +79,20 @@ impl Unplanned for SetOperation {
         Some(Estimate { rows: left.rows + added, cost: left.cost + right.cost })
     }
 
+    fn allow_repeats(&mut self) {
+        self.is_all |= self.operator == SetOperator::Union;
+    }
+
+    fn is_set_operation(&self) -> bool {
+        true
+    }
+
     fn plan(self: Box<Self>, environment: &Environment<'_>) -> Plan {
         let SetOperation { operator, is_all, sides, fields } = *self;
-        let [left, right] = sides.map(|side| project(Query::of(side, environment), &fields));
+        let [left, right] = sides.map(|side| match Query::of(side, environment) {
+            query if slots_of(&query.fields) == slots_of(&fields) => query.plan,
+            query => project(query, &fields),
+        });
         let distinct = |plan: Plan| {
             if is_all {
                 plan

@@ -6,7 +6,7 @@
 use super::folding;
 use super::operand::call;
 use super::zone::stored_timestamp;
-use crate::plan::Expr;
+use crate::plan::{Expr, search};
 use crate::syntax::ast::Comparison;
 
 /// Returns conditions that the same rows satisfy. If a constant rejects all rows, they include `FALSE`.
@@ -29,7 +29,10 @@ fn simplified(condition: Expr, is_negated: bool) -> Expr {
     let is_flag = |it: &Expr| it.as_slot().is_some() && it.ty().is_integer();
     match condition {
         Expr::And(parts) => connected(parts, is_negated, is_negated),
-        Expr::Or(parts) => connected(parts, !is_negated, is_negated),
+        // No key could serve the negations of that many branches, and together they can be searched.
+        Expr::Or(parts) if !is_negated || parts.len() < search::BRANCHES_MIN => {
+            connected(parts, !is_negated, is_negated)
+        }
         Expr::Compare(comparison, pair) if is_negated => Expr::Compare(comparison.negated(), pair),
         Expr::Call(function, mut operand, _) if function.name() == "not" => {
             simplified(operand.remove(0), !is_negated)

@@ -13,6 +13,7 @@ mod foreign_keys;
 mod json_keys;
 mod large;
 mod limits;
+mod lists;
 mod load;
 mod named_locks;
 mod plan_cache;

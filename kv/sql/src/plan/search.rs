@@ -1,0 +1,166 @@
+//! Search trees for an `OR` or a `CASE` with many branches, each for one value of a column.
+//!
+//! ```text
+//!   a = 1 AND b = 7 OR ... OR a = 900 AND b = 2
+//!   a >= 1 AND a <= 450 AND (a = 1 AND b = 7 OR ...) OR a >= 451 AND a <= 900 AND (... OR a = 900 AND b = 2)
+//! ```
+//!
+//! The tree has the same value, null included, and consists of the nodes that every store can evaluate.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use super::{Expr, Slot};
+use crate::datum::{Type, Value};
+use crate::syntax::ast::Comparison;
+
+/// Number of branches from which a tree is built.
+pub(crate) const BRANCHES_MIN: usize = 32;
+
+/// Number of children of a node.
+const FAN_OUT: usize = 8;
+
+/// Branches with their values, in ascending order of those.
+type Sorted<T> = Vec<(Value, T)>;
+
+/// Returns the conditions of a filter with trees in place of long `OR`s.
+pub(super) fn filter(conditions: Vec<Expr>) -> Vec<Expr> {
+    let mut all = Vec::with_capacity(conditions.len());
+    for condition in conditions {
+        // A null is in no range and outside of none, so it would visit every branch.
+        if let Expr::Or(parts) = &condition
+            && let Some((column, values)) = best_column(parts)
+            && values.len() == parts.len()
+        {
+            all.push(compare(&column, Comparison::Ge, &values[0].0));
+        }
+        all.push(with_trees(condition));
+    }
+    all
+}
+
+fn with_trees(condition: Expr) -> Expr {
+    let each = |parts: Vec<Expr>| parts.into_iter().map(with_trees).collect();
+    match condition {
+        Expr::Or(parts) if let Some((column, values)) = best_column(&parts) => {
+            let mut parts: Vec<Option<Expr>> = parts.into_iter().map(Some).collect();
+            let sorted = values.into_iter().filter_map(|(it, at)| Some((it, parts[at].take()?)));
+            let mut tests = any_of(&column, sorted.collect());
+            tests.extend(parts.into_iter().flatten());
+            Expr::Or(tests)
+        }
+        Expr::Or(parts) => Expr::Or(each(parts)),
+        Expr::And(parts) => Expr::And(each(parts)),
+        Expr::Call(function, parts, ty) if function.name() == "not" => {
+            Expr::Call(function, each(parts), ty)
+        }
+        other => other,
+    }
+}
+
+fn any_of(column: &Expr, sorted: Sorted<Expr>) -> Vec<Expr> {
+    let node = |child: Sorted<Expr>| {
+        let low = compare(column, Comparison::Ge, &child[0].0);
+        let high = compare(column, Comparison::Le, &child[child.len() - 1].0);
+        Expr::And(vec![high, low, Expr::Or(any_of(column, child))])
+    };
+    match divided(sorted) {
+        Ok(children) => children.into_iter().map(node).collect(),
+        Err(leaf) => leaf.into_iter().map(|(_, test)| test).collect(),
+    }
+}
+
+/// Returns the `CASE` of some conditions and results in turn, and a last result.
+pub(crate) fn case(mut parts: Vec<Expr>, ty: Type) -> Expr {
+    let conditions = || parts.as_chunks::<2>().0.iter().map(|[condition, _]| condition);
+    let best = best_column(conditions()).filter(|it| it.1.len() == conditions().len());
+    let Some((column, values)) = best else { return Expr::Case(parts, ty) };
+    let otherwise = parts.pop().expect("it has a last result");
+    let branches = parts.as_chunks::<2>().0;
+    let sorted = values.into_iter().map(|(value, at)| (value, branches[at].clone()));
+    first_of(&column, sorted.collect(), &otherwise, &ty)
+}
+
+fn first_of(column: &Expr, sorted: Sorted<[Expr; 2]>, otherwise: &Expr, ty: &Type) -> Expr {
+    let node = |child: Sorted<[Expr; 2]>| {
+        let high = compare(column, Comparison::Le, &child[child.len() - 1].0);
+        [high, first_of(column, child, otherwise, ty)]
+    };
+    let branches: Vec<[Expr; 2]> = match divided(sorted) {
+        Ok(children) => children.into_iter().map(node).collect(),
+        Err(leaf) => leaf.into_iter().map(|(_, branch)| branch).collect(),
+    };
+    Expr::Case(branches.into_iter().flatten().chain([otherwise.clone()]).collect(), ty.clone())
+}
+
+/// Divides branches among the children of a node, equal values together. Returns them whole if they make a leaf.
+fn divided<T>(sorted: Sorted<T>) -> Result<Vec<Sorted<T>>, Sorted<T>> {
+    let count = distinct(&sorted);
+    if count <= FAN_OUT {
+        return Err(sorted);
+    }
+    let (mut children, mut seen): (Vec<Sorted<T>>, usize) = (Vec::new(), 0);
+    for branch in sorted {
+        let last = children.last().and_then(|it| it.last());
+        if last.is_none_or(|it| order(&it.0, &branch.0).is_ne()) {
+            children.extend(seen.is_multiple_of(count.div_ceil(FAN_OUT)).then(Vec::new));
+            seen += 1;
+        }
+        children.last_mut().expect("the first branch begins one").push(branch);
+    }
+    Ok(children)
+}
+
+/// Returns the column that tells many conditions apart best, and the positions of those that fix its value.
+fn best_column<'e>(
+    conditions: impl IntoIterator<Item = &'e Expr, IntoIter: ExactSizeIterator>,
+) -> Option<(Expr, Sorted<usize>)> {
+    let conditions = Some(conditions.into_iter()).filter(|it| it.len() >= BRANCHES_MIN)?;
+    let mut columns: BTreeMap<Slot, (&Expr, Sorted<usize>)> = BTreeMap::new();
+    for (at, condition) in conditions.enumerate() {
+        if condition.is_volatile() {
+            return None;
+        }
+        let parts = match condition {
+            Expr::And(parts) => parts,
+            single => std::slice::from_ref(single),
+        };
+        for (column, value) in parts.iter().filter_map(equation) {
+            let (_, values) = columns.entry(column.as_slot()?).or_insert((column, Vec::new()));
+            if values.last().is_none_or(|last| last.1 != at) {
+                values.push((value.clone(), at));
+            }
+        }
+    }
+    columns.values_mut().for_each(|(_, values)| values.sort_by(|a, b| order(&a.0, &b.0)));
+    let (column, values) = columns.into_values().max_by_key(|(_, values)| distinct(values))?;
+    (distinct(&values) > FAN_OUT).then(|| (column.clone(), values))
+}
+
+/// Returns the column and the constant of an equation, if such constants have one order with the values of the column.
+fn equation(test: &Expr) -> Option<(&Expr, &Value)> {
+    let Expr::Compare(Comparison::Eq, pair) = test else { return None };
+    let ([column @ Expr::Field(_), Expr::Constant(value)]
+    | [Expr::Constant(value), column @ Expr::Field(_)]) = &**pair
+    else {
+        return None;
+    };
+    let types @ [own, other] = &[column.ty(), Type::of(value)];
+    let is_exact = |it: &Type| it.is_number() && it.widened() != Type::Double;
+    let has_order = types.iter().all(is_exact)
+        || types.iter().all(Type::is_moment)
+        || own.is_string() && own.has_keys_of(other);
+    has_order.then_some((column, value))
+}
+
+fn distinct<T>(sorted: &Sorted<T>) -> usize {
+    sorted.chunk_by(|a, b| order(&a.0, &b.0).is_eq()).count()
+}
+
+fn order(one: &Value, other: &Value) -> Ordering {
+    one.compare(other).unwrap_or(Ordering::Equal)
+}
+
+fn compare(column: &Expr, comparison: Comparison, value: &Value) -> Expr {
+    Expr::Compare(comparison, Box::new([column.clone(), Expr::Constant(value.clone())]))
+}

@@ -1,0 +1,106 @@
+//! Generated statements with thousands of items: the time for a row does not grow with their number.
+
+use rand::prelude::*;
+use sql::Session;
+
+use crate::cluster::{Stores, execute, run};
+
+/// Returns a session with 200 rows. Each column has nulls, and `s` is equal in different spellings.
+fn session() -> Session {
+    let mut session = Stores::new(1000).connect();
+    let row = |id: usize| match id % 11 {
+        0 => format!("({id}, NULL, {}, NULL, NULL)", id % 3),
+        1 => format!("({id}, {}, NULL, 'K{}', {id}.5)", id % 70, id % 50),
+        _ => format!("({id}, {}, {}, 'k{}', {})", id % 70, id % 3, id % 50, id % 60),
+    };
+    let script = format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, a INT, b INT, s VARCHAR(9), d DECIMAL(6,1)); INSERT INTO t VALUES {}",
+        Vec::from_iter((0..200).map(row)).join(",")
+    );
+    execute(&mut session, &script).unwrap();
+    session
+}
+
+fn plan(session: &mut Session, query: &str) -> String {
+    run(session, &format!("EXPLAIN {query}"))
+}
+
+#[test]
+fn a_search_tree_has_the_value_of_its_branches() {
+    let (mut session, rng) = (session(), &mut StdRng::seed_from_u64(1));
+    for (column, prefix) in [("a", ""), ("d", ""), ("s", "k"), ("s", "K")] {
+        let mut draw = |_| (rng.random_range(0..80), rng.random_range(0..3));
+        let items: Vec<(u32, u32)> = (0..90).map(&mut draw).collect();
+        let list = |item: &dyn Fn(&(u32, u32)) -> String, by: &str| {
+            items.iter().map(item).collect::<Vec<_>>().join(by)
+        };
+        let rows = list(&|(value, b)| format!("({b}, '{prefix}{value}')"), ",");
+        let tests = list(&|(value, b)| format!("'{prefix}{value}' = $ AND b = {b}"), " OR ");
+        let cases = list(&|(value, b)| format!("WHEN $ = '{prefix}{value}' THEN {b}.5"), " ");
+        for query in [
+            format!("SELECT id FROM t WHERE (b, $) IN ({rows})"),
+            format!("SELECT id FROM t WHERE (b, $) NOT IN ({rows})"),
+            format!("SELECT id FROM t WHERE {tests} OR b IS NULL"),
+            format!("SELECT CONCAT(CASE {cases} ELSE id END) FROM t"),
+        ] {
+            let [tree, plain] =
+                [column, &format!("COALESCE({column})")].map(|it| query.replace('$', it));
+            let rows = run(&mut session, &tree);
+            assert!(rows.lines().count() > 20, "{tree}: {rows}");
+            assert_eq!(rows, run(&mut session, &plain), "{tree}");
+            assert!(plan(&mut session, &tree).contains(&format!("t.{column} <= ")), "{tree}");
+        }
+    }
+}
+
+#[test]
+fn a_list_of_numbers_of_another_type_is_searched() {
+    let mut session = session();
+    let list = Vec::from_iter((0..40).map(|it| (it * 7 % 90).to_string())).join(",");
+    let count = run(&mut session, &format!("SELECT COUNT(*) FROM t WHERE a IN ({list})"));
+    for operand in ["CONCAT(a)", "a + 0e0", "a + 0.0"] {
+        let query = format!("SELECT COUNT(*) FROM t WHERE {operand} IN ({list}, 0.5, NULL)");
+        assert_eq!(run(&mut session, &query), count, "{operand}");
+        assert!(plan(&mut session, &query).matches(" or ").count() <= 4, "{operand}");
+    }
+}
+
+#[test]
+fn a_chain_of_unions_handles_each_row_once() {
+    let mut session = session();
+    let chain = Vec::from_iter((0..30).map(|it| format!("SELECT b FROM t WHERE id = {it}")));
+    let query = chain.join(" UNION ");
+    assert_eq!(run(&mut session, &query), "0\nNULL\n2\n1");
+    let plan = plan(&mut session, &query);
+    assert_eq!(
+        [plan.matches("Distinct").count(), plan.matches("Compute").count()],
+        [1, 30],
+        "{plan}"
+    );
+    for (query, expected) in [
+        ("SELECT 1 UNION SELECT 1 UNION ALL SELECT 1", "1\n1"),
+        ("SELECT 1 UNION ALL SELECT 1 UNION ALL SELECT 2 EXCEPT SELECT 2", "1"),
+        ("SELECT 1 UNION SELECT 1 UNION SELECT 2 EXCEPT ALL SELECT 1", "2"),
+        ("SELECT 'a' UNION SELECT 'A' UNION SELECT 'b' COLLATE utf8mb4_bin", "a\nb"),
+    ] {
+        assert_eq!(run(&mut session, query), expected, "{query}");
+    }
+}
+
+/// Comparing each row with all of the subquery would not end in the time that a test has.
+#[test]
+fn a_row_is_looked_up_in_a_subquery_by_the_columns_whose_types_agree() {
+    let mut session = session();
+    let pairs = "SELECT x.id * 200 + y.id k, y.a, y.d FROM t x, t y";
+    let query =
+        format!("WITH p AS ({pairs}) SELECT COUNT(*) FROM p WHERE (k, a) IN (SELECT k, d FROM p)");
+    assert_eq!(run(&mut session, &query), "9600");
+    for (row, expected) in
+        [("2, 2", "1"), ("2, 3", "0"), ("0, 3", "NULL"), ("NULL, 3", "NULL"), ("2, NULL", "NULL")]
+    {
+        assert_eq!(
+            run(&mut session, &format!("SELECT ({row}) IN (SELECT id, d FROM t)")),
+            expected
+        );
+    }
+}
