@@ -38,9 +38,10 @@ pub(super) fn collect(
     safe_point: Timestamp,
 ) -> Result<Response> {
     let (mut key, mut removed) = (Key::default(), 0);
-    let records = txn.reader.view.iter(Cf::Write, range, Direction::Forward);
-    for (count, pair) in records.enumerate() {
-        let (version, bytes) = pair?;
+    let (view, end) = (txn.reader.view, range.end.clone());
+    let mut records = view.iter(Cf::Write, range, Direction::Forward);
+    for count in 0.. {
+        let Some((version, bytes)) = records.next().transpose()? else { break };
         let (encoded, ts) = split_version(&version)?;
         let is_new = encoded != key.encoded;
         if is_new {
@@ -52,6 +53,12 @@ pub(super) fn collect(
             return Ok(Response::Next(Some(user_key(&key.encoded)?)));
         }
         if ts > safe_point {
+            // Beyond the limit the count no longer matters, so replicas of a release that does not seek end alike.
+            if count >= limit as usize {
+                let start = version_key(&user_key(&key.encoded)?, safe_point);
+                records =
+                    view.iter(Cf::Write, Range { start, end: end.clone() }, Direction::Forward);
+            }
             continue;
         }
         let record = Record::decode(&bytes).ok_or_else(|| invalid("a record"))?;

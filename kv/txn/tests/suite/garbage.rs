@@ -1,8 +1,11 @@
 //! Garbage collection, and the removal of whole ranges.
 
+use std::sync::atomic::AtomicUsize;
+
 use proto::txn::{RecordKind, Response, Write};
 
 use crate::store::{Store, b, prewrite, put, rollback, ts};
+use crate::versions::Counting;
 
 fn collect(start: &str, limit: u32, safe_point: u64) -> Write {
     Write::CollectGarbage { start: b(start), end: None, limit, safe_point: ts(safe_point) }
@@ -91,4 +94,17 @@ fn a_range_is_destroyed_with_all_that_belongs_to_its_keys() {
         let view = store.view();
         assert_eq!(view.keys(cf, engine::Range::all(), engine::Direction::Forward).count(), 0);
     }
+}
+
+#[test]
+fn a_part_does_not_step_over_all_newer_versions_of_a_hot_key() {
+    let mut store = Store::new();
+    (1..=1000).for_each(|at| store.write("a", 10 * at, 10 * at + 1, Some("v")));
+    let (view, part) = (Counting(store.view(), AtomicUsize::new(0)), collect("", 20, 505));
+    let executed =
+        txn::execute(&view, &txn::Command { write: part.clone(), max_read_ts: None }).unwrap();
+    assert_eq!(executed.response, Response::Next(Some(b("a"))));
+    assert!(view.1.into_inner() < 50);
+    (0..3).for_each(|_| drop(store.run(part.clone())));
+    assert_eq!(timestamps(&store, "a"), Vec::from_iter((50..=1000).rev().map(|at| 10 * at + 1)));
 }
