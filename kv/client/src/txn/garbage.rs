@@ -41,12 +41,16 @@ impl Transactions {
     /// Resolves the locks of all transactions up to a timestamp.
     async fn resolve_all(&self, max_ts: Timestamp) -> Result<()> {
         let (mut start, mut patience) = (Some(Bytes::new()), Patience::new(None));
-        while let Some(first) = start {
-            let scan = Read::ScanLocks { start: first.clone(), end: None, limit: LOCKS, max_ts };
+        while let Some(first) = start.clone() {
+            let scan = Read::ScanLocks { start: first, end: None, limit: LOCKS, max_ts };
             let Response::Locks { locks, next } = self.read(scan).await? else {
                 return Err(unexpected());
             };
-            start = if locks.is_empty() { next } else { Some(first) };
+            let rest = locks.first().map(|it| it.key.clone()).or(next);
+            // The limit is for the wait at one lock, however many there are.
+            if std::mem::replace(&mut start, rest) != start {
+                patience = Patience::new(None);
+            }
             let locks: Vec<KeyError> = locks.into_iter().map(KeyError::Locked).collect();
             if !locks.is_empty() {
                 self.resolve(locks, &mut patience).await?;

@@ -182,6 +182,18 @@ async fn a_lock_that_names_a_former_primary_does_not_stop_collection() {
     assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
 }
 
+#[tokio::test(start_paused = true)]
+async fn collection_goes_on_for_as_long_as_locks_give_way() {
+    let (txns, process) = Stores::new().client(None);
+    let start_ts = txns.timestamp().await.unwrap();
+    for (key, ttl_ms) in [("a", 8000), ("z", 16_000)] {
+        let lock = PessimisticLock { ttl_ms, ..lock_of(key, key, start_ts) };
+        process.send(proto::Request::TxnWrite(lock.into())).await.unwrap();
+    }
+    txns.collect_garbage(txns.timestamp().await.unwrap()).await.unwrap();
+    assert_eq!(txns.locks("", None, 10).await.unwrap(), []);
+}
+
 fn lock_of(key: &'static str, primary: &'static str, start_ts: Timestamp) -> PessimisticLock {
     let (keys, primary, for_update_ts) = (vec![key.into()], primary.into(), start_ts);
     PessimisticLock { keys, primary, start_ts, ttl_ms: 3000, for_update_ts, ..Default::default() }
