@@ -5,7 +5,7 @@
 use crate::saving::Saving;
 
 /// Largest number of ids in one request.
-const COUNT_MAX: u32 = 10_000;
+pub(crate) const COUNT_MAX: u32 = 10_000;
 
 /// Number of ids that are reserved beyond those that are wanted.
 const RESERVE: u64 = 20_000;

@@ -50,6 +50,11 @@ pub(super) fn steps(
                 let reason = "the keys must ascend, be in the region, and not be its first key";
                 return Err(Error::invalid(reason));
             }
+            // Each new region and each of its peers takes an id.
+            let keys_max = crate::ids::COUNT_MAX as usize / (region.peers.len() + 1);
+            if keys.len() > keys_max {
+                return Err(Error::invalid(format!("a split takes at most {keys_max} keys")));
+            }
             Ok(vec![Action::Split { keys: keys.clone() }])
         }
         Operation::Merge { source, .. } => {

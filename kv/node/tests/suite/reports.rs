@@ -7,7 +7,7 @@ use proto::scheduler::{Action, Step};
 use raft::ReadMode;
 use tinykv_node::{Chunk, Expiry, Report, Write};
 
-use crate::cluster::{Cluster, UNLIMITED};
+use crate::cluster::{Cluster, UNLIMITED, key};
 
 fn hand_over(cluster: &mut Cluster, region: u64, to: u64) {
     let (leader, id) = (cluster.leader(region), RegionId(region));
@@ -86,4 +86,43 @@ fn a_peer_on_a_lost_store_is_not_reported_again_and_again() {
     cluster.starved.clear();
     cluster.node(1).report(Report::Connected { store, native: None, peer: "peer-3".to_owned() });
     cluster.until("it has caught up", |it| it.reports.values().any(|it| it.pending.is_empty()));
+}
+
+fn put_many(region: u64, count: usize, bytes: usize) -> Chunk {
+    let pair = |at| (Bytes::from(format!("{}{at}", key(region))), Bytes::from(vec![0; bytes]));
+    let (cf, pairs, expiry) = (Cf::Default, (0..count).map(pair).collect(), Expiry::Never);
+    Chunk::from(vec![Write::PutMany { cf, pairs, expiry }.into()])
+}
+
+/// The removal of a collection is that of a range.
+#[test]
+fn a_region_in_which_small_ranges_are_removed_is_seldom_measured_and_holds_up_no_other() {
+    let mut cluster = Cluster::open(2, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("both are led", |cluster| cluster.reports.len() == 2);
+    [1, 2].into_iter().for_each(|region| hand_over(&mut cluster, region, 1));
+    (1..=4).for_each(|count| _ = cluster.ask(1, put_many(1, count, 300 << 10)));
+    cluster.until("it is measured", |it| it.reports[&RegionId(1)].keys == 4);
+    let before = cluster.measurements;
+    for tick in 0..60 {
+        let [start, end] = ["x", "y"].map(|it| Bytes::from(key(1) + it));
+        let removal = Write::DeleteRange { cf: Cf::Default, start, end: Some(end) };
+        cluster.ask(1, Chunk::from(vec![removal.into()]));
+        if tick == 5 {
+            cluster.ask(1, put_many(2, 3, 1));
+        }
+        cluster.tick();
+    }
+    assert_eq!(cluster.reports[&RegionId(2)].keys, 3);
+    assert!(cluster.measurements - before < 10, "{}", cluster.measurements - before);
+}
+
+#[test]
+fn a_split_at_many_keys_waits_for_enough_ids() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    cluster.until("it is led", |cluster| cluster.reports.len() == 1);
+    let keys = (0..130).map(|at| Bytes::from(format!("r{at:03}"))).collect();
+    let action = Action::Split { keys };
+    cluster.steps = vec![Step { region: RegionId(1), epoch: Epoch::FIRST, action }];
+    cluster.until("it is split", |it| it.raft(1).regions().len() > 1);
+    assert_eq!(cluster.raft(1).regions().len(), 131);
 }

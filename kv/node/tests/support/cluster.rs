@@ -56,6 +56,8 @@ pub struct Cluster {
     linked: Vec<u64>,
     /// Raft messages, and others between peers, that were sent.
     pub peer_messages: u64,
+    /// Measurements of regions that have run.
+    pub measurements: u64,
     /// Stores that are isolated in both directions.
     pub silent: BTreeSet<u64>,
     /// A store whose messages to another one are lost.
@@ -157,6 +159,7 @@ impl Cluster {
             link_messages: Vec::new(),
             linked: Vec::new(),
             peer_messages: 0,
+            measurements: 0,
             silent: BTreeSet::new(),
             mute: None,
             starved: BTreeSet::new(),
@@ -301,7 +304,10 @@ impl Cluster {
             self.log_reads.extend(it.node.log_reads());
             for work in ready.work {
                 match work {
-                    Work::Measure(task) => it.node.report(Report::Measured(Some(task.run()))),
+                    Work::Measure(task) => {
+                        self.measurements += 1;
+                        it.node.report(Report::Measured(Some(task.run())));
+                    }
                     Work::Sweep(task) if self.sweeps => it.node.report(Report::Swept(task.run())),
                     _ => {}
                 }

@@ -7,9 +7,11 @@
 //!
 //! Only leaders measure, one region at a time. A region is *due* once the applied entries may have changed its size by an
 //! eighth: then a large one is measured a tick, or many small ones. Any other change makes it *stale*, and stale regions
-//! take turns at a low rate. New ids are allocated in advance, so that a split need not wait for them.
+//! take turns at a low rate. The size of a removed range is not known: it makes a region due unless the last ones were small.
+//! New ids are allocated in advance, so that a split need not wait for them.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -60,10 +62,14 @@ pub(super) struct Growth {
     limits: Option<RegionLimits>,
     sizes: BTreeMap<RegionId, Size>,
     due: BTreeSet<RegionId>,
+    /// The due region that was measured last. The others follow in the order of their ids, in a circle.
+    last_due: RegionId,
     /// Stale regions, in the order of their first change.
     stale: VecDeque<RegionId>,
     /// Tick before which no stale region is measured.
     stale_not_before: u64,
+    /// The stale region that was made due last.
+    last_stale: Option<RegionId>,
     /// Regions that are to be split in any case.
     wanted: BTreeSet<RegionId>,
     is_measuring: bool,
@@ -71,6 +77,8 @@ pub(super) struct Growth {
     credit: u64,
     /// Ids that were never used.
     ids: Range<u64>,
+    /// Number of ids for which a split at given keys waits.
+    ids_needed: u64,
 }
 
 /// Size of a led region.
@@ -88,6 +96,10 @@ pub(super) struct Size {
     unmeasured: Written,
     /// Whether it is among the stale regions.
     is_stale: bool,
+    /// Whether ranges were removed before the measurement that runs.
+    had_ranges: bool,
+    /// Whether it has kept its size when ranges were removed last.
+    has_small_ranges: bool,
 }
 
 impl Growth {
@@ -97,12 +109,15 @@ impl Growth {
             limits,
             sizes: BTreeMap::new(),
             due: BTreeSet::new(),
+            last_due: RegionId(0),
             stale: VecDeque::new(),
             stale_not_before: 0,
+            last_stale: None,
             wanted: BTreeSet::new(),
             is_measuring: false,
             credit: 0,
             ids: 0..0,
+            ids_needed: 0,
         }
     }
 
@@ -113,7 +128,8 @@ impl Growth {
         size.unmeasured += written;
         let Written { bytes, puts, deletes, ranges, .. } = size.unmeasured;
         let has_grown = bytes * CHANGE_PART >= limits.bytes || puts * CHANGE_PART >= limits.keys;
-        let has_shrunk = ranges > 0 || deletes >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
+        let has_shrunk = ranges > 0 && !size.has_small_ranges
+            || deletes >= REMOVED_KEYS_MIN.max(size.keys / CHANGE_PART);
         if has_grown || has_shrunk {
             self.due.insert(region);
         } else if written != Written::default() && !std::mem::replace(&mut size.is_stale, true) {
@@ -156,13 +172,17 @@ impl Growth {
 
     /// Returns the number of ids that the scheduler is to be asked for.
     pub(super) fn ids_wanted(&self) -> u32 {
-        if self.ids.end - self.ids.start < IDS_LOW { IDS_WANTED } else { 0 }
+        let needed = u32::try_from(self.ids_needed).unwrap_or(u32::MAX);
+        match self.ids.end - self.ids.start < IDS_LOW.max(self.ids_needed) {
+            true => IDS_WANTED.saturating_add(needed),
+            false => 0,
+        }
     }
 
     /// Takes new ids. The rest of the old ones is never used.
     pub(super) fn take_ids(&mut self, first: u64, count: u32) {
         if first > 0 && count > 0 {
-            self.ids = first..first.saturating_add(u64::from(count));
+            (self.ids, self.ids_needed) = (first..first.saturating_add(u64::from(count)), 0);
         }
     }
 
@@ -173,14 +193,14 @@ impl Growth {
 
     /// Begins the measurements of a tick.
     pub(super) fn tick<R>(&mut self, parts: &mut Parts<'_, R>) {
-        if self.due.is_empty()
+        if self.last_stale.is_none_or(|it| !self.due.contains(&it))
             && self.stale_not_before <= parts.now.ticks
             && let Some(region) = self.stale.pop_front()
             && let Some(size) = self.sizes.get_mut(&region)
         {
             size.is_stale = false;
-            self.stale_not_before =
-                parts.now.ticks + STALE_TICKS_MIN.max(size.bytes / STALE_TICK_BYTES);
+            (self.last_stale, self.stale_not_before) =
+                (Some(region), parts.now.ticks + pause_after(size.bytes));
             self.due.extend((size.unmeasured != Written::default()).then_some(region));
         }
         self.credit = TICK_BYTES;
@@ -190,8 +210,10 @@ impl Growth {
     /// Measures the next region that is due.
     fn measure_next<R>(&mut self, parts: &mut Parts<'_, R>) {
         let Some(limits) = self.limits.filter(|_| !self.is_measuring) else { return };
-        let Some(id) = self.wanted.first().or(self.due.first()).copied() else { return };
+        let mut circle = self.due.range((Excluded(self.last_due), Unbounded)).chain(&self.due);
+        let Some(id) = self.wanted.first().or(circle.next()).copied() else { return };
         self.due.remove(&id);
+        self.last_due = id;
         let (must_split, regions) = (self.wanted.remove(&id), parts.shards.regions());
         let Some(region) = regions.region(id).filter(|_| regions.is_leader(id)) else {
             self.sizes.remove(&id);
@@ -201,7 +223,8 @@ impl Growth {
         match self.engine.view() {
             Ok(view) => {
                 self.is_measuring = true;
-                self.sizes.entry(id).or_default().unmeasured = Written::default();
+                let size = self.sizes.entry(id).or_default();
+                size.had_ranges = std::mem::take(&mut size.unmeasured).ranges > 0;
                 let task = MeasureTask { region: id, epoch, range, view, limits, must_split };
                 parts.out.work.push(Work::Measure(task));
             }
@@ -223,6 +246,14 @@ impl Growth {
             self.due.insert(id);
             return None;
         }
+        if size.had_ranges {
+            // A small region costs little to measure.
+            size.has_small_ranges =
+                bytes > STALE_TICK_BYTES && bytes >= size.bytes - size.bytes / CHANGE_PART;
+        }
+        if self.last_stale.take_if(|it| *it == id).is_some() {
+            self.stale_not_before = parts.now.ticks + pause_after(bytes);
+        }
         (size.bytes, size.keys, size.is_measured) = (bytes, keys, true);
         self.credit = self.credit.saturating_sub(bytes.max(REGION_BYTES_MIN));
         if !cuts.is_empty() {
@@ -231,6 +262,20 @@ impl Growth {
             self.measure_next(parts);
         }
         Some(id)
+    }
+
+    /// Proposes to split a region at all these keys, or else asks for the ids, so that a later call can.
+    pub(super) fn split_at_all<R>(
+        &mut self,
+        shards: &mut Shards<R>,
+        id: RegionId,
+        cuts: Vec<Bytes>,
+    ) {
+        let peers = shards.regions().region(id).map_or(0, |it| it.peers.len());
+        match (cuts.len() * (peers + 1)) as u64 {
+            needed if needed > self.ids.end - self.ids.start => self.ids_needed = needed,
+            _ => self.split(shards, id, cuts),
+        }
     }
 
     /// Proposes to split a region at these keys, or at as many of them as there are ids for.
@@ -259,4 +304,9 @@ impl Growth {
             peers: self.ids.by_ref().take(parent.peers.len()).map(NodeId).collect(),
         })
     }
+}
+
+/// Returns the ticks for which no stale region is measured after one of a size.
+fn pause_after(bytes: u64) -> u64 {
+    STALE_TICKS_MIN.max(bytes / STALE_TICK_BYTES)
 }

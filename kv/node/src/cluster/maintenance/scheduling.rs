@@ -324,7 +324,7 @@ fn take_step<R>(Parts { router, shards, .. }: &mut Parts<'_, R>, growth: &mut Gr
             PeerChange { peer, remove: true, ..change }
         }
         Action::Split { keys } if keys.is_empty() => return growth.halve(id),
-        Action::Split { keys } => return growth.split(shards, id, keys),
+        Action::Split { keys } => return growth.split_at_all(shards, id, keys),
         Action::Merge { source } => return regions.merge(tag, id, source, DEADLINE_TICKS),
         Action::TransferLeader { .. }
         | Action::AddLearner { .. }
