@@ -33,6 +33,9 @@ const ORPHAN_MS: u64 = 1000;
 /// Range of a region that this store leads: first key, and end, where empty means no bound.
 pub(crate) type LedRange = (Bytes, Bytes, RegionId);
 
+/// The entry at which a search begins in each column family, by [`Cf::index`], if not at the first.
+pub(crate) type Resume = BTreeMap<usize, Bytes>;
+
 /// A search for expired keys, which may wait for the disk.
 #[derive(Debug)]
 pub struct SweepTask {
@@ -46,6 +49,7 @@ pub struct SweepTask {
     pub(crate) bytes_max: usize,
     /// Milliseconds of unbroken contact with each store, this one included. Silent stores are absent.
     pub(crate) contact_ms: BTreeMap<StoreId, u64>,
+    pub(crate) resume: Resume,
 }
 
 /// Result of a search for expired keys.
@@ -59,6 +63,8 @@ pub struct Due {
     pub(crate) abandoned: Vec<(Key, Hold)>,
     /// Whether more of what was looked for is left.
     pub(crate) has_more: bool,
+    /// Where the next search begins, so that many entries of regions that others lead hide no later ones.
+    pub(crate) resume: Resume,
 }
 
 impl SweepTask {
@@ -71,15 +77,19 @@ impl SweepTask {
         let (mut count, mut bytes) = (0, 0);
         for cf in RAW_CFS {
             self.find_abandoned(cf, &mut due)?;
-            let entries =
-                self.view.keys(Cf::Expiry, expiry_range(cf, self.now), Direction::Forward);
-            for (looked, entry) in entries.enumerate() {
+            let mut range = expiry_range(cf, self.now);
+            let resumed = self.resume.get(&cf.index()).filter(|it| range.contains(it));
+            range.start = resumed.cloned().unwrap_or(range.start);
+            for (looked, entry) in self.view.keys(Cf::Expiry, range, Direction::Forward).enumerate()
+            {
                 let is_full = count == SWEEP_KEYS_MAX || bytes >= self.bytes_max;
                 due.has_more |= is_full;
+                let entry = entry?;
                 if is_full || looked == LOOKS_MAX {
+                    let next = if is_full { resumed.cloned() } else { Some(entry) };
+                    due.resume.extend(next.map(|it| (cf.index(), it)));
                     break;
                 }
-                let entry = entry?;
                 let is_stale = match is_stale(&*self.view, &entry) {
                     // Damage to one value does not keep others from expiring.
                     Err(error) if error.is_unreadable() => continue,
@@ -209,4 +219,39 @@ pub(crate) fn is_stale<S: Source + ?Sized>(source: &S, entry: &Bytes) -> engine:
     let stored = source.get(cf, &key)?;
     let current = stored.and_then(|stored| index_entry(cf, &key, &stored));
     Ok(current.as_ref() != Some(entry))
+}
+
+#[cfg(test)]
+mod tests {
+    use engine::{Durability, Engine, Memory};
+
+    use super::*;
+    use crate::raw::command::{Expiry, Write};
+    use crate::raw::write::Writer;
+
+    /// As those of a region that has lost its quorum.
+    #[test]
+    fn expired_keys_of_another_region_hide_none_for_good() {
+        let (engine, cf) = (Memory::new(), Cf::Default);
+        let mut writer = Writer::new(&engine, Time(0), [false; Cf::ALL.len()], 100);
+        for (prefix, count, at) in [("a", LOOKS_MAX + 1, 1), ("z", 1, 2)] {
+            let pairs =
+                (0..count).map(|it| (format!("{prefix}{it}").into(), Bytes::new())).collect();
+            writer
+                .execute(&Write::PutMany { cf, pairs, expiry: Expiry::At(Time(at)) }.into())
+                .unwrap();
+        }
+        engine.write(writer.overlay.batch, Durability::Never).unwrap();
+        let search = |resume| {
+            let (view, now, contact_ms) = (engine.view().unwrap(), Time(9), BTreeMap::new());
+            let (led, ahead_ms) = ([("rm".into(), Bytes::new(), RegionId(2))].into(), [0].into());
+            SweepTask { view, now, led, ahead_ms, bytes_max: 999, contact_ms, resume }
+                .run()
+                .unwrap()
+        };
+        let first = search(Resume::new());
+        assert!(first.expired.is_empty());
+        let second = search(first.resume);
+        assert_eq!((second.expired.len(), second.resume.len()), (1, 0));
+    }
 }

@@ -11,7 +11,7 @@ use crate::cluster::job::Now;
 use crate::cluster::members::led_regions;
 use crate::cluster::shards::Regions;
 use crate::raw::codec::encode_sweep;
-use crate::raw::sweep::{Due, LedRange, SweepTask};
+use crate::raw::sweep::{Due, LedRange, Resume, SweepTask};
 use crate::ready::{Notice, Work};
 
 /// Ticks between two searches for expired keys.
@@ -32,6 +32,7 @@ pub(super) struct Sweeps {
     is_running: bool,
     /// Whether the last search left some expired keys.
     has_more: bool,
+    resume: Resume,
     /// Ranges of the regions that this store leads; `None` after a change of regions or leaders.
     led: Option<Arc<[LedRange]>>,
     times: Option<RegionTimes>,
@@ -50,7 +51,8 @@ struct RegionTimes {
 
 impl Sweeps {
     pub(super) fn new(engine: Arc<dyn Engine>) -> Sweeps {
-        Sweeps { engine, started: None, is_running: false, has_more: false, led: None, times: None }
+        let (is_running, has_more, resume) = (false, false, Resume::new());
+        Sweeps { engine, started: None, is_running, has_more, resume, led: None, times: None }
     }
 
     pub(super) fn forget_ranges(&mut self) {
@@ -77,7 +79,8 @@ impl Sweeps {
                     .map(|(store, since)| (store, now.time.0.saturating_sub(since.0)))
                     .collect();
                 let (now, ahead_ms) = self.times(regions, &led, *now);
-                let task = SweepTask { view, now, led, ahead_ms, bytes_max, contact_ms };
+                let resume = std::mem::take(&mut self.resume);
+                let task = SweepTask { view, now, led, ahead_ms, bytes_max, contact_ms, resume };
                 out.work.push(Work::Sweep(task));
             }
             Err(error) => out.notices.push(Notice::SweepFailed(error.to_string())),
@@ -121,7 +124,7 @@ impl Sweeps {
             mark!("expired keys are removed");
             parts.shards.write_own(region, encode_sweep(&entries), DEADLINE_TICKS);
         }
-        self.has_more = due.has_more;
+        (self.has_more, self.resume) = (due.has_more, due.resume);
     }
 }
 
