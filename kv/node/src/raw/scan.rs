@@ -16,6 +16,9 @@ use super::format::{
 /// Maximum number of due entries that a scan of keys looks up before it reads the values instead.
 const DUE_MAX: usize = 4096;
 
+/// Number of such entries that cost about as much as reading the value of one pair.
+const DUE_PER_PAIR: usize = 4;
+
 /// A range of keys to read, with limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scan {
@@ -94,14 +97,14 @@ pub(crate) struct Page {
 /// If the view cannot be read.
 pub(crate) fn scan(view: &dyn View, scan: &Scan, now: Time) -> Result<Page> {
     if scan.keys_only
-        && let Some(expired) = expired_keys(view, scan.cf, now)?
+        && let Some(due) = due_keys(view, scan.cf, now, scan.pairs_max)?
     {
         let keys = view.keys(scan.cf, scan.range(), scan.direction);
-        let alive = keys.filter_map(|key| match key {
-            Ok(key) if expired.contains(&key) => None,
-            Ok(key) => Some(Ok((decode_key(&key), Bytes::new()))),
-            Err(error) => Some(Err(error.into())),
-        });
+        let if_alive = |key: Bytes| {
+            let is_alive = !due.contains(&key) || is_alive(view, scan.cf, &key, now)?;
+            Ok(is_alive.then(|| (decode_key(&key), Bytes::new())))
+        };
+        let alive = keys.filter_map(|key| key.map_err(Into::into).and_then(if_alive).transpose());
         return collect(alive, scan);
     }
     scan_pairs(view, scan, now)
@@ -160,43 +163,39 @@ pub(crate) fn drop_expired(
     pairs: &mut Vec<(Bytes, Bytes)>,
     now: Time,
 ) -> Result<()> {
-    if let Some(expired) = expired_keys(view, cf, now)? {
-        if !expired.is_empty() {
-            pairs.retain(|(key, _)| !expired.contains(&encode_key(key)));
-        }
+    let due = due_keys(view, cf, now, pairs.len())?;
+    if due.as_ref().is_some_and(BTreeSet::is_empty) {
         return Ok(());
     }
     let mut alive = Vec::with_capacity(pairs.len());
-    for (key, value) in pairs.drain(..) {
-        if let Some(stored) = view.get(cf, &encode_key(&key))?
-            && decode_value(&stored)?.is_alive(now)
-        {
-            alive.push((key, value));
+    for (user_key, value) in pairs.drain(..) {
+        let key = encode_key(&user_key);
+        if due.as_ref().is_some_and(|due| !due.contains(&key)) || is_alive(view, cf, &key, now)? {
+            alive.push((user_key, value));
         }
     }
     *pairs = alive;
     Ok(())
 }
 
-/// Returns the engine's keys that have expired and are not removed yet, from the expiry index alone;
-/// `None` if there are too many.
-fn expired_keys(view: &dyn View, cf: Cf, now: Time) -> Result<Option<BTreeSet<Bytes>>> {
-    let mut expired = BTreeSet::new();
+fn is_alive(view: &dyn View, cf: Cf, key: &[u8], now: Time) -> Result<bool> {
+    view.get(cf, key)?.map_or(Ok(false), |stored| Ok(decode_value(&stored)?.is_alive(now)))
+}
+
+/// Returns the engine's keys that may have expired and are not removed yet, from the expiry index alone;
+/// `None` if reading the values of a number of pairs costs less.
+fn due_keys(view: &dyn View, cf: Cf, now: Time, pairs: usize) -> Result<Option<BTreeSet<Bytes>>> {
+    let mut keys = BTreeSet::new();
     // A held key may be an absent one.
     let held = view.keys(Cf::Expiry, holds_range(cf), Direction::Forward);
     let due = view.keys(Cf::Expiry, expiry_range(cf, now), Direction::Forward);
     for (looked, entry) in held.chain(due).enumerate() {
-        if looked == DUE_MAX {
+        if looked == DUE_MAX.min(pairs.saturating_mul(DUE_PER_PAIR)) {
             return Ok(None);
         }
-        let Some((_, key)) = decode_expiry(&entry?) else { continue };
-        if let Some(stored) = view.get(cf, &key)?
-            && !decode_value(&stored)?.is_alive(now)
-        {
-            expired.insert(key);
-        }
+        keys.extend(decode_expiry(&entry?).map(|(_, key)| key));
     }
-    Ok(Some(expired))
+    Ok(Some(keys))
 }
 
 #[cfg(test)]

@@ -18,10 +18,11 @@
 //! goes on at any store and after a restart.
 //!
 //! The skip is chosen at the beginning, to leave out what most keys begin with. It decides only how
-//! much a page costs: one seek for each different text that is skipped, of which there are at most
+//! much a page costs: a few seeks for each different text that is skipped, of which there are at most
 //! [`HEADS_MAX`] then, and a look at all keys that have the same 5 bytes behind it.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use engine::{Cf, Direction, Range, View};
@@ -31,8 +32,12 @@ use super::error::Result;
 use super::format::{decode_key, encode_range};
 use super::scan::{Page, drop_expired};
 
-/// Maximum number of different beginnings of keys that are skipped.
-const HEADS_MAX: usize = 64;
+/// Maximum number of different beginnings of keys that are skipped: as a rule, and at all.
+const HEADS_FEW: usize = 64;
+const HEADS_MAX: usize = 2048;
+
+/// Average number of keys with one code from which a longer skip is worth more heads.
+const KEYS_PER_CODE: usize = 16;
 
 /// Number of bytes after the skip that are part of the number.
 const CODE_BYTES: usize = 5;
@@ -163,6 +168,11 @@ impl Lowest {
         keys.into_iter().for_each(|key| self.add(walk.position(&key), key));
     }
 
+    /// Whether all keys with a code are left out.
+    fn is_past(&self, code: u64) -> bool {
+        self.next.as_ref().is_some_and(|(next, _)| code > next.code())
+    }
+
     /// Leaves out all keys from this position on.
     fn end_at(&mut self, at: Cursor, key: Bytes) {
         if self.next.as_ref().is_none_or(|(next, _)| at < *next) {
@@ -217,17 +227,27 @@ pub(crate) fn walk(view: &dyn View, walk: &Walk, now: Time) -> Result<Page> {
     let rest = walk.cursor.least_rest();
     let range = encode_range(&walk.start, walk.end.as_deref());
     let mut heads = Heads { view, cf: walk.cf, range: range.clone(), skip };
-    while let Some(head) = heads.next()? {
-        let Head { from, end } = head;
+    // The rest of each head, under a code that none of its keys is below. The lowest is read first, so that no head
+    // is read far beyond the page.
+    let mut rests = BinaryHeap::new();
+    while let Some(Head { from, end }) = heads.next()? {
         let start = range.start.clone().max([&from[..], &rest].concat().into());
         let end = [end, range.end.clone()].into_iter().flatten().min();
-        if end.as_ref().is_some_and(|end| *end <= start) {
-            continue;
+        if end.as_ref().is_none_or(|end| start < *end) {
+            rests.push(Reverse((0, start, end)));
         }
-        for key in view.keys(walk.cf, Range { start, end }, Direction::Forward) {
-            let key = decode_key(&key?);
+    }
+    while let Some(Reverse((code, start, end))) = rests.pop().filter(|it| !lowest.is_past(it.0.0)) {
+        let others = rests.peek().map_or(u64::MAX, |it| it.0.0.max(code));
+        for stored in view.keys(walk.cf, Range { start, end: end.clone() }, Direction::Forward) {
+            let stored = stored?;
+            let key = decode_key(&stored);
             let at = walk.position(&key);
-            if lowest.next.as_ref().is_some_and(|(next, _)| at.code() > next.code()) {
+            if lowest.is_past(at.code()) {
+                break;
+            }
+            if at.code() > others {
+                rests.push(Reverse((at.code(), stored, end)));
                 break;
             }
             if at >= walk.cursor {
@@ -243,34 +263,36 @@ pub(crate) fn walk(view: &dyn View, walk: &Walk, now: Time) -> Result<Page> {
     Ok(page)
 }
 
-/// Chooses the level of the skip for an iteration over a range: the highest with few enough heads.
+/// Chooses the level of the skip for an iteration over a range: the highest with few enough heads. It takes more of them
+/// if many keys would otherwise share a few codes.
 ///
 /// # Errors
 /// If the view cannot be read.
 pub(crate) fn level(view: &dyn View, cf: Cf, range: &Range) -> Result<u64> {
-    let is_few = |skip: usize| -> Result<bool> {
-        let mut heads = Heads { view, cf, range: range.clone(), skip };
-        for _ in 0..HEADS_MAX {
-            if heads.next()?.is_none() {
-                return Ok(true);
-            }
-        }
-        Ok(heads.next()?.is_none())
-    };
+    let heads = |skip, count_max| Heads { view, cf, range: range.clone(), skip }.count(count_max);
+    let has_more_keys =
+        |count| view.keys(cf, range.clone(), Direction::Forward).nth(count).is_some();
     // Of few keys any order will do; more may come.
-    if is_few(usize::MAX - 1)? {
+    if !has_more_keys(HEADS_FEW) {
         return Ok(0);
     }
-    let (mut low, mut high) = (0, LEVEL_MAX);
-    while low < high {
-        let middle = (low + high).div_ceil(2);
-        if is_few(skip_bytes(middle))? {
-            low = middle;
-        } else {
-            high = middle - 1;
+    let (mut low, mut heads_max) = (0, HEADS_FEW);
+    loop {
+        let mut high = LEVEL_MAX;
+        while low < high {
+            let middle = (low + high).div_ceil(2);
+            match heads(skip_bytes(middle), heads_max)? {
+                Some(_) => low = middle,
+                None => high = middle - 1,
+            }
+        }
+        match heads(skip_bytes(low) + CODE_BYTES, HEADS_MAX / 2)? {
+            Some(codes) if 2 * codes > heads_max && has_more_keys(KEYS_PER_CODE * codes) => {
+                heads_max = 2 * codes;
+            }
+            _ => return Ok(low),
         }
     }
-    Ok(low)
 }
 
 /// The different texts with which the keys of a range begin.
@@ -292,6 +314,16 @@ struct Head {
 }
 
 impl Heads<'_> {
+    /// Returns their number, unless that is above a limit.
+    fn count(mut self, count_max: usize) -> Result<Option<usize>> {
+        for count in 0..=count_max {
+            if self.next()?.is_none() {
+                return Ok(Some(count));
+            }
+        }
+        Ok(None)
+    }
+
     /// Finds the next head. A shorter key is a head of its own.
     fn next(&mut self) -> Result<Option<Head>> {
         if self.range.end.as_ref().is_some_and(|end| *end <= self.range.start) {
@@ -325,4 +357,64 @@ pub fn end_of_prefix(prefix: &[u8]) -> Option<Bytes> {
     let mut end = BytesMut::from(&prefix[..=last]);
     end[last] += 1;
     Some(end.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+
+    use engine::{Durability, Engine, Entries, Memory, Pairs};
+
+    use super::*;
+    use crate::raw::command::{Expiry, Write};
+    use crate::raw::write::Writer;
+
+    /// Counts the keys that are read.
+    #[derive(Debug)]
+    struct Counting(Arc<dyn View>, AtomicUsize);
+
+    impl View for Counting {
+        fn get(&self, cf: Cf, key: &[u8]) -> engine::Result<Option<Bytes>> {
+            self.0.get(cf, key).inspect(|_| _ = self.1.fetch_add(1, Relaxed))
+        }
+
+        fn iter(&self, cf: Cf, range: Range, direction: Direction) -> Pairs<'_> {
+            Box::new(
+                self.0.iter(cf, range, direction).inspect(|_| _ = self.1.fetch_add(1, Relaxed)),
+            )
+        }
+
+        fn keys(&self, cf: Cf, range: Range, direction: Direction) -> Entries<'_> {
+            Box::new(
+                self.0.keys(cf, range, direction).inspect(|_| _ = self.1.fetch_add(1, Relaxed)),
+            )
+        }
+    }
+
+    /// Returns the keys that are read for the first page of the 100 keys `b:0` to `b:99`, among 2,000 others.
+    fn reads(prefix: &str, expiry: Expiry) -> usize {
+        let (engine, cf) = (Memory::new(), Cf::Default);
+        let mut writer = Writer::new(&engine, Time(0), [false; Cf::ALL.len()], 100);
+        for (prefix, count, expiry) in [("b:", 100, Expiry::Never), (prefix, 2000, expiry)] {
+            let pairs = (0..count).map(|it| (format!("{prefix}{it}").into(), Bytes::new()));
+            writer.execute(&Write::PutMany { cf, pairs: pairs.collect(), expiry }.into()).unwrap();
+        }
+        engine.write(writer.overlay.batch, Durability::Never).unwrap();
+        let view = Counting(engine.view().unwrap(), AtomicUsize::new(0));
+        let (start, cursor, bytes_max) = (Bytes::new(), Cursor::begin(2), usize::MAX);
+        let first = Walk { cf, start, end: None, cursor, keys_max: 10, bytes_max };
+        assert_eq!(walk(&view, &first, Time(9)).unwrap().pairs.len(), 11);
+        view.1.into_inner()
+    }
+
+    #[test]
+    fn a_page_does_not_read_the_keys_of_a_later_position() {
+        assert!(reads("a:session:", Expiry::Never) < 50);
+    }
+
+    #[test]
+    fn a_page_does_not_read_all_keys_that_have_expired() {
+        assert!(reads("c:z", Expiry::At(Time(1))) < 100);
+    }
 }

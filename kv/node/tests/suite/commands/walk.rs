@@ -127,3 +127,17 @@ fn a_number_of_another_kind_is_the_end_or_a_position() {
         assert_eq!(page(&mut store, b"", cursor, 10).1, 0);
     }
 }
+
+#[test]
+fn some_other_keys_do_not_make_the_pages_large() {
+    let mut store = Store::new(Arc::new(Memory::new()), Time(1));
+    (0..3000).for_each(|n| put(&mut store, format!("user:session:{n:08}").into_bytes()));
+    (0..70).for_each(|n| put(&mut store, format!("cfg:{n}").into_bytes()));
+    let (mut cursor, mut found) = (begin(&mut store), 0);
+    while let (keys, next @ 1..) = page(&mut store, b"", cursor, 10) {
+        found += keys.len();
+        assert!(keys.len() < 30, "{} keys", keys.len());
+        cursor = Cursor::from_number(next).unwrap();
+    }
+    assert!(found > 3040);
+}
