@@ -34,10 +34,10 @@ use super::scan::{Page, drop_expired};
 
 /// Maximum number of different beginnings of keys that are skipped: as a rule, and at all.
 const HEADS_FEW: usize = 64;
-const HEADS_MAX: usize = 2048;
+const HEADS_MAX: usize = 512;
 
-/// Average number of keys with one code from which a longer skip is worth more heads.
-const KEYS_PER_CODE: usize = 16;
+/// Number of keys that cost a page as much as one head.
+const KEYS_PER_HEAD: usize = 8;
 
 /// Number of bytes after the skip that are part of the number.
 const CODE_BYTES: usize = 5;
@@ -264,16 +264,14 @@ pub(crate) fn walk(view: &dyn View, walk: &Walk, now: Time) -> Result<Page> {
 }
 
 /// Chooses the level of the skip for an iteration over a range: the highest with few enough heads. It takes more of them
-/// if many keys would otherwise share a few codes.
+/// if far more keys than that would otherwise share a code.
 ///
 /// # Errors
 /// If the view cannot be read.
 pub(crate) fn level(view: &dyn View, cf: Cf, range: &Range) -> Result<u64> {
     let heads = |skip, count_max| Heads { view, cf, range: range.clone(), skip }.count(count_max);
-    let has_more_keys =
-        |count| view.keys(cf, range.clone(), Direction::Forward).nth(count).is_some();
     // Of few keys any order will do; more may come.
-    if !has_more_keys(HEADS_FEW) {
+    if heads(usize::MAX - 1, HEADS_FEW)?.is_some() {
         return Ok(0);
     }
     let (mut low, mut heads_max) = (0, HEADS_FEW);
@@ -286,12 +284,14 @@ pub(crate) fn level(view: &dyn View, cf: Cf, range: &Range) -> Result<u64> {
                 None => high = middle - 1,
             }
         }
-        match heads(skip_bytes(low) + CODE_BYTES, HEADS_MAX / 2)? {
-            Some(codes) if 2 * codes > heads_max && has_more_keys(KEYS_PER_CODE * codes) => {
-                heads_max = 2 * codes;
-            }
-            _ => return Ok(low),
+        // A longer skip has at least a head for each of these.
+        let skip = skip_bytes(low) + CODE_BYTES;
+        let wanted = heads(skip, HEADS_MAX / 2)?.map_or(0, |count| 2 * count);
+        let codes = Heads { view, cf, range: range.clone(), skip };
+        if wanted <= heads_max || !codes.has_larger(KEYS_PER_HEAD * wanted)? {
+            return Ok(low);
         }
+        heads_max = wanted;
     }
 }
 
@@ -322,6 +322,19 @@ impl Heads<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Whether one has more than a number of keys.
+    fn has_larger(mut self, keys: usize) -> Result<bool> {
+        let (mut start, last) = (self.range.start.clone(), self.range.end.clone());
+        while let Some(Head { end, .. }) = self.next()? {
+            let own = Range { start, end: [end, last.clone()].into_iter().flatten().min() };
+            if self.view.keys(self.cf, own, Direction::Forward).nth(keys).transpose()?.is_some() {
+                return Ok(true);
+            }
+            start = self.range.start.clone();
+        }
+        Ok(false)
     }
 
     /// Finds the next head. A shorter key is a head of its own.

@@ -124,7 +124,8 @@ impl Sweeps {
             mark!("expired keys are removed");
             parts.shards.write_own(region, encode_sweep(&entries), DEADLINE_TICKS);
         }
-        (self.has_more, self.resume) = (due.has_more, due.resume);
+        self.has_more = due.has_more;
+        self.resume = due.resume;
     }
 }
 

@@ -141,3 +141,13 @@ fn some_other_keys_do_not_make_the_pages_large() {
     }
     assert!(found > 3040);
 }
+
+/// Each page takes a few seeks for each head.
+#[test]
+fn keys_in_small_groups_keep_a_short_skip() {
+    let mut store = Store::new(Arc::new(Memory::new()), Time(1));
+    (0..4000).for_each(|n| {
+        put(&mut store, format!("user:{:04}:field:{:02}", n / 20, n % 20).into_bytes())
+    });
+    assert_eq!(begin(&mut store), Cursor::begin(8));
+}
