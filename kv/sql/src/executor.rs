@@ -103,6 +103,8 @@ pub(crate) struct Executor<'a> {
     steps: usize,
     /// The number of pairs that its scans have read.
     scanned: usize,
+    /// The ids of their tables.
+    scanned_tables: Vec<u64>,
     /// Whether a warning is an error: in a write without `IGNORE`, if the mode is strict.
     is_strict: bool,
     /// Whether the statement has `IGNORE`, which also turns violated constraints into warnings.
@@ -149,6 +151,7 @@ impl<'a> Executor<'a> {
             sequences: HashMap::new(),
             steps: 0,
             scanned: 0,
+            scanned_tables: Vec::new(),
             is_strict: false,
             ignores: false,
             is_single_insert: false,

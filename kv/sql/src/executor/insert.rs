@@ -274,6 +274,7 @@ impl Executor<'_> {
                 // After a `SELECT`, no mode lets the update assign an invalid null.
                 let was_single = self.is_single_insert;
                 self.is_single_insert |= listed(insert).is_none();
+                self.forget_rows_of(table.id);
                 let new = self.assigned(target, &old, changes.rows)?;
                 self.is_single_insert = was_single;
                 if self.replace(target, &old, &new)? {

@@ -72,6 +72,10 @@ impl Executor<'_> {
             return Ok(value.clone());
         }
         let value = self.compute(subquery, row)?;
+        // It has effects, such as those of `GET_LOCK`.
+        if !subquery.query.plan.may_run_ahead(self.slots.len()) {
+            return Ok(value);
+        }
         let memory = self.results.memory.get_or_insert_with(|| self.memory.sibling());
         if memory.add(key.1.len() + value.memory_bytes()).is_err()
             || memory.is_beyond(RESULTS_SHARE)
@@ -81,6 +85,15 @@ impl Executor<'_> {
             self.results.values.insert(key, value.clone());
         }
         Ok(value)
+    }
+
+    /// Forgets the results of subqueries if one may have read a table. An upsert evaluates them between its writes.
+    pub(super) fn forget_rows_of(&mut self, table: u64) {
+        if self.scanned_tables.contains(&table) {
+            self.results = Results::default();
+            self.tables.clear();
+            self.scanned_tables.clear();
+        }
     }
 
     fn compute(

@@ -73,24 +73,30 @@ fn any_of(column: &Expr, sorted: Sorted<Expr>) -> Vec<Expr> {
 /// Returns the `CASE` of some conditions and results in turn, and a last result.
 pub(crate) fn case(mut parts: Vec<Expr>, ty: Type) -> Expr {
     let conditions = || parts.as_chunks::<2>().0.iter().map(|[condition, _]| condition);
-    let best = best_column(conditions()).filter(|it| it.1.len() == conditions().len());
+    let are_equations = conditions().all(|it| equation(it).is_some());
+    let best =
+        best_column(conditions()).filter(|it| are_equations && it.1.len() == conditions().len());
     let Some((column, values)) = best else { return Expr::Case(parts, ty) };
     let otherwise = parts.pop().expect("it has a last result");
     let branches = parts.as_chunks::<2>().0;
+    // Only rows that have a branch enter the tree, so its nodes need no copies of the last result.
+    let has_branch =
+        Expr::In(Box::new(column.clone()), values.iter().map(|it| it.0.clone()).collect());
     let sorted = values.into_iter().map(|(value, at)| (value, branches[at].clone()));
-    first_of(&column, sorted.collect(), &otherwise, &ty)
+    Expr::Case(vec![has_branch, first_of(&column, sorted.collect(), &ty), otherwise], ty)
 }
 
-fn first_of(column: &Expr, sorted: Sorted<[Expr; 2]>, otherwise: &Expr, ty: &Type) -> Expr {
+fn first_of(column: &Expr, sorted: Sorted<[Expr; 2]>, ty: &Type) -> Expr {
     let node = |child: Sorted<[Expr; 2]>| {
         let high = compare(column, Comparison::Le, &child[child.len() - 1].0);
-        [high, first_of(column, child, otherwise, ty)]
+        [high, first_of(column, child, ty)]
     };
     let branches: Vec<[Expr; 2]> = match divided(sorted) {
         Ok(children) => children.into_iter().map(node).collect(),
         Err(leaf) => leaf.into_iter().map(|(_, branch)| branch).collect(),
     };
-    Expr::Case(branches.into_iter().flatten().chain([otherwise.clone()]).collect(), ty.clone())
+    let parts = branches.into_iter().flatten().chain([Expr::Constant(Value::Null)]);
+    Expr::Case(parts.collect(), ty.clone())
 }
 
 /// Divides branches among the children of a node, equal values together. Returns them whole if they make a leaf.

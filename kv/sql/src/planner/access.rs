@@ -10,7 +10,10 @@ use std::collections::BTreeSet;
 use self::column::KeyColumn;
 use self::ranges::bounded;
 use super::Environment;
-use super::cost::{Estimator, LOOKUP, RETURNED_ROW, SENT_ENTRY, SORTED_ROW, UNKNOWN_SHARE};
+use super::cost::{
+    COMPARED_ROW, Estimator, LOOKUP, OUTER_ROWS, RETURNED_ROW, SENT_ENTRY, SORTED_ROW,
+    UNKNOWN_SHARE,
+};
 use crate::catalog::IndexState;
 use crate::datum::Type;
 use crate::plan::{Bounds, Expr, Scan, Slot, SortKey, TOP_ROWS_MAX, TableRef, has_subquery};
@@ -20,9 +23,6 @@ pub(super) use self::leap::Representatives;
 
 /// Maximum number of branches of an `OR` that get a scan each.
 const BRANCHES_MAX: usize = 64;
-
-/// Number of rows with which a row is compared in less time than a few lookups take.
-const COMPARED_ROWS_MAX: f64 = 200.0;
 
 /// The rows that a consumer would like to get.
 #[derive(Clone, Copy, Default)]
@@ -199,31 +199,42 @@ pub(super) fn merged(
     has_hash_key: bool,
 ) -> Option<Vec<Scan>> {
     let source = &single.source;
-    let is_small = |it: Estimator<'_>| it.rows() <= COMPARED_ROWS_MAX;
-    let is_correlated = |it: &&Expr| {
-        matches!(it, Expr::Or(_)) && it.slots().iter().any(|it| !source.columns().contains(it))
-    };
-    let looks_up = !has_hash_key
-        && conditions.iter().any(is_correlated)
-        && !Estimator::of(environment, source).is_some_and(is_small);
     let of_branches = |condition: &&Expr| {
         let Expr::Or(branches) = condition else { return None };
         let scan = |branch| Some(choose(environment, source, &[branch], Wanted::default()).0);
-        let is_narrow = |scan: &Scan| !scan.bounds.is_empty() && (scan.is_constant() || looks_up);
+        let is_narrow =
+            |scan: &Scan| !scan.bounds.is_empty() && (scan.is_constant() || !has_hash_key);
         let scans = branches.iter().map(|it| scan(it).filter(is_narrow));
         (branches.len() <= BRANCHES_MAX).then(|| scans.collect::<Option<Vec<Scan>>>())?
     };
     let scans = conditions.iter().filter(|_| !single.is_point_get()).find_map(of_branches)?;
-    let is_better =
-        match Estimator::of(environment, source).filter(|_| !environment.is_serializable) {
-            None => single.bounds.is_empty(),
-            Some(estimator) => {
-                let cost =
-                    |scan| estimator.cost(scan, false, || share_of(&estimator, source, conditions));
-                scans.iter().map(cost).sum::<f64>() < cost(single)
-            }
-        };
+    // These run for each outer row, where a constant scan runs once, and its rows are compared in memory.
+    let replaces_cache = single.is_constant() && !scans.iter().all(Scan::is_constant);
+    let is_lookup = |scan: &Scan| !scan.is_constant() && scan.bounds[0].points().is_some();
+    let matching = |estimator| share_of(estimator, source, conditions);
+    let is_better = match &Estimator::of(environment, source)
+        .filter(|_| !environment.is_serializable)
+    {
+        None => single.bounds.is_empty() && (!replaces_cache || scans.iter().all(is_lookup)),
+        Some(estimator) if replaces_cache => {
+            let compared = COMPARED_ROW * estimator.rows().min(estimator.rows_read(single, || 1.0));
+            cost_of_merges(estimator, &scans, OUTER_ROWS) < compared * OUTER_ROWS
+        }
+        Some(estimator) => {
+            let cost = |scan| estimator.cost(scan, false, || matching(estimator));
+            scans.iter().map(cost).sum::<f64>() < cost(single)
+        }
+    };
     is_better.then_some(scans)
+}
+
+/// Returns the cost of some runs of merged scans. Only those that are lookups are fetched together.
+pub(super) fn cost_of_merges(estimator: &Estimator<'_>, scans: &[Scan], runs: f64) -> f64 {
+    let cost = |scan: &Scan| match scan.is_constant() {
+        true => runs * estimator.cost(scan, false, || 1.0),
+        false => estimator.cost_of_lookups(scan, false, runs),
+    };
+    scans.iter().map(cost).sum()
 }
 
 /// Estimates the share of a table's rows that satisfy conditions, as if its columns were independent.

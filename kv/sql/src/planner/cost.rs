@@ -28,6 +28,12 @@ pub(super) const SENT_ENTRY: f64 = 0.5;
 /// A row that reaches the server, and is sorted there.
 pub(super) const SORTED_ROW: f64 = 1.5;
 
+/// The comparison of a row with one of another relation.
+pub(super) const COMPARED_ROW: f64 = 0.1;
+
+/// The number of times that a plan which reads an outer row is assumed to run.
+pub(super) const OUTER_ROWS: f64 = 100.0;
+
 /// The chance that a scan under a limit reads to its end, since no row or only a late one passes its filter.
 const MISS_CHANCE: f64 = 0.03;
 

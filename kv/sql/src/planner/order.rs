@@ -5,7 +5,7 @@
 
 use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
+use super::cost::{COMPARED_ROW, Estimator, OUTER_ROWS, RETURNED_ROW, SCANNED_ROW};
 use crate::plan::{Estimate, Expr, Scan, TableRef};
 use crate::syntax::ast::Comparison;
 
@@ -15,14 +15,8 @@ pub(super) type Set = u128;
 /// The row of an outer query, which is joined before all relations. A join that needs this bit for a relation has none.
 pub(super) const OUTER: Set = 1 << (Set::BITS - 1);
 
-/// The number of times that a join which reads an outer row is assumed to run.
-const OUTER_ROWS: f64 = 100.0;
-
 /// Maximum number of relations that are ordered by cost.
 const RELATIONS_MAX: usize = 12;
-
-/// The cost of comparing a row with one of another relation.
-const COMPARED_ROW: f64 = 0.1;
 
 /// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.
 const UNEVENNESS: f64 = 2.0;
@@ -188,7 +182,7 @@ impl Prefix {
                     _ if let Some(scans) =
                         merged.filter(|it| !it.iter().all(Scan::is_constant)) =>
                     {
-                        scans.iter().map(|it| estimator.cost_of_lookups(it, false, self.rows)).sum()
+                        access::cost_of_merges(&estimator, &scans, self.rows)
                     }
                     true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
                     // The executor changes to a hash table once the lookups have cost as much.

@@ -104,3 +104,15 @@ fn a_row_is_looked_up_in_a_subquery_by_the_columns_whose_types_agree() {
         );
     }
 }
+
+/// With a copy of it in each node of a tree, the plan would fit in no memory.
+#[test]
+fn the_last_result_of_a_long_case_is_planned_once() {
+    let branches: String = (0..40).map(|it| format!(" WHEN a = {it} THEN {it}")).collect();
+    let nested =
+        (0..12).fold("777".to_owned(), |last, _| format!("CASE{branches} ELSE {last} END"));
+    assert_eq!(
+        run(&mut session(), &format!("SELECT {nested} FROM t WHERE id IN (5, 50)")),
+        "5\n777"
+    );
+}

@@ -109,8 +109,8 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
         80,
     ),
     (
-        "SELECT SUM((SELECT COUNT(*) FROM users WHERE id > u.org)) FROM users u WHERE id <= 200",
-        "199100",
+        "SELECT SUM((SELECT MAX(id) FROM users WHERE id < 500 + u.org)) FROM users u WHERE id <= 200",
+        "100700",
         30,
         3000,
     ),
@@ -207,6 +207,24 @@ fn everyday_queries_read_little_in_few_requests() {
         assert_eq!(result, expected, "{query}");
         assert!(reads <= reads_max && pairs <= pairs_max, "{reads} reads, {pairs} pairs: {query}");
     }
+}
+
+#[test]
+fn a_join_on_a_constant_branch_does_not_read_it_for_each_row() {
+    let mut shop = Shop::new(Options::default());
+    execute(&mut shop.session, "ALTER TABLE users ADD KEY (name)").unwrap();
+    let on = "u.id = o.user OR u.name = 'u1'";
+    let query = format!("SELECT SUM(org) FROM orders o LEFT JOIN users u ON {on} WHERE o.id <= 50");
+    let (result, reads, _) = shop.measure(&query);
+    assert!(result == "275" && reads < 9, "{result} in {reads} reads");
+}
+
+#[test]
+fn a_subquery_of_an_upsert_sees_the_earlier_rows() {
+    let script = "CREATE TABLE t (id INT PRIMARY KEY, g INT, n INT); INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 1, 0), (4, 1, 0); \
+        INSERT INTO t (id) VALUES (1), (2), (3), (4) ON DUPLICATE KEY UPDATE n = (SELECT MAX(x.n) + 1 FROM t x WHERE x.g + 0 >= t.g AND x.g <= t.g); \
+        SELECT GROUP_CONCAT(n) FROM t";
+    assert_eq!(run(&mut Stores::new(9).connect(), script), "1,1,2,3");
 }
 
 #[test]
