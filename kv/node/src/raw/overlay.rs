@@ -1,6 +1,7 @@
 //! State of the engine after the writes of a group: [`Overlay`].
 
 mod hidden;
+mod removed;
 
 use std::cell::{OnceCell, Ref, RefCell};
 use std::sync::Arc;
@@ -14,6 +15,7 @@ use smallvec::SmallVec;
 use super::format::encode_range;
 use super::read::{Source, count_keys};
 use hidden::Hidden;
+use removed::Removed;
 
 /// Batch of a group, and reads that see its writes.
 ///
@@ -35,8 +37,9 @@ struct Index {
     len: usize,
     /// The position of each key's last write, by [`Cf::index`].
     keys: [KeyOrder; Cf::ALL.len()],
-    /// Removed ranges in order, each with its position in the batch.
-    ranges: Vec<(usize, Cf, Range)>,
+    /// Removed ranges, and the same by key.
+    ranges: Vec<(Cf, Range)>,
+    removed: [Removed; Cf::ALL.len()],
     /// The writes as of the last [`Overlaid`], which cannot borrow them.
     copies: Vec<Write>,
     hidden: Hidden,
@@ -119,9 +122,9 @@ impl Source for Overlay<'_> {
             return Ok(before);
         }
         let (view, all) = (self.overlaid()?, encode_range(b"", None));
-        let mut ranges = view.index.ranges.iter().filter(|(_, at, _)| *at == cf).peekable();
+        let mut ranges = view.index.ranges.iter().filter(|(at, _)| *at == cf).peekable();
         let is_cleared = ranges.peek().is_some();
-        if ranges.any(|(.., range)| *range != all) {
+        if ranges.any(|(_, range)| *range != all) {
             return count_keys(&view, cf, all);
         }
         let mut count = if is_cleared { 0 } else { before };
@@ -274,7 +277,8 @@ impl Index {
                     *self.keys[cf.index()].entry(writes, key, position) = position;
                 }
                 Write::DeleteRange { cf, range } => {
-                    self.ranges.push((position, *cf, range.clone()));
+                    self.ranges.push((*cf, range.clone()));
+                    self.removed[cf.index()].add(range, position);
                 }
             }
         }
@@ -303,8 +307,7 @@ impl Index {
 
     /// Whether a key is in a range that is removed after a position.
     fn is_in_range_after(&self, position: Option<usize>, cf: Cf, key: &[u8]) -> bool {
-        let mut later = self.ranges.iter().rev().take_while(|(at, ..)| Some(*at) > position);
-        later.any(|(_, at, range)| *at == cf && range.contains(key))
+        !self.ranges.is_empty() && self.removed[cf.index()].last(key) > position
     }
 
     /// Returns the written keys of a range with their values; `None` if they were removed.

@@ -16,8 +16,8 @@ fn write() -> impl Strategy<Value = Batch> {
     (0..100_u8, key(), key()).prop_map(|(kind, key, other)| {
         let mut batch = Batch::new();
         match kind {
-            0 => batch.delete_range(Cf::Default, Range::new(key, other)),
-            1..30 => batch.delete(Cf::Default, key),
+            0..3 => batch.delete_range(Cf::Default, Range::new(key, other)),
+            3..30 => batch.delete(Cf::Default, key),
             _ => batch.put(Cf::Default, key, other),
         };
         batch
@@ -81,5 +81,17 @@ proptest! {
                 prop_assert_eq!(overlay.with_view(pairs).unwrap(), expected);
             }
         }
+    }
+}
+
+/// Looking at each range for each key would not end in the time that a test has.
+#[test]
+fn a_key_is_found_among_many_removed_ranges() {
+    let (below, key) = (Memory::new(), |it: u32| Bytes::from(it.to_be_bytes().to_vec()));
+    let mut overlay = Overlay::new(&below);
+    (0..2).for_each(|it| _ = overlay.batch.put(Cf::Default, key(it), "v"));
+    for at in 0..100_000 {
+        overlay.batch.delete_range(Cf::Default, Range::new(key(2 * at + 1), key(2 * at + 2)));
+        assert_eq!(overlay.get(Cf::Default, &key(at % 2)).unwrap().is_some(), at % 2 == 0);
     }
 }
