@@ -441,7 +441,7 @@ pub(super) struct Writer<'a> {
 impl Writer<'_> {
     /// Adds a batch that is newer than all others here. The caller publishes its versions.
     ///
-    /// Call `remove_range` for each removed range, and `insert` for each point, tombstones
+    /// Call `remove_ranges` with the removed ranges, and `insert` for each point, tombstones
     /// included.
     ///
     /// Then update the table's `bytes` from the arena's tail, and store `last_seq` last, with
@@ -449,9 +449,7 @@ impl Writer<'_> {
     pub(super) fn apply(&mut self, plan: &Plan, seq: u64) {
         // stage 1e
         let table = self.table;
-        for (cf, range) in &plan.ranges {
-            self.remove_range(*cf, range, seq);
-        }
+        self.remove_ranges(&plan.ranges, seq);
         for point in &plan.points {
             self.insert(point.cf, &point.key, point.value.as_deref(), seq);
         }
@@ -459,14 +457,16 @@ impl Writer<'_> {
         table.last_seq.store(seq, Atomic::Release);
     }
 
-    /// Adds a range tombstone.
-    fn remove_range(&self, cf: Cf, range: &Range, seq: u64) {
-        let list = &self.table.lists[cf.index()];
-        let ranges = list.ranges.load();
-        let with = ranges.with(range, seq);
-        let more = with.removals().saturating_sub(ranges.removals());
-        self.table.removals.fetch_add(more, Atomic::Relaxed);
-        list.ranges.store(Arc::new(with));
+    /// Adds range tombstones. Readers share the old ones, which are copied once for all that are new.
+    fn remove_ranges(&self, removed: &[(Cf, Range)], seq: u64) {
+        for cf in Cf::ALL.into_iter().filter(|cf| removed.iter().any(|it| it.0 == *cf)) {
+            let list = &self.table.lists[cf.index()];
+            let (ranges, new) = (list.ranges.load(), removed.iter().filter(|it| it.0 == cf));
+            let with = ranges.with(new.map(|it| &it.1), seq);
+            let more = with.removals().saturating_sub(ranges.removals());
+            self.table.removals.fetch_add(more, Atomic::Relaxed);
+            list.ranges.store(Arc::new(with));
+        }
     }
 
     fn insert(&mut self, cf: Cf, key: &[u8], value: Option<&[u8]>, seq: u64) {

@@ -78,12 +78,21 @@ impl Ranges {
         Ranges::new(sets.into_iter().flat_map(|set| set.0.iter().cloned()).collect())
     }
 
-    /// These and one more.
-    pub(super) fn with(&self, range: &Range, seq: u64) -> Ranges {
-        let mut parts = self.0.clone();
-        let (start, end) = (range.start.clone(), range.end.clone());
-        parts.push(Piece { start, end, seqs: vec![seq] });
-        Ranges::new(parts)
+    /// These and some more. Only the pieces from the first of them to the last are cut anew.
+    pub(super) fn with<'a>(&self, ranges: impl IntoIterator<Item = &'a Range>, seq: u64) -> Ranges {
+        let piece =
+            |it: &Range| Piece { start: it.start.clone(), end: it.end.clone(), seqs: vec![seq] };
+        let mut parts: Vec<Piece> = ranges.into_iter().map(piece).collect();
+        let first = |new: &Piece| {
+            self.0.partition_point(|old| old.end.as_ref().is_some_and(|end| *end < new.start))
+        };
+        let behind = |new: &Piece| {
+            self.0.partition_point(|old| new.end.as_ref().is_none_or(|end| old.start <= *end))
+        };
+        let from = parts.iter().map(first).min().unwrap_or(0);
+        let to = parts.iter().map(behind).fold(from, usize::max);
+        parts.extend_from_slice(&self.0[from..to]);
+        Ranges([&self.0[..from], &Ranges::new(parts).0, &self.0[to..]].concat())
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -180,11 +189,31 @@ mod tests {
     }
 
     #[test]
+    fn added_ranges_give_the_pieces_of_all() {
+        let old = vec![
+            piece("b", "c", &[1]),
+            piece("c", "e", &[2]),
+            piece("f", "g", &[1]),
+            piece("h", "", &[2]),
+        ];
+        let bounds = ["a", "b", "c", "d", "e", "f", "g", "h", "i", ""];
+        let new = (0..10)
+            .flat_map(|end| (0..end).map(move |start| piece(bounds[start], bounds[end], &[3])));
+        for (one, other) in new.clone().flat_map(|one| new.clone().map(move |it| (one.clone(), it)))
+        {
+            let ranges =
+                [&one, &other].map(|it| Range { start: it.start.clone(), end: it.end.clone() });
+            let all = Ranges::new([&old[..], &[one, other]].concat());
+            assert_eq!(Ranges::new(old.clone()).with(&ranges, 3), all);
+        }
+    }
+
+    #[test]
     fn overlapping_ranges_are_cut_where_they_begin_and_end() {
         let ranges = Ranges::new(vec![piece("c", "g", &[8]), piece("a", "e", &[5])]);
         let wanted = [piece("a", "c", &[5]), piece("c", "e", &[8, 5]), piece("e", "g", &[8])];
         assert_eq!(ranges.0, wanted);
-        let ranges = ranges.with(&Range { start: "f".into(), end: None }, 9);
+        let ranges = ranges.with([&Range { start: "f".into(), end: None }], 9);
         assert_eq!(ranges.of(b"f"), [9, 8]);
         assert_eq!(ranges.of(b"g"), [9]);
         assert_eq!(ranges.newest(b"f", 8), 8);
