@@ -272,8 +272,8 @@ pub(crate) fn ltrim(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
         (_, 0) => list.header.len = 0,
         (start, len) => {
             let behind = list.len() - start - len;
-            pop(space, &mut list, false, start)?;
-            pop(space, &mut list, true, behind)?;
+            (0..start).for_each(|_| remove_outermost(space, &mut list, false));
+            (0..behind).for_each(|_| remove_outermost(space, &mut list, true));
         }
     }
     space.save(&list);

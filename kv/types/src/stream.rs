@@ -131,13 +131,12 @@ impl Options {
             }
             Some(Kept::From(id)) => Span::new(ENTRIES, id.subkey(ENTRIES)).take(limit),
         };
-        let removed = space.range(stream, span)?;
-        stream.shrink(removed.len());
-        removed.iter().for_each(|(subkey, _)| space.delete(stream, subkey));
-        if !removed.is_empty() {
+        let removed = space.delete_span(stream, span)?;
+        stream.shrink(removed);
+        if removed > 0 {
             space.note("xtrim", stream);
         }
-        Ok(removed.len())
+        Ok(removed)
     }
 }
 

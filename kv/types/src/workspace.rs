@@ -19,6 +19,10 @@ use crate::view::{Element, Span, Stored, View};
 /// Maximum number of elements that are asked of a view at once.
 pub(crate) const PAGE_ELEMENTS: usize = 4096;
 
+/// Number of elements that a removal reads first, and about the bytes of each further page.
+const SKIMMED_FIRST: usize = 128;
+const SKIMMED_BYTES: usize = 16 << 20;
+
 /// Maximum bytes that a command reads and repeats.
 pub(crate) const READ_BYTES_MAX: usize = 512 << 20;
 
@@ -294,6 +298,26 @@ impl<'a> Workspace<'a> {
 
     pub(crate) fn delete(&mut self, of: &Collection, subkey: impl AsRef<[u8]>) {
         self.changes.set_element(&of.key, of.header.generation, subkey.as_ref(), None);
+    }
+
+    /// Removes the elements of a span, and returns their number. It keeps no values, so only the subkeys are charged.
+    pub(crate) fn delete_span(&mut self, of: &Collection, mut rest: Span) -> Result<usize> {
+        let (limit, mut count, mut page_max) = (rest.limit, 0, SKIMMED_FIRST);
+        loop {
+            rest = rest.take(page_max.min(limit - count));
+            let page = self.skim(of, &rest)?;
+            let longest = page.iter().fold(1, |longest, (_, value)| value.len().max(longest));
+            page_max = (SKIMMED_BYTES / longest).clamp(1, PAGE_ELEMENTS);
+            for (subkey, _) in &page {
+                self.charge(subkey.len())?;
+                self.delete(of, subkey);
+            }
+            count += page.len();
+            match page.last() {
+                Some((last, _)) if page.len() == rest.limit => rest = rest.divided(last).1,
+                _ => return Ok(count),
+            }
+        }
     }
 
     /// Records a keyspace event.

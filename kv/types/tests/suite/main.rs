@@ -257,3 +257,16 @@ fn the_nodes_that_a_stream_reports_grow_with_it() {
     let after = info.split_once("radix-tree-keys").unwrap().1;
     assert_eq!(after.chars().find(char::is_ascii_digit), Some('3'), "{info}");
 }
+
+#[test]
+fn a_trim_removes_more_than_a_command_may_read() {
+    let (mut keys, value) = (Keys::default(), Bytes::from(vec![0; 1 << 20]));
+    for command in ["rpush l", "xadd s * f"].into_iter().cycle().take(2 * 520) {
+        let words = command.split(' ').map(Bytes::from).chain([value.clone()]).collect();
+        let executed =
+            Call::new(0, Version::V2, 0, words).unwrap().execute(&keys, 2 << 20).unwrap();
+        keys.changes.extend(executed.changes);
+    }
+    assert_eq!(["ltrim l -2 -2", "llen l"].map(|it| keys.run(it)), ["+OK", ":1"]);
+    assert_eq!(["xtrim s maxlen 1", "xlen s"].map(|it| keys.run(it)), [":519", ":1"]);
+}
