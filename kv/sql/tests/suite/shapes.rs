@@ -111,8 +111,8 @@ const EVERYDAY: &[(&str, &str, usize, usize)] = &[
     (
         "SELECT SUM((SELECT MAX(total) FROM orders WHERE id > u.org)) FROM users u WHERE id <= 50",
         "150000",
-        60,
-        35_000,
+        20,
+        3000,
     ),
     (
         "SELECT COUNT(*) FROM users a WHERE id < 30 AND NOT EXISTS (SELECT 1 FROM orders WHERE total = -a.id AND id > a.id)",
