@@ -272,6 +272,8 @@ pub(crate) fn ltrim(space: &mut Workspace<'_>, words: &[Bytes]) -> Result {
         (_, 0) => list.header.len = 0,
         (start, len) => {
             let behind = list.len() - start - len;
+            // Each removal takes memory until the command is applied.
+            (0..start + behind).try_for_each(|_| space.charge(size_of::<u64>()))?;
             (0..start).for_each(|_| remove_outermost(space, &mut list, false));
             (0..behind).for_each(|_| remove_outermost(space, &mut list, true));
         }
