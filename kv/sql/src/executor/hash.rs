@@ -37,12 +37,19 @@ pub(super) struct HashTable {
     order: OnceCell<Vec<usize>>,
     /// The values of the outer slots for which it was built.
     outer: Vec<Value>,
+    /// The ids of the tables that were scanned for it.
+    scanned_tables: Vec<u64>,
     memory: Reservation,
 }
 
 impl HashTable {
     pub(super) fn get(&self, key: Option<Vec<u8>>) -> &[Vec<Value>] {
         self.rows.get(&key).map_or(&[], Vec::as_slice)
+    }
+
+    /// Whether it depends on an outer row, or on the rows of a table.
+    pub(super) fn may_depend_on(&self, table: u64) -> bool {
+        !self.outer.is_empty() || self.scanned_tables.contains(&table)
     }
 
     pub(super) fn all(&self) -> impl Iterator<Item = &Vec<Value>> {
@@ -181,17 +188,27 @@ impl<'a> Executor<'a> {
             len: 0,
             order: OnceCell::new(),
             outer: self.save(outer),
+            scanned_tables: Vec::new(),
             memory: self.memory.sibling(),
         };
-        self.run(plan, &mut |executor| {
+        let earlier = std::mem::take(&mut self.scanned_tables);
+        let ended = self.run(plan, &mut |executor| {
             let (key, row) = (hash_key(&executor.eval_all(keys)?), executor.save(kept));
             table.memory.add(key.as_ref().map_or(0, Vec::len))?;
             table.memory.add_row(&row)?;
             table.rows.entry(key).or_default().push(row);
             table.len += 1;
             Ok(table.len < limit)
-        })?;
-        Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
+        });
+        table.scanned_tables = std::mem::replace(&mut self.scanned_tables, earlier);
+        table.scanned_tables.iter().for_each(|it| self.note_scan(*it));
+        ended.map(|_| self.tables.entry(plan).or_insert(Rc::new(table)).clone())
+    }
+
+    pub(super) fn note_scan(&mut self, table: u64) {
+        if !self.scanned_tables.contains(&table) {
+            self.scanned_tables.push(table);
+        }
     }
 }
 

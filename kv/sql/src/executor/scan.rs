@@ -28,9 +28,7 @@ const RANGE_BYTES: usize = 128;
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, consume: Consumer<'_, 'a>) -> Result<bool> {
         self.txn()?.will_read(&scan.source.table)?;
-        if !self.scanned_tables.contains(&scan.source.table.id) {
-            self.scanned_tables.push(scan.source.table.id);
-        }
+        self.note_scan(scan.source.table.id);
         let certain = scan.bounds_before_subquery();
         let (mut ranges, _memory, is_point_get) = match self.held_ranges(scan) {
             // The filter tests the subquery for each row instead.

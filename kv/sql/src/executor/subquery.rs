@@ -1,6 +1,6 @@
 //! The values of subqueries.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::ptr;
 use std::rc::Rc;
 
@@ -21,6 +21,8 @@ const RESULTS_SHARE: usize = 32;
 pub(super) struct Results {
     values: HashMap<(*const Subquery, Vec<u8>), Value>,
     memory: Option<Reservation>,
+    /// The plans of the others, which run once.
+    constant: HashSet<*const Plan>,
 }
 
 impl Executor<'_> {
@@ -49,6 +51,7 @@ impl Executor<'_> {
         }
         let keys: Vec<Expr> =
             keyed.iter().map(|at| Expr::Field(query.fields[*at].clone())).collect();
+        self.results.constant.extend(outer.is_empty().then_some(ptr::from_ref(&query.plan)));
         let limit = match test {
             Test::Exists => 1,
             Test::Scalar => 2,
@@ -80,18 +83,20 @@ impl Executor<'_> {
         if memory.add(key.1.len() + value.memory_bytes()).is_err()
             || memory.is_beyond(RESULTS_SHARE)
         {
-            self.results = Results::default();
+            (self.results.values, self.results.memory) = (HashMap::new(), None);
         } else {
             self.results.values.insert(key, value.clone());
         }
         Ok(value)
     }
 
-    /// Forgets the results of subqueries if one may have read a table. An upsert evaluates them between its writes.
+    /// Forgets what correlated subqueries may have read of a table. An upsert evaluates them between its writes.
     pub(super) fn forget_rows_of(&mut self, table: u64) {
         if self.scanned_tables.contains(&table) {
-            self.results = Results::default();
-            self.tables.clear();
+            self.results.values.clear();
+            self.results.memory = None;
+            let constant = &self.results.constant;
+            self.tables.retain(|plan, it| constant.contains(plan) || !it.may_depend_on(table));
             self.scanned_tables.clear();
         }
     }

@@ -73,15 +73,18 @@ fn any_of(column: &Expr, sorted: Sorted<Expr>) -> Vec<Expr> {
 /// Returns the `CASE` of some conditions and results in turn, and a last result.
 pub(crate) fn case(mut parts: Vec<Expr>, ty: Type) -> Expr {
     let conditions = || parts.as_chunks::<2>().0.iter().map(|[condition, _]| condition);
-    let are_equations = conditions().all(|it| equation(it).is_some());
+    let are_equations = conditions().flat_map(conjuncts).all(|it| equation(it).is_some());
     let best =
         best_column(conditions()).filter(|it| are_equations && it.1.len() == conditions().len());
     let Some((column, values)) = best else { return Expr::Case(parts, ty) };
     let otherwise = parts.pop().expect("it has a last result");
     let branches = parts.as_chunks::<2>().0;
     // Only rows that have a branch enter the tree, so its nodes need no copies of the last result.
-    let has_branch =
-        Expr::In(Box::new(column.clone()), values.iter().map(|it| it.0.clone()).collect());
+    let tests = values.iter().map(|(value, at)| (value.clone(), branches[*at][0].clone()));
+    let has_branch = match branches.iter().all(|[it, _]| equation(it).is_some()) {
+        true => Expr::In(Box::new(column.clone()), values.iter().map(|it| it.0.clone()).collect()),
+        false => Expr::Or(any_of(&column, tests.collect())),
+    };
     let sorted = values.into_iter().map(|(value, at)| (value, branches[at].clone()));
     Expr::Case(vec![has_branch, first_of(&column, sorted.collect(), &ty), otherwise], ty)
 }
@@ -127,11 +130,7 @@ fn best_column<'e>(
         if condition.is_volatile() {
             return None;
         }
-        let parts = match condition {
-            Expr::And(parts) => parts,
-            single => std::slice::from_ref(single),
-        };
-        for (column, value) in parts.iter().filter_map(equation) {
+        for (column, value) in conjuncts(condition).iter().filter_map(equation) {
             let (_, values) = columns.entry(column.as_slot()?).or_insert((column, Vec::new()));
             if values.last().is_none_or(|last| last.1 != at) {
                 values.push((value.clone(), at));
@@ -141,6 +140,13 @@ fn best_column<'e>(
     columns.values_mut().for_each(|(_, values)| values.sort_by(|a, b| order(&a.0, &b.0)));
     let (column, values) = columns.into_values().max_by_key(|(_, values)| distinct(values))?;
     (distinct(&values) > FAN_OUT).then(|| (column.clone(), values))
+}
+
+fn conjuncts(condition: &Expr) -> &[Expr] {
+    match condition {
+        Expr::And(parts) => parts,
+        single => std::slice::from_ref(single),
+    }
 }
 
 /// Returns the column and the constant of an equation, if such constants have one order with the values of the column.

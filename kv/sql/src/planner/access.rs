@@ -210,12 +210,12 @@ pub(super) fn merged(
     let scans = conditions.iter().filter(|_| !single.is_point_get()).find_map(of_branches)?;
     // These run for each outer row, where a constant scan runs once, and its rows are compared in memory.
     let replaces_cache = single.is_constant() && !scans.iter().all(Scan::is_constant);
-    let is_lookup = |scan: &Scan| !scan.is_constant() && scan.bounds[0].points().is_some();
+    let is_short = |scan: &Scan| scan.is_constant() || scan.bounds[0].points().is_some();
     let matching = |estimator| share_of(estimator, source, conditions);
     let is_better = match &Estimator::of(environment, source)
         .filter(|_| !environment.is_serializable)
     {
-        None => single.bounds.is_empty() && (!replaces_cache || scans.iter().all(is_lookup)),
+        None => single.bounds.is_empty() && scans.iter().all(is_short),
         Some(estimator) if replaces_cache => {
             let compared = COMPARED_ROW * estimator.rows().min(estimator.rows_read(single, || 1.0));
             cost_of_merges(estimator, &scans, OUTER_ROWS) < compared * OUTER_ROWS

@@ -42,6 +42,7 @@ fn a_search_tree_has_the_value_of_its_branches() {
             format!("SELECT id FROM t WHERE (b, $) NOT IN ({rows})"),
             format!("SELECT id FROM t WHERE {tests} OR b IS NULL"),
             format!("SELECT CONCAT(CASE {cases} ELSE id END) FROM t"),
+            format!("SELECT CASE {} ELSE id END FROM t", cases.replace(" THEN", " AND b = 1 THEN")),
         ] {
             let [tree, plain] =
                 [column, &format!("COALESCE({column})")].map(|it| query.replace('$', it));

@@ -224,7 +224,11 @@ fn a_subquery_of_an_upsert_sees_the_earlier_rows() {
     let script = "CREATE TABLE t (id INT PRIMARY KEY, g INT, n INT); INSERT INTO t VALUES (1, 1, 0), (2, 2, 0), (3, 1, 0), (4, 1, 0); \
         INSERT INTO t (id) VALUES (1), (2), (3), (4) ON DUPLICATE KEY UPDATE n = (SELECT MAX(x.n) + 1 FROM t x WHERE x.g + 0 >= t.g AND x.g <= t.g); \
         SELECT GROUP_CONCAT(n) FROM t";
-    assert_eq!(run(&mut Stores::new(9).connect(), script), "1,1,2,3");
+    let mut session = Stores::new(9).connect();
+    assert_eq!(run(&mut session, script), "1,1,2,3");
+    let script = "INSERT INTO t (id) VALUES (1), (2) ON DUPLICATE KEY UPDATE n = 1 + (SELECT m FROM (SELECT MAX(n) m FROM t) d); \
+        SELECT GROUP_CONCAT(n) FROM t";
+    assert_eq!(run(&mut session, script), "4,4,2,3", "unless it is uncorrelated");
 }
 
 #[test]
