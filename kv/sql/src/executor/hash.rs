@@ -102,17 +102,16 @@ impl<'a> Executor<'a> {
 
     /// Runs the lookup of a hash operator. It may read far more rows than the join keeps.
     fn look_up(&mut self, input: &Plan, lookup: &Plan, consume: Consumer<'_, 'a>) -> Result<bool> {
-        let request_rows = match lookup {
-            Plan::Scan(scan) if self.has_fetched(scan) => return self.run(lookup, consume),
-            // Its request is counted already.
-            Plan::Scan(_) => 0,
-            _ => ROWS_PER_LOOKUP,
+        // The request of a scan, and as many rows as that costs, are counted already.
+        let (request_rows, counted) = match lookup {
+            Plan::Scan(_) => (0, ROWS_PER_LOOKUP),
+            _ => (ROWS_PER_LOOKUP, 0),
         };
         let requests = |it: &Self| it.txn.as_ref().map_or(0, |it| it.requests as usize);
         let work = |it: &Self| it.scanned + request_rows * requests(it);
         let before = work(self);
         let wants_more = self.run(lookup, consume)?;
-        self.lookups.entry(input).or_default().now += work(self) - before;
+        self.lookups.entry(input).or_default().now += (work(self) - before).saturating_sub(counted);
         Ok(wants_more)
     }
 

@@ -209,6 +209,19 @@ fn everyday_queries_read_little_in_few_requests() {
     }
 }
 
+/// The usual search for duplicates. Its ranges overlap, so that few pairs are fetched and many are compared.
+#[test]
+fn overlapping_lookups_give_way_to_a_hash_table() {
+    let mut shop = Shop::new(Options::default());
+    let join = "orders a JOIN orders b ON a.total = b.total AND a.id > b.id WHERE a.id < 400";
+    let plan = run(&mut shop.session, &format!("EXPLAIN ANALYZE SELECT COUNT(*) FROM {join}"));
+    let rows = plan
+        .split("(rows=")
+        .skip(1)
+        .map(|it| it.split(' ').next().unwrap().parse::<u32>().unwrap());
+    assert!(rows.max().unwrap() < 20_000, "{plan}");
+}
+
 #[test]
 fn a_join_on_a_constant_branch_does_not_read_it_for_each_row() {
     let mut shop = Shop::new(Options::default());
