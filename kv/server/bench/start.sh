@@ -30,7 +30,7 @@ launch() {
 # Ticks of CPU that the stores have had, all together.
 cpu_ticks() { for pid in $pids; do sed 's/.*) //' "/proc/$pid/stat"; done | awk '{ sum += $12 + $13 } END { print sum }'; }
 
-# Splits the KEYS of `tinykv bench` into $regions. A leader has ids for about a hundred new regions at a time.
+# Splits the KEYS of `tinykv bench` into $regions. A leader of version 0.1.0 has ids for about a hundred new regions at a time.
 split_keys() {
     while :; do
         "$BIN/tinykv" --addr "$native" admin regions >"$work/regions"
