@@ -85,15 +85,19 @@ impl Distribution {
 
     /// Whether the sample has few values, each many times.
     pub(crate) fn has_few_values(&self) -> bool {
-        self.distinct <= FEW_VALUES && 4.0 * self.distinct <= self.quantiles.len() as f64
+        self.distinct <= FEW_VALUES && self.has_quantiles_to_spare()
+    }
+
+    /// Whether each value of ordinary frequency is a quantile.
+    fn has_quantiles_to_spare(&self) -> bool {
+        4.0 * self.distinct <= self.quantiles.len() as f64
     }
 
     /// Whether some values are far more frequent, or far rarer, than others.
     pub(crate) fn is_skewed(&self) -> bool {
         let runs = self.runs();
         let longest = runs.clone().max().unwrap_or(0);
-        // Among few values, each of ordinary frequency is a quantile.
-        let has_rare = 4.0 * self.distinct <= self.quantiles.len() as f64
+        let has_rare = self.has_quantiles_to_spare()
             && (runs.clone().any(|it| 4 * it < longest)
                 || (runs.count() as f64) < self.distinct.round());
         has_rare

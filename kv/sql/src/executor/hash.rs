@@ -211,6 +211,6 @@ impl<'a> Executor<'a> {
     }
 }
 
-pub(super) fn hash_key(values: &[Value]) -> Option<Vec<u8>> {
-    (!values.iter().any(Value::is_null)).then(|| key::transient(values))
+pub(super) fn hash_key<'v>(values: impl IntoIterator<Item = &'v Value> + Clone) -> Option<Vec<u8>> {
+    (!values.clone().into_iter().any(Value::is_null)).then(|| key::transient(values))
 }

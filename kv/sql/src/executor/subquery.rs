@@ -21,8 +21,14 @@ const RESULTS_SHARE: usize = 32;
 pub(super) struct Results {
     values: HashMap<(*const Subquery, Vec<u8>), Value>,
     memory: Option<Reservation>,
-    /// The plans of the others, which run once.
+    /// The plans of uncorrelated subqueries, which run once.
     constant: HashSet<*const Plan>,
+}
+
+impl Results {
+    fn forget_values(&mut self) {
+        (self.values, self.memory) = (HashMap::new(), None);
+    }
 }
 
 impl Executor<'_> {
@@ -75,7 +81,7 @@ impl Executor<'_> {
             return Ok(value.clone());
         }
         let value = self.compute(subquery, row)?;
-        // It has effects, such as those of `GET_LOCK`.
+        // A subquery with effects, such as those of `GET_LOCK`, runs for each row.
         if !subquery.query.plan.may_run_ahead(self.slots.len()) {
             return Ok(value);
         }
@@ -83,7 +89,7 @@ impl Executor<'_> {
         if memory.add(key.1.len() + value.memory_bytes()).is_err()
             || memory.is_beyond(RESULTS_SHARE)
         {
-            (self.results.values, self.results.memory) = (HashMap::new(), None);
+            self.results.forget_values();
         } else {
             self.results.values.insert(key, value.clone());
         }
@@ -93,8 +99,7 @@ impl Executor<'_> {
     /// Forgets what correlated subqueries may have read of a table. An upsert evaluates them between its writes.
     pub(super) fn forget_rows_of(&mut self, table: u64) {
         if self.scanned_tables.contains(&table) {
-            self.results.values.clear();
-            self.results.memory = None;
+            self.results.forget_values();
             let constant = &self.results.constant;
             self.tables.retain(|plan, it| constant.contains(plan) || !it.may_depend_on(table));
             self.scanned_tables.clear();
@@ -136,7 +141,7 @@ impl Executor<'_> {
         };
         // With one column, all rows that involve a null have the same result.
         let nulls = if row.len() == 1 { 1 } else { usize::MAX };
-        match hash_key(&Vec::from_iter(keyed.iter().map(|at| row[*at].clone()))) {
+        match hash_key(keyed.iter().map(|at| &row[*at])) {
             _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
             key @ Some(_) if !keyed.is_empty() => {
                 let rows = table.get(key).iter().chain(table.get(None).iter().take(nulls));

@@ -27,14 +27,16 @@ type Sorted<T> = Vec<(Value, T)>;
 pub(super) fn filter(conditions: Vec<Expr>) -> Vec<Expr> {
     let mut all = Vec::with_capacity(conditions.len());
     for condition in conditions {
-        // A null is in no range and outside of none, so it would visit every branch.
-        if let Expr::Or(parts) = &condition
-            && let Some((column, values)) = best_column(parts)
-            && values.len() == parts.len()
-        {
-            all.push(compare(&column, Comparison::Ge, &values[0].0));
+        match condition {
+            Expr::Or(parts) if let Some((column, values)) = best_column(&parts) => {
+                // This test rejects nulls first. No range test excludes a null, so it would visit every branch.
+                if values.len() == parts.len() {
+                    all.push(compare(&column, Comparison::Ge, &values[0].0));
+                }
+                all.push(or_tree(parts, &column, values));
+            }
+            other => all.push(with_trees(other)),
         }
-        all.push(with_trees(condition));
     }
     all
 }
@@ -43,11 +45,7 @@ fn with_trees(condition: Expr) -> Expr {
     let each = |parts: Vec<Expr>| parts.into_iter().map(with_trees).collect();
     match condition {
         Expr::Or(parts) if let Some((column, values)) = best_column(&parts) => {
-            let mut parts: Vec<Option<Expr>> = parts.into_iter().map(Some).collect();
-            let sorted = values.into_iter().filter_map(|(it, at)| Some((it, parts[at].take()?)));
-            let mut tests = any_of(&column, sorted.collect());
-            tests.extend(parts.into_iter().flatten());
-            Expr::Or(tests)
+            or_tree(parts, &column, values)
         }
         Expr::Or(parts) => Expr::Or(each(parts)),
         Expr::And(parts) => Expr::And(each(parts)),
@@ -56,6 +54,15 @@ fn with_trees(condition: Expr) -> Expr {
         }
         other => other,
     }
+}
+
+/// Returns the `OR` of some parts. Those at the positions in `values` form a tree, and the others follow it.
+fn or_tree(parts: Vec<Expr>, column: &Expr, values: Sorted<usize>) -> Expr {
+    let mut parts: Vec<Option<Expr>> = parts.into_iter().map(Some).collect();
+    let sorted = values.into_iter().filter_map(|(it, at)| Some((it, parts[at].take()?)));
+    let mut tests = any_of(column, sorted.collect());
+    tests.extend(parts.into_iter().flatten());
+    Expr::Or(tests)
 }
 
 fn any_of(column: &Expr, sorted: Sorted<Expr>) -> Vec<Expr> {

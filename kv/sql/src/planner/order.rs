@@ -177,11 +177,11 @@ impl Prefix {
                 let (scan, _) = access::choose(environment, table, &all, Wanted::default());
                 let is_index_only = access::index_only(environment, &scan, &all).is_some();
                 let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
-                let merged = access::merged(environment, &scan, &all, has_key);
+                // With a key for a hash table, no merge makes lookups.
+                let merged = (!has_key).then(|| access::merged(environment, &scan, &all, false));
+                let merged = merged.flatten().filter(|it| !it.iter().all(Scan::is_constant));
                 let cost = match scan.is_constant() {
-                    _ if let Some(scans) =
-                        merged.filter(|it| !it.iter().all(Scan::is_constant)) =>
-                    {
+                    _ if let Some(scans) = merged => {
                         access::cost_of_merges(&estimator, &scans, self.rows)
                     }
                     true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),

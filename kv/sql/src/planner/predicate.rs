@@ -177,8 +177,7 @@ impl Planner<'_> {
         if values.is_empty() {
             return Ok(Expr::Or(others));
         }
-        values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
-        let search = Expr::In(Box::new(operand.remove(0)), values.into());
+        let search = among(operand.remove(0), values);
         if others.is_empty() {
             return Ok(search);
         }
@@ -205,9 +204,13 @@ fn with_searched_numbers(mut tests: Vec<Expr>) -> Vec<Expr> {
     };
     let (operand, mut values) = (tests[position].children()[0].clone(), Vec::new());
     tests.retain(|test| number(test).filter(|it| it.0 == ty).map(|it| values.push(it.1)).is_none());
-    values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
-    tests.insert(position, Expr::In(Box::new(operand), values.into()));
+    tests.insert(position, among(operand, values));
     tests
+}
+
+fn among(operand: Expr, mut values: Vec<Value>) -> Expr {
+    values.sort_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal));
+    Expr::In(Box::new(operand), values.into())
 }
 
 fn columns(expr: &ast::Expr) -> &[ast::Expr] {

@@ -29,6 +29,14 @@ pub(super) enum Token<'a> {
     End,
 }
 
+impl Token<'_> {
+    /// Whether it is one of some words or symbols, in any case.
+    pub(super) fn is_any(&self, texts: &[&str]) -> bool {
+        let (Token::Word(own) | Token::Symbol(own)) = self else { return false };
+        texts.iter().any(|it| it.eq_ignore_ascii_case(own))
+    }
+}
+
 /// Returns the tokens with their positions. The last one is [`Token::End`].
 pub(super) fn tokenize(text: &[u8], dialect: Dialect) -> Result<Vec<(Token<'_>, Range<usize>)>> {
     tokenize_from(text, 0, dialect)

@@ -150,13 +150,12 @@ impl<'a> Parser<'a> {
     pub(super) fn comments_after_select(&self, start: usize) -> Option<&'a [u8]> {
         let tokens = &self.tokens[start..self.at];
         // Only `WITH` has a query before the main one.
-        let is_word = |token: &Token<'_>, word: &str| matches!(token, Token::Word(it) if it.eq_ignore_ascii_case(word));
-        let (has_with, mut depth) = (is_word(&tokens.first()?.0, "WITH"), 0);
+        let (has_with, mut depth) = (tokens.first()?.0.is_any(&["WITH"]), 0);
         for [(token, span), (_, next)] in tokens.array_windows() {
             match token {
                 Token::Symbol("(") => depth += 1,
                 Token::Symbol(")") => depth -= 1,
-                _ if is_word(token, "SELECT") && (depth == 0 || !has_with) => {
+                _ if token.is_any(&["SELECT"]) && (depth == 0 || !has_with) => {
                     return self.text.get(span.end..next.start);
                 }
                 _ if !has_with => break,

@@ -50,7 +50,7 @@ impl Parser<'_> {
 
     /// Whether a query in parentheses comes next, and not an expression or a join that begins with one.
     pub(super) fn is_at_subquery(&self) -> bool {
-        let is_any = |ahead, words: &[&str]| matches!(self.peek(ahead), Token::Word(it) | Token::Symbol(it) if words.iter().any(|word| word.eq_ignore_ascii_case(it)));
+        let is_any = |ahead, words: &[&str]| self.peek(ahead).is_any(words);
         let opened = (0..).take_while(|ahead| is_any(*ahead, &["("])).count();
         let is_values = is_any(opened, &["VALUES"]) && is_any(opened + 1, &["ROW"]);
         if opened == 0 || !(is_values || is_any(opened, &["SELECT", "WITH"])) {

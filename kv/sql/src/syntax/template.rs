@@ -35,7 +35,7 @@ impl Template {
             "SELECT", "UPDATE", "DELETE", "INSERT", "REPLACE", "BEGIN", "START", "COMMIT",
             "ROLLBACK",
         ];
-        if !is_any(&tokens[0].0, &kinds) {
+        if !tokens[0].0.is_any(&kinds) {
             return None;
         }
         let mut template =
@@ -47,7 +47,7 @@ impl Template {
                 Token::Symbol(")") => depth -= 1,
                 Token::Symbol("?") => return None,
                 Token::Symbol(";") if *after != Token::End => return None,
-                Token::Word(_) if is_any(token, &["SELECT"]) => return None,
+                Token::Word(_) if token.is_any(&["SELECT"]) => return None,
                 // After a dot, a keyword is a name.
                 Token::Word(_) if *before == Token::Symbol(".") => {}
                 Token::Word(_) => clause = clause.after(token, depth),
@@ -69,10 +69,10 @@ impl Template {
 impl Clause {
     fn after(self, word: &Token<'_>, depth: i32) -> Clause {
         match self {
-            Clause::Head if depth == 0 && is_any(word, &["WHERE", "SET"]) => Clause::Conditions,
-            Clause::Head if depth == 0 && is_any(word, &["VALUES"]) => Clause::Rows,
+            Clause::Head if depth == 0 && word.is_any(&["WHERE", "SET"]) => Clause::Conditions,
+            Clause::Head if depth == 0 && word.is_any(&["VALUES"]) => Clause::Rows,
             Clause::Head => Clause::Head,
-            _ if is_any(word, &["GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "ON"]) => {
+            _ if word.is_any(&["GROUP", "HAVING", "WINDOW", "ORDER", "LIMIT", "UNION", "ON"]) => {
                 Clause::Tail
             }
             clause => clause,
@@ -84,16 +84,12 @@ impl Clause {
         match self {
             Clause::Conditions => {
                 let is_operator =
-                    is_any(before, &["=", "<>", "<", "<=", ">", ">=", "+", "BETWEEN", "AND"]);
+                    before.is_any(&["=", "<>", "<", "<=", ">", ">=", "+", "BETWEEN", "AND"]);
                 // Adjacent strings are one.
                 is_operator && !matches!(after, Token::Literal(_))
             }
-            Clause::Rows => depth == 1 && is_any(before, &["(", ","]) && is_any(after, &[",", ")"]),
+            Clause::Rows => depth == 1 && before.is_any(&["(", ","]) && after.is_any(&[",", ")"]),
             Clause::Head | Clause::Tail => false,
         }
     }
-}
-
-fn is_any(token: &Token<'_>, texts: &[&str]) -> bool {
-    matches!(token, Token::Word(own) | Token::Symbol(own) if texts.iter().any(|it| it.eq_ignore_ascii_case(own)))
 }
