@@ -39,6 +39,8 @@ fn a_library_holds_at_all_stores_at_once_and_outlives_them() {
     (1..=3).for_each(|store| cluster.kill(store));
     (1..=3).for_each(|store| cluster.start_store(store));
     (1..=3).for_each(|store| cluster.wait_ready(store));
+    let size = cluster.client(2).run("DBSIZE");
+    assert!(size == "0" || !crate::support::program::counts_keys(), "{size} keys");
     check(&mut cluster.client(2), &[("EXISTS a z", "0"), ("FCALL ADD 1 a", "3")]);
     check(&mut cluster.client(3), &[("FUNCTION DELETE counter", "OK")]);
     cluster.client(2).expect("FCALL add 1 a", "Function not found");
