@@ -52,7 +52,8 @@ impl<M: StateMachine> Store<M> {
         self.turns.holders.insert(peer.region.id);
     }
 
-    /// Has the applier take a view for snapshots when it is the region's turn, unless it is doing so.
+    /// Asks the applier for a view from which the region's snapshots are read, unless it has been asked already. A region
+    /// that gets no turn joins the queue instead.
     pub(super) fn take_view(&mut self, peer: &mut Peer<M::Local>) {
         let (region, turns) = (peer.region.id, &mut self.turns);
         let is_taken = turns.holders.len() >= self.config.snapshots_max || turns.is_awaited();

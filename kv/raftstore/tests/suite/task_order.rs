@@ -50,14 +50,20 @@ fn a_snapshot_of_the_source_is_not_installed_after_the_merge() {
     assert_eq!(net.host(3).data(), ["z=."]);
 }
 
-/// The peer's tombstone does not name the range that it was installing.
-#[test]
-fn a_snapshot_waits_for_the_removal_of_a_peer_that_was_installing() {
+/// Returns two regions, of which store 3 lacks the right one. That one has the key `z`.
+fn without_right_on_third() -> Net {
     let mut net = Net::empty(|_| {});
     net.found(&Region { end: "m".into(), ..region(3) }, 3);
     let peers = vec![Peer::voter(11, 1), Peer::voter(21, 2)];
     net.found(&Region { id: RIGHT, start: "m".into(), peers, ..region(2) }, 2);
     net.propose(1, "z+.");
+    net
+}
+
+/// The peer's tombstone does not name the range that it was installing.
+#[test]
+fn a_snapshot_waits_for_the_removal_of_a_peer_that_was_installing() {
+    let mut net = without_right_on_third();
     net.host(3).is_applier_paused = true;
     change(&mut net, 31, false);
     net.tick(1, 5);
@@ -147,11 +153,7 @@ fn a_snapshot_that_came_in_an_old_term_is_taken_in_a_new_one() {
 /// The snapshot of the source has `Prepare`, so the merge takes keys that the tombstone does not name.
 #[test]
 fn a_snapshot_waits_for_a_merge_whose_source_was_installing() {
-    let mut net = Net::empty(|_| {});
-    net.found(&Region { end: "m".into(), ..region(3) }, 3);
-    let peers = vec![Peer::voter(11, 1), Peer::voter(21, 2)];
-    net.found(&Region { id: RIGHT, start: "m".into(), peers, ..region(2) }, 2);
-    net.propose(1, "z+.");
+    let mut net = without_right_on_third();
     net.hold(|it| it.region == RIGHT && it.from.store.0 == 3);
     change(&mut net, 31, false);
     net.tick(1, 2);
