@@ -5,7 +5,7 @@
 //! transaction can never commit. So any client that checks all keys can decide, and all reach the same decision.
 
 use bytes::Bytes;
-use proto::txn::{LockInfo, Response, SecondaryStatus, Timestamp, Write};
+use proto::txn::{KeyError, LockInfo, Response, SecondaryStatus, Timestamp, Write};
 
 use super::requests::{Transactions, failed, unexpected};
 use crate::error::{Error, Result};
@@ -50,16 +50,24 @@ impl Transactions {
     }
 
     /// Returns the outcome of this client's own commit after a failed prewrite: an attempt without an answer may have
-    /// locked all keys.
+    /// locked all keys. Its commit timestamp would be after `earliest`.
     pub(super) async fn decide_failed(
         &self,
         start_ts: Timestamp,
+        earliest: Timestamp,
         keys: Vec<Bytes>,
         error: Error,
     ) -> Result<Timestamp> {
-        match self.decide(start_ts, None, keys).await {
+        match self.decide(start_ts, None, keys.clone()).await {
             Ok(Decision::Committed(commit_ts)) => Ok(commit_ts),
-            Ok(Decision::RolledBack | Decision::TwoPhase) => Err(error.into_unfinished()),
+            Ok(Decision::RolledBack | Decision::TwoPhase) => {
+                // A region that reports a conflict has looked for the commit, and still had the records.
+                if !matches!(&error, Error::Conflict { source } if !matches!(source, KeyError::TooOld { .. }))
+                {
+                    self.check_uncollected(keys, earliest).await?;
+                }
+                Err(error.into_unfinished())
+            }
             Err(error) => Err(error.into_undetermined()),
         }
     }

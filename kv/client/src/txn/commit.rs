@@ -79,7 +79,14 @@ impl Transaction {
             ..Prewrite::default()
         };
         let is_young = self.is_ordered_by_start && self.age().is_some_and(|age| age < YOUNG);
-        let now = (is_young && !self.has_left_snapshot()).then_some(start_ts);
+        let now = match prewrite.mode {
+            CommitMode::TwoPhase => None,
+            _ if is_young && !self.has_left_snapshot() => Some(start_ts),
+            _ => Some(txns.timestamp().await.map_err(|error| {
+                txns.roll_back_later(keys.clone(), start_ts);
+                error.into_unfinished()
+            })?),
+        };
         let committed = match txns.prewrite(&prewrite, mutations, now, self.lock_wait).await {
             Ok(Prewritten::Committed(commit_ts)) => return Ok(commit_ts),
             Ok(Prewritten::At(commit_ts)) => Ok(commit_ts),
@@ -90,7 +97,9 @@ impl Transaction {
             Err(error) if prewrite.mode == CommitMode::TwoPhase || is_final(&error) => {
                 Err(error.into_unfinished())
             }
-            Err(error) => txns.decide_failed(start_ts, keys.clone(), error).await,
+            Err(error) => {
+                txns.decide_failed(start_ts, now.unwrap_or(start_ts), keys.clone(), error).await
+            }
         };
         let commit_ts = match committed {
             Ok(commit_ts) => commit_ts,
@@ -266,7 +275,10 @@ impl Transactions {
                         self.cluster.sleep(patience.next_pause()).await;
                     }
                 }
-                Response::Failed(errors) => return Err(failed(errors)),
+                Response::Failed(errors) => {
+                    self.check_uncollected(vec![primary.clone()], commit_ts).await?;
+                    return Err(failed(errors));
+                }
                 _ => return Err(unexpected()),
             }
         }

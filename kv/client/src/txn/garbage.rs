@@ -1,12 +1,13 @@
 //! Garbage collection of obsolete versions.
 
 use bytes::Bytes;
+use proto::ErrorCode;
 use proto::scheduler::{Request, Response as SchedulerResponse, ServiceSafePoint};
-use proto::txn::{KeyError, Read, Response, Timestamp, Write};
+use proto::txn::{KeyError, Read, ReadPoint, Response, Timestamp, Write};
 
 use super::locks::Patience;
 use super::requests::{LOCKS, Transactions, failed, unexpected};
-use crate::error::Result;
+use crate::error::{Cause, Error, Result};
 
 /// Number of versions that one request looks at.
 const VERSIONS: u32 = 4096;
@@ -36,6 +37,26 @@ impl Transactions {
             };
         }
         Ok(safe_point)
+    }
+
+    /// Checks that the records of a commit at `earliest` or later cannot have been collected from some keys. Only then does
+    /// their absence prove that an unanswered attempt has failed: the client may have been suspended since.
+    pub(super) async fn check_uncollected(
+        &self,
+        keys: Vec<Bytes>,
+        earliest: Timestamp,
+    ) -> Result<()> {
+        let read = Read::BatchGet { keys, point: ReadPoint::at(earliest) };
+        match self.read(read).await.map_err(Error::into_undetermined)? {
+            Response::Failed(errors)
+                if errors.iter().any(|it| matches!(it, KeyError::TooOld { .. })) =>
+            {
+                let reason = "garbage collection has removed the records that would tell";
+                let cause = Cause::Server(proto::Error::undetermined(ErrorCode::Internal, reason));
+                Err(Error::Undetermined { cause })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Resolves the locks of all transactions up to a timestamp.

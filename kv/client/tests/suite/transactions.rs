@@ -1,12 +1,14 @@
 //! Commits of all kinds, whose client may die at any step.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use proto::txn::{Mutation, Op, PessimisticLock, Prewrite, Timestamp, Write};
-use tinykv_client::{Cluster as _, CommitProtocol, Error, Transactions, TxnOptions, Versions};
+use proto::txn::{CommitMode, Mutation, Op, PessimisticLock, Prewrite, Timestamp, Write};
+use proto::{Request, Response};
+use tinykv_client::{Cluster, CommitProtocol, Error, Pending, Transactions, TxnOptions, Versions};
 use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::support::local_cluster::{Fault, Stores};
+use crate::support::local_cluster::{Fault, Process, Stores};
 
 const PROTOCOLS: [CommitProtocol; 3] =
     [CommitProtocol::OnePhase, CommitProtocol::Async, CommitProtocol::TwoPhase];
@@ -246,4 +248,56 @@ async fn a_stale_lock_on_the_primary_stops_no_reader() {
     send(lock_of("p", "a", start_ts).into()).await;
     send(prewrite_of(&["c"], start_ts, false).into()).await;
     assert_eq!(get(&txns, ["c", "p"]).await, ["old", "old"]);
+}
+
+/// A client that misses the answer to the step that commits. It repeats the step after the keys were overwritten and collected.
+struct Suspended(Transactions, Arc<Process>);
+
+impl Cluster for Suspended {
+    fn send(&self, request: Request) -> Pending<'_, tinykv_client::Result<Response>> {
+        let Suspended(others, process) = self;
+        let commits = match &request {
+            Request::TxnWrite(Write::Prewrite(it)) => it.mode != CommitMode::TwoPhase,
+            other => matches!(other, Request::TxnWrite(Write::Commit { .. })),
+        };
+        Box::pin(async move {
+            if commits {
+                process.send(request.clone()).await?;
+                assert_eq!(get(others, KEYS[0]).await, ["mine"; 2]);
+                set(others, CommitProtocol::OnePhase, KEYS[0], "later").await;
+                others.collect_garbage(others.timestamp().await?).await?;
+            }
+            process.send(request).await
+        })
+    }
+
+    fn sleep(&self, longest: Duration) -> Pending<'_, ()> {
+        self.1.sleep(longest)
+    }
+
+    fn spawn(&self, _: Pending<'static, ()>) {}
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_commit_whose_records_were_collected_is_not_reported_as_failed() {
+    for commit in PROTOCOLS {
+        let (others, process) = Stores::new().client(None);
+        let txns = Transactions::new(Arc::new(Suspended(others, process)));
+        let mut txn = txns.begin_with(options(commit)).await.unwrap();
+        KEYS[0].into_iter().for_each(|key| txn.put(key, "mine"));
+        let result = txn.commit().await;
+        assert!(matches!(result, Err(Error::Undetermined { .. })), "{commit:?}: {result:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_transaction_that_is_too_old_before_its_commit_fails_for_certain() {
+    for commit in PROTOCOLS {
+        let (txns, _) = Stores::new().client(None);
+        let mut txn = txns.begin_with(options(commit)).await.unwrap();
+        txn.put("a", "mine");
+        txns.collect_garbage(txns.timestamp().await.unwrap()).await.unwrap();
+        let result = txn.commit().await;
+        assert!(matches!(result, Err(Error::Conflict { .. })), "{commit:?}: {result:?}");
+    }
 }

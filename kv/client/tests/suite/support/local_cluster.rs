@@ -30,6 +30,15 @@ pub(crate) struct Stores {
 struct State {
     last_ts: Timestamp,
     max_read_ts: Timestamp,
+    safe_point: Timestamp,
+}
+
+impl State {
+    /// Returns a region's refusal of a request that needs collected versions.
+    fn too_old(&self, ts: Timestamp) -> Option<txn::Response> {
+        let error = txn::KeyError::TooOld { ts, safe_point: self.safe_point };
+        (Timestamp(1)..self.safe_point).contains(&ts).then(|| txn::Response::Failed(vec![error]))
+    }
 }
 
 /// A request without an answer.
@@ -52,7 +61,11 @@ pub(crate) struct Process {
 
 impl Stores {
     pub(crate) fn new() -> Arc<Stores> {
-        let state = State { last_ts: Timestamp::of_ms(1_000), max_read_ts: Timestamp(0) };
+        let state = State {
+            last_ts: Timestamp::of_ms(1_000),
+            max_read_ts: Timestamp(0),
+            safe_point: Timestamp(0),
+        };
         Arc::new(Stores { engine: Memory::new(), begun: Instant::now(), state: Mutex::new(state) })
     }
 
@@ -91,6 +104,9 @@ impl Stores {
 
     fn read(&self, read: &txn::Read) -> txn::Response {
         let mut state = self.state();
+        if let Some(refusal) = state.too_old(read.read_ts()) {
+            return refusal;
+        }
         state.max_read_ts = state.max_read_ts.max(read.read_ts());
         ::txn::read(self.engine.view().unwrap().as_ref(), read).unwrap()
     }
@@ -112,6 +128,12 @@ impl Stores {
     /// Executes a write in one region, as if it had just served a read.
     fn execute(&self, write: txn::Write) -> txn::Response {
         let mut state = self.state();
+        if let Some(refusal) = state.too_old(write.read_ts()) {
+            return refusal;
+        }
+        if let txn::Write::CollectGarbage { safe_point, .. } = write {
+            state.safe_point = safe_point;
+        }
         state.last_ts = state.last_ts.next();
         state.max_read_ts = state.last_ts;
         let command = ::txn::Command { write, max_read_ts: Some(state.max_read_ts) };
