@@ -312,7 +312,8 @@ pub struct RegionReport {
     pub bytes: u64,
     /// Approximate number of its keys.
     pub keys: u64,
-    /// Whether its keys have been counted since the leader was elected. Until then it may have more.
+    /// Whether its keys have been counted since the leader was elected. Until then it may have more. Only measured regions
+    /// are merged, so a busy one also reports `false`.
     #[serde(default)]
     pub is_measured: bool,
     /// Bytes written since the last report.

@@ -3,6 +3,8 @@
 //! A sample of the requests to led regions is judged once a period. A region is split only after it has been hot for
 //! several periods, at the median key of an earlier one. So a load that moves on, such as ascending inserts, causes no
 //! split, and neither does one hot key or requests that span the cut: two regions would serve them no better.
+//!
+//! A region with a fraction of that load is *busy*. It is kept from merges, which would only lead to the next split.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -22,6 +24,12 @@ const HOT_COMMANDS: usize = 3000;
 /// Periods for which a region must be hot before it is split.
 const HOT_PERIODS: u32 = 10;
 
+/// Commands in a period that make a region busy. The smaller part of a hot one has about twice as many.
+const BUSY_COMMANDS: usize = HOT_COMMANDS / 8;
+
+/// Ticks for which a region stays busy after such a period.
+const BUSY_TICKS: u64 = 60 * PERIOD_TICKS;
+
 /// Commands for each sample at first. It doubles whenever the samples of a period reach their limit.
 const STRIDE: usize = 32;
 const SAMPLES_MAX: usize = 1024;
@@ -34,6 +42,10 @@ pub(super) struct Heat {
     /// Commands since the last sample.
     unsampled: usize,
     hot: Option<Hot>,
+    /// The busy regions, each with the tick at which that ends.
+    busy: BTreeMap<RegionId, u64>,
+    /// Regions that have become busy, or have ceased to be.
+    changed: Vec<RegionId>,
 }
 
 #[derive(Debug)]
@@ -46,7 +58,14 @@ struct Hot {
 
 impl Default for Heat {
     fn default() -> Heat {
-        Heat { samples: Vec::new(), stride: STRIDE, unsampled: 0, hot: None }
+        Heat {
+            samples: Vec::new(),
+            stride: STRIDE,
+            unsampled: 0,
+            hot: None,
+            busy: BTreeMap::new(),
+            changed: Vec::new(),
+        }
     }
 }
 
@@ -69,7 +88,7 @@ impl Heat {
         if !now.is_multiple_of(PERIOD_TICKS) {
             return None;
         }
-        let (before, hottest) = (self.hot.take(), self.take_hottest());
+        let (before, hottest) = (self.hot.take(), self.end_period(now));
         let (region, mut spans) = hottest?;
         let stays = |hot: &Hot| hot.region == region && divides(&hot.cut, &spans);
         let hot = match before.filter(stays) {
@@ -86,14 +105,32 @@ impl Heat {
         None
     }
 
-    /// Takes the samples of a period. Returns those of a hot region that has over two thirds of them: while a store's
-    /// load comes from several regions, moving them spreads it.
-    fn take_hottest(&mut self) -> Option<(RegionId, Vec<KeySpan>)> {
+    pub(super) fn is_busy(&self, region: RegionId) -> bool {
+        self.busy.contains_key(&region)
+    }
+
+    /// Takes the regions that have become busy, or have ceased to be.
+    pub(super) fn take_changed(&mut self) -> Vec<RegionId> {
+        std::mem::take(&mut self.changed)
+    }
+
+    /// Takes the samples of a period, and updates the busy regions. Returns the samples of a hot region that has over two
+    /// thirds of them: while a store's load comes from several regions, moving them spreads it.
+    fn end_period(&mut self, now: u64) -> Option<(RegionId, Vec<KeySpan>)> {
         let (all, stride) = (self.samples.len(), std::mem::replace(&mut self.stride, STRIDE));
         let mut by_region: BTreeMap<RegionId, Vec<KeySpan>> = BTreeMap::new();
         for (region, keys) in self.samples.drain(..) {
             by_region.entry(region).or_default().push(keys);
         }
+        // Under a high load, one or two samples may be chance.
+        for (region, _) in
+            by_region.iter().filter(|it| it.1.len() > 2 && it.1.len() * stride >= BUSY_COMMANDS)
+        {
+            if self.busy.insert(*region, now + BUSY_TICKS).is_none() {
+                self.changed.push(*region);
+            }
+        }
+        self.changed.extend(self.busy.extract_if(.., |_, end| *end <= now).map(|it| it.0));
         let is_hot = |count: usize| count * stride >= HOT_COMMANDS && 3 * count > 2 * all;
         by_region.into_iter().find(|(_, spans)| is_hot(spans.len()))
     }

@@ -91,7 +91,9 @@ impl Maintenance {
         self.growth.tick(parts);
         self.turns.tick(parts.shards.regions_mut(), parts.now.ticks, shortage.is_none());
         let hot = parts.router.heat().tick(parts.now.ticks);
+        let changed = parts.router.heat().take_changed();
         if let Some(scheduling) = &mut self.scheduling {
+            changed.into_iter().for_each(|region| scheduling.changed(region));
             scheduling.found_hot(hot);
             scheduling.send_next(parts, &mut self.growth, self.space.room());
         }

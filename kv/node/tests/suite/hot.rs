@@ -70,3 +70,16 @@ fn a_hot_region_is_not_split_within_a_collection() {
     let start = &cluster.raft(leader).region(new).unwrap().start;
     assert_eq!(find_separator(start), None, "{start:?}");
 }
+
+#[test]
+fn a_region_is_offered_for_a_merge_only_after_its_load_has_ended() {
+    let mut cluster = Cluster::open(1, ReadMode::Quorum, Some(UNLIMITED));
+    let may_merge = |cluster: &Cluster| cluster.reports.values().any(|it| it.is_measured);
+    cluster.until("it is measured", may_merge);
+    let get = Read::Get { cf: Cf::Default, key: key(1).into() };
+    cluster.ask(cluster.leader(1), Chunk::from(vec![get.into(); 1000]));
+    cluster.until("it is busy", |cluster| !may_merge(cluster));
+    cluster.ticks(1000);
+    assert!(!may_merge(&cluster), "a pause of the load is no reason");
+    cluster.until("it has been idle for a minute", may_merge);
+}

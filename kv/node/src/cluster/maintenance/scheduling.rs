@@ -20,6 +20,7 @@ use raftstore::PeerChange;
 
 use super::Parts;
 use super::growth::Growth;
+use crate::cluster::heat::Heat;
 use crate::cluster::members::{check_majority_without, led_regions, may_vote, successors};
 use crate::cluster::room::Room;
 use crate::cluster::shards::{Leadership, Regions};
@@ -165,7 +166,10 @@ impl Scheduling {
             split_keys: self.limits.keys,
             regions: regions.regions().len() as u64,
             leaders: regions.led_regions().len() as u64,
-            reports: changed.iter().filter_map(|id| self.report_of(regions, growth, *id)).collect(),
+            reports: changed
+                .iter()
+                .filter_map(|id| self.report_of(regions, growth, parts.router.heat(), *id))
+                .collect(),
             ids: growth.ids_wanted(),
         };
         self.sent = Some(Sent::Heartbeat(changed));
@@ -228,6 +232,7 @@ impl Scheduling {
         &mut self,
         regions: &Regions,
         growth: &mut Growth,
+        heat: &Heat,
         id: RegionId,
     ) -> Option<RegionReport> {
         let status = regions.status(id).filter(|_| regions.is_leader(id))?;
@@ -242,7 +247,8 @@ impl Scheduling {
             term: status.term.0,
             bytes: size.bytes,
             keys: size.keys,
-            is_measured: size.is_measured,
+            // The scheduler merges only measured regions.
+            is_measured: size.is_measured && !heat.is_busy(id),
             written_bytes: size.written,
             pending,
             down: Vec::new(),
