@@ -3,6 +3,9 @@
 //! Keys that were written together, or copied by a merge, lie side by side. A walk that finds two records close to each
 //! other reads a window of the segment in their direction, and takes the following ones from it. Such records bypass the
 //! cache, so a long scan evicts nothing.
+//!
+//! Rows that arrived in another order than that of their keys often lie in pairs. So after each window that served few
+//! records, the next one needs a longer run of neighbours.
 
 use std::num::NonZeroU32;
 
@@ -31,11 +34,22 @@ pub(super) struct ReadAhead {
     /// Number of records that were taken from the window.
     served: usize,
     previous: Option<Location>,
+    /// Number of records in a row that were near their predecessor, and the number from which a window is read.
+    run: usize,
+    run_min: usize,
 }
 
 impl ReadAhead {
     pub(super) fn new(may_block: bool) -> ReadAhead {
-        ReadAhead { may_block, start: None, bytes: Vec::new(), served: 0, previous: None }
+        ReadAhead {
+            may_block,
+            start: None,
+            bytes: Vec::new(),
+            served: 0,
+            previous: None,
+            run: 0,
+            run_min: 1,
+        }
     }
 
     /// Returns the verified value of a record. `None` means that it must be read alone, which also reports any error.
@@ -47,11 +61,14 @@ impl ReadAhead {
         location: Location,
     ) -> Option<&[u8]> {
         let len = record_len(key.len(), location.value_len);
-        let previous = self.previous.replace(location);
+        let neighbour = self.previous.replace(location).filter(|it| {
+            it.segment == location.segment && it.offset.abs_diff(location.offset) <= NEAR_BYTES
+        });
+        self.run = neighbour.map_or(0, |_| self.run + 1);
         if self.position(location, len).is_none() {
-            let previous = previous.filter(|it| {
-                it.segment == location.segment && it.offset.abs_diff(location.offset) <= NEAR_BYTES
-            })?;
+            let previous = neighbour.filter(|_| self.run >= self.run_min)?;
+            let was_wasted = self.start.is_some() && self.served < SERVED_MIN / 2;
+            self.run_min = if was_wasted { SERVED_MIN.min(self.run_min + 1) } else { 1 };
             self.read(segments, location, len, previous.offset > location.offset)?;
         }
         let (at, salt) = self.position(location, len)?;
