@@ -31,6 +31,7 @@ pub mod dynamo;
 pub mod error;
 pub mod frame;
 pub mod greeting;
+pub mod issued;
 pub mod keys;
 pub mod message;
 pub mod monitor;

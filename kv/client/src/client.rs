@@ -410,6 +410,11 @@ impl Client {
         }
         let slot = connection.slot().await;
         *stage = Stage::Sent(Arc::clone(server));
+        if let Message::Request(Request::TxnRead(_) | Request::TxnWrite(_)) = &message.message
+            && connection.cluster.get().is_some_and(|it| Some(it) == self.inner.cluster.get())
+        {
+            connection.report_issued(self.inner.timestamps.newest());
+        }
         let call = slot.call(message);
         let timeout = self.inner.options.attempt_timeout + expected_delay(&message.message);
         let outcome = if writes || only.is_some() || self.inner.servers.len() == 1 {

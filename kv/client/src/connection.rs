@@ -19,8 +19,8 @@ use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::monitor::{Query, Report};
-use proto::txn::pushdown;
-use proto::{Hello, Message, Request, Response, greeting};
+use proto::txn::{Timestamp, pushdown};
+use proto::{Hello, Message, Request, Response, greeting, issued};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::task::JoinHandle;
@@ -95,6 +95,8 @@ struct State {
     id_next: u64,
     /// All ids below this one have been handed to a write.
     sent_below: u64,
+    /// The last timestamp that was [reported](issued).
+    reported: Timestamp,
     /// Whether data arrived since the last keepalive check.
     heard: bool,
     /// Whether a caller has given up waiting, and no data has arrived since.
@@ -138,6 +140,7 @@ impl Connection {
                 out: BytesMut::new(),
                 id_next: 1,
                 sent_below: 1,
+                reported: Timestamp::default(),
                 heard: true,
                 is_overdue: false,
                 end: None,
@@ -160,6 +163,19 @@ impl Connection {
     /// Whether the server has been silent since a caller gave up waiting for it.
     pub(crate) fn is_overdue(&self) -> bool {
         self.shared.state.lock().is_overdue
+    }
+
+    /// [Reports](issued) a timestamp of the scheduler ahead of the next request, unless the store has been told it.
+    pub(crate) fn report_issued(&self, ts: Timestamp) {
+        let mut state = self.shared.state.lock();
+        let was_empty = state.out.is_empty();
+        if state.reported < ts && issued::encode(ts, self.shared.limits, &mut state.out).is_ok() {
+            state.reported = ts;
+            drop(state);
+            if was_empty {
+                self.shared.output.notify_one();
+            }
+        }
     }
 
     /// Waits for a free in-flight slot.

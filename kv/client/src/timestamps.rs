@@ -12,7 +12,7 @@
 //! timestamps that anybody had before.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -34,6 +34,8 @@ pub(crate) struct Timestamps {
     open: Mutex<Arc<Batch>>,
     /// Held while a request is in flight. It has the number of callers of the last one.
     turn: tokio::sync::Mutex<u32>,
+    /// The last timestamp of the last batch.
+    newest: AtomicU64,
 }
 
 /// Callers that share a request.
@@ -69,7 +71,9 @@ impl Timestamps {
                     tokio::task::yield_now().await;
                 }
                 *callers = self.close(&batch);
-                request(*callers).await
+                let first = request(*callers).await?;
+                self.newest.store(first.0 + u64::from(*callers - 1), Ordering::Relaxed);
+                Ok(first)
             };
             let expired = |_| {
                 // It may expire before its turn, and whoever joined it later would get this error.
@@ -81,6 +85,11 @@ impl Timestamps {
         // Boxed, since it is large and only one caller runs it.
         let first = batch.first.get_or_init(|| Box::pin(ask())).await.clone()?;
         Ok(Timestamp(first.0 + u64::from(place)))
+    }
+
+    /// Returns the newest timestamp that the scheduler has issued to a caller; zero before the first.
+    pub(crate) fn newest(&self) -> Timestamp {
+        Timestamp(self.newest.load(Ordering::Relaxed))
     }
 
     /// Joins the open batch. Returns it with the number of callers before this one.

@@ -47,6 +47,7 @@ use proto::link::LinkMessage;
 use proto::outcome::{Failure, RequestError, Response, Shortage, Time};
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
+use proto::txn::Timestamp;
 use raftstore::{Alarm, Answer, Done, Metrics, RegionStatus, Store};
 
 use self::admin::Admin;
@@ -229,6 +230,10 @@ impl<R> Raft<R> {
         }
     }
 
+    pub(crate) fn timestamp_reported(&mut self, issued: Timestamp) {
+        self.router.timestamp_reported(issued);
+    }
+
     pub(crate) fn request(&mut self, request: Request<R>) {
         let Request { op, region: named, may_redirect, deadline_ticks, reply } = request;
         let work = match op {
@@ -277,7 +282,12 @@ impl<R> Raft<R> {
 
     pub(crate) fn step_link(&mut self, from: StoreId, message: LinkMessage) {
         self.router.heard(from);
-        self.store_mut().step_link(from, message);
+        match message {
+            LinkMessage::Vouch { request, followers } => {
+                self.router.vouched(from, request, followers)
+            }
+            message => self.store_mut().step_link(from, message),
+        }
     }
 
     pub(crate) fn announced(&mut self, store: StoreId, has_links: bool) {

@@ -146,7 +146,8 @@ impl<R> Node<R> {
         }
     }
 
-    /// Takes the link messages to send. Call it after each [`Node::ready`]. They may be lost without a report.
+    /// Takes the link messages to send. Call it after each [`Node::ready`], and send them before its messages, which saves
+    /// followers a round trip for reads. They may be lost without a report.
     pub fn link_messages(&mut self) -> Vec<(StoreId, LinkMessage)> {
         match self {
             Node::Raft(raft) => raft.store_mut().link_messages(),
@@ -259,6 +260,14 @@ impl<R> Node<R> {
     pub fn bound_timestamps(&mut self) {
         if let Node::Raft(raft) = self {
             raft.bound_timestamps();
+        }
+    }
+
+    /// Records a timestamp that a trusted client has from this cluster's scheduler. Until the next tick, requests with
+    /// timestamps up to it pass [the check](Node::bound_timestamps) at once.
+    pub fn timestamp_reported(&mut self, issued: proto::txn::Timestamp) {
+        if let Node::Raft(raft) = self {
+            raft.timestamp_reported(issued);
         }
     }
 

@@ -17,6 +17,7 @@ mod sending;
 mod shards;
 mod split;
 mod tick;
+mod vouch;
 mod waking;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

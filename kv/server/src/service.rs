@@ -21,6 +21,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use node::{DirectReads, MemoryLimit, ReadResult, Request};
+use proto::txn::Timestamp;
 
 pub(crate) use admission::{Admission, Limits};
 pub(crate) use backlog::{Backlog, NO_ROOM};
@@ -48,6 +49,9 @@ pub(crate) trait Driver: Debug + Send + Sync {
 
     /// Passes the result of a read to the node.
     fn report(&self, result: ReadResult<Reply>);
+
+    /// Passes a timestamp to [`node::Node::timestamp_reported`], ahead of later requests.
+    fn timestamp_reported(&self, _issued: Timestamp) {}
 
     /// Returns the number of requests that wait for the write thread of a stand-alone store.
     fn queued(&self) -> usize {

@@ -126,6 +126,7 @@ pub const PRODUCT: &[&str] = &[
     "a client names a region that is not here",
     "a decided chunk is left to be settled later",
     "a decided chunk of a lost store is settled",
+    "a follower that vouches gets its read index without a round",
     "a follower lags, and leaves a read to its leader",
     "a forwarded read is lost, and asked for again",
     "a forwarded request comes to a store that does not lead",

@@ -4,6 +4,7 @@
 //!   Heartbeat ------------------------------>   liveness, and commit indexes that no append has carried
 //!   Confirm{round, claims} ----------------->   is each of these regions still in this term?
 //!   <------------- Confirmed{round, refused}
+//!   <------------ Vouch{request, followers}    the next request for read indexes needs no such round
 //! ```
 //!
 //! A store sends them only to stores that have announced that they read them: see [`is_announced`].
@@ -51,6 +52,15 @@ pub enum LinkMessage {
         /// Regions whose claim does not hold on the sender. All others are confirmed.
         refused: Vec<RegionId>,
     },
+    /// Sent just before a request for read indexes: the sender's peers follow the receiver's. If it is lost or late, the
+    /// receiver confirms that request by a round.
+    #[serde(rename = "v")]
+    Vouch {
+        /// The sender's number of the request.
+        request: u64,
+        /// The sender's peer of each region, in the order of the request.
+        followers: Vec<Follower>,
+    },
 }
 
 /// A follower as its leader addresses it.
@@ -87,6 +97,7 @@ impl LinkMessage {
             LinkMessage::Heartbeat { commits, .. } => commits.len(),
             LinkMessage::Confirm { claims, .. } => claims.len(),
             LinkMessage::Confirmed { refused, .. } => refused.len(),
+            LinkMessage::Vouch { followers, .. } => followers.len(),
         };
         64 + 32 * items
     }

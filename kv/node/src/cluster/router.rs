@@ -41,6 +41,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engine::Engine;
 use mark::mark;
+use proto::link::Follower;
 use proto::outcome::{Outcome, RequestError};
 use proto::peer::{Region, RegionError, RegionId, StoreId};
 use proto::store::StoreMessage;
@@ -80,6 +81,8 @@ pub(super) struct Router<R> {
     queue: VecDeque<Job<R>>,
     /// Readers to route, by region.
     readers: BTreeMap<RegionId, Vec<Reader<R>>>,
+    /// The followers that vouch for each store's next request for read indexes, with its number.
+    vouches: BTreeMap<StoreId, (u64, Vec<Follower>)>,
     issued: Issued<R>,
     parking: Parking<R>,
     unsent: UnsentAnswers,
@@ -117,6 +120,7 @@ impl<R> Router<R> {
             topology: Topology::new(regions, options),
             queue: VecDeque::new(),
             readers: BTreeMap::new(),
+            vouches: BTreeMap::new(),
             issued: Issued::default(),
             parking: Parking::default(),
             unsent: UnsentAnswers::default(),
@@ -235,6 +239,11 @@ impl<R> Router<R> {
     /// Turns on the check that refuses timestamps which the scheduler has not issued.
     pub(super) fn bound_timestamps(&mut self) {
         self.issued.turn_on();
+    }
+
+    /// Records a timestamp that a trusted client has from the scheduler.
+    pub(super) fn timestamp_reported(&mut self, issued: Timestamp) {
+        self.issued.reported(issued);
     }
 
     /// Whether jobs wait for a timestamp that has not been requested.

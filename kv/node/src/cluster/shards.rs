@@ -35,8 +35,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engine::Engine;
-use proto::outcome::{Outcome, RequestError, Response};
-use proto::peer::{RegionError, RegionId};
+use proto::link::Follower;
+use proto::outcome::{Outcome, RequestError, Response, Time};
+use proto::peer::{RegionError, RegionId, StoreId};
 use proto::store::ReadIndex;
 use proto::txn::{Timestamp, WaitFor};
 use raft::Index;
@@ -225,6 +226,23 @@ impl<R> Shards<R> {
             self.reads.confirm_after(&mut self.core, region, reader, tags);
         }
         self.reads.confirm(&mut self.core, region, readers);
+    }
+
+    /// Returns the read index for a follower that has [vouched](Regions::vouch), and records its read. `None` if it has to
+    /// wait for a round, or for a prewrite.
+    pub(super) fn vouched_index(
+        &mut self,
+        store: StoreId,
+        follower: Follower,
+        version: u64,
+        read_ts: Timestamp,
+    ) -> Option<ReadIndex> {
+        if self.core.commit_ts.may_commit_before(follower.region, read_ts) {
+            return None;
+        }
+        let (index, time) = self.core.regions.vouched_index(store, follower, version)?;
+        self.core.commit_ts.read_at(read_ts);
+        Some(ReadIndex { index, time: Time(time) })
     }
 
     /// Permits readers once a read index from the leader is applied here.

@@ -67,7 +67,7 @@ fn learn(cluster: &mut Cluster, leader: u64, ts: u64) {
 }
 
 /// When a transaction was committed; `None` if it has two phases.
-fn committed(cluster: &Cluster, call: u64) -> Option<u64> {
+pub(crate) fn committed(cluster: &Cluster, call: u64) -> Option<u64> {
     match response(cluster, call) {
         txn::Response::Prewritten { commit_ts, .. } => commit_ts.map(|ts| ts.0),
         other => panic!("{other:?}"),

@@ -12,7 +12,7 @@ use crate::hibernation::{found, get, put};
 const REGIONS: u64 = 6;
 
 /// Opens a cluster in which these stores have links, and writes "old" to every region.
-fn cluster(linked: &[u64]) -> Cluster {
+pub(crate) fn cluster(linked: &[u64]) -> Cluster {
     let mut cluster = Cluster::open(REGIONS, ReadMode::Quorum, None);
     cluster.link(linked);
     for region in 1..=REGIONS {

@@ -13,6 +13,7 @@ mod hibernation;
 mod hold_queue;
 mod holds;
 mod hot;
+mod issued;
 mod kept_views;
 mod large;
 mod leaderless;
@@ -28,5 +29,6 @@ mod room;
 mod series;
 mod shards;
 mod trials;
+mod vouching;
 
 use node_testkit::{cluster, raft_store, solo};

@@ -263,15 +263,15 @@ impl Cluster {
         if self.messages.is_empty() && self.link_messages.is_empty() {
             return false;
         }
-        for (from, to, message) in std::mem::take(&mut self.messages) {
-            if self.arrives(from, to, &message) {
-                self.node(to).step(StoreId(from), message);
-            }
-        }
         for (from, to, message) in std::mem::take(&mut self.link_messages) {
             assert!(self.linked.contains(&to), "store {to} cannot read {message:?}");
             if self.is_heard(from, to) {
                 self.node(to).step_link(StoreId(from), message);
+            }
+        }
+        for (from, to, message) in std::mem::take(&mut self.messages) {
+            if self.arrives(from, to, &message) {
+                self.node(to).step(StoreId(from), message);
             }
         }
         true

@@ -81,16 +81,21 @@ impl<M: StateMachine> Store<M> {
     pub(super) fn answer_claims(&mut self, from: StoreId, round: u64, claims: &[Claim]) {
         let mut refused = Vec::new();
         for (follower, time) in claims {
-            let peer = self.peers.get_mut(&follower.region);
-            match peer.filter(|peer| peer.follows(from, *follower).is_some()) {
-                // The next leader must not go back behind the time that the readers are told.
-                Some(peer) => peer.clock.heard(*time, self.now),
-                None => refused.push(follower.region),
+            if !self.accept_claim(from, (*follower, *time)) {
+                refused.push(follower.region);
             }
         }
         if self.links.is_on() {
             self.links.send(from, LinkMessage::Confirmed { round, refused });
         }
+    }
+
+    /// Whether a peer still follows a leader's store in a term. If so, it learns the region's time.
+    pub fn accept_claim(&mut self, from: StoreId, (follower, time): Claim) -> bool {
+        let peer = self.peers.get_mut(&follower.region);
+        let peer = peer.filter(|peer| peer.follows(from, follower).is_some());
+        // The next leader must not go back behind the time that the readers are told.
+        peer.map(|peer| peer.clock.heard(time, self.now)).is_some()
     }
 
     /// Handles a store's answer to a round.

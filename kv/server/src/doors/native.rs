@@ -15,7 +15,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use proto::frame::{Frame, FrameDecoder, FrameError, SizeLimits};
 use proto::monitor::Query;
-use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer, greeting};
+use proto::{Error, ErrorCode, Hello, Message, Response, admin_answer, greeting, issued};
 
 use crate::config::Config;
 use crate::doors::context::Context;
@@ -214,7 +214,10 @@ fn receive(
         }),
         Message::Request(request) => flight.start(request, program, frame.id),
         Message::Ping => Some(Message::Pong),
-        Message::Pong => None,
+        Message::Pong => {
+            flight.timestamp_reported(issued::timestamp_of(frame)?);
+            None
+        }
         Message::Response(_) | Message::Error(_) => {
             let error = Error::reject(ErrorCode::InvalidRequest, "a client sends requests only");
             Some(Message::Error(error))

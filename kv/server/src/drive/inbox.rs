@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use proto::packet::Packet;
 use proto::peer::StoreId;
 use proto::store::StoreMessage;
+use proto::txn::Timestamp;
 use tokio::sync::{Notify, oneshot};
 
 use crate::peer::{Announced, Gossip};
@@ -71,6 +72,8 @@ pub(super) struct Inbox {
     filled: Notify,
     /// Dropped messages of other stores.
     dropped: AtomicU64,
+    /// The latest timestamp that a client has reported. It wakes nobody, since its request follows.
+    reported: AtomicU64,
 }
 
 #[derive(Default)]
@@ -144,6 +147,11 @@ impl Inbox {
         self.filled.notified().await;
     }
 
+    /// Takes the latest timestamp that a client has reported; zero if there is none.
+    pub(super) fn take_reported(&self) -> Timestamp {
+        Timestamp(self.reported.swap(0, Ordering::Relaxed))
+    }
+
     /// Takes all queued events.
     pub(super) fn take(&self) -> Vec<Event> {
         let mut state = self.state.lock();
@@ -157,6 +165,10 @@ impl Driver for Inbox {
     fn submit(&self, round: Round) -> usize {
         self.push(Event::Requests(round.requests));
         0
+    }
+
+    fn timestamp_reported(&self, issued: Timestamp) {
+        self.reported.fetch_max(issued.0, Ordering::Relaxed);
     }
 
     fn report(&self, result: ReadResult<Reply>) {

@@ -24,18 +24,18 @@ const FLAGS: [&str; 3] =
     ["--split-keys=d,m,t", "--request-timeout=60s", "--raft-election-ticks=40"];
 
 /// A connection of the native protocol.
-struct Native {
-    socket: TcpStream,
+pub(crate) struct Native {
+    pub(crate) socket: TcpStream,
     input: BytesMut,
 }
 
 impl Native {
-    fn connect(cluster: &Cluster, store: u64) -> Native {
+    pub(crate) fn connect(cluster: &Cluster, store: u64) -> Native {
         let address: SocketAddr = cluster.stores[&store].field("native").parse().unwrap();
         Native { socket: TcpStream::connect(address).unwrap(), input: BytesMut::new() }
     }
 
-    fn call(&mut self, request: Request) -> Result<Response, Error> {
+    pub(crate) fn call(&mut self, request: Request) -> Result<Response, Error> {
         let mut out = BytesMut::new();
         Message::Request(request).encode(7, 1 << 30, &mut out).unwrap();
         self.socket.write_all(&out).unwrap();

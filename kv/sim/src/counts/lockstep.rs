@@ -94,6 +94,8 @@ pub(super) struct Lockstep {
     calls: BTreeMap<Ticket, Call>,
     last_ticket: Ticket,
     last_timestamp: u64,
+    /// The newest timestamp that has reached a client. They report it, as those that share a `Client` do.
+    clients_timestamp: Timestamp,
     totals: Totals,
 }
 
@@ -117,6 +119,7 @@ impl Lockstep {
             calls: BTreeMap::new(),
             last_ticket: 0,
             last_timestamp: 0,
+            clients_timestamp: Timestamp::default(),
             totals: Totals::default(),
         };
         cluster.pass_ticks(4);
@@ -163,15 +166,23 @@ impl Lockstep {
     /// Takes one step. Returns the answers that reach clients.
     pub(super) fn step(&mut self) -> Vec<(Call, Answer)> {
         self.step += 1;
-        let mut answers = Vec::new();
+        let (mut answers, reported) = (Vec::new(), self.clients_timestamp);
         for arrival in self.arrivals.pop_front().unwrap_or_default() {
             match arrival {
-                Arrival::Request(store, request) => self.stores[store].node.request(request),
+                Arrival::Request(store, request) => {
+                    self.stores[store].node.timestamp_reported(reported);
+                    self.stores[store].node.request(request);
+                }
                 Arrival::Frame { from, to, packets } => {
                     packets.into_iter().for_each(|it| self.stores[to].node.step_packet(from, it));
                 }
                 Arrival::Report(store, report) => self.stores[store].node.report(report),
-                Arrival::Answer(call, answer) => answers.push((call, answer)),
+                Arrival::Answer(call, answer) => {
+                    if let Answer::Timestamp(issued) = answer {
+                        self.clients_timestamp = issued;
+                    }
+                    answers.push((call, answer));
+                }
             }
         }
         for store in 0..self.stores.len() {

@@ -63,13 +63,13 @@ impl Store {
     }
 
     fn take(&mut self, ready: Ready<u64>) {
+        let linked = self.node.link_messages().into_iter();
+        self.output.messages.extend(linked.map(|(to, message)| (to.0, Message::Link(message))));
         for (to, message) in ready.messages {
             self.watch.sends(&message, &mut self.output.facts);
             self.output.alarms.extend(self.suspicions.sends(&message));
             self.output.messages.push((to.0, message.into()));
         }
-        let linked = self.node.link_messages().into_iter();
-        self.output.messages.extend(linked.map(|(to, message)| (to.0, Message::Link(message))));
         if let Some(log) = ready.log {
             self.queues.logs.push_back(log);
             self.output.work.push(Lane::Log);

@@ -25,7 +25,7 @@ fn one_round_confirms_the_reads_of_all_regions() {
 fn commands_on_keys_of_ten_regions_wait_as_long_as_those_on_fewer() {
     let mget = Bench::new(Operation::MgetTen, 100, true).cost(OPERATIONS / 10);
     assert_eq!((mget.totals.entries, mget.sequential_syncs), (0, 0), "{mget:?}");
-    assert!(mget.round_trips <= 3.0, "{mget:?}");
+    assert_eq!(mget.round_trips, 2.0, "{mget:?}");
     let mset = Bench::new(Operation::MsetTen, 100, true).cost(OPERATIONS / 10);
     assert_eq!(mset.sequential_syncs, 4, "{mset:?}");
 }
@@ -43,6 +43,7 @@ fn heartbeats_are_by_pair_of_stores() {
 fn a_transaction_over_two_regions_waits_for_one_sync() {
     let cost = Bench::new(Operation::Transaction, 10, true).cost(OPERATIONS / 10);
     assert_eq!(cost.sequential_syncs, 1, "{cost:?}");
+    assert!(cost.round_trips <= 7.0, "no store asks the scheduler: {cost:?}");
 }
 
 /// Renewals of the schema lease add a few requests and timestamps to each total.

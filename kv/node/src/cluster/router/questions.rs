@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use proto::link::Follower;
 use proto::peer::{RegionId, StoreId};
 use proto::store::{Operation, StoreMessage};
 
 use crate::cluster::job::{Job, Now, Numbers, Reader};
+use crate::cluster::shards::Regions;
 use crate::cluster::{Asks, Counts};
 use crate::raw::scan::Scan;
 
@@ -17,13 +19,21 @@ use crate::raw::scan::Scan;
 pub(super) struct Questions<R> {
     numbers: Numbers,
     forwards: BTreeMap<u64, Forwarded<R>>,
-    indexes: BTreeMap<u64, (StoreId, ByRegion<R>)>,
+    indexes: BTreeMap<u64, (StoreId, IndexRequest<R>)>,
     counts: Counts,
     asks: Asks,
 }
 
 /// Readers, by region.
 pub(super) type ByRegion<R> = Vec<(RegionId, Vec<Reader<R>>)>;
+
+/// Readers whose read indexes another store is asked for.
+#[derive(Debug)]
+pub(super) struct IndexRequest<R> {
+    pub(super) reads: ByRegion<R>,
+    /// This store's peer of each region, if they have [vouched](Regions::vouch); otherwise empty.
+    pub(super) followers: Vec<Follower>,
+}
 
 /// A job that another store is asked to execute.
 #[derive(Debug)]
@@ -68,6 +78,7 @@ impl<R> Questions<R> {
     /// Adds readers, and returns the message that asks for their read indexes.
     pub(super) fn ask_indexes(
         &mut self,
+        peers: &mut Regions,
         to: StoreId,
         reads: ByRegion<R>,
         now: Now,
@@ -81,7 +92,8 @@ impl<R> Questions<R> {
         let (id, ticks) = (self.numbers.next(), now.ticks_until(deadline.unwrap_or_default()));
         self.counts.forwarded_reads += regions.len() as u64;
         self.asks.total += 1;
-        self.indexes.insert(id, (to, reads));
+        let followers = peers.vouch(to, id, reads.iter().map(|it| it.0)).unwrap_or_default();
+        self.indexes.insert(id, (to, IndexRequest { reads, followers }));
         StoreMessage::ReadIndex { id, ticks, regions }
     }
 
@@ -92,9 +104,9 @@ impl<R> Questions<R> {
     }
 
     /// Takes the readers of a message to a store.
-    pub(super) fn take_indexes(&mut self, store: StoreId, id: u64) -> Option<ByRegion<R>> {
+    pub(super) fn take_indexes(&mut self, store: StoreId, id: u64) -> Option<IndexRequest<R>> {
         self.indexes.get(&id).filter(|(to, _)| *to == store)?;
-        self.indexes.remove(&id).map(|(_, reads)| reads)
+        self.indexes.remove(&id).map(|(_, request)| request)
     }
 
     /// Takes the jobs that satisfy a predicate, and counts their questions as failed.
@@ -114,7 +126,7 @@ impl<R> Questions<R> {
         test: impl Fn(StoreId, RegionId, &Reader<R>) -> bool,
     ) -> Vec<(StoreId, RegionId, Reader<R>)> {
         let mut taken = Vec::new();
-        self.indexes.retain(|_, (to, reads)| {
+        self.indexes.retain(|_, (to, IndexRequest { reads, .. })| {
             for (region, readers) in reads.iter_mut() {
                 let chosen = readers.extract_if(.., |reader| test(*to, *region, reader));
                 taken.extend(chosen.map(|reader| (*to, *region, reader)));

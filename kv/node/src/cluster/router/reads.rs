@@ -10,9 +10,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use mark::mark;
+use proto::link::Follower;
 use proto::outcome::RequestError;
 use proto::peer::{Region, RegionError, RegionId, StoreId};
-use proto::store::ReadIndex;
+use proto::store::{ReadIndex, StoreMessage};
 use proto::txn::Timestamp;
 
 use super::gathers::{Gather, Gathered};
@@ -56,15 +57,49 @@ impl<R> Router<R> {
         }
     }
 
+    /// Records the followers that vouch for a store's next request for read indexes.
+    pub(in crate::cluster) fn vouched(
+        &mut self,
+        from: StoreId,
+        request: u64,
+        followers: Vec<Follower>,
+    ) {
+        self.vouches.insert(from, (request, followers));
+    }
+
+    /// Returns the answer to a request for read indexes, if its followers have vouched and no region has to wait.
+    fn vouched_indexes(
+        &mut self,
+        shards: &mut Shards<R>,
+        (from, id): (StoreId, u64),
+        regions: &[(RegionId, u64, Timestamp)],
+    ) -> Option<StoreMessage> {
+        let (request, followers) = self.vouches.remove(&from)?;
+        let is_same = followers.iter().map(|it| it.region).eq(regions.iter().map(|it| it.0));
+        if request != id || !is_same || self.is_stopped {
+            return None;
+        }
+        let indexes =
+            followers.into_iter().zip(regions).map(|(follower, (_, version, read_ts))| {
+                shards.vouched_index(from, follower, *version, *read_ts).map(Some)
+            });
+        Some(StoreMessage::ReadIndexes { id, indexes: indexes.collect::<Option<_>>()? })
+    }
+
     /// Handles a request of another store for read indexes.
     pub(super) fn indexes_requested(
         &mut self,
+        shards: &mut Shards<R>,
         asker: (StoreId, u64),
         ticks: u32,
         regions: Vec<(RegionId, u64, Timestamp)>,
     ) {
         if regions.is_empty() {
             return;
+        }
+        if let Some(answer) = self.vouched_indexes(shards, asker, &regions) {
+            mark!("a follower that vouches gets its read index without a round");
+            return self.out.messages.push((asker.0, answer));
         }
         let (whole, deadline) = (self.numbers.next(), self.now.after(ticks));
         self.gathers.await_indexes(whole, asker, regions.len());
@@ -99,7 +134,8 @@ impl<R> Router<R> {
             }
         }
         for (to, reads) in questions {
-            self.out.messages.push((to, self.questions.ask_indexes(to, reads, self.now)));
+            let request = self.questions.ask_indexes(shards.regions_mut(), to, reads, self.now);
+            self.out.messages.push((to, request));
         }
     }
 

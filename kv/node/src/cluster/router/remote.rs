@@ -10,7 +10,7 @@ use proto::store::{Operation, ReadIndex, StoreMessage, outcome_bytes};
 
 use super::Router;
 use super::places::Places;
-use super::questions::{ByRegion, Forwarded};
+use super::questions::{Forwarded, IndexRequest};
 use super::wholes::Whole;
 use crate::cluster::job::{Job, Origin, Tracking, Via, Work};
 use crate::cluster::shards::Shards;
@@ -44,11 +44,12 @@ impl<R> Router<R> {
             },
             StoreMessage::ReadIndex { id, ticks, regions } => {
                 shards.regions_mut().hurry_commits(from);
-                self.indexes_requested((from, id), ticks, regions);
+                self.indexes_requested(shards, (from, id), ticks, regions);
             }
             StoreMessage::ReadIndexes { id, indexes } => {
-                let reads = self.questions.take_indexes(from, id).unwrap_or_default();
-                self.indexes_received(shards, from, reads, indexes);
+                if let Some(request) = self.questions.take_indexes(from, id) {
+                    self.indexes_received(shards, from, request, indexes);
+                }
             }
             StoreMessage::Locate { keys } => {
                 let regions = self.topology.describe(shards.regions_mut(), &keys);
@@ -284,14 +285,20 @@ impl<R> Router<R> {
         &mut self,
         shards: &mut Shards<R>,
         from: StoreId,
-        reads: ByRegion<R>,
+        IndexRequest { reads, followers }: IndexRequest<R>,
         indexes: Vec<Option<ReadIndex>>,
     ) {
         let indexes = indexes.into_iter().chain(std::iter::repeat(None));
+        let mut followers = followers.into_iter();
         for ((region, readers), index) in reads.into_iter().zip(indexes) {
-            match index {
-                Some(index) => shards.await_index(region, index, readers),
-                None => {
+            match (index, followers.next()) {
+                (Some(index), Some(follower))
+                    if !shards.regions_mut().accept_claim(from, (follower, index.time.0)) =>
+                {
+                    self.readers.entry(region).or_default().extend(readers);
+                }
+                (Some(index), _) => shards.await_index(region, index, readers),
+                (None, _) => {
                     self.topology.leads_no_more(region, from);
                     readers.into_iter().for_each(|reader| self.retry_reader(region, reader, from));
                 }

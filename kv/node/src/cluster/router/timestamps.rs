@@ -6,6 +6,9 @@
 //! A store knows the last timestamp that the scheduler gave it. A request with a later one waits for a new timestamp,
 //! which is later than all that its client can have, and is refused if it is later still. All requests that arrive
 //! during one round trip to the scheduler share the next.
+//!
+//! The client library spares that round trip: it [reports](proto::issued) the newest timestamp that it has from the scheduler.
+//! A report counts only until the next tick, so a false one does not turn the check off.
 
 use proto::outcome::RequestError;
 use proto::txn::{ReadPoint, Timestamp, Write as Step};
@@ -18,6 +21,8 @@ use crate::raw::command::{Command, Read, Write};
 pub(super) struct Issued<R> {
     /// `None` if timestamps are not checked.
     bound: Option<Timestamp>,
+    /// The latest timestamp that a client has reported since the last tick.
+    reported: Timestamp,
     /// Jobs that the request in flight will decide, with their latest timestamps.
     asked: Vec<(Timestamp, Job<R>)>,
     /// Jobs that arrived after that request was sent.
@@ -31,7 +36,13 @@ type Decided<R> = (Job<R>, Option<RequestError>);
 
 impl<R> Default for Issued<R> {
     fn default() -> Issued<R> {
-        Issued { bound: None, asked: Vec::new(), waiting: Vec::new(), has_failed: false }
+        Issued {
+            bound: None,
+            reported: Timestamp::default(),
+            asked: Vec::new(),
+            waiting: Vec::new(),
+            has_failed: false,
+        }
     }
 }
 
@@ -40,13 +51,17 @@ impl<R> Issued<R> {
         self.bound.get_or_insert_default();
     }
 
+    pub(super) fn reported(&mut self, issued: Timestamp) {
+        self.reported = self.reported.max(issued);
+    }
+
     /// Returns a client's job if its timestamps are known to be issued, and otherwise keeps it.
     pub(super) fn admit(&mut self, job: Job<R>) -> Option<Job<R>> {
         let (Some(bound), Work::Commands { chunk, .. }) = (self.bound, &job.work) else {
             return Some(job);
         };
         let latest = chunk.commands.iter().map(latest_timestamp).max().unwrap_or_default();
-        if latest <= bound {
+        if latest <= bound.max(self.reported) {
             return Some(job);
         }
         self.waiting.push((latest, job));
@@ -78,9 +93,10 @@ impl<R> Issued<R> {
         self.asked.drain(..).chain(covered).map(decide).collect()
     }
 
-    /// Takes the jobs past their deadline at tick `now`, and allows another request after a failed one.
+    /// Takes the jobs past their deadline at tick `now`. It also forgets the reports, and allows another request after a
+    /// failed one.
     pub(super) fn expire(&mut self, now: u64) -> Vec<Job<R>> {
-        self.has_failed = false;
+        (self.has_failed, self.reported) = (false, Timestamp::default());
         let is_late = |(_, job): &mut (Timestamp, Job<R>)| job.deadline <= now;
         let late = self.asked.extract_if(.., is_late).chain(self.waiting.extract_if(.., is_late));
         late.map(|(_, job)| job).collect()

@@ -11,6 +11,7 @@ use proto::peer::{Epoch, RegionId};
 use proto::raw::{Request as RawRequest, Response as RawResponse};
 use proto::region::NamedRegion;
 use proto::scheduler::Request as SchedulerRequest;
+use proto::txn::Timestamp;
 use proto::{Error, ErrorCode, InRegion, Message, Request, Response};
 
 use super::answer::{of_denial, of_error, of_node};
@@ -149,6 +150,14 @@ impl<'a> Flight<'a> {
             }
             Work::Scan(scan) => self.launch(id, Op::Scan(scan), named),
             Work::Write(write) => self.launch(id, Op::from(Chunk::from(vec![write.into()])), named),
+        }
+    }
+
+    /// Passes on the client's [report](proto::issued) of a timestamp, if its user may do anything. A false one could hide the
+    /// commits of others.
+    pub(super) fn timestamp_reported(&self, issued: Timestamp) {
+        if self.gate.is_unrestricted() {
+            self.context.service.driver.timestamp_reported(issued);
         }
     }
 

@@ -166,6 +166,7 @@ impl RaftThread {
             }
         }
         self.pass_time(started);
+        self.parts.node.timestamp_reported(self.parts.inbox.take_reported());
         for request in requests.into_iter().flatten() {
             self.parts.node.request(request);
         }
