@@ -110,6 +110,10 @@ impl Server {
 }
 
 fn clean_up(instance: &Instance) {
+    // A join that is planned without them may take many times as long.
+    if let Err(error) = instance.store.load_statistics() {
+        log::info!("the statistics will be read later"; "reason" => error.message);
+    }
     while instance.store.sleep(CLEANUP_INTERVAL, &instance.stopping).is_ok() {
         if let Err(error) = instance.clean_up().and(instance.refresh_statistics()) {
             log::info!("the cleanup will be repeated"; "reason" => error.message);

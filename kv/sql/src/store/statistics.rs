@@ -117,7 +117,8 @@ impl Store {
         })
     }
 
-    fn load_statistics(&self) -> Result<()> {
+    /// Reads the stored statistics, unless they are those that it knows.
+    pub(crate) fn load_statistics(&self) -> Result<()> {
         let snapshot = self.txns.snapshot(self.timestamp()?);
         let version = self.block_on(snapshot.get(VERSION_KEY))?;
         if version == self.statistics.all.lock().1 {
