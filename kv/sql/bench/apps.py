@@ -44,6 +44,10 @@ QUERIES = {
     "ON user = id WHERE id <= 50",
     "a page of a computed view": "SELECT * FROM (SELECT id, total * 2 t FROM orders) d ORDER BY id DESC LIMIT 50",
     "NOT EXISTS for all rows": "SELECT COUNT(*) FROM users u WHERE NOT EXISTS (SELECT 1 FROM orders WHERE user = u.id)",
+    "a join without an index": "SELECT COUNT(*) FROM users u JOIN orders ON total = u.id WHERE email LIKE 'u77%'",
+    "rows beyond a subquery": "SELECT COUNT(*) FROM orders WHERE total > (SELECT 110 * MAX(org) FROM users)",
+    "a join within an OR": "SELECT COUNT(*) FROM users u, orders WHERE user = u.id AND org = 1 AND total < 9 "
+    "OR user = u.id AND org = 2 AND total > 990",
 }
 PATTERNS = ["counter", "upsert", "for_update", "transfer", "children", "queue"]
 

@@ -1,14 +1,18 @@
 //! Runs plans: [`Executor`].
 //!
 //! Operators push: each fills its slots and calls its consumer, which may tell it to stop. Rows stream from the store
-//! to the client, except through sorts, groups, windows and hash tables. Sorts and groups continue in temporary files when
-//! their share of the memory is used up; the others fail at the limit.
+//! to the client, except through sorts, groups, windows and hash tables. These continue in temporary files when their share
+//! of the memory is used up.
 
+mod buckets;
+mod hash_table;
 mod memory;
+mod paged;
 mod profile;
 mod random;
 mod sorter;
 
+mod aggregates;
 mod ahead;
 mod children;
 mod convert;
@@ -16,6 +20,7 @@ mod covering;
 mod effects;
 mod eval;
 mod explain;
+mod fetched;
 mod file;
 mod foreign_keys;
 mod group;
@@ -24,6 +29,7 @@ mod insert;
 mod leap;
 mod operator;
 mod program;
+mod runtime_filter;
 mod scan;
 mod sliding;
 mod sort;
@@ -89,14 +95,16 @@ pub(crate) struct Executor<'a> {
     /// Memory that is held until the statement ends.
     memory: Reservation,
     /// The rows of hash operators and subqueries, by the address of their plan.
-    tables: HashMap<*const Plan, Rc<hash::HashTable>>,
+    tables: HashMap<*const Plan, Rc<hash_table::HashTable>>,
     results: subquery::Results,
     /// The plans of subqueries that have run out of memory, each with whether it has rows, once that is known.
     too_large: HashMap<*const Plan, Option<bool>>,
     /// The cost of the index lookups of each hash operator and subquery that has no table yet.
     lookups: HashMap<*const Plan, hash::Spent>,
     /// The pairs that were fetched for lookups, by the address of their scan.
-    ahead: HashMap<*const Scan, ahead::Ahead>,
+    ahead: HashMap<*const Scan, fetched::Ahead>,
+    /// The [runtime filters](runtime_filter) of joins, by the address of their scan; `None` after the join's first run.
+    join_filters: HashMap<*const Scan, Option<Expr>>,
     /// The generators of the calls of `RAND` with a constant seed, by the number of the call.
     sequences: HashMap<i128, random::Sequence>,
     /// The work since the interrupt was checked, in rows.
@@ -148,6 +156,7 @@ impl<'a> Executor<'a> {
             too_large: HashMap::new(),
             lookups: HashMap::new(),
             ahead: HashMap::new(),
+            join_filters: HashMap::new(),
             sequences: HashMap::new(),
             steps: 0,
             scanned: 0,
@@ -251,6 +260,11 @@ impl<'a> Executor<'a> {
 
     fn reads(&self, slot: Slot) -> bool {
         self.read_slots.get(slot).is_none_or(|it| *it)
+    }
+
+    /// Returns those of some slots whose values matter.
+    fn read_among(&self, slots: &[Slot]) -> Vec<Slot> {
+        slots.iter().copied().filter(|it| self.reads(*it)).collect()
     }
 
     fn txn(&mut self) -> Result<&mut Txn> {

@@ -21,9 +21,11 @@ use crate::function::aggregate::Aggregate;
 use crate::syntax::ast::{FileFormat, Frame, SetOperator};
 
 pub(crate) use self::bounds::Bounds;
-pub(crate) use self::expr::{Estimate, Expr, Field, Probes, Subquery, Test, has_subquery};
+pub(crate) use self::expr::{
+    Estimate, Expr, Field, Probes, Subquery, Test, cannot_fail, has_subquery,
+};
 pub(crate) use self::lookups::{Lookup, lookups_in};
-pub(crate) use self::pushed::TOP_ROWS_MAX;
+pub(crate) use self::pushed::{TOP_ROWS_MAX, is_pushable};
 pub(crate) use self::scan::{Leap, Reduction, Scan};
 pub(crate) use ::expr::Slot;
 pub(crate) use write::{Insert, Selection, Statement, Target};
@@ -212,6 +214,21 @@ impl Plan {
     pub(crate) fn then(mut self, operator: Operator) -> Plan {
         pushed::push(&mut self, &operator);
         Plan::Unary(Box::new(self), operator)
+    }
+
+    /// Returns the plans whose rows it takes.
+    pub(crate) fn inputs(&self) -> impl Iterator<Item = &Plan> {
+        let inputs = match self {
+            Plan::Values { .. } | Plan::File { .. } | Plan::Scan(_) | Plan::Merge(_) => {
+                [None, None]
+            }
+            Plan::Join { left, right }
+            | Plan::Set { left, right, .. }
+            | Plan::Recursive { anchor: left, step: right, .. } => [Some(left), Some(right)],
+            Plan::Unary(input, Operator::Hash(hash)) => [Some(input), hash.lookup.as_ref()],
+            Plan::Unary(input, _) => [Some(input), None],
+        };
+        inputs.into_iter().flatten().map(|it| &**it)
     }
 
     pub(crate) fn filter(self, conditions: Vec<Expr>) -> Plan {

@@ -3,6 +3,7 @@
 //! and otherwise by rules. [`reuse`] tells for which later executions a plan is right.
 
 mod access;
+mod alternatives;
 mod assignment;
 mod collation;
 mod comparison;

@@ -93,16 +93,26 @@ impl TempFile {
             if let Some(first_keys) = run.first_keys.as_mut().filter(|_| block.is_empty()) {
                 first_keys.push(Bytes::copy_from_slice(&key[..key.len().min(BLOCK_BYTES)]));
             }
-            block.put_u32_le(key.len() as u32);
-            block.put_u32_le(value.len() as u32);
-            block.extend_from_slice(key);
-            block.extend_from_slice(value);
+            put_pair(&mut block, key, value);
             if block.len() >= BLOCK_BYTES || pairs.peek().is_none() {
                 run.blocks.push((self.append(&block)?, block.len()));
                 block.clear();
                 fiber::share();
             }
         }
+        Ok(())
+    }
+
+    /// Adds exactly one block to a run that is not searchable.
+    pub(crate) fn add_block(
+        &mut self,
+        run: &mut Run,
+        pairs: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
+    ) -> Result<()> {
+        let mut block = Vec::new();
+        pairs.for_each(|(key, value)| put_pair(&mut block, &key, &value));
+        run.blocks.push((self.append(&block)?, block.len()));
+        fiber::share();
         Ok(())
     }
 
@@ -149,6 +159,13 @@ impl Run {
     pub(crate) fn count_blocks(&self, is_before: impl Fn(&[u8]) -> bool) -> usize {
         self.first_keys.as_ref().expect("it is searchable").partition_point(|it| is_before(it))
     }
+}
+
+fn put_pair(block: &mut Vec<u8>, key: &[u8], value: &[u8]) {
+    block.put_u32_le(key.len() as u32);
+    block.put_u32_le(value.len() as u32);
+    block.extend_from_slice(key);
+    block.extend_from_slice(value);
 }
 
 fn take_pair(rest: &mut Bytes) -> Option<(Bytes, Bytes)> {

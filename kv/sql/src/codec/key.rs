@@ -175,7 +175,7 @@ pub(crate) fn append_transient(key: &mut Vec<u8>, datum: &datum::Value) {
 
 /// Returns the [transient](append_transient) key of some data.
 pub(crate) fn transient<'a>(data: impl IntoIterator<Item = &'a datum::Value>) -> Vec<u8> {
-    let mut key = Vec::new();
+    let mut key = Vec::with_capacity(32);
     data.into_iter().for_each(|datum| append_transient(&mut key, datum));
     key
 }

@@ -2,87 +2,58 @@
 //!
 //! A join runs its inner side for each outer row, and so does a correlated subquery. One at a time, each lookup would wait
 //! for a round trip. So the operator collects a batch of outer rows, fetches what their lookups are going to read, and
-//! then passes the rows on as it would have. The scans find their pairs in [`Fetched`], or else ask the stores.
+//! then passes the rows on as it would have. The scans find their pairs [fetched](super::fetched), or else ask the stores.
 //!
 //! The result is the same, since nothing shows that the input has run ahead: it has no effects, and its warnings and
 //! errors wait in the batch for their turn.
 
-use std::collections::HashMap;
 use std::ptr;
 
-use bytes::Bytes;
-
+use super::fetched::{Ahead, PAIRS_MAX, is_full};
 use super::memory::Reservation;
+use super::runtime_filter::{self, Filterable};
 use super::{Consumer, Executor};
-use crate::codec::key;
-use crate::codec::range::{self, KeyRange};
+use crate::codec::range::KeyRange;
 use crate::datum::Value;
 use crate::error::{Error, Kind, Result};
 use crate::plan::{Expr, Lookup, Plan, Scan, Slot};
-use crate::store::rows::checked;
 
 /// Rows of the first batch, unless the query has a limit. Each further batch is four times as large.
 const BATCH_FIRST: usize = 32;
 const BATCH_MAX: usize = 512;
 
-/// Average number of pairs of a lookup from which it is worth a round trip of its own.
-const PAIRS_MAX: usize = 64;
-
-/// Rows of the first request by keys. Their size is not known before.
-const FETCH_FIRST: usize = 256;
-
-/// A batch, and the pairs for each of its lookups, take this part of a statement's memory.
-const MEMORY_SHARE: usize = 16;
-
-type Pairs = Vec<(Bytes, Bytes)>;
-
-/// The state of a scan that is a lookup.
-pub(super) enum Ahead {
-    Fetched(Fetched),
-    /// Its ranges are so long that it reads them by itself.
-    Wide,
-}
-
-/// Holds the pairs that were fetched for one scan and the present batch. The scan asks the stores for any that are missing.
-pub(super) struct Fetched {
-    /// Sorted ranges, and all their pairs.
-    ranges: Vec<KeyRange>,
-    pairs: Pairs,
-    /// Keys that are read one by one: whole keys of the scan, and the rows of its index entries.
-    values: HashMap<Bytes, Option<Bytes>>,
-    memory: Reservation,
-}
-
 /// Rows that wait to be passed on.
 struct Batch<'l, 'p> {
     lookups: &'l [Lookup<'p>],
-    /// The slots whose values matter.
+    /// The hash table that they probe, as long as they are all rows so far.
+    filterable: Option<Filterable<'p>>,
+    /// The slots of the input whose values matter.
     slots: Vec<Slot>,
     /// Each with the warnings that came before it.
     rows: Vec<(Vec<Value>, Vec<Error>)>,
     rows_max: usize,
+    /// The number of rows whose lookups are fetched at once. It is halved whenever they do not fit in memory.
+    fetched_max: usize,
     /// The number of the statement's warnings that are not held back.
     warnings: usize,
     memory: Reservation,
 }
 
-impl Fetched {
-    /// Returns the pairs of some ranges in ascending order, if it has them all.
-    fn pairs_of(&self, ranges: &[KeyRange]) -> Option<Pairs> {
-        let mut pairs = Vec::new();
-        for KeyRange { start, end } in ranges {
-            let around = self.ranges.get(self.ranges.partition_point(|it| it.end < *end))?;
-            if around.start > *start {
-                return None;
-            }
-            let place = |bound: &Vec<u8>| self.pairs.partition_point(|(key, _)| key < bound);
-            pairs.extend_from_slice(&self.pairs[place(start)..place(end)]);
-        }
-        Some(pairs)
-    }
-}
-
 impl<'a> Executor<'a> {
+    /// Runs `right` for each row of `left`. If it can take a runtime filter, the rows are held until they are too many.
+    pub(super) fn join(
+        &mut self,
+        left: &Plan,
+        right: &Plan,
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
+        let (table, lookups) = (self.filterable(left, right), right.lookups());
+        let wants_more =
+            self.run_batched(left, &[], (&lookups, table), &mut |it| it.run(right, consume));
+        table.into_iter().for_each(|it| self.end_filter(it));
+        wants_more
+    }
+
     /// Passes on the rows of a plan that satisfy some conditions, to a consumer that makes `lookups` for each.
     pub(super) fn run_ahead(
         &mut self,
@@ -91,8 +62,18 @@ impl<'a> Executor<'a> {
         lookups: &[Lookup<'_>],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
+        self.run_batched(input, conditions, (lookups, None), consume)
+    }
+
+    fn run_batched<'p>(
+        &mut self,
+        input: &Plan,
+        conditions: &[Expr],
+        (lookups, filterable): (&[Lookup<'p>], Option<Filterable<'p>>),
+        consume: Consumer<'_, 'a>,
+    ) -> Result<bool> {
         // All that a serializable transaction reads can conflict.
-        if !lookups.iter().any(|it| self.is_worth_fetching(*it))
+        if !self.is_worth_holding(lookups, filterable)
             || self.txn()?.is_serializable()
             || conditions.iter().any(Expr::is_volatile)
             || !input.may_run_ahead(self.slots.len())
@@ -101,14 +82,24 @@ impl<'a> Executor<'a> {
         }
         let mut batch = Batch {
             lookups,
-            slots: (0..self.slots.len()).filter(|it| self.reads(*it)).collect(),
+            filterable,
+            slots: self.read_among(&input.filled_slots()),
             rows: Vec::new(),
-            rows_max: input.expected().unwrap_or(BATCH_FIRST).clamp(1, BATCH_MAX),
+            rows_max: match filterable {
+                Some(_) => runtime_filter::ROWS_MAX,
+                None => input.expected().unwrap_or(BATCH_FIRST).clamp(1, BATCH_MAX),
+            },
+            fetched_max: BATCH_MAX,
             warnings: self.warnings.len(),
             memory: self.memory.sibling(),
         };
         let ended =
             self.filter(input, conditions, &mut |executor| executor.hold(&mut batch, consume));
+        if let Some(table) = batch.filterable
+            && let Some(at) = batch.slots.iter().position(|it| *it == table.probe)
+        {
+            self.begin_filter(table, batch.rows.iter().map(|(row, _)| row[at].clone()).collect());
+        }
         let wants_more = match ended {
             Err(error) if !is_of_row(error.kind) => Err(error),
             // The consumer may stop before the row that has failed.
@@ -122,36 +113,21 @@ impl<'a> Executor<'a> {
         wants_more
     }
 
-    pub(super) fn has_fetched(&self, scan: &Scan) -> bool {
-        self.fetched(scan).is_some()
+    fn is_worth_holding(&self, lookups: &[Lookup<'_>], filterable: Option<Filterable<'_>>) -> bool {
+        filterable.is_some() || lookups.iter().any(|it| self.is_worth_fetching(*it))
     }
 
-    /// Returns the pairs of a scan's ascending ranges in that order, if they were fetched.
-    pub(super) fn fetched_pairs(&self, scan: &Scan, ranges: &[KeyRange]) -> Option<Pairs> {
-        self.fetched(scan)?.pairs_of(ranges)
-    }
-
-    /// Returns the values of keys that a scan reads, if they were fetched.
-    pub(super) fn fetched_values(&self, scan: &Scan, keys: &[Bytes]) -> Option<Vec<Option<Bytes>>> {
-        let values = &self.fetched(scan)?.values;
-        keys.iter().map(|key| values.get(key).cloned()).collect()
-    }
-
-    fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
-        match self.ahead.get(&ptr::from_ref(scan))? {
-            Ahead::Fetched(fetched) => Some(fetched),
-            Ahead::Wide => None,
-        }
-    }
-
-    fn is_worth_fetching(&self, Lookup { scan, hashed }: Lookup<'_>) -> bool {
+    fn is_worth_fetching(&self, Lookup { scan, hashed, subquery }: Lookup<'_>) -> bool {
         !matches!(self.ahead.get(&ptr::from_ref(scan)), Some(Ahead::Wide))
-            && hashed.is_none_or(|input| !self.tables.contains_key(&ptr::from_ref(input)))
+            && hashed
+                .into_iter()
+                .chain(subquery)
+                .all(|input| !self.tables.contains_key(&ptr::from_ref(input)))
     }
 
     /// Adds the row in the slots to a batch, and passes that on if it is full.
     fn hold(&mut self, batch: &mut Batch<'_, '_>, consume: Consumer<'_, 'a>) -> Result<bool> {
-        if batch.rows.is_empty() && !batch.lookups.iter().any(|it| self.is_worth_fetching(*it)) {
+        if batch.rows.is_empty() && !self.is_worth_holding(batch.lookups, batch.filterable) {
             let wants_more = consume(self);
             batch.warnings = self.warnings.len();
             return wants_more;
@@ -160,6 +136,7 @@ impl<'a> Executor<'a> {
         let is_full = is_full(&mut batch.memory, row.iter().map(Value::memory_bytes).sum());
         batch.rows.push((row, self.warnings.split_off(batch.warnings)));
         if is_full || batch.rows.len() >= batch.rows_max {
+            batch.filterable = None;
             self.pass_on(batch, consume)
         } else {
             Ok(true)
@@ -168,36 +145,57 @@ impl<'a> Executor<'a> {
 
     /// Empties a batch. The slots are left with its last row, on which the input may go on.
     fn pass_on(&mut self, batch: &mut Batch<'_, '_>, consume: Consumer<'_, 'a>) -> Result<bool> {
-        let rows = std::mem::take(&mut batch.rows);
+        let mut rows = std::mem::take(&mut batch.rows);
         if rows.is_empty() {
             return Ok(true);
         }
         let last_warnings = self.warnings.split_off(batch.warnings);
         (batch.rows_max, batch.memory) = (BATCH_MAX.min(4 * batch.rows_max), self.memory.sibling());
-        for lookup in batch.lookups {
-            if rows.len() > 1 && self.is_worth_fetching(*lookup) {
-                self.ahead.remove(&ptr::from_ref(lookup.scan));
-                let ranges = self.ranges_for(lookup.scan, &batch.slots, &rows);
-                let before = self.txn()?.requests;
-                let ahead = self.fetch(lookup.scan, ranges, rows.len())?;
-                let requests = (self.txn()?.requests - before) as usize;
-                if let (Some(input), Ahead::Fetched(fetched)) = (lookup.hashed, &ahead) {
-                    let keys = fetched.values.len() + fetched.ranges.len();
-                    self.count_fetched(input, fetched.pairs.len(), keys, requests);
-                }
-                self.ahead.insert(lookup.scan, ahead);
+        let mut wants_more = Ok(true);
+        while !rows.is_empty() && wants_more == Ok(true) {
+            let count = rows.len().min(batch.fetched_max);
+            if !self.fetch_all(batch, &rows[..count])? {
+                batch.fetched_max = count / 2;
+                continue;
             }
+            wants_more = self.each(rows.drain(..count), |executor, (row, warnings)| {
+                batch.slots.iter().zip(row).for_each(|(slot, value)| executor.slots[*slot] = value);
+                warnings.into_iter().for_each(|it| executor.note(it));
+                consume(executor)
+            });
         }
-        let wants_more = self.each(rows, |executor, (row, warnings)| {
-            batch.slots.iter().zip(row).for_each(|(slot, value)| executor.slots[*slot] = value);
-            warnings.into_iter().for_each(|it| executor.note(it));
-            consume(executor)
-        });
         if wants_more == Ok(true) {
             last_warnings.into_iter().for_each(|it| self.note(it));
         }
         batch.warnings = self.warnings.len();
         wants_more
+    }
+
+    /// Fetches the lookups for some rows of a batch, if they are several. Returns `false` if that takes too much memory.
+    fn fetch_all(
+        &mut self,
+        batch: &Batch<'_, '_>,
+        rows: &[(Vec<Value>, Vec<Error>)],
+    ) -> Result<bool> {
+        for lookup in batch.lookups {
+            if rows.len() > 1 && self.is_worth_fetching(*lookup) {
+                self.ahead.remove(&ptr::from_ref(lookup.scan));
+                let ranges = self.ranges_for(lookup.scan, &batch.slots, rows);
+                let before = self.txn()?.requests;
+                let Some(ahead) = self.fetch(lookup.scan, ranges, rows.len())? else {
+                    return Ok(false);
+                };
+                let requests = (self.txn()?.requests - before) as usize;
+                if let (Some(input), Ahead::Fetched(fetched)) =
+                    (lookup.hashed.or(lookup.subquery), &ahead)
+                {
+                    let (pairs, keys) = fetched.counts();
+                    self.count_fetched(input, pairs, keys, requests);
+                }
+                self.ahead.insert(lookup.scan, ahead);
+            }
+        }
+        Ok(true)
     }
 
     /// Returns the ranges of a scan for some rows. The scan itself reports what is wrong with a key.
@@ -218,76 +216,6 @@ impl<'a> Executor<'a> {
         self.warnings.truncate(warnings);
         ranges
     }
-
-    /// Reads the ranges of a number of lookups, and the rows of index entries, as far as the memory allows.
-    fn fetch(&mut self, scan: &Scan, ranges: Vec<KeyRange>, lookups: usize) -> Result<Ahead> {
-        let mut fetched = Fetched {
-            ranges: Vec::new(),
-            pairs: Vec::new(),
-            values: HashMap::new(),
-            memory: self.memory.sibling(),
-        };
-        let handles: Vec<Bytes> = if scan.is_point_get() {
-            let keys = ranges.into_iter().filter_map(|it| checked(it.start.into()).ok());
-            self.fetch_values(keys.collect(), &mut fetched)?;
-            fetched.values.values().flatten().cloned().collect()
-        } else {
-            fetched.ranges = joined(ranges);
-            let mut cursor = self.plain_cursor(fetched.ranges.clone())?;
-            while let Some(pairs) = cursor.next_page(self.txn()?)? {
-                let bytes = pairs
-                    .iter()
-                    .map(|(key, value)| size_of::<(Bytes, Bytes)>() + key.len() + value.len());
-                let is_full = is_full(&mut fetched.memory, bytes.sum());
-                fetched.pairs.extend(pairs);
-                if is_full || fetched.pairs.len() > PAIRS_MAX * lookups {
-                    return Ok(Ahead::Wide);
-                }
-            }
-            fetched.pairs.iter().map(|(_, value)| value.clone()).collect()
-        };
-        if scan.index.is_some() && !self.is_covered(scan) {
-            let keys = handles.iter().map(|it| key::row_key(scan.source.table.id, it).into());
-            self.fetch_values(keys.collect(), &mut fetched)?;
-        }
-        Ok(Ahead::Fetched(fetched))
-    }
-
-    fn fetch_values(&mut self, mut keys: Vec<Bytes>, fetched: &mut Fetched) -> Result<()> {
-        keys.sort_unstable();
-        keys.dedup();
-        let (mut rest, mut count) = (&keys[..], FETCH_FIRST);
-        while let Some(keys) = rest.split_off(..count.min(rest.len())).filter(|it| !it.is_empty()) {
-            let values = self.txn()?.get_many(keys)?;
-            let sizes =
-                keys.iter().chain(values.iter().flatten()).map(|it| size_of::<Bytes>() + it.len());
-            if is_full(&mut fetched.memory, sizes.sum()) {
-                (fetched.values, fetched.memory) = (HashMap::new(), self.memory.sibling());
-                break;
-            }
-            fetched.values.extend(keys.iter().cloned().zip(values));
-            count *= 2;
-        }
-        Ok(())
-    }
-}
-
-/// Sorts ranges, and joins neighbours so that they take one request.
-pub(super) fn joined(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
-    let mut ranges = range::union(ranges);
-    ranges.dedup_by(|next, last| {
-        let follows = next.start == last.end;
-        if follows {
-            last.end = std::mem::take(&mut next.end);
-        }
-        follows
-    });
-    ranges
-}
-
-/// Accounts for held bytes. Returns whether they are too many.
-fn is_full(memory: &mut Reservation, bytes: usize) -> bool {
-    memory.add(bytes).is_err() || memory.is_beyond(MEMORY_SHARE)
 }
 
 /// Whether an error is due to the values of a row, and not to the state of the statement or of the cluster.

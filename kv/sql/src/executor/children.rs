@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::Executor;
-use super::ahead::joined;
+use super::fetched::joined;
 use super::foreign_keys::{cells, child_key, has_null};
 use crate::catalog::{Action, Link, Table};
 use crate::codec::range::KeyRange;

@@ -1,17 +1,12 @@
-//! Rows that are read once and used many times: the inner sides of joins, and those of [subqueries](super::subquery).
+//! The inner side of a join: a [`HashTable`], or lookups until they have cost as much as building one.
 
-use std::cell::OnceCell;
-use std::cmp::Ordering;
-use std::collections::HashMap;
 use std::ptr;
 use std::rc::Rc;
 
-use super::memory::Reservation;
+use super::hash_table::{HashTable, Size};
 use super::{Consumer, Executor};
-use crate::codec::key;
-use crate::datum::Value;
 use crate::error::{Kind, Result};
-use crate::plan::{Expr, Hash, Plan, Slot};
+use crate::plan::{Hash, Operator, Plan};
 
 /// The number of scanned rows that cost about as much as one index lookup.
 const ROWS_PER_LOOKUP: usize = 32;
@@ -29,52 +24,6 @@ pub(super) struct Spent {
     tried: usize,
 }
 
-/// Rows by their keys. Those with a null in the key are under `None`.
-pub(super) struct HashTable {
-    rows: HashMap<Option<Vec<u8>>, Vec<Vec<Value>>>,
-    pub(super) len: usize,
-    /// The positions of its rows in the order of their first values, if it has no keys.
-    order: OnceCell<Vec<usize>>,
-    /// The values of the outer slots for which it was built.
-    outer: Vec<Value>,
-    /// The ids of the tables that were scanned for it.
-    scanned_tables: Vec<u64>,
-    memory: Reservation,
-}
-
-impl HashTable {
-    pub(super) fn get(&self, key: Option<Vec<u8>>) -> &[Vec<Value>] {
-        self.rows.get(&key).map_or(&[], Vec::as_slice)
-    }
-
-    /// Whether it depends on an outer row, or on the rows of a table.
-    pub(super) fn may_depend_on(&self, table: u64) -> bool {
-        !self.outer.is_empty() || self.scanned_tables.contains(&table)
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = &Vec<Value>> {
-        self.rows.values().flatten()
-    }
-
-    /// Returns the rows of a table without keys that decide every comparison of a value with any of its first values:
-    /// a null, the least, the greatest, and the first that is not less than the value.
-    pub(super) fn deciding(&self, value: &Value) -> impl Iterator<Item = &Vec<Value>> {
-        let rows = self.get(Some(Vec::new()));
-        let order = self.order.get_or_init(|| {
-            let mut order: Vec<usize> = (0..rows.len()).collect();
-            order.sort_by(|a, b| {
-                let (a, b) = (&rows[*a][0], &rows[*b][0]);
-                a.compare(b).unwrap_or_else(|| b.is_null().cmp(&a.is_null()))
-            });
-            order
-        });
-        let least = order.partition_point(|at| rows[*at][0].is_null());
-        let is_less = |at: &usize| rows[*at][0].compare(value).is_none_or(Ordering::is_lt);
-        let places = [0, least, order.len().saturating_sub(1), order.partition_point(is_less)];
-        places.into_iter().filter_map(|it| Some(&rows[*order.get(it)?]))
-    }
-}
-
 impl<'a> Executor<'a> {
     pub(super) fn probe(
         &mut self,
@@ -84,18 +33,18 @@ impl<'a> Executor<'a> {
     ) -> Result<bool> {
         let table = match (self.cached(input, &hash.outer), &hash.lookup) {
             (Some(table), _) => table,
-            (None, None) => self.build(input, &hash.build, &hash.kept, &hash.outer, usize::MAX)?,
+            (None, None) => self.build_for(input, hash, Size::Any)?,
             (None, Some(lookup)) => match self.build_if_cheaper(input, hash, lookup)? {
                 Some(table) => table,
                 None => return self.look_up(input, lookup, consume),
             },
         };
-        let key = hash_key(&self.eval_all(&hash.probe)?);
+        let key = self.hash_key_of(&hash.probe)?;
         if key.is_none() && !hash.matches_nulls {
             return Ok(true);
         }
-        self.each(table.get(key), |executor, row| {
-            executor.restore(&hash.kept, row);
+        self.each(table.get(&key), |executor, row| {
+            executor.restore(&table.slots, &row?);
             consume(executor)
         })
     }
@@ -109,8 +58,12 @@ impl<'a> Executor<'a> {
         };
         let requests = |it: &Self| it.txn.as_ref().map_or(0, |it| it.requests as usize);
         let work = |it: &Self| it.scanned + request_rows * requests(it);
-        let before = work(self);
-        let wants_more = self.run(lookup, consume)?;
+        let mut before = work(self);
+        // A hash table would not save the work of the later tables of the join.
+        let wants_more = self.run(lookup, &mut |executor| {
+            let own = work(executor);
+            consume(executor).inspect(|_| before += work(executor) - own)
+        })?;
         self.lookups.entry(input).or_default().now += (work(self) - before).saturating_sub(counted);
         Ok(wants_more)
     }
@@ -156,7 +109,7 @@ impl<'a> Executor<'a> {
         if self.txn()?.is_serializable() {
             return Ok(None);
         }
-        match self.build(input, &hash.build, &hash.kept, &hash.outer, limit) {
+        match self.build_for(input, hash, Size::InMemory(limit)) {
             Ok(table)
                 if table.len < limit
                     && self.memory.check(self.resources.memory_max / 2).is_ok() =>
@@ -168,49 +121,21 @@ impl<'a> Executor<'a> {
         }
     }
 
-    pub(super) fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {
-        self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
-    }
-
-    /// Reads and caches at most `limit` rows of a plan.
-    pub(super) fn build(
-        &mut self,
-        plan: &Plan,
-        keys: &[Expr],
-        kept: &[Slot],
-        outer: &[Slot],
-        limit: usize,
-    ) -> Result<Rc<HashTable>> {
-        self.tables.remove(&ptr::from_ref(plan));
-        let mut table = HashTable {
-            rows: HashMap::new(),
-            len: 0,
-            order: OnceCell::new(),
-            outer: self.save(outer),
-            scanned_tables: Vec::new(),
-            memory: self.memory.sibling(),
-        };
-        let earlier = std::mem::take(&mut self.scanned_tables);
-        let ended = self.run(plan, &mut |executor| {
-            let (key, row) = (hash_key(&executor.eval_all(keys)?), executor.save(kept));
-            table.memory.add(key.as_ref().map_or(0, Vec::len))?;
-            table.memory.add_row(&row)?;
-            table.rows.entry(key).or_default().push(row);
-            table.len += 1;
-            Ok(table.len < limit)
-        });
-        table.scanned_tables = std::mem::replace(&mut self.scanned_tables, earlier);
-        table.scanned_tables.iter().for_each(|it| self.note_scan(*it));
-        ended.map(|_| self.tables.entry(plan).or_insert(Rc::new(table)).clone())
-    }
-
-    pub(super) fn note_scan(&mut self, table: u64) {
-        if !self.scanned_tables.contains(&table) {
-            self.scanned_tables.push(table);
+    /// Reads the input of a hash operator.
+    fn build_for(&mut self, input: &Plan, hash: &Hash, size: Size) -> Result<Rc<HashTable>> {
+        let table =
+            self.build(input, &hash.build, self.read_among(&hash.kept), &hash.outer, size)?;
+        if hash.outer.is_empty() && hash.lookup.is_none() {
+            self.release_tables(input);
         }
+        Ok(table)
     }
-}
 
-pub(super) fn hash_key<'v>(values: impl IntoIterator<Item = &'v Value> + Clone) -> Option<Vec<u8>> {
-    (!values.clone().into_iter().any(Value::is_null)).then(|| key::transient(values))
+    /// Drops the hash tables of the joins in a plan that has run for the last time.
+    fn release_tables(&mut self, plan: &Plan) {
+        if let Plan::Unary(input, Operator::Hash(_)) = plan {
+            self.tables.remove(&ptr::from_ref(&**input));
+        }
+        plan.inputs().for_each(|it| self.release_tables(it));
+    }
 }

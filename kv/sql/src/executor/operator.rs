@@ -30,9 +30,7 @@ impl<'a> Executor<'a> {
             }
             Plan::Scan(scan) => self.scan(scan, consume),
             Plan::Merge(scans) => self.merge(scans, consume),
-            Plan::Join { left, right } => {
-                self.run_ahead(left, &[], &right.lookups(), &mut |it| it.run(right, consume))
-            }
+            Plan::Join { left, right } => self.join(left, right, consume),
             Plan::Set { operator: SetOperator::Union, left, right, .. } => {
                 Ok(self.run(left, consume)? && self.run(right, consume)?)
             }
@@ -106,12 +104,14 @@ impl<'a> Executor<'a> {
             Operator::Sort { keys, limit, kept } => self.sort(input, keys, *limit, kept, consume),
             Operator::Hash(hash) => self.probe(input, hash, consume),
             Operator::Group { keys, aggregates, kept, is_sorted: true } => {
-                self.group_sorted(input, keys, aggregates, kept, consume)
+                self.group_sorted(input, keys, aggregates, &self.read_among(kept), consume)
             }
             Operator::Group { keys, aggregates, kept, is_sorted: false } => {
-                self.group(input, keys, aggregates, kept, consume)
+                self.group(input, keys, aggregates, &self.read_among(kept), consume)
             }
-            Operator::Window { call, kept } => self.window(input, call, kept, consume),
+            Operator::Window { call, kept } => {
+                self.window(input, call, &self.read_among(kept), consume)
+            }
         }
     }
 
@@ -223,7 +223,9 @@ impl<'a> Executor<'a> {
         let (mut partners, mut memory) = (HashMap::<_, usize>::new(), self.memory.sibling());
         self.for_each(right, |executor| {
             let key = executor.key_of(slots);
-            memory.add(key.len()).map(|()| *partners.entry(key).or_default() += 1)
+            let (bytes, count) = (key.len(), partners.entry(key).or_default());
+            *count += 1;
+            if *count == 1 { memory.add(bytes) } else { Ok(()) }
         })?;
         self.run(left, &mut |executor| {
             let partner = partners.get_mut(&executor.key_of(slots)).filter(|count| **count > 0);

@@ -40,10 +40,11 @@ impl Executor<'_> {
             ids.sort_unstable();
             program.outputs = Some(ids);
         }
-        let mut inputs = Vec::new();
+        let (mut inputs, filters) = (Vec::new(), self.runtime_filters(scan));
         let mut convert =
             |expr: &Expr| expr.rewrite(&mut |leaf| self.leaf(scan, leaf, &mut inputs));
-        program.conditions = pushed.conditions.iter().map(&mut convert).collect::<Option<_>>()?;
+        program.conditions =
+            pushed.conditions.iter().chain(&filters).map(&mut convert).collect::<Option<_>>()?;
         program.reduction = match pushed.reduction.as_ref().filter(|_| !is_merged) {
             None => program::Reduction::Rows,
             Some(Reduction::Top(keys, count)) => {

@@ -6,7 +6,7 @@ use std::ops::Bound::Unbounded;
 use bytes::Bytes;
 use expr::program::decode_group;
 
-use super::ahead::joined;
+use super::fetched::joined;
 use super::memory::Reservation;
 use super::program::span_of;
 use super::{Consumer, Evaluator, Executor};
@@ -62,9 +62,15 @@ impl<'a> Executor<'a> {
         };
         let mut cursor = Cursor::over(ranges, scan.is_reverse, scan.expected);
         self.push_down(scan, &span, &mut cursor)?;
+        let mut pages = 0_usize;
         while let Some(pairs) = cursor.next_page(self.txn()?)? {
             if !self.produce_all(scan, &pairs, consume)? {
                 return Ok(false);
+            }
+            pages += 1;
+            // Its subqueries may have run by now.
+            if !scan.pushed.pending.is_empty() && pages.is_power_of_two() && cursor.has_more() {
+                self.push_down(scan, &span, &mut cursor)?;
             }
         }
         Ok(true)

@@ -50,7 +50,7 @@ impl<'a> Sliding<'a> {
     pub(super) fn result(
         &mut self,
         frame: Range<usize>,
-        value: impl Fn(usize) -> Value,
+        value: impl Fn(usize) -> Result<Value>,
     ) -> Result<Value> {
         let (function, ty) = (self.function, self.ty);
         if self.begins_anew(&frame) {
@@ -59,7 +59,7 @@ impl<'a> Sliding<'a> {
             self.build_suffixes((frame.start..border).rev().map(&value))?;
         }
         for at in self.in_tail.end..frame.end {
-            self.tail.add(function, ty, value(at), Vec::new())?;
+            self.tail.add(function, ty, value(at)?, Vec::new())?;
         }
         self.in_tail.end = frame.end;
         let Some(at) = (self.in_tail.start - frame.start).checked_sub(1) else {
@@ -71,12 +71,12 @@ impl<'a> Sliding<'a> {
         Ok(whole.result(function, ty)?)
     }
 
-    fn build_suffixes(&mut self, last_first: impl Iterator<Item = Value>) -> Result<()> {
+    fn build_suffixes(&mut self, last_first: impl Iterator<Item = Result<Value>>) -> Result<()> {
         (self.suffixes, self.memory) = (Vec::new(), self.memory.sibling());
         for value in last_first {
             // Of equal extremes, the first one counts.
             let mut suffix = Accumulator::default();
-            suffix.add(self.function, self.ty, value, Vec::new())?;
+            suffix.add(self.function, self.ty, value?, Vec::new())?;
             let rest = self.suffixes.last().cloned().unwrap_or_default();
             suffix.merge(self.function, self.ty, rest)?;
             let partial = suffix.into_partial();

@@ -18,7 +18,7 @@ const MEMORY_SHARE: usize = 8;
 /// Memory of the rows that are taken from a file at once.
 const BATCH_BYTES: usize = 2 << 20;
 
-type Keyed = (Vec<u8>, Vec<Value>);
+pub(super) type Keyed = (Vec<u8>, Vec<Value>);
 
 /// Encoded keys and rows that were read from a run.
 type Block = vec::IntoIter<(Bytes, Bytes)>;
@@ -118,8 +118,7 @@ impl Sorter {
             Some(spilled) => spilled,
             none => none.insert((self.space.create()?, Vec::new())),
         };
-        let encode =
-            |(key, row): Keyed| (key, rmp_serde::to_vec(&row).expect("memory takes all bytes"));
+        let encode = |(key, row): Keyed| (key, encode(&row));
         let (Some((first, _)), Some((last, _))) = (self.rows.first(), self.rows.last()) else {
             return Ok(());
         };
@@ -134,7 +133,16 @@ impl Sorter {
     }
 }
 
-fn account(memory: &mut Reservation, (key, row): &Keyed) -> Result<()> {
+/// Encodes a row for a temporary file.
+pub(super) fn encode(row: &[Value]) -> Vec<u8> {
+    rmp_serde::to_vec(row).expect("memory takes all bytes")
+}
+
+pub(super) fn decode(row: &[u8]) -> Result<Vec<Value>> {
+    rmp_serde::from_slice(row).map_err(|_| damaged())
+}
+
+pub(super) fn account(memory: &mut Reservation, (key, row): &Keyed) -> Result<()> {
     memory.add(key.len()).and_then(|()| memory.add_row(row))
 }
 
@@ -165,9 +173,7 @@ impl Iterator for Sorted {
             Sorted::Memory(rows, _) => rows.next().map(Ok),
             Sorted::Merged(merge) => {
                 let Reverse((key, at, row)) = merge.heads.pop()?;
-                let row = merge
-                    .advance(at)
-                    .and_then(|()| rmp_serde::from_slice(&row).map_err(|_| damaged()));
+                let row = merge.advance(at).and_then(|()| decode(&row));
                 Some(row.map(|row| (key.into(), row)))
             }
         }

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use expr::connect;
 
 use super::Executor;
-use super::hash::{HashTable, hash_key};
+use super::hash_table::{HashTable, Row, Size, hash_key};
 use super::memory::Reservation;
 use crate::datum::{Type, Value};
 use crate::error::{Kind, Result, bail};
@@ -43,13 +43,18 @@ impl Executor<'_> {
         let is_keyed = ty.has_keys_of(&fields[at].ty);
         let table =
             self.rows_of(subquery, &Vec::from_iter((0..fields.len()).filter(|_| is_keyed)))?;
-        Ok(table.all().map(|row| row[at].clone()).collect())
+        let mut memory = self.memory.sibling();
+        let value = |row: Result<Row<'_>>| match row? {
+            Row::Borrowed(row) => Ok(row[at].clone()),
+            Row::Owned(row) => memory.add_row(&row).map(|()| row[at].clone()),
+        };
+        table.all().map(value).collect()
     }
 
     /// Returns the rows of a subquery, under their values in the `keyed` columns.
     fn rows_of(
         &mut self,
-        Subquery { query, test, outer, is_volatile, .. }: &Subquery,
+        Subquery { query, test, outer, is_volatile, probes, .. }: &Subquery,
         keyed: &[usize],
     ) -> Result<Rc<HashTable>> {
         if let Some(table) = self.cached(&query.plan, outer).filter(|_| !is_volatile) {
@@ -58,12 +63,13 @@ impl Executor<'_> {
         let keys: Vec<Expr> =
             keyed.iter().map(|at| Expr::Field(query.fields[*at].clone())).collect();
         self.results.constant.extend(outer.is_empty().then_some(ptr::from_ref(&query.plan)));
-        let limit = match test {
-            Test::Exists => 1,
-            Test::Scalar => 2,
-            Test::Any(_) => usize::MAX,
+        let size = match test {
+            Test::Exists => Size::InMemory(1),
+            Test::Scalar => Size::InMemory(2),
+            Test::Any(_) if probes.is_some() || keyed.is_empty() => Size::InMemory(usize::MAX),
+            Test::Any(_) => Size::Any,
         };
-        let table = self.build(&query.plan, &keys, &slots_of(&query.fields), outer, limit);
+        let table = self.build(&query.plan, &keys, slots_of(&query.fields), outer, size);
         if table.as_ref().is_err_and(|it| it.kind == Kind::OutOfMemory) {
             self.too_large.entry(&query.plan).or_default();
         }
@@ -127,15 +133,17 @@ impl Executor<'_> {
             Test::Scalar if table.len > 1 => {
                 bail!(SubqueryRows, "Subquery returns more than 1 row")
             }
-            Test::Scalar => return Ok(all.next().map(|row| row[0].clone()).into()),
+            Test::Scalar => return Ok(all.next().transpose()?.map(|row| row[0].clone()).into()),
             Test::Any(comparison) => comparison,
         };
         let is_sorted = subquery.outer.is_empty()
             && matches!(row, [operand] if is_ordered_alike(&operand.ty(), &query.fields[0].ty));
         let row = self.eval_all(row)?;
-        let holds = |other: &Vec<Value>| {
+        let holds = |other: Result<Row<'_>>| {
             connect(
-                row.iter().zip(other).map(|(a, b)| Ok(a.compare(b).map(|it| comparison.holds(it)))),
+                row.iter()
+                    .zip(other?.iter())
+                    .map(|(a, b)| Ok(a.compare(b).map(|it| comparison.holds(it)))),
                 false,
             )
         };
@@ -144,7 +152,7 @@ impl Executor<'_> {
         match hash_key(keyed.iter().map(|at| &row[*at])) {
             _ if let [Value::Null] = row[..] => connect(all.take(1).map(holds), true),
             key @ Some(_) if !keyed.is_empty() => {
-                let rows = table.get(key).iter().chain(table.get(None).iter().take(nulls));
+                let rows = table.get(&key).chain(table.get(&None).take(nulls));
                 connect(rows.map(holds), true)
             }
             Some(_) if is_sorted => connect(table.deciding(&row[0]).map(holds), true),

@@ -4,8 +4,10 @@ use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::memory::Reservation;
+use super::paged::Paged;
 use super::sliding::Sliding;
-use super::{Consumer, Evaluator, Executor};
+use super::sorter::{Keyed, Sorted};
+use super::{Consumer, Executor};
 use crate::codec::key;
 use crate::datum::{Type, Value};
 use crate::error::Result;
@@ -13,19 +15,15 @@ use crate::function::{Function, arithmetic};
 use crate::plan::{Plan, Slot, WindowCall, WindowFunction};
 use crate::syntax::ast::{Arithmetic, FrameBound};
 
-struct Row {
-    partition: Vec<u8>,
-    order: Vec<u8>,
-    /// The value of `ORDER BY`, if the frame has a distance.
-    position: Value,
-    arguments: Vec<Value>,
-    kept: Vec<Value>,
-}
-
 /// The rows of a partition, and what carries over from one to the next.
+///
+/// A row holds the arguments, then the value of `ORDER BY` if the frame has a distance, and last the kept slots.
 struct Partition<'a> {
     call: &'a WindowCall,
-    rows: &'a [Row],
+    rows: &'a Paged,
+    /// The rows that have the sort key of the present one.
+    peers: Range<usize>,
+    frame: Range<usize>,
     dense_rank: usize,
     /// `Some` if the function is an aggregate.
     sliding: Option<Sliding<'a>>,
@@ -39,46 +37,58 @@ impl<'a> Executor<'a> {
         kept: &[Slot],
         consume: Consumer<'_, 'a>,
     ) -> Result<bool> {
-        let (mut rows, mut memory) = (Vec::new(), self.memory.sibling());
-        let (start, end) = (call.frame.start.as_ref(), call.frame.end.as_ref());
-        let has_distance =
-            [start, end].iter().any(|it| matches!(it, Some(FrameBound::Distance { .. })));
-        self.for_each(input, |executor| {
-            let row = Row {
-                partition: key::of(&executor.eval_all(&call.partition)?),
-                order: executor.sort_key(&call.order)?,
-                position: if has_distance {
-                    executor.eval(&call.order[0].expr)?
-                } else {
-                    Value::Null
-                },
-                arguments: executor.eval_all(&call.arguments)?,
-                kept: executor.save(kept),
-            };
-            memory.add(row.partition.len() + row.order.len() + row.position.memory_bytes())?;
-            memory.add_row(&row.arguments)?;
-            memory.add_row(&row.kept).map(|()| rows.push(row))
-        })?;
-        rows.sort_by(|a, b| (&a.partition, &a.order).cmp(&(&b.partition, &b.order)));
-        self.each(rows.chunk_by(|a, b| a.partition == b.partition), |executor, rows| {
-            let mut partition = Partition::new(call, rows, &memory);
-            executor.each(0..rows.len(), |executor, at| {
-                executor.restore(kept, &rows[at].kept);
-                let start = start.map_or(0, |it| partition.rows_at(it, at).start);
-                let end = end.map_or(rows.len(), |it| partition.rows_at(it, at).end);
-                let frame = start..end.max(start);
-                if partition.sliding.as_ref().is_some_and(|it| it.begins_anew(&frame)) {
-                    executor.work(frame.len())?;
+        let mut sorted = self.window_rows(input, call, kept)?;
+        let mut next = sorted.next().transpose()?;
+        while let Some((key, row)) = &next {
+            let prefix = key[..row.last().map_or(0, Value::to_i64) as usize].to_vec();
+            let mut rows = Paged::new(&self.resources.store.temp, &self.memory);
+            while let Some(mut row) = next.take_if(|it| it.0.starts_with(&prefix)) {
+                self.step()?;
+                row.1.pop();
+                rows.push(row)?;
+                next = sorted.next().transpose()?;
+            }
+            let mut partition = Partition::new(call, &rows, &self.memory);
+            let wants_more = self.each(0..rows.len(), |executor, at| {
+                let row @ (_, values) = &*rows.get(at)?;
+                executor.restore(kept, &values[values.len() - kept.len()..]);
+                partition.move_to(at, row)?;
+                if partition.sliding.as_ref().is_some_and(|it| it.begins_anew(&partition.frame)) {
+                    executor.work(partition.frame.len())?;
                 }
-                executor.slots[call.result.slot] = call.result.ty.cast(partition.value(at, frame)?);
+                let value = partition.value(at, &values[..call.arguments.len()])?;
+                executor.slots[call.result.slot] = call.result.ty.cast(value);
                 consume(executor)
-            })
-        })
+            })?;
+            if !wants_more {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Sorts the rows of all [partitions](Partition). Each ends with the length of its partition's part of the key.
+    fn window_rows(&mut self, input: &Plan, call: &WindowCall, kept: &[Slot]) -> Result<Sorted> {
+        let bounds = [&call.frame.start, &call.frame.end];
+        let has_distance = bounds.iter().any(|it| matches!(it, Some(FrameBound::Distance { .. })));
+        let position = has_distance.then(|| &call.order[0].expr);
+        let mut sorter = self.sorter(None);
+        self.for_each(input, |executor| {
+            let mut key = key::transient(&executor.eval_all(&call.partition)?);
+            let prefix = key.len();
+            key.extend(executor.sort_key(&call.order)?);
+            let mut row = executor.eval_all(call.arguments.iter().chain(position))?;
+            row.reserve_exact(kept.len() + 1);
+            row.extend(kept.iter().map(|slot| executor.slots[*slot].clone()));
+            row.push(prefix.into());
+            sorter.add(key, row)
+        })?;
+        sorter.finish()
     }
 }
 
 impl<'a> Partition<'a> {
-    fn new(call: &'a WindowCall, rows: &'a [Row], memory: &Reservation) -> Partition<'a> {
+    fn new(call: &'a WindowCall, rows: &'a Paged, memory: &Reservation) -> Partition<'a> {
         let sliding = match &call.function {
             WindowFunction::Aggregate(function) => {
                 let argument = call.arguments[0].ty();
@@ -86,49 +96,57 @@ impl<'a> Partition<'a> {
             }
             _ => None,
         };
-        Partition { call, rows, dense_rank: 0, sliding }
+        Partition { call, rows, peers: 0..0, frame: 0..0, dense_rank: 0, sliding }
     }
 
-    /// Returns the rows that a bound of a row's frame names. If there are none, the range is where they would be.
-    fn rows_at(&self, bound: &FrameBound, at: usize) -> Range<usize> {
-        let Row { order, position, .. } = &self.rows[at];
+    /// Finds the peers and the frame of the next row.
+    fn move_to(&mut self, at: usize, (key, values): &Keyed) -> Result<()> {
+        if self.peers.end == at {
+            self.peers = at..self.rows.count_from(at + 1, |it| it.0 == *key)?;
+            self.dense_rank += 1;
+        }
+        let (start, end) = (self.call.frame.start.as_ref(), self.call.frame.end.as_ref());
+        self.frame = start.map_or(Ok(0), |it| self.border(it, false, at, values))?
+            ..end.map_or(Ok(self.rows.len()), |it| self.border(it, true, at, values))?;
+        Ok(())
+    }
+
+    /// Returns the start or the end of the rows that a bound of a row's frame names. If there are none, it is where they would be.
+    fn border(
+        &self,
+        bound: &FrameBound,
+        is_end: bool,
+        at: usize,
+        values: &[Value],
+    ) -> Result<usize> {
+        let own = |range: &Range<usize>| if is_end { range.end } else { range.start };
+        let position = self.call.arguments.len();
         match bound {
-            FrameBound::Rows(offset) => {
-                let row =
-                    |offset: i64| at.saturating_add_signed(offset as isize).min(self.rows.len());
-                row(*offset)..row(offset + 1)
-            }
-            FrameBound::Distance { amount, unit, is_preceding } if !position.is_null() => {
+            FrameBound::Rows(offset) => Ok(at
+                .saturating_add_signed((offset + i64::from(is_end)) as isize)
+                .min(self.rows.len())),
+            FrameBound::Distance { amount, unit, is_preceding } if !values[position].is_null() => {
                 let is_descending = self.call.order[0].is_descending;
                 let is_lower = *is_preceding != is_descending;
-                let target = moved(position, amount, *unit, is_lower);
+                let target = moved(&values[position], amount, *unit, is_lower);
                 // Nulls sort first, and a null target lies beyond all other values.
-                let side = |row: &Row| {
-                    let is_above = is_lower && !row.position.is_null();
+                self.rows.count_from(own(&self.frame), |(_, row)| {
+                    let is_above = is_lower && !row[position].is_null();
                     let otherwise = if is_above { Ordering::Greater } else { Ordering::Less };
-                    let side = row.position.compare(&target).unwrap_or(otherwise);
-                    if is_descending { side.reverse() } else { side }
-                };
-                self.rows.partition_point(|it| side(it).is_lt())
-                    ..self.rows.partition_point(|it| side(it).is_le())
+                    let side = row[position].compare(&target).unwrap_or(otherwise);
+                    if side.is_eq() { is_end } else { side.is_lt() != is_descending }
+                })
             }
-            _ => self.peers(order),
+            _ => Ok(own(&self.peers)),
         }
     }
 
-    /// Returns the rows with a sort key.
-    fn peers(&self, order: &[u8]) -> Range<usize> {
-        self.rows.partition_point(|it| *it.order < *order)
-            ..self.rows.partition_point(|it| *it.order <= *order)
-    }
-
-    /// Computes the function for a row. It is called for each row in turn.
-    fn value(&mut self, at: usize, frame: Range<usize>) -> Result<Value> {
-        let rows = self.rows;
-        let (arguments, peers) = (&rows[at].arguments, self.peers(&rows[at].order));
-        let first_argument = |row: &Row| row.arguments[0].clone();
+    /// Computes the function for the present row.
+    fn value(&mut self, at: usize, arguments: &[Value]) -> Result<Value> {
+        let (rows, peers) = (self.rows, &self.peers);
+        let mut frame = self.frame.start..self.frame.end.max(self.frame.start);
+        let first_argument = |at| rows.get(at).map(|it| it.1[0].clone());
         let number = arguments.get(1).map_or(1, Value::to_i64);
-        self.dense_rank += usize::from(peers.start == at);
         Ok(match &self.call.function {
             WindowFunction::RowNumber => (at + 1).into(),
             WindowFunction::Rank => (peers.start + 1).into(),
@@ -139,19 +157,19 @@ impl<'a> Partition<'a> {
             WindowFunction::CumeDist => (peers.end as f64 / rows.len() as f64).into(),
             WindowFunction::Ntile => tile(at, rows.len(), arguments[0].to_i64()).into(),
             WindowFunction::Shift(direction) => {
-                let other = at
-                    .checked_add_signed(number.saturating_mul(*direction) as isize)
-                    .and_then(|at| rows.get(at));
-                other.map(first_argument).or_else(|| arguments.get(2).cloned()).into()
+                let other = at.checked_add_signed(number.saturating_mul(*direction) as isize);
+                let value = other.filter(|it| *it < rows.len()).map(first_argument).transpose()?;
+                value.or_else(|| arguments.get(2).cloned()).into()
             }
             WindowFunction::NthValue => {
-                rows[frame].get((number as usize).wrapping_sub(1)).map(first_argument).into()
+                frame.nth((number as usize).wrapping_sub(1)).map(first_argument).transpose()?.into()
             }
-            WindowFunction::LastValue => rows[frame].last().map(first_argument).into(),
-            WindowFunction::Aggregate(_) => {
-                let sliding = self.sliding.as_mut().expect("an aggregate has one");
-                sliding.result(frame, |at| first_argument(&rows[at]))?
-            }
+            WindowFunction::LastValue => frame.next_back().map(first_argument).transpose()?.into(),
+            WindowFunction::Aggregate(_) => self
+                .sliding
+                .as_mut()
+                .expect("an aggregate has one")
+                .result(frame, first_argument)?,
         })
     }
 }

@@ -108,6 +108,17 @@ pub(crate) fn has_subquery(expr: &Expr) -> bool {
     matches!(expr, Expr::Subquery(..)) || expr.children().iter().any(has_subquery)
 }
 
+/// Whether a condition has neither errors nor warnings, so that it can be checked on rows that would not have reached it.
+pub(crate) fn cannot_fail(condition: &Expr) -> bool {
+    let is_harmless = match condition {
+        Expr::Field(_) | Expr::And(_) | Expr::Or(_) | Expr::Compare(..) | Expr::In(..) => true,
+        Expr::Call(function, ..) => matches!(function.name(), "not" | "isnull" | "like"),
+        Expr::Parameter(..) => true,
+        other => other.as_constant().is_some(),
+    };
+    is_harmless && condition.children().iter().all(cannot_fail)
+}
+
 impl expr::Column for Field {
     fn slot(&self) -> Slot {
         self.slot

@@ -10,6 +10,8 @@ pub(crate) struct Lookup<'p> {
     pub(crate) scan: &'p Scan,
     /// The input of the hash table that may take its place.
     pub(crate) hashed: Option<&'p Plan>,
+    /// The plan of the subquery whose rows may do so.
+    pub(crate) subquery: Option<&'p Plan>,
 }
 
 impl Plan {
@@ -78,9 +80,8 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
             Expr::Subquery(subquery, _)
                 if let Some(probes) = subquery.probes.as_ref().filter(|it| it.count_max > 0) =>
             {
-                let hashed = Some(&subquery.query.plan);
                 let own = probes.equal.query.plan.lookups().into_iter();
-                lookups.extend(own.map(|it| Lookup { hashed: it.hashed.or(hashed), ..it }));
+                lookups.extend(own.map(|it| Lookup { subquery: Some(&subquery.query.plan), ..it }));
             }
             _ => {}
         });
@@ -90,7 +91,7 @@ pub(crate) fn lookups_in<'p>(exprs: impl IntoIterator<Item = &'p Expr>) -> Vec<L
 
 fn lookups_among(scans: &[Scan]) -> Vec<Lookup<'_>> {
     let lookups = scans.iter().filter(|it| is_lookup(&it.bounds));
-    lookups.map(|scan| Lookup { scan, hashed: None }).collect()
+    lookups.map(|scan| Lookup { scan, hashed: None, subquery: None }).collect()
 }
 
 /// Whether bounds read a row, and can be computed from it without a query.

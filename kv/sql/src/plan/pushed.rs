@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use expr::program::{self, Fold};
 
-use super::{AggregateCall, Expr, Field, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef};
+use super::{
+    AggregateCall, Bounds, Expr, Field, Operator, Plan, Reduction, Scan, Slot, SortKey, TableRef,
+    has_subquery,
+};
 use crate::datum::{Type, Value};
 
 /// Maximum number of rows of a top-n in the stores.
@@ -70,9 +73,11 @@ impl Scan {
 fn filter(scan: &mut Scan, conditions: &[Expr]) {
     if scan.takes_program() {
         // A volatile condition is evaluated for each row that passes the ones before it.
-        let pushed =
-            conditions.iter().take_while(|it| !it.is_volatile()).filter(|it| is_pushable(it));
-        scan.pushed.conditions = pushed.cloned().collect();
+        let stable = || conditions.iter().take_while(|it| !it.is_volatile());
+        scan.pushed.conditions = stable().filter(|it| is_pushable(it)).cloned().collect();
+        if !scan.bounds.iter().any(Bounds::has_subquery) {
+            scan.pushed.pending = stable().filter(|it| has_subquery(it)).cloned().collect();
+        }
         scan.pushed.is_partial = scan.pushed.conditions.len() < conditions.len();
     }
 }
@@ -144,7 +149,7 @@ fn fold(call: &AggregateCall) -> Option<(Fold, Expr)> {
         .then(|| (fold, argument.clone()))
 }
 
-fn is_pushable(expr: &Expr) -> bool {
+pub(crate) fn is_pushable(expr: &Expr) -> bool {
     let mut leaf = |leaf: &Expr| match leaf {
         Expr::Field(_) => Some(program::Expr::Field(Arc::new(0.into()))),
         Expr::Parameter(..) => Some(program::Expr::Constant(Value::Null)),

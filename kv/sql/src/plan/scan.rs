@@ -28,6 +28,8 @@ pub(crate) struct Scan {
 pub(crate) struct Pushed {
     /// Conditions that all rows of the result satisfy.
     pub(crate) conditions: Vec<Expr>,
+    /// Further ones, which they can check once the results of their subqueries are known.
+    pub(crate) pending: Vec<Expr>,
     pub(crate) reduction: Option<Reduction>,
     /// Whether the server has further conditions, so that the stores cannot tell which rows count.
     pub(super) is_partial: bool,

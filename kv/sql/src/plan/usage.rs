@@ -25,10 +25,62 @@ impl Plan {
         // Without a limit, the consumer takes all rows.
         !(usage.has_effects || usage.has_locking_scan && self.expected().is_some())
     }
+
+    /// Returns at least the slots in which it passes its rows on.
+    pub(crate) fn filled_slots(&self) -> Vec<Slot> {
+        let (mut filled, mut plans) = (Vec::new(), vec![self]);
+        let of_scan = |it: &Scan| it.source.first..=it.source.key_slot();
+        while let Some(plan) = plans.pop() {
+            match plan {
+                Plan::Unary(_, Operator::Hash(hash)) => {
+                    filled.extend(&hash.kept);
+                    continue;
+                }
+                Plan::Values { slots, .. }
+                | Plan::File { slots, .. }
+                | Plan::Set { slots, .. }
+                | Plan::Recursive { slots, .. } => filled.extend(slots),
+                Plan::Scan(scan) => filled.extend(of_scan(scan)),
+                Plan::Merge(scans) => filled.extend(scans.iter().flat_map(of_scan)),
+                Plan::Join { .. } => {}
+                Plan::Unary(_, operator) => filled.extend(operator.written_slots()),
+            }
+            plans.extend(plan.inputs());
+        }
+        filled.sort_unstable();
+        filled.dedup();
+        filled
+    }
+}
+
+impl Operator {
+    /// Returns the slots to which it gives other values than its input has.
+    fn written_slots(&self) -> Vec<Slot> {
+        match self {
+            Operator::Project(columns) => columns.iter().map(|it| it.0).collect(),
+            Operator::OrNulls(slots) => slots.clone(),
+            Operator::Group { aggregates, kept, .. } => {
+                aggregates.iter().map(|it| it.result.slot).chain(kept.iter().copied()).collect()
+            }
+            Operator::Window { call, .. } => vec![call.result.slot],
+            Operator::Rollup(keys) => {
+                keys.iter().flat_map(|it| [it.value.slot, it.is_total.slot]).collect()
+            }
+            Operator::Filter(_)
+            | Operator::Hash(_)
+            | Operator::Distinct { .. }
+            | Operator::Sort { .. }
+            | Operator::Limit { .. }
+            | Operator::LimitWithTies { .. }
+            | Operator::CountAndLimit { .. }
+            | Operator::Lock(_)
+            | Operator::SkipLocked(_) => Vec::new(),
+        }
+    }
 }
 
 impl Statement {
-    /// Returns for each slot whether its value matters. The rows that a write stores or deletes do not count.
+    /// Returns for each slot whether its value matters. The rows that are updated or deleted do not count.
     pub(crate) fn read_slots(&self, slots: usize) -> Vec<bool> {
         let mut usage = Usage::new(slots);
         match self {
@@ -36,6 +88,8 @@ impl Statement {
             Statement::Insert(insert) => {
                 usage.plan(&insert.rows);
                 usage.target(&insert.target);
+                usage.slots(&insert.carried);
+                usage.is_read[insert.new.columns()].fill(true);
             }
             Statement::Update { rows, targets } => {
                 usage.plan(&rows.plan);

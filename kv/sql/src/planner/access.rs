@@ -11,8 +11,8 @@ use self::column::KeyColumn;
 use self::ranges::bounded;
 use super::Environment;
 use super::cost::{
-    COMPARED_ROW, Estimator, LOOKUP, OUTER_ROWS, RETURNED_ROW, SENT_ENTRY, SORTED_ROW,
-    UNKNOWN_SHARE,
+    COMPARED_ROW, Estimator, LOOKUP, OUTER_ROWS, PATTERN_SHARE, RETURNED_ROW, SENT_ENTRY,
+    SORTED_ROW, UNKNOWN_SHARE,
 };
 use crate::catalog::IndexState;
 use crate::datum::Type;
@@ -261,6 +261,7 @@ pub(super) fn share_of(estimator: &Estimator<'_>, source: &TableRef, conditions:
         Expr::Or(branches) if branches.len() <= BRANCHES_MAX => {
             1.0 - branches.iter().map(|it| 1.0 - of_branch(it)).product::<f64>()
         }
+        Expr::Call(function, ..) if function.name() == "like" => PATTERN_SHARE,
         _ => UNKNOWN_SHARE,
     };
     share * conditions.iter().zip(is_counted).filter(|it| !it.1).map(of_other).product::<f64>()

@@ -28,6 +28,9 @@ pub(super) const SENT_ENTRY: f64 = 0.5;
 /// A row that reaches the server, and is sorted there.
 pub(super) const SORTED_ROW: f64 = 1.5;
 
+/// A row that is put into a hash table.
+pub(super) const HASHED_ROW: f64 = 1.0;
+
 /// The comparison of a row with one of another relation.
 pub(super) const COMPARED_ROW: f64 = 0.1;
 
@@ -39,6 +42,9 @@ const MISS_CHANCE: f64 = 0.03;
 
 /// The share of rows that satisfy a condition of which nothing is known.
 pub(super) const UNKNOWN_SHARE: f64 = 1.0 / 3.0;
+
+/// The share of rows that match a pattern which begins with a wildcard.
+pub(super) const PATTERN_SHARE: f64 = 0.1;
 
 /// The share of rows between two unknown values, or beyond the result of a subquery such as the latest time.
 const NARROW_SHARE: f64 = 0.02;

@@ -1,51 +1,45 @@
 //! The cheapest order of an inner join whose tables all have statistics.
 //!
-//! Each relation is tried as the first one, and the others follow greedily: always the one that costs least, with the
-//! rows that it adds. Under a limit, a first table that has the wanted order is read only in part.
+//! The search is dynamic programming over sets of relations: each round extends the cheapest order of each set by one more.
+//! In a large join, only the cheapest sets go on. Under a limit, a first table that has the wanted order is read only in part.
 
+mod member;
+mod step;
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use self::step::Step;
 use super::Environment;
 use super::access::{self, Wanted};
-use super::cost::{COMPARED_ROW, Estimator, OUTER_ROWS, RETURNED_ROW, SCANNED_ROW};
-use crate::plan::{Estimate, Expr, Scan, TableRef};
-use crate::syntax::ast::Comparison;
+use super::cost::{Estimator, OUTER_ROWS, RETURNED_ROW};
+use crate::plan::{Estimate, Expr};
 
-/// A set of relations of a join, by their positions.
-pub(super) type Set = u128;
+pub(super) use self::member::{Member, Set, Source};
 
 /// The row of an outer query, which is joined before all relations. A join that needs this bit for a relation has none.
 pub(super) const OUTER: Set = 1 << (Set::BITS - 1);
 
 /// Maximum number of relations that are ordered by cost.
-const RELATIONS_MAX: usize = 12;
+const RELATIONS_MAX: usize = 20;
+
+/// Maximum number of prefixes that a round extends. All sets of up to seven relations fit.
+const PREFIXES_MAX: usize = 48;
+
+/// The number of estimated steps from which the search continues greedily. Planning cannot be interrupted.
+const STEPS_MAX: usize = 512;
 
 /// The factor by which a limit is assumed to need more rows than if the matching ones were spread evenly.
 const UNEVENNESS: f64 = 2.0;
-
-/// The number of rows that a derived table is assumed to have without an estimate.
-const DERIVED_ROWS: f64 = 100.0;
-
-/// The cost of a derived table for the key of one row.
-const DERIVED_LOOKUP: f64 = 40.0;
-
-/// A relation as the single member of a set.
-pub(super) type Member<'a> = (Set, Source<'a>);
-
-#[derive(Clone, Copy)]
-pub(super) enum Source<'a> {
-    Table(&'a TableRef),
-    Derived(Option<Estimate>),
-}
-
-impl<'a> Source<'a> {
-    fn table(self) -> Option<&'a TableRef> {
-        if let Source::Table(table) = self { Some(table) } else { None }
-    }
-}
 
 /// The first relations of a join.
 #[derive(Clone)]
 struct Prefix {
     order: Vec<Set>,
+    /// All of them, and the outer row.
+    joined: Set,
+    /// The number of those that share no condition with the ones before.
+    products: usize,
     rows: f64,
     cost: f64,
 }
@@ -87,36 +81,97 @@ fn best(
     if tables.filter(|it| Estimator::of(environment, it).is_none()).count() > 0 {
         return None;
     }
-    let by_cost = |a: &Prefix, b: &Prefix| a.cost.total_cmp(&b.cost);
-    let complete = |mut prefix: Prefix| {
-        loop {
-            let others = members.iter().filter(|it| !prefix.order.contains(&it.0));
-            match others.map(|it| prefix.then(environment, it, conditions)).min_by(by_cost) {
-                Some(longer) => prefix = longer,
-                None => return prefix,
-            }
-        }
-    };
+    let mut search = Search::new(environment, members, conditions);
     let runs = if conditions.iter().any(|it| it.0 & OUTER != 0) { OUTER_ROWS } else { 1.0 };
-    let beginning_with = |first: &Member<'_>| {
-        let after = |rows| {
-            Prefix { order: vec![OUTER], rows, cost: 0.0 }.then(environment, first, conditions)
-        };
+    let (mut starts, mut limited) = (Vec::new(), Vec::new());
+    for (at, first) in members.iter().enumerate() {
         // Unless the first relation reads the outer row, each run reads it anew.
         let start = match conditions.iter().any(|it| it.0 == first.0 | OUTER) {
-            true => after(runs),
-            false => after(1.0).times(runs),
+            true => search.extend(&Prefix::empty(runs), at),
+            false => search.extend(&Prefix::empty(1.0), at).times(runs),
         };
-        let (rows, whole) = (start.rows, complete(start));
-        let part = Prefix::limited(environment, first, conditions, wanted, whole.rows / rows);
-        part.map(|it| complete(it.times(runs))).filter(|it| it.cost < whole.cost).unwrap_or(whole)
-    };
-    let mut best = members.iter().map(beginning_with).min_by(by_cost)?;
-    best.order.remove(0);
+        let fanout = || Some(search.complete(vec![start.clone()])?.rows / start.rows);
+        let part = Prefix::limited(environment, first, conditions, wanted, fanout);
+        limited.extend(part.and_then(|it| search.complete(vec![it.times(runs)])));
+        starts.push(start);
+    }
+    let best = search.complete(starts).into_iter().chain(limited).min_by(Prefix::by_cost)?;
     Some(best.times(1.0 / runs))
 }
 
+struct Search<'a> {
+    environment: &'a Environment<'a>,
+    members: &'a [Member<'a>],
+    conditions: &'a [(Set, Expr)],
+    /// The relations that share a condition with each member.
+    neighbours: Vec<Set>,
+    /// The steps so far: by the member, its neighbours before it, and whether it is the first.
+    steps: BTreeMap<(usize, Set, bool), Step>,
+}
+
+impl<'a> Search<'a> {
+    fn new(
+        environment: &'a Environment<'a>,
+        members: &'a [Member<'a>],
+        conditions: &'a [(Set, Expr)],
+    ) -> Search<'a> {
+        let around =
+            |own: Set| conditions.iter().filter(|it| it.0 & own != 0).fold(0, |set, it| set | it.0);
+        let neighbours = members.iter().map(|it| around(it.0)).collect();
+        Search { environment, members, conditions, neighbours, steps: BTreeMap::new() }
+    }
+
+    /// Returns the cheapest whole order that it finds after some first relations.
+    fn complete(&mut self, mut prefixes: Vec<Prefix>) -> Option<Prefix> {
+        for _ in 1..self.members.len() {
+            let mut longer = Vec::new();
+            for prefix in &prefixes {
+                let others =
+                    self.members.iter().enumerate().filter(|(_, it)| prefix.joined & it.0 == 0);
+                longer.extend(others.map(|(at, _)| self.extend(prefix, at)));
+            }
+            longer.sort_by(|a, b| a.joined.cmp(&b.joined).then_with(|| a.by_cost(b)));
+            // Estimates depend on the order, and fewer rows may pay later.
+            longer.dedup_by(|next, kept| next.joined == kept.joined && 2.0 * next.rows > kept.rows);
+            // A product of small tables looks cheap until a large one is joined.
+            longer.sort_by(|a, b| a.products.cmp(&b.products).then_with(|| a.by_cost(b)));
+            longer.truncate(if self.steps.len() < STEPS_MAX { PREFIXES_MAX } else { 1 });
+            prefixes = longer;
+        }
+        prefixes.into_iter().min_by(Prefix::by_cost)
+    }
+
+    /// Joins the member at a position.
+    fn extend(&mut self, prefix: &Prefix, at: usize) -> Prefix {
+        let member @ (own, _) = &self.members[at];
+        let (joined, is_first) = (prefix.joined | own, prefix.order.is_empty());
+        let before = prefix.joined & self.neighbours[at];
+        let step = self.steps.entry((at, before, is_first)).or_insert_with(|| {
+            let usable =
+                self.conditions.iter().filter(|(set, _)| set & own != 0 && set & !joined == 0);
+            Step::new(self.environment, member, &usable.collect::<Vec<_>>(), is_first)
+        });
+        let rows = (prefix.rows * step.fanout).max(1.0);
+        Prefix {
+            order: [&prefix.order[..], &[*own]].concat(),
+            joined,
+            products: prefix.products + usize::from(!is_first && before == 0),
+            rows,
+            cost: prefix.cost + step.cost(prefix.rows) + RETURNED_ROW * rows,
+        }
+    }
+}
+
 impl Prefix {
+    fn empty(rows: f64) -> Prefix {
+        Prefix { order: Vec::new(), joined: OUTER, products: 0, rows, cost: 0.0 }
+    }
+
+    /// Of equal costs, the order as written comes first.
+    fn by_cost(&self, other: &Prefix) -> Ordering {
+        self.cost.total_cmp(&other.cost).then_with(|| self.order.cmp(&other.order))
+    }
+
     fn times(self, runs: f64) -> Prefix {
         Prefix { rows: self.rows * runs, cost: self.cost * runs, ..self }
     }
@@ -128,7 +183,7 @@ impl Prefix {
         (own, source): &Member<'_>,
         conditions: &[(Set, Expr)],
         wanted: Wanted<'_>,
-        fanout: f64,
+        fanout: impl FnOnce() -> Option<f64>,
     ) -> Option<Prefix> {
         let (limit, table) =
             wanted.limit.filter(|_| !wanted.order.is_empty()).zip(source.table())?;
@@ -136,69 +191,10 @@ impl Prefix {
             conditions.iter().filter(|it| it.0 & !OUTER == *own).map(|it| &it.1).collect();
         let (scan, true) = access::choose(environment, table, &local, wanted) else { return None };
         let estimator = Estimator::of(environment, table)?;
-        let (share, fanout) = (access::share_of(&estimator, table, &local), fanout / UNEVENNESS);
+        let (share, fanout) = (access::share_of(&estimator, table, &local), fanout()? / UNEVENNESS);
         let rows = (limit as f64 / fanout).clamp(1.0, (estimator.rows() * share).max(1.0));
         let is_index_only = access::index_only(environment, &scan, &local).is_some();
         let cost = estimator.cost(&scan, is_index_only, || share * fanout) + RETURNED_ROW * rows;
-        Some(Prefix { order: vec![OUTER, *own], rows, cost })
-    }
-
-    fn then(
-        &self,
-        environment: &Environment<'_>,
-        (own, source): &Member<'_>,
-        conditions: &[(Set, Expr)],
-    ) -> Prefix {
-        let joined = self.order.iter().fold(*own, |set, it| set | it);
-        let usable = conditions.iter().filter(|(set, _)| set & own != 0 && set & !joined == 0);
-        let (local, all): (Vec<_>, Vec<_>) = (
-            usable.clone().filter(|it| it.0 == *own).map(|it| &it.1).collect(),
-            usable.clone().map(|it| &it.1).collect(),
-        );
-        let has_key = usable
-            .into_iter()
-            .any(|(set, it)| set != own && matches!(it, Expr::Compare(Comparison::Eq, _)));
-        // The cost of reading it once, and of matching its rows with each one so far.
-        let once = |cost: f64, rows: f64| {
-            cost + RETURNED_ROW * rows + COMPARED_ROW * self.rows * if has_key { 1.0 } else { rows }
-        };
-        let (cost, rows_each) = match source
-            .table()
-            .and_then(|it| Some((it, Estimator::of(environment, it)?)))
-        {
-            None if let Source::Derived(Some(Estimate { rows, cost })) = *source => match has_key {
-                true => (cost.min(DERIVED_LOOKUP * self.rows), 1.0),
-                false => (once(cost, rows), rows),
-            },
-            None => (once(0.0, DERIVED_ROWS), if has_key { 1.0 } else { DERIVED_ROWS }),
-            Some((table, estimator)) => {
-                let rows =
-                    |conditions| estimator.rows() * access::share_of(&estimator, table, conditions);
-                let (scan, _) = access::choose(environment, table, &all, Wanted::default());
-                let is_index_only = access::index_only(environment, &scan, &all).is_some();
-                let lookups = estimator.cost_of_lookups(&scan, is_index_only, self.rows);
-                // With a key for a hash table, no merge makes lookups.
-                let merged = (!has_key).then(|| access::merged(environment, &scan, &all, false));
-                let merged = merged.flatten().filter(|it| !it.iter().all(Scan::is_constant));
-                let cost = match scan.is_constant() {
-                    _ if let Some(scans) = merged => {
-                        access::cost_of_merges(&estimator, &scans, self.rows)
-                    }
-                    true => once(estimator.cost(&scan, is_index_only, || 1.0), rows(&local)),
-                    // The executor changes to a hash table once the lookups have cost as much.
-                    false if has_key => {
-                        lookups.min(2.0 * once(SCANNED_ROW * estimator.rows(), estimator.rows()))
-                    }
-                    false => lookups,
-                };
-                (cost, rows(&all))
-            }
-        };
-        let rows = (self.rows * rows_each).max(1.0);
-        Prefix {
-            order: [&self.order[..], &[*own]].concat(),
-            rows,
-            cost: self.cost + cost + RETURNED_ROW * rows,
-        }
+        Some(Prefix { order: vec![*own], joined: OUTER | own, products: 0, rows, cost })
     }
 }

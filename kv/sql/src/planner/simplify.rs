@@ -3,9 +3,11 @@
 //! Programs build such conditions from optional filters, as in `? IS NULL OR id = ?`, and write `1 = 0` for an empty list.
 //! A row passes only if a condition is true, so null counts as false here.
 
-use super::folding;
+use super::access::is_given;
 use super::operand::call;
 use super::zone::stored_timestamp;
+use super::{alternatives, folding};
+use crate::datum::Value;
 use crate::plan::{Expr, search};
 use crate::syntax::ast::Comparison;
 
@@ -13,7 +15,7 @@ use crate::syntax::ast::Comparison;
 pub(super) fn conjuncts(conditions: Vec<Expr>) -> Vec<Expr> {
     match connected(conditions, false, false) {
         Expr::Boolean(true) => Vec::new(),
-        other => other.into_conjuncts(),
+        other => other.into_conjuncts().into_iter().flat_map(alternatives::factored).collect(),
     }
 }
 
@@ -33,7 +35,10 @@ fn simplified(condition: Expr, is_negated: bool) -> Expr {
         Expr::Or(parts) if !is_negated || parts.len() < search::BRANCHES_MIN => {
             connected(parts, !is_negated, is_negated)
         }
-        Expr::Compare(comparison, pair) if is_negated => Expr::Compare(comparison.negated(), pair),
+        Expr::Compare(comparison, mut pair) => {
+            pair.iter_mut().for_each(fold);
+            Expr::Compare(if is_negated { comparison.negated() } else { comparison }, pair)
+        }
         Expr::Call(function, mut operand, _) if function.name() == "not" => {
             simplified(operand.remove(0), !is_negated)
         }
@@ -56,6 +61,17 @@ fn simplified(condition: Expr, is_negated: bool) -> Expr {
         ),
         other if is_negated => call("not", vec![other]).expect("NOT takes any condition"),
         other => other,
+    }
+}
+
+/// Computes an operand such as `NOW() - INTERVAL 1 DAY` once, if its value is compared just as a literal is.
+fn fold(operand: &mut Expr) {
+    if !is_given(operand)
+        && (operand.ty().is_number() || operand.ty().is_moment())
+        && let Some(value) = folding::value(operand).filter(|it| !it.is_zero_date())
+        && matches!(value, Value::Int(_) | Value::Decimal(_) | Value::Date(_) | Value::DateTime(..))
+    {
+        *operand = Expr::Constant(value);
     }
 }
 

@@ -7,7 +7,7 @@ use super::comparison::compare;
 use super::join::{Join, Opaque, RELATIONS_MAX, Relation, planned};
 use super::recursion::{add_row, misplaced_table};
 use super::scope::{Scope, find, renamed};
-use super::{Environment, Planner, simplify, transitive};
+use super::{Environment, Planner, alternatives, simplify, transitive};
 use crate::catalog::{INFORMATION_SCHEMA, Privilege, Table};
 use crate::datum::{Value, Zone};
 use crate::error::{Result, bail, error};
@@ -37,6 +37,8 @@ impl Planner<'_> {
     /// Rewrites the conditions of a join so that indexes can serve them.
     pub(super) fn normalize(&mut self, join: &mut Join) {
         join.conditions = simplify::conjuncts(std::mem::take(&mut join.conditions));
+        let inner = join.relations.iter().filter(|it| !matches!(it, Relation::Optional(_)));
+        join.conditions.extend(alternatives::filters(&join.conditions, inner.map(Relation::slots)));
         join.conditions.extend(transitive::ranges(join));
         for relation in &mut join.relations {
             match relation {

@@ -218,6 +218,7 @@ fn plan(environment: Environment<'_>, data: &Data) -> Result<(Planned, usize)> {
             let columns = query.fields.iter().map(|it| ResultColumn::of(it)).collect();
             (statement.read_slots(slots), slots_of(&query.fields), columns)
         }
+        Statement::Insert(_) => (statement.read_slots(slots), Vec::new(), Default::default()),
         _ => Default::default(),
     };
     let is_single_get = planner.tables == 1 && statement.is_single_get();

@@ -29,10 +29,7 @@ fn sessions() -> (Arc<Stores>, [Session; 2]) {
 
 #[test]
 fn sorts_and_groups_spill() {
-    let (stores, mut sessions) = sessions();
-    let without_space = small(&stores);
-    without_space.set_temp_space(std::env::temp_dir(), 1000);
-    for query in [
+    assert_spill(&[
         "SELECT * FROM t ORDER BY s DESC",
         "SELECT * FROM t ORDER BY s, d LIMIT 700, 20",
         "SELECT s, id, COUNT(*), AVG(d), MAX(k) FROM t GROUP BY s",
@@ -40,7 +37,47 @@ fn sorts_and_groups_spill() {
         "SELECT DISTINCT s, k % 2 FROM t ORDER BY id DESC",
         "SELECT DISTINCT s, k % 2 FROM t ORDER BY d % 3",
         "SELECT s, k FROM t UNION SELECT s, k + 1 FROM t",
-    ] {
+    ]);
+}
+
+#[test]
+fn hash_tables_spill() {
+    assert_spill(&[
+        "SELECT a.id, b.id, b.s FROM t a JOIN t b ON a.s = b.s",
+        "SELECT a.id, b.d FROM t a LEFT JOIN t b ON a.d * 3 = b.d LIMIT 400",
+        "SELECT n, b.id FROM n LEFT JOIN t b ON NULLIF(n, 1) <=> NULLIF(b.k % 3, 1)",
+        "SELECT n, b.s FROM n LEFT JOIN t b ON b.d < n",
+        "SELECT id, NULLIF(k, 7) IN (SELECT NULLIF(id * 3, 9) FROM t) FROM t",
+        "SELECT id, (NULLIF(id, 5), s) NOT IN (SELECT k + 0, s FROM t) FROM t",
+        "SELECT id FROM t WHERE id IN (SELECT id * 3 FROM t)",
+    ]);
+}
+
+#[test]
+fn windows_spill() {
+    assert_spill(&[
+        "SELECT id, RANK() OVER (PARTITION BY s ORDER BY k % 3) FROM t",
+        "SELECT id, CUME_DIST() OVER (ORDER BY k % 3), LAG(s, 400) OVER (ORDER BY d) FROM t",
+        "SELECT id, SUM(d) OVER (PARTITION BY id % 2), NTILE(7) OVER (ORDER BY s) FROM t",
+        "SELECT id, MIN(s) OVER (ORDER BY d DESC RANGE BETWEEN 3 PRECEDING AND 2 FOLLOWING) FROM t",
+        "SELECT id, NTH_VALUE(s, 90) OVER (ORDER BY k ROWS 300 PRECEDING) FROM t",
+    ]);
+}
+
+#[test]
+fn distinct_aggregates_spill() {
+    assert_spill(&[
+        "SELECT COUNT(DISTINCT s), SUM(DISTINCT k), COUNT(DISTINCT s, k % 2), COUNT(*) FROM t",
+        "SELECT id DIV 400, COUNT(DISTINCT s), AVG(DISTINCT d) FROM t GROUP BY 1",
+    ]);
+}
+
+/// Checks that queries need temporary files, and have the same results as in memory.
+fn assert_spill(queries: &[&str]) {
+    let (stores, mut sessions) = sessions();
+    let without_space = small(&stores);
+    without_space.set_temp_space(std::env::temp_dir(), 1000);
+    for query in queries {
         let [spilled, plain] = sessions.each_mut().map(|it| run(it, query));
         assert!(!plain.starts_with("error"), "{query}: {plain}");
         assert_eq!(spilled, plain, "{query}");

@@ -112,7 +112,7 @@ fn memory_and_connections_are_limited_and_results_stream() {
         (format!("SELECT {product} ORDER BY 2 LIMIT 5"), None),
         (format!("SELECT {product} ORDER BY 2"), None),
         (
-            "SELECT RANK() OVER (ORDER BY a.a) FROM t a, t b, t c, t d".to_owned(),
+            "SELECT JSON_ARRAYAGG(a.a) FROM t e, t a, t b, t c, t d".to_owned(),
             Some(Kind::OutOfMemory),
         ),
         ("SELECT REPEAT('x', 1e12)".to_owned(), Some(Kind::OutOfMemory)),

@@ -20,6 +20,7 @@ mod plan_cache;
 mod plans;
 mod protocol;
 mod pushdown;
+mod reports;
 mod schema_change;
 mod scripts;
 mod shapes;

@@ -11,14 +11,14 @@ use crate::cluster::{Event, Stores, connect, execute, run};
 use crate::plans::{COLUMNS, DEFINITION, KEYS, condition, pick};
 
 /// 1,000 users with three orders each, and a session whose reads are counted.
-struct Shop {
+pub(crate) struct Shop {
     session: Session,
     stores: Arc<Stores>,
     reads: Arc<AtomicUsize>,
 }
 
 impl Shop {
-    fn new(options: Options) -> Shop {
+    pub(crate) fn new(options: Options) -> Shop {
         let (stores, reads) = (Stores::new(1000), Arc::new(AtomicUsize::new(0)));
         let counter = reads.clone();
         let mut session = connect(&stores.server(options, move |event| {
@@ -43,7 +43,7 @@ impl Shop {
     }
 
     /// Returns the result of a query, its requests, and the pairs that scans have returned for it.
-    fn measure(&mut self, query: &str) -> (String, usize, usize) {
+    pub(crate) fn measure(&mut self, query: &str) -> (String, usize, usize) {
         self.reads.store(0, Relaxed);
         self.stores.take_scanned();
         (run(&mut self.session, query), self.reads.load(Relaxed), self.stores.take_scanned())

@@ -3,10 +3,10 @@
 
 use super::{Join, Relation, Unplanned};
 use crate::datum::Type;
-use crate::plan::{Expr, Hash, Operator, Plan, Scan, Slot, TableRef};
+use crate::plan::{Expr, Hash, Operator, Plan, Scan, Slot, TableRef, cannot_fail};
 use crate::planner::Environment;
-use crate::planner::access::{self, Wanted, is_given};
-use crate::planner::cost::{Estimator, RETURNED_ROW, SCANNED_ROW};
+use crate::planner::access::{self, Wanted};
+use crate::planner::cost::{Estimator, HASHED_ROW, RETURNED_ROW, SCANNED_ROW};
 use crate::planner::selected::Selected;
 use crate::syntax::ast::Comparison;
 
@@ -200,7 +200,8 @@ fn adaptive(
             selected = selected.distinct_by(environment, &hash.build);
         }
     }
-    hash.rows = selected.estimate(environment).map_or(0, |it| in_rows(it.cost));
+    hash.rows =
+        selected.estimate(environment).map_or(0, |it| in_rows(it.cost + HASHED_ROW * it.rows));
     let whole = selected.plan(environment);
     hash.lookup = Some(Box::new(Plan::Scan(lookup)));
     whole.then(Operator::Hash(hash)).filter(conditions.all)
@@ -209,16 +210,6 @@ fn adaptive(
 /// Converts a cost to the number of rows that a scan returns for it.
 fn in_rows(cost: f64) -> usize {
     (cost / (SCANNED_ROW + RETURNED_ROW)) as usize
-}
-
-/// Whether a condition has neither errors nor warnings, so that it can be checked on rows that no lookup would reach.
-fn cannot_fail(condition: &Expr) -> bool {
-    let is_harmless = match condition {
-        Expr::Field(_) | Expr::And(_) | Expr::Or(_) | Expr::Compare(..) | Expr::In(..) => true,
-        Expr::Call(function, ..) => matches!(function.name(), "not" | "isnull" | "like"),
-        other => is_given(other),
-    };
-    is_harmless && condition.children().iter().all(cannot_fail)
 }
 
 /// Splits an equality into a side that reads only `own` slots, and a side that reads only others.

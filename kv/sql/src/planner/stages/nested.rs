@@ -3,10 +3,10 @@
 use super::Stages;
 use crate::datum::Type;
 use crate::plan::{Estimate, Expr, Plan, Slot, SortKey, slots_of};
-use crate::planner::Environment;
 use crate::planner::access::{Wanted, is_same_text};
 use crate::planner::join::{Join, Unplanned};
 use crate::planner::selected::Selected;
+use crate::planner::{Environment, folding};
 
 /// The share of groups that are assumed to pass `HAVING`, which mostly looks for unusual ones.
 const HAVING_SHARE: f64 = 0.01;
@@ -17,6 +17,15 @@ impl Stages {
         let is_plain = !self.is_grouped || !self.group.is_empty() && self.rollup.is_none();
         (is_plain && self.locked.is_none() && !self.is_volatile())
             .then(|| self.join.copy(environment))?
+    }
+
+    /// Returns whether its rows pass a condition, if that reads only constant columns, such as the label of a side of `UNION`.
+    fn constant_truth(&self, condition: &Expr) -> Option<bool> {
+        let inlined = condition.rewrite(&mut |leaf| {
+            let (_, value) = self.computed.iter().find(|it| leaf.as_slot() == Some(it.0))?;
+            folding::is_constant(value).then(|| value.clone())
+        })?;
+        folding::value(&inlined).map(|it| it.truth() == Some(true))
     }
 
     /// Whether leaving out the rows of the join that fail a condition on some slots changes no other row of the result.
@@ -43,11 +52,18 @@ impl Unplanned for Stages {
             || self.locked.is_some()
             || self.is_volatile()
             || condition.is_volatile()
-            || !self.commutes_with(&condition, &slots)
         {
             return Some(condition);
         }
-        self.join.conditions.push(condition);
+        match self.constant_truth(&condition) {
+            Some(true) => {}
+            // Without `GROUP BY`, aggregates have a row even if the join has none.
+            Some(false) if !self.is_grouped || !self.group.is_empty() => {
+                self.join.conditions.push(Expr::Boolean(false));
+            }
+            _ if self.commutes_with(&condition, &slots) => self.join.conditions.push(condition),
+            _ => return Some(condition),
+        }
         None
     }
 
@@ -77,6 +93,7 @@ impl Unplanned for Stages {
             return None;
         }
         let Estimate { rows, cost } = match Selected::of(&self.join) {
+            _ if self.join.is_empty() => Estimate { rows: 0.0, cost: 0.0 },
             Some(selected) => {
                 let shown = self.outputs.iter().filter(|_| self.is_distinct && !self.is_grouped);
                 let keys = self.group.iter().cloned().chain(shown.cloned().map(Expr::Field));

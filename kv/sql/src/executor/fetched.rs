@@ -1,0 +1,167 @@
+//! The pairs that the lookups of a [batch of rows](super::ahead) are going to read: [`Fetched`].
+
+use std::collections::HashMap;
+use std::ptr;
+
+use bytes::Bytes;
+
+use super::Executor;
+use super::memory::Reservation;
+use crate::codec::key;
+use crate::codec::range::{self, KeyRange};
+use crate::error::Result;
+use crate::plan::Scan;
+use crate::store::rows::checked;
+
+/// Average number of pairs of a lookup from which it is worth a round trip of its own.
+pub(super) const PAIRS_MAX: usize = 64;
+
+/// Rows of the first request by keys. Their size is not known before.
+const FETCH_FIRST: usize = 256;
+
+/// A batch, and the pairs for each of its lookups, take this part of a statement's memory.
+const MEMORY_SHARE: usize = 16;
+
+type Pairs = Vec<(Bytes, Bytes)>;
+
+/// The state of a scan that is a lookup.
+pub(super) enum Ahead {
+    Fetched(Fetched),
+    /// Its ranges are so long that it reads them by itself.
+    Wide,
+}
+
+/// Holds the pairs that were fetched for one scan and the present batch. The scan asks the stores for any that are missing.
+pub(super) struct Fetched {
+    /// Sorted ranges, and all their pairs.
+    ranges: Vec<KeyRange>,
+    pairs: Pairs,
+    /// Keys that are read one by one: whole keys of the scan, and the rows of its index entries.
+    values: HashMap<Bytes, Option<Bytes>>,
+    memory: Reservation,
+}
+
+impl Fetched {
+    /// Returns the number of scanned pairs, and that of the keys and ranges that were asked for.
+    pub(super) fn counts(&self) -> (usize, usize) {
+        (self.pairs.len(), self.values.len() + self.ranges.len())
+    }
+
+    /// Returns the pairs of some ranges in ascending order, if it has them all.
+    fn pairs_of(&self, ranges: &[KeyRange]) -> Option<Pairs> {
+        let mut pairs = Vec::new();
+        for KeyRange { start, end } in ranges {
+            let around = self.ranges.get(self.ranges.partition_point(|it| it.end < *end))?;
+            if around.start > *start {
+                return None;
+            }
+            let place = |bound: &Vec<u8>| self.pairs.partition_point(|(key, _)| key < bound);
+            pairs.extend_from_slice(&self.pairs[place(start)..place(end)]);
+        }
+        Some(pairs)
+    }
+}
+
+impl Executor<'_> {
+    pub(super) fn has_fetched(&self, scan: &Scan) -> bool {
+        self.fetched(scan).is_some()
+    }
+
+    /// Returns the pairs of a scan's ascending ranges in that order, if they were fetched.
+    pub(super) fn fetched_pairs(&self, scan: &Scan, ranges: &[KeyRange]) -> Option<Pairs> {
+        self.fetched(scan)?.pairs_of(ranges)
+    }
+
+    /// Returns the values of keys that a scan reads, if they were fetched.
+    pub(super) fn fetched_values(&self, scan: &Scan, keys: &[Bytes]) -> Option<Vec<Option<Bytes>>> {
+        let values = &self.fetched(scan)?.values;
+        keys.iter().map(|key| values.get(key).cloned()).collect()
+    }
+
+    fn fetched(&self, scan: &Scan) -> Option<&Fetched> {
+        match self.ahead.get(&ptr::from_ref(scan))? {
+            Ahead::Fetched(fetched) => Some(fetched),
+            Ahead::Wide => None,
+        }
+    }
+
+    /// Reads the ranges of a number of lookups, and the rows of index entries. `None` if they do not fit in memory.
+    pub(super) fn fetch(
+        &mut self,
+        scan: &Scan,
+        ranges: Vec<KeyRange>,
+        lookups: usize,
+    ) -> Result<Option<Ahead>> {
+        let mut fetched = Fetched {
+            ranges: Vec::new(),
+            pairs: Vec::new(),
+            values: HashMap::new(),
+            memory: self.memory.sibling(),
+        };
+        let handles: Vec<Bytes> = if scan.is_point_get() {
+            let keys = ranges.into_iter().filter_map(|it| checked(it.start.into()).ok());
+            if !self.fetch_values(keys.collect(), &mut fetched)? {
+                return Ok(None);
+            }
+            fetched.values.values().flatten().cloned().collect()
+        } else {
+            fetched.ranges = joined(ranges);
+            let mut cursor = self.plain_cursor(fetched.ranges.clone())?;
+            while let Some(pairs) = cursor.next_page(self.txn()?)? {
+                let bytes = pairs
+                    .iter()
+                    .map(|(key, value)| size_of::<(Bytes, Bytes)>() + key.len() + value.len());
+                let is_full = is_full(&mut fetched.memory, bytes.sum());
+                fetched.pairs.extend(pairs);
+                let is_wide = fetched.pairs.len() > PAIRS_MAX * lookups;
+                if is_wide || is_full {
+                    return Ok(is_wide.then_some(Ahead::Wide));
+                }
+            }
+            fetched.pairs.iter().map(|(_, value)| value.clone()).collect()
+        };
+        if scan.index.is_some() && !self.is_covered(scan) {
+            let keys = handles.iter().map(|it| key::row_key(scan.source.table.id, it).into());
+            if !self.fetch_values(keys.collect(), &mut fetched)? {
+                return Ok(None);
+            }
+        }
+        Ok(Some(Ahead::Fetched(fetched)))
+    }
+
+    /// Returns `false` if the values do not fit in memory.
+    fn fetch_values(&mut self, mut keys: Vec<Bytes>, fetched: &mut Fetched) -> Result<bool> {
+        keys.sort_unstable();
+        keys.dedup();
+        let (mut rest, mut count) = (&keys[..], FETCH_FIRST);
+        while let Some(keys) = rest.split_off(..count.min(rest.len())).filter(|it| !it.is_empty()) {
+            let values = self.txn()?.get_many(keys)?;
+            let sizes =
+                keys.iter().chain(values.iter().flatten()).map(|it| size_of::<Bytes>() + it.len());
+            if is_full(&mut fetched.memory, sizes.sum()) {
+                return Ok(false);
+            }
+            fetched.values.extend(keys.iter().cloned().zip(values));
+            count *= 2;
+        }
+        Ok(true)
+    }
+}
+
+/// Sorts ranges, and joins neighbours so that they take one request.
+pub(super) fn joined(ranges: Vec<KeyRange>) -> Vec<KeyRange> {
+    let mut ranges = range::union(ranges);
+    ranges.dedup_by(|next, last| {
+        let follows = next.start == last.end;
+        if follows {
+            last.end = std::mem::take(&mut next.end);
+        }
+        follows
+    });
+    ranges
+}
+
+/// Accounts for held bytes. Returns whether they are too many.
+pub(super) fn is_full(memory: &mut Reservation, bytes: usize) -> bool {
+    memory.add(bytes).is_err() || memory.is_beyond(MEMORY_SHARE)
+}

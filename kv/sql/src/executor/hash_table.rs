@@ -1,0 +1,179 @@
+//! Rows that are read once and used many times, by [joins](super::hash) and [subqueries](super::subquery): [`HashTable`].
+
+use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::cmp::Ordering;
+use std::collections::HashMap;
+use std::ptr;
+use std::rc::Rc;
+
+use super::buckets::{self, Buckets};
+use super::memory::Reservation;
+use super::sorter::Sorter;
+use super::{Evaluator, Executor};
+use crate::codec::key;
+use crate::datum::Value;
+use crate::error::Result;
+use crate::plan::{Expr, Plan, Slot};
+
+/// A table that may continue in a file takes this part of a statement's memory.
+const MEMORY_SHARE: usize = 2;
+
+/// `None` stands for all keys with a null.
+type Key = Option<Vec<u8>>;
+
+pub(super) type Row<'t> = Cow<'t, [Value]>;
+
+/// The rows that a table takes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Size {
+    /// At most this many. Building it fails if they do not fit in memory.
+    InMemory(usize),
+    Any,
+}
+
+/// Rows by their keys.
+pub(super) struct HashTable {
+    /// Empty if it has a file.
+    rows: HashMap<Key, Vec<Vec<Value>>>,
+    file: Option<Buckets>,
+    pub(super) len: usize,
+    /// The slots whose values its rows hold.
+    pub(super) slots: Vec<Slot>,
+    /// The positions of its rows in the order of their first values, if it has no keys.
+    order: OnceCell<Vec<usize>>,
+    /// The values of the outer slots for which it was built.
+    outer: Vec<Value>,
+    /// The ids of the tables that were scanned for it.
+    scanned_tables: Vec<u64>,
+    memory: Reservation,
+}
+
+impl HashTable {
+    pub(super) fn get(&self, key: &Key) -> impl Iterator<Item = Result<Row<'_>>> {
+        let filed = self.file.as_ref().map(|it| Box::new(it.get(key.as_deref())));
+        chained(self.in_memory(key).iter(), filed)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = Result<Row<'_>>> {
+        chained(self.rows.values().flatten(), self.file.as_ref().map(|it| Box::new(it.all())))
+    }
+
+    /// Whether it depends on an outer row, or on the rows of a table.
+    pub(super) fn may_depend_on(&self, table: u64) -> bool {
+        !self.outer.is_empty() || self.scanned_tables.contains(&table)
+    }
+
+    fn in_memory(&self, key: &Key) -> &[Vec<Value>] {
+        self.rows.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    fn insert(&mut self, key: Key, row: Vec<Value>) -> Result<()> {
+        self.memory.add(key.as_ref().map_or(0, Vec::len))?;
+        self.memory.add_row(&row)?;
+        self.rows.entry(key).or_insert_with(|| Vec::with_capacity(1)).push(row);
+        Ok(())
+    }
+
+    /// Moves the rows in memory to a sorter for [`Buckets`].
+    fn move_to(&mut self, sorter: &mut Sorter) -> Result<()> {
+        self.memory = self.memory.sibling();
+        std::mem::take(&mut self.rows).into_iter().try_for_each(|(key, rows)| {
+            rows.into_iter().try_for_each(|row| sorter.add(buckets::sort_key(key.as_deref()), row))
+        })
+    }
+
+    /// Returns the rows of a table in memory without keys that decide every comparison of a value with any of its first values:
+    /// a null, the least, the greatest, and the first that is not less than the value.
+    pub(super) fn deciding(&self, value: &Value) -> impl Iterator<Item = Result<Row<'_>>> {
+        let rows = self.in_memory(&Some(Vec::new()));
+        let order = self.order.get_or_init(|| {
+            let mut order: Vec<usize> = (0..rows.len()).collect();
+            order.sort_by(|a, b| {
+                let (a, b) = (&rows[*a][0], &rows[*b][0]);
+                a.compare(b).unwrap_or_else(|| b.is_null().cmp(&a.is_null()))
+            });
+            order
+        });
+        let least = order.partition_point(|at| rows[*at][0].is_null());
+        let is_less = |at: &usize| rows[*at][0].compare(value).is_none_or(Ordering::is_lt);
+        let places = [0, least, order.len().saturating_sub(1), order.partition_point(is_less)];
+        places.into_iter().filter_map(|it| Some(Ok(Cow::from(&rows[*order.get(it)?]))))
+    }
+}
+
+fn chained<'t>(
+    in_memory: impl Iterator<Item = &'t Vec<Value>>,
+    filed: Option<impl Iterator<Item = Result<Vec<Value>>>>,
+) -> impl Iterator<Item = Result<Row<'t>>> {
+    in_memory
+        .map(|it| Ok(it.into()))
+        .chain(filed.into_iter().flatten().map(|it| it.map(Cow::Owned)))
+}
+
+impl Executor<'_> {
+    pub(super) fn cached(&self, plan: &Plan, outer: &[Slot]) -> Option<Rc<HashTable>> {
+        self.tables.get(&ptr::from_ref(plan)).filter(|it| it.outer == self.save(outer)).cloned()
+    }
+
+    /// Reads and caches the values of some slots in the rows of a plan.
+    pub(super) fn build(
+        &mut self,
+        plan: &Plan,
+        keys: &[Expr],
+        slots: Vec<Slot>,
+        outer: &[Slot],
+        size: Size,
+    ) -> Result<Rc<HashTable>> {
+        self.tables.remove(&ptr::from_ref(plan));
+        let mut table = HashTable {
+            rows: HashMap::new(),
+            file: None,
+            len: 0,
+            slots,
+            order: OnceCell::new(),
+            outer: self.save(outer),
+            scanned_tables: Vec::new(),
+            memory: self.memory.sibling(),
+        };
+        let (earlier, mut sorter) = (std::mem::take(&mut self.scanned_tables), None);
+        let ended = self.run(plan, &mut |executor| {
+            let (key, row) = (executor.hash_key_of(keys)?, executor.save(&table.slots));
+            if size == Size::Any && table.memory.is_beyond(MEMORY_SHARE) {
+                table.move_to(sorter.insert(executor.sorter(None)))?;
+            }
+            match &mut sorter {
+                Some(sorter) => sorter.add(buckets::sort_key(key.as_deref()), row)?,
+                None => table.insert(key, row)?,
+            }
+            table.len += 1;
+            Ok(size != Size::InMemory(table.len))
+        });
+        table.scanned_tables = std::mem::replace(&mut self.scanned_tables, earlier);
+        table.scanned_tables.iter().for_each(|it| self.note_scan(*it));
+        ended?;
+        if let Some(sorter) = sorter {
+            let file = self.resources.store.temp.create()?;
+            table.file = Some(Buckets::write(file, sorter.finish()?, self.resources.interrupt)?);
+        }
+        Ok(self.tables.entry(plan).or_insert(Rc::new(table)).clone())
+    }
+
+    /// Returns the key of the row in the slots.
+    pub(super) fn hash_key_of(&mut self, exprs: &[Expr]) -> Result<Key> {
+        Ok(match exprs.iter().all(|it| self.peek(it).is_some()) {
+            true => hash_key(exprs.iter().filter_map(|it| self.peek(it))),
+            false => hash_key(&self.eval_all(exprs)?),
+        })
+    }
+
+    pub(super) fn note_scan(&mut self, table: u64) {
+        if !self.scanned_tables.contains(&table) {
+            self.scanned_tables.push(table);
+        }
+    }
+}
+
+pub(super) fn hash_key<'v>(values: impl IntoIterator<Item = &'v Value> + Clone) -> Key {
+    (!values.clone().into_iter().any(Value::is_null)).then(|| key::transient(values))
+}
