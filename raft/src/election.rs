@@ -51,7 +51,12 @@ impl<S: Storage> Raft<S> {
         // wins alone with itself under {1,2} and a later {2}.
         if is_unread || log.has_change(log.applied(), log.committed()) {
             crate::mark!("a committed change stands against a campaign");
-            return Err(CampaignError::UnappliedChange { applied: log.applied() });
+            let applied = log.applied();
+            // The election timer restarts, so a leader that stayed known would count as heard, and others get no vote.
+            if self.state.leader_unheard >= self.state.config.election_ticks {
+                self.state.set_leader(None);
+            }
+            return Err(CampaignError::UnappliedChange { applied });
         }
         let term = self.state.term;
         let next = term.next().ok_or(CampaignError::TermExhausted { term })?;

@@ -68,6 +68,33 @@ fn no_campaign_with_a_committed_change_unapplied() {
     assert_eq!(member.node.membership().ids(), [NodeId(1), NodeId(2)]);
 }
 
+/// The node cannot apply the change without a snapshot, and only a leader that it helps to elect can send one.
+#[test]
+fn a_refused_campaign_does_not_renew_the_trust_in_a_silent_leader() {
+    let mut config = stage_config(1);
+    config.check_quorum = true;
+    for ticks in config.election_ticks..4 * config.election_ticks {
+        let mut storage = storage_of(&[1, 2, 3], &[], hard_state(1, None, 1));
+        storage.append(&log_with(Change::simple(Step::Remove(NodeId(3)))));
+        let mut member = Member::new(config.clone(), storage);
+        let last = member.node.last();
+        member
+            .step(
+                2,
+                1,
+                Body::Append { prev: last, entries: Entries::default(), commit: last.index },
+            )
+            .unwrap();
+        (0..ticks).for_each(|_| member.node.tick());
+        let answers = member.hear(2, 2, Body::RequestPreVote { last });
+        assert_eq!(
+            answers.iter().find_map(|it| granted(&it.body)),
+            Some(true),
+            "after {ticks} ticks"
+        );
+    }
+}
+
 /// A sole voter added a second one, and both lost power. The new one has the longer log, but takes itself for no voter.
 #[test]
 fn a_refused_candidate_teaches_a_committed_change() {
