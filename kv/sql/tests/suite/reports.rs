@@ -35,6 +35,13 @@ const REPORTS: &[(&str, &str, usize)] = &[
         "(no rows)",
         2,
     ),
+    // The scans of the later tables are no reason to give up the lookups in the second one.
+    (
+        "SELECT SUM(a.total + b.id + c.id) FROM users u LEFT JOIN orders a ON a.id = u.id \
+         LEFT JOIN orders b ON b.total + 0 = a.id LEFT JOIN orders c ON c.total + 0 = a.id WHERE u.id < 4",
+        "18",
+        6010,
+    ),
     // The second run of the join has other keys than the first.
     (
         "SELECT (SELECT SUM(total) FROM users b LEFT JOIN orders ON total = b.org WHERE b.id = a.id) FROM users a WHERE id < 4",
@@ -51,6 +58,16 @@ fn the_stores_send_only_the_rows_that_a_report_needs() {
         assert_eq!(result, *expected, "{query}");
         assert!(pairs <= *pairs_max, "{pairs} pairs for {query}");
     }
+}
+
+#[test]
+fn a_join_of_many_tables_begins_with_its_rarest_rows() {
+    let joins = (1..15).map(|at| format!("JOIN orders t{at} ON t{at}.id = t{}.id", at - 1));
+    let joins = joins.collect::<Vec<_>>().join(" ");
+    let query =
+        format!("SELECT t0.id FROM orders t0 {joins} WHERE t0.status = 'paid' AND t9.total = 7");
+    let (result, requests, pairs) = Shop::new(Options::default()).measure(&query);
+    assert_eq!((&*result, pairs), ("7", 1), "in {requests} requests");
 }
 
 #[test]
