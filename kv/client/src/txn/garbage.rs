@@ -16,7 +16,7 @@ impl Transactions {
     /// See [`Client::collect_garbage`](crate::Client::collect_garbage).
     ///
     /// # Errors
-    /// See [`Error`](crate::Error).
+    /// See [`Error`].
     pub async fn collect_garbage(&self, safe_point: Timestamp) -> Result<Timestamp> {
         let service = ServiceSafePoint::COLLECTOR.to_owned();
         let held = ServiceSafePoint { service, safe_point, ttl_ms: u64::MAX };
